@@ -17,7 +17,7 @@ import { restart } from "../../cluster/restart.js";
 import { successorId } from "../../cluster/transport/handshake.js";
 import { unlessMissing } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
-import { decodeEnvelope } from "../commands/codec/decode.js";
+import { decodeEnvelope } from "../commands/envelope/decode.js";
 import { FatalError } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import { GROUP, NAMES } from "../replica/data-directory.js";

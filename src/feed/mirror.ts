@@ -1,6 +1,6 @@
 /** An edge's copy of the state: the machine without a log or a disk, loaded from a member's records and fed with its entries. */
 import type { CommittedEntry } from "../../cluster/state-machine.js";
-import { decodeEnvelope } from "../commands/codec/decode.js";
+import { decodeEnvelope } from "../commands/envelope/decode.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { canHold, type GivenMemory } from "../limits/limits.js";
 import { AccessEvents, remnantOf } from "../replica/edge-events.js";

@@ -15,9 +15,9 @@ import { encodeLinkFrame, WireKind } from "../../cluster/transport/frame-codec.j
 import type { NodeStatus } from "../broker.js";
 import { ByteReader } from "../commands/codec/byte-reader.js";
 import { ByteWriter } from "../commands/codec/byte-writer.js";
-import { decodeMessage, encodeMessage } from "../commands/codec/message.js";
 import type { ClockReport } from "../commands/log-clock.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
+import { decodeMessage, encodeMessage } from "../state-machine/topics/message-codec.js";
 
 /** A member serves the edges of this version and of older ones. Unknown notices and fields are passed over. */
 export const FEED_VERSION = 1;

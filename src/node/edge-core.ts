@@ -5,7 +5,6 @@
 import { COPIES } from "../../cluster/disk-pressure.js";
 import type { NodeStatus } from "../broker.js";
 import type { Command } from "../commands/command.js";
-import { freesRoom, needsRoom } from "../commands/disk-space.js";
 import { type ErrorCode, JangadaError, PAUSED } from "../errors.js";
 import { Mirror } from "../feed/mirror.js";
 import { MirrorStore } from "../feed/mirror-store.js";
@@ -14,6 +13,7 @@ import { noMember, Uplink, type UplinkOptions } from "../feed/uplink.js";
 import { GROUP } from "../replica/data-directory.js";
 import type { Cancel } from "../runtime/clock.js";
 import type { Random } from "../runtime/random.js";
+import { freesRoom, needsRoom } from "../state-machine/disk-space.js";
 import type { MachineOptions } from "../state-machine/machine.js";
 import type { Half } from "./core.js";
 import { sleep } from "./lifecycle.js";

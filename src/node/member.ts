@@ -4,8 +4,8 @@
  */
 import { ClusterError } from "../../cluster/base/errors.js";
 import { RaftNode } from "../../cluster/node.js";
-import { dated } from "../commands/codec/date.js";
 import type { GenesisCommand } from "../commands/command.js";
+import { dated } from "../commands/envelope/date.js";
 import type { EdgeList } from "../feed/edge-list.js";
 import type { Feeds } from "../feed/feeds.js";
 import { settleCopy } from "../replica/copied-directory.js";

@@ -21,18 +21,10 @@ import {
   type DelayCommand,
   type OpenSessionCommand,
 } from "../commands/command.js";
-import { isNewConsumerCommand } from "../commands/consumer-versions.js";
 import { JangadaError, PAUSED } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { StallWatch } from "../runtime/stall-watch.js";
-import {
-  ACCESS_SINCE,
-  CONSUMERS_SINCE,
-  DELAYS_SINCE,
-  PRESENCE_SINCE,
-  REVOCATIONS_SINCE,
-  SET_ASIDE_SINCE,
-} from "../state-machine/behaviour.js";
+import { REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
 import type { DelayedView } from "../state-machine/delays/delay-view.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -82,18 +74,6 @@ export interface LocalBrokerOptions {
   readonly topicsMax: number;
 }
 
-/** The behaviour from which edges may submit a command. */
-const SINCE: Partial<Record<Command["kind"], number>> = {
-  "change-access": ACCESS_SINCE,
-  "put-consumer": CONSUMERS_SINCE,
-  "steer-job": SET_ASIDE_SINCE,
-  delay: DELAYS_SINCE,
-  "hold-presence": PRESENCE_SINCE,
-  "release-presence": PRESENCE_SINCE,
-  "announce-clients": PRESENCE_SINCE,
-  "cancel-delay": DELAYS_SINCE,
-};
-
 const STALLED =
   "this node has just stood still for so long that the request may be out of date, so it was not applied; send it again";
 
@@ -110,21 +90,17 @@ export class LocalBroker implements Broker, Management {
   }
 
   submit(command: Command, done: Done, login?: Login): void {
+    const { machine } = this.#options.replica;
     if (this.#wouldExceedTopics(command)) done({ kind: "failed", code: "too_many_topics" });
     // An older member could not read the entry.
-    else if (command.kind !== "publish" && this.behaviour < behaviourFor(command))
-      done({ kind: "failed", code: "upgrade_pending" });
+    else if (!machine.supports(command)) done({ kind: "failed", code: "upgrade_pending" });
     else if (this.#mayBeGivenUp(command, login)) done({ kind: "failed", code: "not_ready", detail: STALLED });
     else {
       const { submitter } = this.#options;
-      const admitted = this.#admit(
-        command,
-        done,
-        login?.user ?? userOf(this.#options.replica.machine, command),
-      );
+      const admitted = this.#admit(command, done, login?.user ?? machine.userOf(command));
       if (admitted === null) return;
       const completed = command.kind === "publish" ? command : this.#completed(command);
-      submitter.submit(withActor(this.#options.replica.machine, completed, login), admitted);
+      submitter.submit(withActor(machine, completed, login), admitted);
     }
   }
 
@@ -346,13 +322,7 @@ export class LocalBroker implements Broker, Management {
       command.kind === "delay" ? Math.min(machine.delayedCounts().topics, machine.expectedTopicCount) : 0;
     if (machine.topicCount + awaited < this.#options.topicsMax) return false;
     if (command.kind === "delay" && machine.isAwaited(command.topic)) return false;
-    const isPublish =
-      command.kind === "publish" ||
-      command.kind === "delay" ||
-      command.kind === "hold-presence" ||
-      command.kind === "receive";
-    if (command.kind !== "create-topic" && !(isPublish && command.autoCreate)) return false;
-    return machine.topicByName(command.topic) === undefined;
+    return machine.makesTopic(command);
   }
 
   /** A client's request may have passed its deadline in a socket. An MQTT publish needs no refusal, because its epoch keeps it in order. */
@@ -412,20 +382,6 @@ export class LocalBroker implements Broker, Management {
     const { id, name, createdAtMs, retention, nextOffset, newestPosition } = topic;
     return { id, name, createdAtMs, retention, messages, bytes, nextOffset, newestPosition };
   }
-}
-
-/** The user of a command that is submitted without a login. */
-function userOf(machine: Machine, command: Command): string {
-  if (command.kind === "open-session") return command.login?.user ?? "";
-  if (command.kind === "subscribe") return machine.session(command.session)?.login.user ?? "";
-  return command.kind === "receive"
-    ? (machine.consumers.byNumber(command.consumer)?.settings.user ?? "")
-    : "";
-}
-
-function behaviourFor(command: Command): number {
-  if (command.kind === "put-consumer" && isNewConsumerCommand(command)) return SET_ASIDE_SINCE;
-  return SINCE[command.kind] ?? 0;
 }
 
 export function withActor(machine: Machine, command: Command, login: Login | undefined): Command {

@@ -7,7 +7,7 @@ import { ClusterError } from "../../cluster/base/errors.js";
 import type { SnapshotFile, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
 import { asError, isDamage, systemCode } from "../../common/errors.js";
-import { decodeEnvelope } from "../commands/codec/decode.js";
+import { decodeEnvelope } from "../commands/envelope/decode.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { canHold, type GivenMemory, limits } from "../limits/limits.js";
 import type { Applied, Effect } from "../state-machine/effects.js";

@@ -5,9 +5,10 @@
  * proposed again as it is, until it is applied: the machine takes each sequence once and in order. A batch that reaches the
  * log after its deadline only uses up its sequence.
  */
-import { outlived, overdue } from "../commands/codec/date.js";
-import { EnvelopeEncoder } from "../commands/codec/encode.js";
+
 import type { Command, Deadline } from "../commands/command.js";
+import { outlived, overdue } from "../commands/envelope/date.js";
+import { EnvelopeEncoder } from "../commands/envelope/encode.js";
 import { ERROR_CODES, type ErrorCode, FatalError } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Timing } from "../runtime/metrics.js";

@@ -1,6 +1,6 @@
 /**
  * Ends auto-created topics that have been empty for a while. The leader proposes the topics without stored messages;
- * the machine checks that nothing else of them is left (state-machine/commands/topic-commands.ts).
+ * the machine checks that nothing else of them is left (state-machine/topics/rules/topic-commands.ts).
  */
 import { TurnCounter } from "../../common/turn-counter.js";
 import type { Command, EmptyTopic } from "../commands/command.js";

@@ -93,6 +93,7 @@ export type CommandResult =
 
 export const DONE: CommandResult = Object.freeze({ kind: "done" });
 export const DISPLACED: CommandResult = Object.freeze({ kind: "failed", code: "session_displaced" });
+export const UPGRADE_PENDING: CommandResult = Object.freeze({ kind: "failed", code: "upgrade_pending" });
 
 /** The result of a command in a late envelope (`Deadline`). */
 export const LATE: CommandResult = Object.freeze({
@@ -158,6 +159,11 @@ export function leaseOf({ number, lease, attempt, topicId, position, isRedriven 
 export interface SessionOwner {
   readonly node: string;
   readonly incarnation: number;
+}
+
+/** The process that submitted an envelope. */
+export function ownerOf({ origin, incarnation }: Pick<Applied, "origin" | "incarnation">): SessionOwner {
+  return { node: origin, incarnation };
 }
 
 export function isSameOwner(one: SessionOwner | null, other: SessionOwner): boolean {

@@ -4,7 +4,6 @@
  *
  * The figures are those of V8 on 64 bits, with hash tables a third empty. test/unit/state-machine/footprint.test.ts compares them with the heap.
  */
-import type { ConsumerSettings, SubscriptionOptions, Will } from "../commands/command.js";
 import { FatalError } from "../errors.js";
 import { type GivenMemory, memoryFor, type StateSize, TOPIC_AT_WORK_BYTES } from "../limits/limits.js";
 
@@ -97,68 +96,11 @@ export function treeCostMax(name: string): number {
   return COSTS.leaf + COSTS.branch * name.split("/").length;
 }
 
-/** Includes the topic and the retained message that it may become, because nothing can refuse a will once it is due. */
-export function willCost(will: Will | null): number {
-  if (will === null) return 0;
-  const retained = will.retain ? COSTS.retained + COSTS.leaf + COSTS.branch : 0;
-  return newTopicCost(will.topic) + bodyCost(will, 0) + retained;
-}
-
-/** Like `willCost`, it includes the retained message that it may become. */
-export function delayCost(
-  { topic, key }: { readonly topic: string; readonly key: string },
-  bodyBytes: number,
-  retains: boolean,
-): number {
-  const body = bodyBytes + (bodyBytes > INLINE_BYTES_MAX ? COSTS.buffer : 0);
-  const retained = retains ? COSTS.retained + COSTS.leaf + COSTS.branch : 0;
-  return COSTS.delay + textCost(topic) + textCost(key) + body + retained;
-}
-
-/** For each name that delayed publishes wait for. It includes the topic that they may make. */
-export function delayedTopicCost(name: string): number {
-  return COSTS.delaysOfTopic + newTopicCost(name);
-}
-
-export function sessionCost(clientId: string): number {
-  return COSTS.session + textCost(clientId);
-}
-
-export function subscriptionsCost(subscriptions: readonly SubscriptionOptions[]): number {
-  let bytes = 0;
-  for (const { filter, share, subscriptionId, within } of subscriptions) {
-    bytes += COSTS.subscription + textCost(filter);
-    // Such terms are seldom shared with other subscriptions.
-    if (subscriptionId !== 0 || within !== undefined) bytes += COSTS.subscription;
-    if (share !== "") bytes += COSTS.member + textCost(share);
-    if (within !== undefined) for (const part of within) bytes += textCost(part);
-  }
-  return bytes;
-}
-
-export function consumerCost({ name, settings }: { name: string; settings: ConsumerSettings }): number {
-  let bytes = COSTS.consumer + 2 * textCost(name) + textCost(settings.destination);
-  for (const worker of settings.workers ?? []) bytes += textCost(worker);
-  for (const filter of settings.filters) bytes += COSTS.consumerFilter + textCost(filter);
-  return bytes;
-}
-
-export function passCost({
-  subscriptions,
-}: {
-  readonly subscriptions: readonly { readonly filter: string }[];
-}): number {
-  let bytes = COSTS.pass;
-  // A pass has its own copy of a long filter that the client has repeated.
-  for (const { filter } of subscriptions) bytes += Math.max(COSTS.passFilter, textCost(filter));
-  return bytes;
-}
-
 export function keyCost({ key, digest }: { readonly key: string; readonly digest: string }): number {
   return COSTS.key + textCost(key) + textCost(digest);
 }
 
-function bodyCost({ payload, properties, contentType }: Body, inlineBytesMax: number): number {
+export function bodyCost({ payload, properties, contentType }: Body, inlineBytesMax: number): number {
   const buffers = Number(payload.byteLength > inlineBytesMax) + Number(properties.byteLength > 0);
   return 20 + payload.byteLength + properties.byteLength + buffers * COSTS.buffer + textCost(contentType);
 }

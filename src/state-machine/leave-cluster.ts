@@ -5,10 +5,10 @@
  */
 
 import { DEADLINES_SINCE } from "./behaviour.js";
-import { pausePushes } from "./commands/consumer-changes.js";
-import { retireTag } from "./commands/node-commands.js";
+import { pausePushes } from "./consumers/rules/consumer-changes.js";
 import { CHANGED_PROGRESS } from "./sessions/session-state.js";
 import type { State } from "./state.js";
+import { retireTag } from "./stream/rules/stream-commands.js";
 
 /** More changes of access than the old cluster can have made since. */
 const REVISIONS_SKIPPED = 2 ** 32;

@@ -7,15 +7,10 @@ import type { AccessRules } from "../access/rules.js";
 import type { Command, Envelope } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import type { GivenMemory, StateSize } from "../limits/limits.js";
-import { FAIR_SHARES_SINCE } from "./behaviour.js";
-import { applyCommand, outlivesDeadline } from "./commands/apply-command.js";
-import { publishDue } from "./commands/delay-commands.js";
-import { announceClients, endDuePresences } from "./commands/presence-commands.js";
-import { runDue } from "./commands/session-lifecycle.js";
-import { mayEnd } from "./commands/topic-commands.js";
+import { applyCommand } from "./apply-command.js";
 import type { Consumer } from "./consumers/consumer-view.js";
 import type { DelayedView } from "./delays/delay-view.js";
-import { type Demand, demandsOf } from "./demand.js";
+import type { Demand } from "./demand.js";
 import {
   type Applied,
   type CommandResult,
@@ -24,18 +19,22 @@ import {
   type SessionOwner,
   type StoredMessage,
 } from "./effects.js";
-import { type Growth, growthOf } from "./growth.js";
+import type { StoredPart } from "./feature.js";
+import { FEATURES, PUBLISH, rulesOf, sizeOf } from "./features.js";
+import type { Growth } from "./growth.js";
 import { RecordSetHash } from "./hash.js";
 import type { BacklogHold, Holdings, MemoryParts } from "./holdings.js";
 import { leaveCluster } from "./leave-cluster.js";
 import { loadState } from "./load-state.js";
 import type { Presences } from "./presence/presences.js";
+import { announceClients } from "./presence/rules/presence-commands.js";
 import { RecordBatch, type StateChange } from "./records/record-batch.js";
 import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records/records.js";
 import type { NodeUp } from "./sessions/nodes.js";
 import type { Session } from "./sessions/session-view.js";
 import type { ShareView } from "./shares/shared-groups.js";
 import { type MachineOptions, State } from "./state.js";
+import { mayEnd } from "./topics/rules/topic-commands.js";
 import type { Topic } from "./topics/topics.js";
 
 export type { StateChange } from "./records/record-batch.js";
@@ -99,12 +98,14 @@ function earlier(oneMs: number, otherMs: number): number {
 
 export class Machine {
   readonly #state: State;
+  readonly #storedParts: readonly StoredPart[];
   #appliedIndex = 0;
   /** The applied index of the last `takeChanges`. */
   #takenIndex = 0;
 
   constructor(options: MachineOptions = {}) {
     this.#state = new State(options);
+    this.#storedParts = FEATURES.flatMap(({ stored }) => stored.map((name) => this.#state[name]));
   }
 
   /**
@@ -172,15 +173,35 @@ export class Machine {
 
   /** See footprint.ts. */
   get size(): StateSize {
-    return this.#state;
+    return sizeOf(this.#state);
   }
 
+  /** Whether the group has adopted the behaviour that the command needs. */
+  supports(command: Command): boolean {
+    const since = command.kind === "publish" ? PUBLISH.since(command) : rulesOf(command).since(command);
+    return this.#state.behaviour >= since;
+  }
+
+  /** This and the next three: see `GrowthRules`. */
   growthOf(command: Command): Growth | null {
-    return growthOf(this.#state, command);
+    return command.kind === "publish"
+      ? PUBLISH.growth.memory(this.#state, command)
+      : rulesOf(command).growth.memory(this.#state, command);
+  }
+
+  userOf(command: Command): string {
+    return command.kind === "publish"
+      ? PUBLISH.growth.user(this.#state, command)
+      : rulesOf(command).growth.user(this.#state, command);
   }
 
   demandsOf(command: Command): readonly Demand[] {
-    return demandsOf(this.#state, command);
+    return rulesOf(command).growth.demands(this.#state, command);
+  }
+
+  makesTopic(command: Command): boolean {
+    const topic = rulesOf(command).growth.topic(command);
+    return topic !== null && this.topicByName(topic) === undefined;
   }
 
   /** The missing topics that wills and delayed publishes will make. */
@@ -217,25 +238,18 @@ export class Machine {
     state.lagMs = envelope.lagMs ?? state.lagMs;
     const isLate = followsLate || (deadline !== undefined && state.timeMs > deadline.atMs);
     if (isLate) state.origins.markLate(origin);
-    if (state.behaviour >= FAIR_SHARES_SINCE) state.retained.expire(state.timeMs);
-    state.lastWords.expire(state.timeMs);
-    state.idempotency.expire(state.timeMs);
     state.nodes.heard(origin, incarnation);
     const effects = new EffectList();
-    state.consumers.expire(state.timeMs);
-    runDue(state, effects);
-    publishDue(state, effects);
-    endDuePresences(state, effects);
+    for (const { expire } of FEATURES) expire?.(state);
+    for (const { runDue } of FEATURES) runDue?.(state, effects);
     const results: CommandResult[] = [];
     const { clientEvents } = state.presences;
     for (const command of envelope.commands) {
-      results.push(
-        isLate && !outlivesDeadline(command) ? LATE : applyCommand(state, command, envelope, effects),
-      );
+      const isRefused = isLate && !rulesOf(command).outlivesDeadline(command);
+      results.push(isRefused ? LATE : applyCommand(state, command, envelope, effects));
       if (clientEvents.length > 0) announceClients(state, effects);
     }
-    state.shares.settle(state.head, effects);
-    state.consumers.settle(state.timeMs, state.nodes.isUp, effects);
+    for (const { settle } of FEATURES) settle?.(state, effects);
     return { origin, incarnation, sequence, outcome, isLate, results, effects: effects.finish() };
   }
 
@@ -308,9 +322,9 @@ export class Machine {
 
   /** When the next will, session expiry, delayed publish, or end of a lease or a presence is due; 0 for none. It takes effect with the first envelope from then on. */
   nextDueMs(): number {
-    const { sessions, delays, consumers, presences } = this.#state;
-    const ofWork = earlier(delays.nextDueMs(), consumers.nextDueMs());
-    return earlier(earlier(sessions.nextDueMs(), presences.nextDueMs()), ofWork);
+    let dueMs = 0;
+    for (const { nextDueMs } of FEATURES) dueMs = earlier(dueMs, nextDueMs(this.#state));
+    return dueMs;
   }
 
   /** The delayed publishes that wait, of one topic or of all, in no particular order. Entries may be applied during the walk. */
@@ -399,9 +413,7 @@ export class Machine {
 
   /** About how many records `takeChanges` would give. */
   get changedCount(): number {
-    const { topics, sessions, retained, idempotency, delays, consumers, presences, lastWords } = this.#state;
-    const parts = [topics, sessions, retained, idempotency, delays, consumers, presences, lastWords];
-    return parts.reduce((count, { changedCount }) => count + changedCount, 0);
+    return this.#storedParts.reduce((count, { changedCount = 0 }) => count + changedCount, 0);
   }
 
   /**
@@ -416,7 +428,7 @@ export class Machine {
   dropChanges(): void {
     const out = new RecordBatch(HASH_CHUNK_BYTES);
     out.isDropped = true;
-    for (const part of this.#storedParts()) part.writeChanges(out);
+    for (const part of this.#storedParts) part.writeChanges(out);
   }
 
   /**
@@ -431,7 +443,7 @@ export class Machine {
     const out = new RecordBatch();
     out.recordsMax = recordsMax;
     this.#writeMeta(out, this.#appliedIndex);
-    for (const part of this.#storedParts()) {
+    for (const part of this.#storedParts) {
       part.writeChanges(out);
       if (out.isFull) return { changes: out.take(), isLast: false };
     }
@@ -450,17 +462,9 @@ export class Machine {
     };
     const out = new RecordBatch(HASH_CHUNK_BYTES, addAll);
     this.#writeMeta(out, 0);
-    for (const part of this.#storedParts()) part.writeAll(out);
+    for (const part of this.#storedParts) part.writeAll(out);
     addAll(out.take());
     return hash.digest();
-  }
-
-  #storedParts(): readonly Record<"writeChanges" | "writeAll", (out: RecordBatch) => void>[] {
-    const { topics, pastTopics, retained, idempotency, origins, sessions, nodes, shares } = this.#state;
-    const { accessRecords, delays, consumers, presences, lastWords } = this.#state;
-    const ofTopics = [topics, pastTopics, retained, idempotency];
-    const ofSessions = [origins, sessions, lastWords, nodes, shares];
-    return [...ofTopics, ...ofSessions, accessRecords, delays, consumers, presences];
   }
 
   #writeMeta(out: RecordBatch, appliedIndex: number): void {

@@ -3,13 +3,13 @@
 import { AccessRules } from "../access/rules.js";
 import { SLEW } from "../commands/command.js";
 import { limits, TOPIC_AT_WORK_BYTES } from "../limits/limits.js";
+import { AccessRecords } from "./access/access-records.js";
 import { ROOM_SINCE } from "./behaviour.js";
 import { Consumers } from "./consumers/consumers.js";
 import { Delays } from "./delays/delays.js";
 import { COSTS } from "./footprint.js";
 import { Holdings, type MemoryParts } from "./holdings.js";
 import { Presences } from "./presence/presences.js";
-import { AccessRecords } from "./records/access-records.js";
 import type { FormerTag } from "./records/records.js";
 import { LastWords } from "./sessions/last-words.js";
 import { Nodes, Origins } from "./sessions/nodes.js";
@@ -127,17 +127,6 @@ export class State {
     return this.nextPosition - 1;
   }
 
-  /** See footprint.ts. */
-  get memoryBytes(): number {
-    const { topics, pastTopics, retained, idempotency, sessions, passes, shares, access } = this;
-    const ofTopics =
-      topics.memoryBytes + pastTopics.memoryBytes + retained.memoryBytes + idempotency.memoryBytes;
-    const ofSessions =
-      sessions.memoryBytes + passes.memoryBytes + shares.memoryBytes + this.lastWords.memoryBytes;
-    const ofWork = this.delays.memoryBytes + this.consumers.memoryBytes + this.presences.memoryBytes;
-    return ofTopics + ofSessions + ofWork + this.holdings.memoryBytes + COSTS.accessRule * access.size;
-  }
-
   get memoryParts(): MemoryParts {
     return {
       topicMemory: this.topics.memoryBytes + TOPIC_AT_WORK_BYTES * this.topics.size,
@@ -148,15 +137,6 @@ export class State {
       consumerMemory: this.consumers.memoryBytes,
       ruleMemory: COSTS.accessRule * this.access.size,
     };
-  }
-
-  /** The part of `memoryBytes` that lies outside the heap. */
-  get outsideBytes(): number {
-    return this.retained.outsideBytes + this.sessions.willBytes + this.delays.outsideBytes;
-  }
-
-  get topicCount(): number {
-    return this.topics.size;
   }
 
   /** A duration that begins now, in the log's time. It must last its true length even if that time runs fast meanwhile. */

@@ -46,18 +46,12 @@ export const TARGETS: readonly TargetPlace[] = [
   {
     name: "commands",
     module: "commands",
-    covers: ["src/commands/codec/", "src/state-machine/", "src/access/"],
+    covers: ["src/commands/codec/", "src/commands/envelope/", "src/state-machine/", "src/access/"],
   },
   {
     name: "state-file",
     module: "state-file",
-    covers: [
-      "src/replica/state-file",
-      "src/state-machine/",
-      "src/access/",
-      "src/commands/codec/access",
-      "src/commands/codec/byte-reader",
-    ],
+    covers: ["src/replica/state-file", "src/state-machine/", "src/access/", "src/commands/codec/byte-reader"],
   },
   { name: "raft-log", module: "raft-log", covers: ["cluster/log/"] },
   { name: "node-file", module: "node-file", covers: ["src/replica/node-identity"] },

@@ -3,8 +3,8 @@
  * room either returns, or suffices only for a snapshot in place of the member's own messages.
  */
 import type { Floor } from "../../cluster/disk-pressure.js";
-import { needsRoom } from "../../src/commands/disk-space.js";
 import type { StorageSpace } from "../../src/replica/storage.js";
+import { needsRoom } from "../../src/state-machine/disk-space.js";
 import type { Chance } from "./chance.js";
 import type { MemberLife } from "./member-life.js";
 import type { Setting } from "./setting.js";

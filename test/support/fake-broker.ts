@@ -5,8 +5,8 @@
 
 import type { Login } from "../../src/access/model.js";
 import type { SessionListener } from "../../src/broker.js";
-import { decodeEnvelope } from "../../src/commands/codec/decode.js";
 import type { Command, PublishCommand } from "../../src/commands/command.js";
+import { decodeEnvelope } from "../../src/commands/envelope/decode.js";
 import type { ErrorCode } from "../../src/errors.js";
 import { limits } from "../../src/limits/limits.js";
 import { SessionEvents } from "../../src/replica/edge-events.js";

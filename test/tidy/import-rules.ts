@@ -5,7 +5,8 @@ import type { SourceFile } from "./source.js";
 
 function covers(pattern: string, target: string): boolean {
   if (pattern.endsWith("/") || pattern === "node:" || pattern === "npm:") return target.startsWith(pattern);
-  return target === pattern;
+  const [wanted, given] = [pattern.split("/"), target.split("/")];
+  return wanted.length === given.length && wanted.every((part, at) => part === "*" || part === given[at]);
 }
 
 function rowOf(path: string, table: readonly Row[]): Row | undefined {

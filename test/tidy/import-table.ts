@@ -3,7 +3,7 @@
  * table is the rarest of changes, and a reason goes with it.
  */
 
-/** One row. A name that ends in `/` stands for all below it; `node:` and `npm:` alone stand for all of them. */
+/** One row. A name that ends in `/` stands for all below it, and `*` for any one folder; `node:` and `npm:` alone stand for all of them. */
 export interface Row {
   /** A directory (ends in `/`) or a file. */
   readonly files: string;
@@ -37,15 +37,7 @@ const VALUES = [
   "src/state-machine/sessions/session-view.ts",
 ];
 
-/** Byte encoding without Node: the state machine's records use it too. */
-const BYTES = [
-  "src/commands/codec/access.ts",
-  "src/commands/codec/byte-reader.ts",
-  "src/commands/codec/byte-writer.ts",
-  "src/commands/codec/consumer-values.ts",
-  "src/commands/codec/open-exchange.ts",
-  "src/commands/codec/owned-copy.ts",
-];
+const FEATURE_COMMANDS = "src/state-machine/*/commands.ts";
 
 /** What edges have in common. */
 const EDGES_SHARE = [
@@ -113,16 +105,32 @@ export const IMPORT_TABLE: readonly Row[] = [
     may: [
       ...COMMON,
       "src/commands/command.ts",
-      "src/commands/consumer-versions.ts",
+      "src/commands/codec/",
       "src/access/",
-      ...BYTES,
       "src/topic-names/topic-name.ts",
       "src/topic-names/topic-trie.ts",
     ],
   },
 
   // The only way to change state: commands and their encoding.
-  { files: "src/commands/", may: [...COMMON, RUNTIME, "common/log-time.ts", "src/access/"] },
+  { files: "src/commands/", may: [...COMMON, RUNTIME, "common/log-time.ts"] },
+  // Each feature defines its commands as values, which know neither the state nor their bytes.
+  { files: "src/commands/command.ts", may: [FEATURE_COMMANDS] },
+  { files: FEATURE_COMMANDS, may: [FEATURE_COMMANDS, "src/access/model.ts"] },
+  // Byte encoding without Node: the state machine's records use it too.
+  { files: "src/commands/codec/", may: ["src/errors.ts"] },
+  // The envelope finds the codec of each command in the table of features.
+  {
+    files: "src/commands/envelope/",
+    may: [
+      "common/log-time.ts",
+      "src/errors.ts",
+      "src/commands/",
+      "src/state-machine/access/codec.ts",
+      "src/state-machine/behaviour.ts",
+      "src/state-machine/features.ts",
+    ],
+  },
 
   // What is kept. One file knows lmdb.
   {

@@ -40,6 +40,7 @@ describe("imports", () => {
     { files: "src/", may: ["node:"] },
     { files: "src/pure/", may: ["src/errors.ts"] },
     { files: "src/pure/door.ts", may: ["npm:lmdb"] },
+    { files: "src/pure/*/values.ts", may: ["src/pure/*/values.ts"] },
   ];
 
   test.each([
@@ -53,6 +54,9 @@ describe("imports", () => {
     ["src/pure/a.ts", 'import "../x.js";', false],
     ["src/pure/door.ts", 'import "lmdb";', true],
     ["src/pure/door.ts", 'import "./b.js";', false],
+    ["src/pure/a/values.ts", 'import "../b/values.js";', true],
+    ["src/pure/a/values.ts", 'import "../b/c/values.js";', false],
+    ["src/pure/a/values.ts", 'import "./b.js";', false],
     ["other/a.ts", "", false],
   ])("%s with %s is allowed: %s", (path, text, allowed) => {
     expect(forbiddenImports([source(text, path)], table)).toHaveLength(allowed ? 0 : 1);

@@ -130,6 +130,10 @@ export class ByteReader {
     return value;
   }
 
+  flag(): boolean {
+    return this.oneOf([false, true]);
+  }
+
   texts(): string[] {
     return this.list(() => this.sharedText());
   }

@@ -32,6 +32,12 @@ export class ByteWriter {
     this.#bytes[this.#length++] = value;
   }
 
+  /** Sets bits in the byte that was written last. */
+  addFlags(flags: number): void {
+    const at = this.#length - 1;
+    this.#bytes[at] = (this.#bytes[at] ?? 0) | flags;
+  }
+
   /** Throws `FatalError` `invalid_command` unless the value is a safe integer from 0 up. */
   varint(value: number): void {
     this.#reserve(8);

@@ -13,13 +13,6 @@
  */
 import type { ByteReader } from "../../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import {
-  readFlag,
-  readJobSource,
-  readSettings,
-  writeJobSource,
-  writeSettings,
-} from "../../commands/codec/consumer-values.js";
 import type { SessionOwner } from "../effects.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import {
@@ -33,6 +26,7 @@ import {
   type StateRecord,
 } from "../records/records.js";
 import type { ConsumerState, WaitingPull } from "./consumer-state.js";
+import { readJobSource, readSettings, writeJobSource, writeSettings } from "./consumer-values.js";
 import { type Consumer, JOB_STATES, type Range } from "./consumer-view.js";
 import { JobState, type JobTable, PAGE_JOBS } from "./job-table.js";
 
@@ -177,11 +171,11 @@ export function decodeConsumer(
   const made = { number, name: reader.text(), createdAtMs: reader.varint(), settings: readSettings(reader) };
   const consumer = create(made);
   consumer.revision = reader.varint();
-  consumer.isPaused = readFlag(reader);
+  consumer.isPaused = reader.flag();
   consumer.owner = readOwner(reader);
   consumer.downSinceMs = reader.varint();
   consumer.lostAtMs = reader.varint();
-  if (readFlag(reader)) consumer.note(reader.text(), reader.varint());
+  if (reader.flag()) consumer.note(reader.text(), reader.varint());
   for (const place of PLACES) consumer[place] = reader.varint();
   consumer.letters.cursor = reader.varint();
   consumer.letters.redrivenThrough = reader.varint();
@@ -215,7 +209,7 @@ function readAside(reader: ByteReader, consumer: ConsumerState): void {
   const { letters, table } = consumer;
   const readRange = (): Range => ({ after: reader.varint(), through: reader.varint() });
   for (const time of TIMES) consumer[time] = reader.varint();
-  letters.isDoomed = readFlag(reader);
+  letters.isDoomed = reader.flag();
   for (const range of reader.list(readRange)) letters.settled.push(range);
   reader.list(() => letters.late.set(reader.varint(), { lease: reader.varint(), ...readRange() }));
   consumer.expect(consumer.probeAtMs);

@@ -7,17 +7,17 @@
  */
 import { ALL_RIGHTS, type Rights } from "../../access/rights.js";
 import type { AccessRules } from "../../access/rules.js";
+import { limits } from "../../limits/limits.js";
+import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../topic-names/topic-name.js";
+import { bodyBytes, type Lease, leaseOf, type SessionOwner, type StoredMessage } from "../effects.js";
+import { COSTS } from "../footprint.js";
 import {
   type ConsumerSettings,
   type FillCommand,
   type JobSource,
   type LaneFill,
   SEEK_LATEST,
-} from "../../commands/command.js";
-import { limits } from "../../limits/limits.js";
-import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../topic-names/topic-name.js";
-import { bodyBytes, type Lease, leaseOf, type SessionOwner, type StoredMessage } from "../effects.js";
-import { COSTS } from "../footprint.js";
+} from "./commands.js";
 import {
   type Consumer,
   type ConsumerCounts,

@@ -2,10 +2,10 @@
 import { ADMINS, type Login } from "../../access/model.js";
 import type { Rights } from "../../access/rights.js";
 import type { AccessRules } from "../../access/rules.js";
-import type { ConsumerSettings, JobSource } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
 import { CLIENTS_PREFIX, DEAD_PREFIX, isConsumerName, isTopicFilter } from "../../topic-names/topic-name.js";
 import type { SessionOwner } from "../effects.js";
+import type { ConsumerSettings, JobSource } from "./commands.js";
 
 /**
  * The order is part of the stored format. A "resting" job waits for its next attempt, a "dying" one for its dead letter to be written,

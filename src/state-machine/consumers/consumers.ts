@@ -8,12 +8,12 @@ import { TopicTrie } from "../../topic-names/topic-trie.js";
 import { SET_ASIDE_SINCE } from "../behaviour.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner, StoredMessage, TopicRef } from "../effects.js";
-import { consumerCost } from "../footprint.js";
 import type { BacklogHold } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { writeAllOf, writeChangesOf } from "./consumer-records.js";
 import { ConsumerState } from "./consumer-state.js";
 import type { Consumer, Job } from "./consumer-view.js";
+import { consumerCost } from "./costs.js";
 import { expire } from "./job-outcomes.js";
 
 /** The cache of consumers by topic is cleared at this size. */

@@ -2,8 +2,8 @@
  * The jobs of one consumer, indexed by what may happen to each next. All indexes follow from the jobs, so only those are stored.
  * No step but a rebuild takes longer with a million jobs that wait.
  */
-import type { JobSource } from "../../commands/command.js";
 import { COSTS, textCost } from "../footprint.js";
+import type { JobSource } from "./commands.js";
 import type { Job } from "./consumer-view.js";
 import { JobHeap } from "./job-heap.js";
 

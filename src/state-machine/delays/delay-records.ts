@@ -9,11 +9,12 @@
  * a fraction of the room of its objects.
  */
 import type { Login } from "../../access/model.js";
-import { readLogin, writeLogin } from "../../commands/codec/access.js";
 import { ByteReader } from "../../commands/codec/byte-reader.js";
 import { ByteWriter } from "../../commands/codec/byte-writer.js";
-import { type DelayCommand, NO_PROPERTIES, type OutgoingMessage } from "../../commands/command.js";
+import { readLogin, writeLogin } from "../access/codec.js";
 import { openRecord, RECORD_VERSION } from "../records/records.js";
+import { NO_PROPERTIES, type OutgoingMessage } from "../topics/commands.js";
+import type { DelayCommand } from "./commands.js";
 
 /** The part of a delayed publish that is needed only when it is due. */
 export interface DelayBody

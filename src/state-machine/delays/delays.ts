@@ -2,11 +2,12 @@
 
 import { ownedCopy, packed, unpacked } from "../../commands/codec/owned-copy.js";
 import { DueTimes } from "../due-times.js";
-import { delayCost, delayedTopicCost, INLINE_BYTES_MAX } from "../footprint.js";
+import { INLINE_BYTES_MAX } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, numberOf, recordKey, type StateRecord } from "../records/records.js";
 import type { Topics } from "../topics/topics.js";
+import { delayCost, delayedTopicCost } from "./costs.js";
 import {
   type DelayBody,
   type DelayRecord,
@@ -18,7 +19,7 @@ import {
 } from "./delay-records.js";
 import type { DelayedView } from "./delay-view.js";
 
-export const DELAY_PREFIX = "d/";
+const DELAY_PREFIX = "d/";
 const NEXT_NUMBER_KEY = recordKey("d", 0);
 
 /** A replacement may pass the quota by this factor, so that a renewal with a longer payload is not refused. */
@@ -205,12 +206,13 @@ export class Delays {
     for (const waiting of this.all()) writeWaiting(out, waiting);
   }
 
-  /** Takes the records that `writeChanges` wrote, in any order. Throws `FatalError` `store_corrupt`. */
-  load({ key, value }: StateRecord): void {
+  /** See `Loader.take`. */
+  take({ key, value }: StateRecord): boolean {
+    if (!key.startsWith(DELAY_PREFIX)) return false;
     if (key === NEXT_NUMBER_KEY) {
       this.#nextNumber = decodeNextNumber(value);
       this.#storedNextNumber = this.#nextNumber;
-      return;
+      return true;
     }
     const record = decodeDelay(value);
     if (this.find(record.topic, record.key) !== undefined)
@@ -218,6 +220,7 @@ export class Delays {
     const waiting = new Waiting(numberOf("d", key), record, decodeBody(record.body, 0));
     waiting.isStored = true;
     this.#add(waiting);
+    return true;
   }
 
   /** After the last record. Throws `FatalError` `store_corrupt`. */

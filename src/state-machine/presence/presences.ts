@@ -6,7 +6,7 @@
  */
 import type { ByteReader } from "../../commands/codec/byte-reader.js";
 import { DueTimes } from "../due-times.js";
-import type { SessionOwner } from "../effects.js";
+import { nodeOf, type SessionOwner } from "../effects.js";
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import {
@@ -17,8 +17,9 @@ import {
   recordKey,
   type StateRecord,
 } from "../records/records.js";
+import type { Session } from "../sessions/session-view.js";
 
-export const PRESENCE_PREFIX = "v/";
+const PRESENCE_PREFIX = "v/";
 const CLIENTS_NUMBER = 0;
 
 /** One connection. `hold` is unique within its process. */
@@ -101,6 +102,13 @@ export class Presences {
     this.#changed.set(CLIENTS_NUMBER, null);
   }
 
+  /** Must be called while the session has the connection that comes (`reason` is `null`) or goes. */
+  noteClient({ clientId, login, owner, isKept }: Session, reason: string | null, makesTopic = false): void {
+    if (!this.#announcesClients || owner === null) return;
+    const node = nodeOf(owner.node);
+    this.clientEvents.push({ clientId, user: login.user, node, reason, isPassing: !isKept, makesTopic });
+  }
+
   byTopic(topic: string): Presence | undefined {
     return this.#byTopic.get(topic);
   }
@@ -174,13 +182,21 @@ export class Presences {
     for (const presence of this.all()) writePresence(out, presence);
   }
 
-  /** Throws `FatalError` `store_corrupt` or `store_version`. */
-  load({ key, value }: StateRecord): void {
+  /** See `Loader.take`. */
+  take({ key, value }: StateRecord): boolean {
+    if (!key.startsWith(PRESENCE_PREFIX)) return false;
     const number = numberOf("v", key);
     const reader = openRecord(value);
     if (number === CLIENTS_NUMBER) this.#announcesClients = true;
     else this.#loadPresence(number, reader);
     reader.end();
+    return true;
+  }
+
+  /** After the last record. Throws `FatalError` `store_corrupt`. */
+  loaded(nextSource: number): void {
+    for (const { number } of this.all())
+      if (number >= nextSource) throw corrupt("a presence is newer than the state");
   }
 
   #loadPresence(number: number, reader: ByteReader): void {

@@ -1,6 +1,6 @@
 /** A session's progress with one source, including acknowledgements that arrived out of order. */
 import { firstIndex } from "../../../common/search.js";
-import type { SubscriptionOptions } from "../../commands/command.js";
+import type { SubscriptionOptions } from "./commands.js";
 import type { DeliveryState, RetainedPass } from "./session-view.js";
 
 const NONE: readonly number[] = Object.freeze([]);

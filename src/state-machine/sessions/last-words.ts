@@ -1,9 +1,3 @@
-/**
- * The connections that the cluster has ended while their node may still have publishes of them on the way. Those count, unless they
- * would overtake the connection's will or a publish of the client's next connection. Since behaviour 7.
- *
- *     l/<session>/<epoch>   session epoch clientId endsAtMs willTopic
- */
 import { DueTimes } from "../due-times.js";
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";

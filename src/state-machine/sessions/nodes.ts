@@ -1,12 +1,6 @@
-/**
- * The replicated state of each node: its current incarnation, MQTT address and connections (`Nodes`), and its last applied
- * proposal (`Origins`). A node counts as up until a command says otherwise. Edges come and go in numbers, so they
- * are known only from their admission until they are declared down.
- */
 import { type Applied, isEdge, type SessionOwner } from "../effects.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { encodeOrigin, type OriginRecord } from "../records/records.js";
-import { encodeNode, type NodeRecord } from "./session-records.js";
+import { encodeNode, encodeOrigin, type NodeRecord, type OriginRecord } from "./session-records.js";
 import type { SessionState } from "./session-state.js";
 
 export const NODE_PREFIX = "n/";

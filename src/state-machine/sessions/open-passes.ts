@@ -6,7 +6,7 @@ import { firstIndex } from "../../../common/search.js";
 import { limits } from "../../limits/limits.js";
 import { filterMatches } from "../../topic-names/topic-name.js";
 import { clientNumberOf, type StoredMessage } from "../effects.js";
-import { passCost } from "../footprint.js";
+import { passCost } from "./costs.js";
 import type { PassProgress } from "./delivery-progress.js";
 import { CHANGED_PROGRESS, type SessionState } from "./session-state.js";
 import type { Sessions } from "./sessions.js";

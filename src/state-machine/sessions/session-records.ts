@@ -14,19 +14,20 @@
  *
  * Version 5 has a login before the subscriptions, `flag [count part...]` after each subscription and option, and a flag before `inflight`.
  */
-import { readLogin, writeLogin } from "../../commands/codec/access.js";
 import type { ByteReader } from "../../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import { readExchange, writeExchange } from "../../commands/codec/open-exchange.js";
-import type { OpenExchange, SubscriptionOptions, Will } from "../../commands/command.js";
+import { readLogin, writeLogin } from "../access/codec.js";
 import {
   openRecord,
   RECORD_VERSION,
   RECORD_VERSION_ACCESS,
   RECORD_VERSION_GONE,
   RECORD_VERSION_INFLIGHT,
+  RECORD_VERSION_LATE,
 } from "../records/records.js";
+import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
 import { DeliveryProgress, PassProgress } from "./delivery-progress.js";
+import { readExchange, writeExchange } from "./open-exchange.js";
 import { ownedWill, SessionState } from "./session-state.js";
 import { StoredSubscription, termsOf } from "./subscription.js";
 
@@ -341,4 +342,25 @@ function flagsOf(reader: ByteReader, known: number): number {
 function qosOf(reader: ByteReader, value: number): 0 | 1 | 2 {
   if (value !== 0 && value !== 1 && value !== 2) throw reader.malformed("no such QoS");
   return value;
+}
+
+/** How far an origin's proposals are applied. */
+export interface OriginRecord {
+  readonly incarnation: number;
+  readonly sequence: number;
+  /** See `Deadline`. */
+  readonly isLate?: true;
+}
+
+export function encodeOrigin(writer: ByteWriter, record: OriginRecord): void {
+  writer.byte(record.isLate ? RECORD_VERSION_LATE : RECORD_VERSION);
+  writer.varint(record.incarnation);
+  writer.varint(record.sequence);
+}
+
+export function decodeOrigin(value: Uint8Array): OriginRecord {
+  const reader = openRecord(value, RECORD_VERSION_LATE);
+  const record = { incarnation: reader.varint(), sequence: reader.varint() };
+  reader.end();
+  return value[0] === RECORD_VERSION_LATE ? { ...record, isLate: true } : record;
 }

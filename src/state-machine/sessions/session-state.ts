@@ -4,8 +4,9 @@
  */
 import { type Login, OPEN_LOGIN } from "../../access/model.js";
 import { ownedCopy } from "../../commands/codec/owned-copy.js";
-import { NO_PROPERTIES, type OpenExchange, type Will } from "../../commands/command.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
+import { NO_PROPERTIES } from "../topics/commands.js";
+import type { OpenExchange, Will } from "./commands.js";
 import { DeliveryProgress, type PassProgress } from "./delivery-progress.js";
 import type { Membership, Session } from "./session-view.js";
 import type { StoredSubscription } from "./subscription.js";

@@ -3,8 +3,8 @@
  * is applied.
  */
 import type { Login } from "../../access/model.js";
-import type { OpenExchange, SubscriptionOptions, Will } from "../../commands/command.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
+import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
 
 /** A subscription that matches the positions above `since`, up to `until`. */
 export interface SessionSubscription extends SubscriptionOptions {

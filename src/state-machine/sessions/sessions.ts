@@ -5,13 +5,13 @@
 
 import { firstIndex } from "../../../common/search.js";
 import type { Login } from "../../access/model.js";
-import type { Will } from "../../commands/command.js";
 import { DueTimes } from "../due-times.js";
-import { passCost, sessionCost, subscriptionsCost, willCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, recordKey } from "../records/records.js";
 import type { Topics } from "../topics/topics.js";
+import type { Will } from "./commands.js";
+import { passCost, sessionCost, subscriptionsCost, willCost } from "./costs.js";
 import { encodeProgress, encodeSession } from "./session-records.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, IS_OVER, IS_STORED, SessionState } from "./session-state.js";
 import type { StoredSubscription } from "./subscription.js";

@@ -1,6 +1,6 @@
 /** The compact form of stored subscriptions. They far outnumber sessions and mostly have equal options, so they share those. */
 import { areSameParts } from "../../access/filters.js";
-import type { SubscriptionOptions } from "../../commands/command.js";
+import type { SubscriptionOptions } from "./commands.js";
 import type { SessionSubscription } from "./session-view.js";
 
 /** A subscription's options without its filter; many subscriptions share one object. */

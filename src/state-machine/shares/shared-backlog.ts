@@ -1,7 +1,3 @@
-/**
- * A share's unassigned messages in position order. New messages go to the end; those returned by a member land near the front. Each
- * chunk is one record, so a checkpoint writes only the chunks that changed.
- */
 import type { RecordBatch } from "../records/record-batch.js";
 import { encodeWaiting } from "./shared-records.js";
 

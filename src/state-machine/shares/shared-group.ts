@@ -1,8 +1,7 @@
-/** One shared subscription (MQTT 5.0, 4.8.2): its members and its backlog. A message is held by one member at a time, or waits. */
-import type { SubscriptionOptions } from "../../commands/command.js";
 import type { EffectList, StoredMessage } from "../effects.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey } from "../records/records.js";
+import type { SubscriptionOptions } from "../sessions/commands.js";
 import type { SessionState } from "../sessions/session-state.js";
 import { SharedBacklog, type Waiting } from "./shared-backlog.js";
 import { SharedMember, SharedRing } from "./shared-member.js";

@@ -3,7 +3,6 @@
  * envelope, so that a member is not assigned messages just before it leaves.
  */
 
-import type { SessionProgress, SubscriptionOptions } from "../../commands/command.js";
 import { levelFor } from "../../limits/limits.js";
 import { TopicTrie } from "../../topic-names/topic-trie.js";
 import { FAIR_SHARES_SINCE, SHARE_WINDOWS_SINCE } from "../behaviour.js";
@@ -11,6 +10,7 @@ import type { EffectList, StoredMessage, TopicRef } from "../effects.js";
 import { COSTS } from "../footprint.js";
 import type { BacklogHold } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
+import type { SessionProgress, SubscriptionOptions } from "../sessions/commands.js";
 import type { SessionState } from "../sessions/session-state.js";
 import type { SessionSubscription } from "../sessions/session-view.js";
 import { SharedGroup, type SharedTally } from "./shared-group.js";

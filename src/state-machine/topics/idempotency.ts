@@ -1,13 +1,9 @@
-/**
- * Idempotency keys with the first answer each got, so that a repeated request is answered and not done again. They age by
- * the log's time. A full table forgets the oldest key of the user that has most, alike on every node.
- */
-
 import { COSTS, keyCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { encodeIdempotency, type IdempotencyRecord, recordKey } from "../records/records.js";
+import { recordKey } from "../records/records.js";
 import { KeyQueues } from "./key-queues.js";
+import { encodeIdempotency, type IdempotencyRecord } from "./topic-records.js";
 
 /** Bounds the pause after a long silence; further keys expire with later envelopes. */
 const EXPIRED_PER_ENVELOPE_MAX = 512;

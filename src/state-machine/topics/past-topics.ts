@@ -1,17 +1,7 @@
-/**
- * Topics that ended. They are remembered so that a returning name never reuses an offset and a returning reader learns of the gap.
- * Only the latest are kept by name; older ones fold into one highest offset and position, which bounds the memory.
- */
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import {
-  decodePast,
-  encodePast,
-  numberOf,
-  type PastTopic,
-  recordKey,
-  type StateRecord,
-} from "../records/records.js";
+import { numberOf, recordKey, type StateRecord } from "../records/records.js";
+import { decodePast, encodePast, type PastTopic } from "./topic-records.js";
 import { TopicTree } from "./topic-tree.js";
 
 /** Ended topics kept by name, about 350 bytes each. The number decides results, so it must be equal on all nodes. */

@@ -1,9 +1,9 @@
 /** The compact form of a retained message. It holds no view: that would keep a whole log entry in memory. */
 import { ownedCopy, packed, unpacked } from "../../commands/codec/owned-copy.js";
-import { NO_PROPERTIES } from "../../commands/command.js";
 import type { StoredMessage, TopicRef } from "../effects.js";
 import { INLINE_BYTES_MAX, type Sized } from "../footprint.js";
-import type { RetainedRecord } from "../records/records.js";
+import { NO_PROPERTIES } from "./commands.js";
+import type { RetainedRecord } from "./topic-records.js";
 
 export class RetainedMessage implements StoredMessage {
   /** While the state is loaded, the name is filled in once the topics are there. */

@@ -9,8 +9,9 @@ import { bodyBytes, type StoredMessage } from "../effects.js";
 import { retainedCost, retainedOutside, type Sized, treeCostMax } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { encodeRetained, recordKey } from "../records/records.js";
+import { recordKey } from "../records/records.js";
 import { RetainedMessage } from "./retained-message.js";
+import { encodeRetained } from "./topic-records.js";
 import { TopicTree } from "./topic-tree.js";
 
 /** A look-up in a trie of filters takes about as long as so many steps in the tree of topics. */

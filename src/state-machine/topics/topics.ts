@@ -4,20 +4,13 @@
  */
 
 import { firstIndex, firstIndexFrom } from "../../../common/search.js";
-import type { Retention } from "../../commands/command.js";
 import type { TopicRef } from "../effects.js";
 import { newTopicCost, topicCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import {
-  corrupt,
-  decodeTopic,
-  encodeTopic,
-  numberOf,
-  recordKey,
-  type StateRecord,
-  type TopicRecord,
-} from "../records/records.js";
+import { corrupt, numberOf, recordKey, type StateRecord } from "../records/records.js";
+import type { Retention } from "./commands.js";
+import { decodeTopic, encodeTopic, type TopicRecord } from "./topic-records.js";
 
 /** The read-only view of a topic, valid between two envelopes. */
 export interface Topic extends TopicRef {

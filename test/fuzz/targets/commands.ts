@@ -3,9 +3,9 @@
  * encoded and decoded again; and it can be applied: one that could not would stop every node of the group, at every start.
  */
 
-import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
 import type { Envelope } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
 import { FatalError } from "../../../src/errors.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { Machine } from "../../../src/state-machine/machine.js";

@@ -97,7 +97,7 @@ export const FEED: readonly Mutant[] = [
     nodes: 1,
     conditions: withEdges(),
     edits: edit(
-      "dist/src/state-machine/commands/node-commands.js",
+      "dist/src/state-machine/sessions/rules/node-commands.js",
       "state.origins.forget(command.node);",
       "",
     ),

@@ -252,7 +252,7 @@ const BROKER: readonly Mutant[] = [
     rule: "reliability 9",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/commands/publish.js`,
+      `${MACHINE}/topics/rules/publish.js`,
       "const first = state.idempotency.find(topic.id, idempotency.key, state.timeMs);",
       "const first = undefined;",
     ),
@@ -328,7 +328,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 8",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/commands/publish.js`,
+      `${MACHINE}/topics/rules/publish.js`,
       "if (session.incoming.has(receipt.packetId))\n        return DONE;",
       "",
     ),
@@ -339,7 +339,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 7 and 12: nothing is forgotten before its PUBACK",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/commands/session-commands.js`,
+      `${MACHINE}/sessions/rules/session-commands.js`,
       "session.live.take({ through,",
       "session.live.take({ through: Math.max(through, session.sentThrough),",
     ),
@@ -369,7 +369,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 12: session-present tells the truth",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/commands/session-commands.js`,
+      `${MACHINE}/sessions/rules/session-commands.js`,
       "present: present !== undefined }",
       "present: false }",
     ),
@@ -379,7 +379,7 @@ const SESSIONS: readonly Mutant[] = [
     name: "sessions: a session does not end when its time is over",
     rule: "MQTT 5.0, 3.1.2.11.2",
     nodes: 1,
-    edits: edit(`${MACHINE}/commands/session-lifecycle.js`, "after(session.expirySeconds)", "0"),
+    edits: edit(`${MACHINE}/sessions/rules/session-lifecycle.js`, "after(session.expirySeconds)", "0"),
     conditions: ROAMERS,
     shows: /is there as|is due, and is not published/,
   },
@@ -398,7 +398,11 @@ const SESSIONS: readonly Mutant[] = [
     name: "sessions: the will of a client that said goodbye is published",
     rule: "reliability 12; MQTT-3.14.4-3",
     nodes: 1,
-    edits: edit(`${MACHINE}/commands/session-commands.js`, "if (!command.withWill)", "if (command === null)"),
+    edits: edit(
+      `${MACHINE}/sessions/rules/session-commands.js`,
+      "if (!command.withWill)",
+      "if (command === null)",
+    ),
     shows: /goodbye|is published, and is not due/,
   },
   {
@@ -406,7 +410,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "reliability 12: wills of a dead node's clients",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/commands/node-commands.js`,
+      `${MACHINE}/sessions/rules/node-commands.js`,
       'for (const session of sessions)\n        displace(state, session, "node_down", effects);\n    loseConnections(state, sessions, effects);',
       "",
     ),
@@ -417,7 +421,7 @@ const SESSIONS: readonly Mutant[] = [
     rule: "MQTT-3.3.1-9",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/commands/subscription-commands.js`,
+      `${MACHINE}/sessions/rules/subscription-commands.js`,
       "if (this.#asking.size > 0)\n            this.#addPass();",
       "",
     ),
@@ -475,7 +479,7 @@ const ACCESS: readonly Mutant[] = [
     name: "access: a member that lost the right keeps its share",
     rule: "docs/access.md: a revocation ends the subscriptions that it forbids",
     nodes: 3,
-    edits: edit(`${MACHINE}/commands/subscription-commands.js`, "change.toggleShare(it);", ";"),
+    edits: edit(`${MACHINE}/sessions/rules/subscription-commands.js`, "change.toggleShare(it);", ";"),
     conditions: USERS,
     shows: /without the right|of its share/,
   },
@@ -483,7 +487,7 @@ const ACCESS: readonly Mutant[] = [
     name: "access: a publish is not checked where it is applied",
     rule: "ARCHITECTURE: the machine checks a right again if the rules have changed",
     nodes: 3,
-    edits: edit(`${MACHINE}/commands/apply-command.js`, "actor.revision === access.revision", "true"),
+    edits: edit(`${MACHINE}/apply-command.js`, "actor.revision === access.revision", "true"),
     conditions: USERS,
     shows: /stored without the right/,
   },
@@ -491,7 +495,11 @@ const ACCESS: readonly Mutant[] = [
     name: "access: a will is not checked when it is published",
     rule: "docs/access.md: a will needs the right when it is published",
     nodes: 3,
-    edits: edit(`${MACHINE}/commands/session-lifecycle.js`, ".mayWrite(will.topic, session.clientId)", ""),
+    edits: edit(
+      `${MACHINE}/sessions/rules/session-lifecycle.js`,
+      ".mayWrite(will.topic, session.clientId)",
+      "",
+    ),
     conditions: USERS,
     shows: /is published, and is not due/,
   },
@@ -526,7 +534,11 @@ const UPKEEP: readonly Mutant[] = [
     rule: "ARCHITECTURE: a topic ends when nothing of it is left",
     nodes: 3,
     conditions: EMPTIED,
-    edits: edit(`${MACHINE}/commands/topic-commands.js`, " || topic.newestPosition !== newestPosition", ""),
+    edits: edit(
+      `${MACHINE}/topics/rules/topic-commands.js`,
+      " || topic.newestPosition !== newestPosition",
+      "",
+    ),
     shows: /ends .* after something was published/,
   },
   {
@@ -534,7 +546,7 @@ const UPKEEP: readonly Mutant[] = [
     rule: "ARCHITECTURE: offsets go on where a name comes back",
     nodes: 1,
     conditions: EMPTIED,
-    edits: edit(`${MACHINE}/commands/topic-commands.js`, "state.pastTopics.firstOffsetOf(name)", "0"),
+    edits: edit(`${MACHINE}/topics/rules/topic-commands.js`, "state.pastTopics.firstOffsetOf(name)", "0"),
     shows: /offset \d+ was due/,
   },
 ];

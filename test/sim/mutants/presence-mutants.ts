@@ -3,7 +3,7 @@ import { edit, type Mutant, withTabs } from "./mutant.js";
 
 const MACHINE = "dist/src/state-machine";
 const TABLE = `${MACHINE}/presence/presences.js`;
-const NODE_COMMANDS = `${MACHINE}/commands/node-commands.js`;
+const NODE_COMMANDS = `${MACHINE}/sessions/rules/node-commands.js`;
 const SERVICE = "dist/src/presence/presences.js";
 const NOT_OUTLIVED = "no presence outlives its connections";
 const HELD = "a live holder at a connected node is present";
@@ -50,7 +50,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: NOT_OUTLIVED,
     nodes: 1,
     conditions: withTabs(),
-    edits: edit(`${MACHINE}/machine.js`, "presences.nextDueMs()", "0"),
+    edits: edit(`${MACHINE}/presence/rules/feature.js`, "presences.nextDueMs()", "0"),
     shows: /outlives its connections/,
   },
   {
@@ -90,7 +90,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: "several tabs are one presence",
     nodes: 1,
     conditions: withTabs(),
-    edits: edit(`${MACHINE}/commands/presence-commands.js`, "present === undefined ||", "true ||"),
+    edits: edit(`${MACHINE}/presence/rules/presence-commands.js`, "present === undefined ||", "true ||"),
     shows: /arrives twice in a row/,
   },
   {
@@ -126,7 +126,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: AGREES,
     nodes: 1,
     conditions: ANNOUNCED,
-    edits: edit(NODE_COMMANDS, 'noteClient(state, session, "node_down");', ";"),
+    edits: edit(NODE_COMMANDS, 'state.presences.noteClient(session, "node_down");', ";"),
     shows: /are retained where|comes twice in a row/,
   },
   {
@@ -135,9 +135,9 @@ export const PRESENCE: readonly Mutant[] = [
     nodes: 1,
     conditions: ANNOUNCED,
     edits: edit(
-      `${MACHINE}/commands/session-lifecycle.js`,
-      "noteClient(state, session, DEPARTURES[reason]);",
-      'if (reason !== "taken_over") noteClient(state, session, DEPARTURES[reason]);',
+      `${MACHINE}/sessions/rules/session-lifecycle.js`,
+      "state.presences.noteClient(session, DEPARTURES[reason]);",
+      'if (reason !== "taken_over") state.presences.noteClient(session, DEPARTURES[reason]);',
     ),
     shows: /comes twice in a row/,
   },
@@ -146,7 +146,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: AGREES,
     nodes: 1,
     conditions: ANNOUNCED,
-    edits: edit(`${MACHINE}/commands/presence-commands.js`, "retained.delete(topic.id);", ";"),
+    edits: edit(`${MACHINE}/presence/rules/presence-commands.js`, "retained.delete(topic.id);", ";"),
     shows: /are retained where/,
   },
 ];

@@ -99,7 +99,7 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a dead letter is written in the entry that moves the cursor",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${MACHINE}/commands/consumer-commands.js`, "consumer.table.remove(job);", ""),
+    edits: edit(`${MACHINE}/consumers/rules/consumer-commands.js`, "consumer.table.remove(job);", ""),
     shows: /one too many|no true dead letter|out of order/,
   },
   {
@@ -163,8 +163,8 @@ const PUSHES: readonly Mutant[] = [
     nodes: 3,
     conditions: consuming(),
     edits: edit(
-      `${MACHINE}/commands/consumer-commands.js`,
-      "consumer.disown();\n            consumer.owner = origin;",
+      `${MACHINE}/consumers/rules/consumer-commands.js`,
+      "consumer.disown();\n    consumer.owner = origin;",
       "for (const job of consumer.open) job.attempt += 1; consumer.disown(); consumer.owner = origin;",
     ),
     shows: /as attempt/,
@@ -210,7 +210,7 @@ const DELAYS: readonly Mutant[] = [
     nodes: 1,
     conditions: delaying(),
     edits: edit(
-      `${MACHINE}/commands/delay-commands.js`,
+      `${MACHINE}/delays/rules/delay-commands.js`,
       "delays.takeDue(state.timeMs)",
       "delays.takeDue(state.timeMs + 20)",
     ),
@@ -245,7 +245,7 @@ const DELAYS: readonly Mutant[] = [
     rule: "a delayed message is published when it is due",
     nodes: 1,
     conditions: delaying(),
-    edits: edit(`${MACHINE}/machine.js`, "delays.nextDueMs()", "0"),
+    edits: edit(`${MACHINE}/delays/rules/feature.js`, "delays.nextDueMs()", "0"),
     shows: /comes by itself/,
   },
   {
@@ -254,7 +254,7 @@ const DELAYS: readonly Mutant[] = [
     nodes: 1,
     conditions: delaying({ hasUsers: true }),
     edits: edit(
-      `${MACHINE}/commands/delay-commands.js`,
+      `${MACHINE}/delays/rules/delay-commands.js`,
       "!state.access.rightsOf(login, clientId).mayWrite(topic, clientId)",
       "false",
     ),

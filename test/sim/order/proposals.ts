@@ -1,6 +1,7 @@
 /** When each batch was first handed on by its node, in true time. The log does not tell that, and the rules of order and time need it. */
-import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+
 import type { Envelope } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
 import type { Serving } from "../../../src/node/serving.js";
 import { DEADLINES_SINCE } from "../../../src/state-machine/behaviour.js";
 import { intercept } from "../life.js";

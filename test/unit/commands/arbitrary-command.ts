@@ -1,7 +1,5 @@
 /** Random commands and envelopes for property tests. */
 import fc from "fast-check";
-import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
 import type {
   Acknowledgement,
   Command,
@@ -11,9 +9,12 @@ import type {
   SessionCommand,
   SessionProgress,
   SubscriptionOptions,
+  TickCommand,
   Will,
 } from "../../../src/commands/command.js";
 import { ACK_OUTCOMES, ENDPOINT_STATES } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 
 const safeNumber = fc.maxSafeNat();
@@ -93,7 +94,7 @@ const progress: fc.Arbitrary<SessionProgress> = fc.record({
   done: positions,
 });
 
-const sessionCommand: fc.Arbitrary<SessionCommand> = fc.oneof(
+const sessionCommand: fc.Arbitrary<SessionCommand | TickCommand> = fc.oneof(
   fc.record({
     kind: fc.constant("open-session"),
     clientId: text,

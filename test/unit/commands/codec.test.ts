@@ -1,10 +1,10 @@
 /** The command codec: what goes in comes out, and bad bytes are one clear error. The bytes themselves: golden-envelopes.test.ts. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
-import { FORMAT_VERSION } from "../../../src/commands/codec/format.js";
 import type { Command, SessionProgress } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
+import { NEWEST_VERSION } from "../../../src/commands/envelope/format.js";
 import { anyEnvelope, codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.js";
 
 const PROGRESS: SessionProgress = {
@@ -219,7 +219,7 @@ describe("bad bytes", () => {
 
   it("a newer version asks for a newer release", () => {
     const bytes = Buffer.from(header);
-    bytes[0] = FORMAT_VERSION + 1;
+    bytes[0] = NEWEST_VERSION + 1;
     expect(codeOf(bytes)).toBe("command_version");
     expect(() => decodeEnvelope(bytes)).toThrow(/newer release/);
   });
@@ -229,7 +229,7 @@ describe("bad bytes", () => {
     const mutation = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
-        bytes[0] = FORMAT_VERSION;
+        bytes[0] = NEWEST_VERSION;
         expect(allowed).toContain(codeOf(bytes));
       }),
       { numRuns: 500 },

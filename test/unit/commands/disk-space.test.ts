@@ -1,7 +1,7 @@
 /** Which commands are taken while the disk is full: those that make room or end something. */
 import { describe, expect, test } from "vitest";
 import type { Command, OutgoingMessage, PublishCommand } from "../../../src/commands/command.js";
-import { needsRoom } from "../../../src/commands/disk-space.js";
+import { needsRoom } from "../../../src/state-machine/disk-space.js";
 import { delayOf } from "../state-machine/delay-script.js";
 import { open } from "../state-machine/session-script.js";
 import { publishOf } from "./arbitrary-command.js";

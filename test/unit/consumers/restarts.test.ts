@@ -1,7 +1,7 @@
 /** Random histories of consumers: a machine that is loaded from its records again and again decides as one that never stops. */
 import { expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
 import { ACK_OUTCOMES, type Command } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import { change, grant, revoke, user } from "../access/changes.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";

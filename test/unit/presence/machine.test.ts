@@ -1,7 +1,7 @@
 /** Presence and the announcements of clients in the state machine. Every step is followed by a restart from the records. */
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
 import type { Command } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
 import { limits } from "../../../src/limits/limits.js";
 import { change, grant, revoke, user } from "../access/changes.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";

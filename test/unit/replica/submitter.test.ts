@@ -1,7 +1,7 @@
 /** The proposer: batches while one is in flight, answers in order, refuses what is too much. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
 import type { Command } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
 import type { ErrorCode } from "../../../src/errors.js";
 import { Submitter, type SubmitterOptions } from "../../../src/replica/submitter.js";
 import type { Clock } from "../../../src/runtime/clock.js";

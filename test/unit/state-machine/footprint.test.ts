@@ -1,8 +1,8 @@
 /** The counted memory of the state, against the heap after a collection. */
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
 import type { Command } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";

@@ -4,7 +4,7 @@
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
 import type { CommandResult, Effect, StoredMessage } from "../../../src/state-machine/effects.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import type { Session } from "../../../src/state-machine/sessions/session-view.js";

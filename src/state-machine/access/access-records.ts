@@ -1,0 +1,144 @@
+/**
+ * The access rules as records, since behaviour 4. Each holds the changes that make its part again (codec.ts).
+ *
+ *     a            revision isClosed key
+ *     a/s/<name>   revision changes   of a user or a group: its record, limits and grants
+ *     a/i/<name>   revision changes   of an issuer
+ *     a/o/<name>   endsBefore untilMs count (cookie revision)...   a user's logouts, since behaviour 6
+ */
+
+import type { UserLogouts } from "../../access/logouts.js";
+import { type AccessChange, NO_LIMITS } from "../../access/model.js";
+import type { AccessRules } from "../../access/rules.js";
+import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import type { RecordBatch } from "../records/record-batch.js";
+import { corrupt, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
+import { readChanges, writeChanges } from "./codec.js";
+
+const HEAD = "a";
+const SUBJECT = "a/s/";
+const ISSUER = "a/i/";
+const LOGOUTS = "a/o/";
+
+export class AccessRecords {
+  readonly #rules: AccessRules;
+  /** Keys that the next checkpoint writes. */
+  readonly #changed = new Set<string>();
+
+  constructor(rules: AccessRules) {
+    this.#rules = rules;
+  }
+
+  touch(change: AccessChange): void {
+    this.#changed.add(HEAD).add(keyOf(change));
+  }
+
+  touchLogouts(user: string): void {
+    this.#changed.add(HEAD).add(LOGOUTS + user);
+  }
+
+  writeChanges(out: RecordBatch): void {
+    for (const key of this.#changed) this.#write(out, key);
+    this.#changed.clear();
+  }
+
+  writeAll(out: RecordBatch): void {
+    if (this.#rules.revision > 0) this.#write(out, HEAD);
+    for (const name of this.#rules.subjects()) this.#write(out, SUBJECT + name);
+    for (const { name } of this.#rules.issuers()) this.#write(out, ISSUER + name);
+    for (const user of this.#rules.logouts.users()) this.#write(out, LOGOUTS + user);
+  }
+
+  /** Loads an access record; returns false for any other record. */
+  take({ key, value }: StateRecord): boolean {
+    if (key.startsWith(LOGOUTS)) {
+      this.#rules.logouts.set(key.slice(LOGOUTS.length), readLogouts(openRecord(value)));
+      return true;
+    }
+    if (key !== HEAD && !key.startsWith(SUBJECT) && !key.startsWith(ISSUER)) return false;
+    const rules = this.#rules;
+    const reader = openRecord(value);
+    const revision = reader.varint();
+    if (key === HEAD) {
+      rules.revision = revision;
+      if (reader.byte() !== 0) rules.isClosed = true;
+      rules.key = reader.text();
+    } else for (const change of readChanges(reader)) this.#load(key, change, revision);
+    reader.end();
+    return true;
+  }
+
+  #load(key: string, change: AccessChange, revision: number): void {
+    if (keyOf(change) !== key) throw corrupt("an access rule stands under another name");
+    if (change.op === "add-user") this.#rules.loadUser(change, revision);
+    else this.#rules.change(change, revision);
+  }
+
+  #write(out: RecordBatch, key: string): void {
+    if (key.startsWith(LOGOUTS)) {
+      writeLogouts(out, key, this.#rules.logouts.of(key.slice(LOGOUTS.length)));
+      return;
+    }
+    const { writer } = out;
+    const part = key === HEAD ? null : this.#partAt(key);
+    if (part?.changes.length === 0) {
+      out.remove(key);
+      return;
+    }
+    writer.byte(RECORD_VERSION);
+    writer.varint((part ?? this.#rules).revision);
+    if (part === null) {
+      writer.byte(Number(this.#rules.isClosed));
+      writer.text(this.#rules.key);
+    } else writeChanges(writer, part.changes);
+    out.put(key);
+  }
+
+  #partAt(key: string): { readonly revision: number; readonly changes: readonly AccessChange[] } {
+    const name = key.slice(SUBJECT.length);
+    if (key.startsWith(ISSUER)) {
+      const issuer = this.#rules.issuer(name);
+      return {
+        revision: issuer?.revision ?? 0,
+        changes: issuer === undefined ? [] : [{ op: "set-issuer", ...issuer }],
+      };
+    }
+    const user = this.#rules.user(name);
+    const limits = this.#rules.limitsTo(name);
+    const changes = this.#rules.grantsTo(name).map((grant): AccessChange => ({ op: "grant", ...grant }));
+    if (user !== undefined) changes.push({ op: "add-user", ...user });
+    if (limits !== NO_LIMITS) changes.push({ op: "set-limits", to: name, limits });
+    return { revision: user?.revision ?? 0, changes };
+  }
+}
+
+function writeLogouts(out: RecordBatch, key: string, logouts: UserLogouts | undefined): void {
+  if (logouts === undefined) {
+    out.remove(key);
+    return;
+  }
+  const { writer } = out;
+  writer.byte(RECORD_VERSION);
+  writer.varint(logouts.endsBefore);
+  writer.varint(logouts.untilMs);
+  writer.varint(logouts.recent.length);
+  for (const { cookie, revision } of logouts.recent) {
+    writer.text(cookie);
+    writer.varint(revision);
+  }
+  out.put(key);
+}
+
+function readLogouts(reader: ByteReader): UserLogouts {
+  const endsBefore = reader.varint();
+  const untilMs = reader.varint();
+  const recent = reader.list(() => ({ cookie: reader.text(), revision: reader.varint() }));
+  reader.end();
+  return { recent, endsBefore, untilMs };
+}
+
+function keyOf(change: AccessChange): string {
+  if (change.op === "set-key") return HEAD;
+  const prefix = change.op === "set-issuer" || change.op === "remove-issuer" ? ISSUER : SUBJECT;
+  return prefix + ("to" in change ? change.to : change.name);
+}

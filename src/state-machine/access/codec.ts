@@ -1,0 +1,184 @@
+/**
+ * The bytes of access changes and logins, in commands (since version 5) and in the state's records. A change is led by its place in `OPS`.
+ *
+ *     change-access        count change...
+ *     log-out              user cookie expiresAtMs
+ *     add-user, set-user   flags name [password] [count group...]
+ *     grant, revoke        to right filter
+ *     set-limits           to connections subscriptions publishesPerSecond bytesPerSecond
+ *     set-issuer           name settings
+ *     the others           name, or key
+ *     login                proof user issuer revision count group...
+ *     actor                revision kind [login [cookie]]
+ */
+import {
+  type AccessChange,
+  LIMIT_NAMES,
+  type Login,
+  NO_LIMITS,
+  PROOFS,
+  type User,
+} from "../../access/model.js";
+import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import type { Actor, ChangeAccessCommand, LogOutCommand } from "./commands.js";
+
+const OPS = [
+  "add-user",
+  "set-user",
+  "remove-user",
+  "grant",
+  "revoke",
+  "set-limits",
+  "set-issuer",
+  "remove-issuer",
+  "set-key",
+] as const;
+const RIGHTS = ["read", "write"] as const;
+
+const HAS_PASSWORD = 1;
+const HAS_GROUPS = 2;
+const BLOCKS = 4;
+const UNBLOCKS = 8;
+
+type UserFields = Pick<User, "name"> & Partial<User>;
+
+export const CHANGE_ACCESS_CODEC: CommandCodec<ChangeAccessCommand> = {
+  code: [0x08],
+  write: (writer, { changes }) => writeChanges(writer, changes),
+  read: (reader) => ({ kind: "change-access", changes: readChanges(reader) }),
+};
+
+export const LOG_OUT_CODEC: CommandCodec<LogOutCommand> = {
+  code: [0x10],
+  write(writer, { user, cookie, expiresAtMs }) {
+    writer.text(user);
+    writer.text(cookie);
+    writer.varint(expiresAtMs);
+  },
+  read: (reader) => ({
+    kind: "log-out",
+    user: reader.text(),
+    cookie: reader.text(),
+    expiresAtMs: reader.varint(),
+  }),
+};
+
+export function writeChanges(writer: ByteWriter, changes: readonly AccessChange[]): void {
+  writer.varint(changes.length);
+  for (const change of changes) writeChange(writer, change);
+}
+
+export function readChanges(reader: ByteReader): AccessChange[] {
+  return reader.list(readChange);
+}
+
+function writeChange(writer: ByteWriter, change: AccessChange): void {
+  writer.byte(OPS.indexOf(change.op));
+  switch (change.op) {
+    case "add-user":
+    case "set-user":
+      writeUser(writer, change);
+      break;
+    case "grant":
+    case "revoke":
+      writer.text(change.to);
+      writer.byte(RIGHTS.indexOf(change.right));
+      writer.text(change.filter);
+      break;
+    case "set-limits":
+      writer.text(change.to);
+      for (const name of LIMIT_NAMES) writer.varint(change.limits[name]);
+      break;
+    case "set-issuer":
+      writer.text(change.name);
+      writer.text(change.settings);
+      break;
+    default:
+      writer.text(change.op === "set-key" ? change.key : change.name);
+  }
+}
+
+function readChange(reader: ByteReader): AccessChange {
+  const op = reader.oneOf(OPS);
+  switch (op) {
+    case "add-user":
+      return { op, password: "", groups: [], blocked: false, ...readUser(reader) };
+    case "set-user":
+      return { op, ...readUser(reader) };
+    case "grant":
+    case "revoke":
+      return { op, to: reader.sharedText(), right: reader.oneOf(RIGHTS), filter: reader.sharedText() };
+    case "set-limits": {
+      const to = reader.text();
+      const limits = { ...NO_LIMITS };
+      for (const name of LIMIT_NAMES) limits[name] = reader.varint();
+      return { op, to, limits };
+    }
+    case "set-issuer":
+      return { op, name: reader.text(), settings: reader.text() };
+    case "set-key":
+      return { op, key: reader.text() };
+    default:
+      return { op, name: reader.text() };
+  }
+}
+
+function writeUser(writer: ByteWriter, { name, password, groups, blocked }: UserFields): void {
+  let flags = (password === undefined ? 0 : HAS_PASSWORD) | (groups === undefined ? 0 : HAS_GROUPS);
+  if (blocked !== undefined) flags |= blocked ? BLOCKS : UNBLOCKS;
+  writer.byte(flags);
+  writer.text(name);
+  if (password !== undefined) writer.text(password);
+  if (groups !== undefined) writer.texts(groups);
+}
+
+function readUser(reader: ByteReader): UserFields {
+  const flags = reader.byte();
+  if (flags >= (BLOCKS | UNBLOCKS)) throw reader.malformed("unknown flag");
+  return {
+    name: reader.text(),
+    ...((flags & HAS_PASSWORD) !== 0 && { password: reader.text() }),
+    ...((flags & HAS_GROUPS) !== 0 && { groups: reader.texts() }),
+    ...(flags >= BLOCKS && { blocked: (flags & BLOCKS) !== 0 }),
+  };
+}
+
+export function writeLogin(writer: ByteWriter, { by, user, issuer, revision, groups }: Login): void {
+  writer.byte(PROOFS.indexOf(by));
+  writer.text(user);
+  writer.text(issuer);
+  writer.varint(revision);
+  writer.texts(groups);
+}
+
+export function readLogin(reader: ByteReader): Login {
+  return {
+    by: reader.oneOf(PROOFS),
+    user: reader.sharedText(),
+    issuer: reader.sharedText(),
+    revision: reader.varint(),
+    groups: reader.texts(),
+    expiresAtMs: 0,
+  };
+}
+
+const ACTOR_KINDS = ["session", "login", "cookie"] as const;
+
+export function writeActor(writer: ByteWriter, { revision, login }: Actor): void {
+  writer.varint(revision);
+  writer.byte(
+    ACTOR_KINDS.indexOf(login === null ? "session" : login.cookie === undefined ? "login" : "cookie"),
+  );
+  if (login !== null) writeLogin(writer, login);
+  if (login?.cookie !== undefined) writer.text(login.cookie);
+}
+
+export function readActor(reader: ByteReader): Actor {
+  const revision = reader.varint();
+  const kind = reader.oneOf(ACTOR_KINDS);
+  if (kind === "session") return { revision, login: null };
+  const login = readLogin(reader);
+  return { revision, login: kind === "cookie" ? { ...login, cookie: reader.text() } : login };
+}

@@ -1,0 +1,83 @@
+/** Changes of the access rules, and their effect on sessions, connected or away, at the same position of the stream. */
+
+import { addsRule, problemOfChange } from "../../../access/check.js";
+import type { AccessChange } from "../../../access/model.js";
+import type { AccessRules } from "../../../access/rules.js";
+import { limits } from "../../../limits/limits.js";
+import { ACCESS_SINCE } from "../../behaviour.js";
+import { fitConsumers } from "../../consumers/rules/consumer-changes.js";
+import { dropDelaysOf } from "../../delays/rules/delay-commands.js";
+import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import { displace, endSession, loseConnections } from "../../sessions/rules/session-lifecycle.js";
+import { fitToRights } from "../../sessions/rules/subscription-commands.js";
+import type { SessionState } from "../../sessions/session-state.js";
+import type { State } from "../../state.js";
+import type { ChangeAccessCommand, LogOutCommand } from "../commands.js";
+
+export function applyChangeAccess(
+  state: State,
+  { changes }: ChangeAccessCommand,
+  effects: EffectList,
+): CommandResult {
+  const refusal = refusalOf(state, changes);
+  if (refusal !== null || changes.length === 0) return refusal ?? DONE;
+  state.access.advance(changes);
+  for (const change of changes) state.accessRecords.touch(change);
+  const removed = new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : [])));
+  dropDelaysOf(state, removed);
+  fitConsumers(state, removed);
+  const sessions = [...state.sessions.all()].filter(({ login }) =>
+    state.access.touchedSince(state.access.revision - 1, login),
+  );
+  // Every session is narrowed before the first will is published.
+  const revoked = sessions.filter((session) => !mayStayConnected(state, session) && session.owner !== null);
+  for (const session of revoked) displace(state, session, "revoked", effects);
+  loseConnections(state, revoked, effects);
+  for (const session of sessions) {
+    const { by, user } = session.login;
+    // A later user of the same name inherits nothing.
+    if (by === "password" && !session.isOver && state.access.user(user) === undefined)
+      endSession(state, session, effects);
+  }
+  return DONE;
+}
+
+export function applyLogOut(state: State, { user, cookie, expiresAtMs }: LogOutCommand): CommandResult {
+  const { access, accessRecords, timeMs } = state;
+  if (access.logouts.of(user)?.recent.some((logout) => logout.cookie === cookie)) return DONE;
+  for (const expired of access.logouts.expire(timeMs)) accessRecords.touchLogouts(expired);
+  access.logOut(user, cookie, expiresAtMs);
+  accessRecords.touchLogouts(user);
+  return DONE;
+}
+
+/** Narrows the session, and says whether its connection may stay. */
+function mayStayConnected(state: State, session: SessionState): boolean {
+  // A session from before the first user keeps its backlog until a user resumes it.
+  const hasLost = session.login.by !== "open" && fitToRights(state, session);
+  return !hasLost && state.access.admits(session.login);
+}
+
+function refusalOf({ access, behaviour }: State, changes: readonly AccessChange[]): CommandResult | null {
+  if (behaviour < ACCESS_SINCE) return UPGRADE_PENDING;
+  let added = 0;
+  for (const change of changes) {
+    const detail = problemOfChange(change);
+    if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
+    if (change.op === "add-user" && access.user(change.name) !== undefined)
+      return { kind: "failed", code: "user_exists" };
+    if (addsRule(change)) added += 1;
+  }
+  const isFull = added > 0 && access.size + added > limits.accessRulesMax;
+  return isFull || hasTooManyGrants(access, changes) ? { kind: "failed", code: "access_full" } : null;
+}
+
+function hasTooManyGrants(access: AccessRules, changes: readonly AccessChange[]): boolean {
+  const counts = new Map<string, number>();
+  return changes.some((change) => {
+    if (change.op !== "grant") return false;
+    const count = (counts.get(change.to) ?? access.grantsTo(change.to).length) + 1;
+    counts.set(change.to, count);
+    return count > limits.grantsPerSubjectMax;
+  });
+}

@@ -1,0 +1,45 @@
+/** Users, grants, limits, issuers and logouts. src/access/ says what they allow. */
+import { addsRule } from "../../../access/check.js";
+import { ACCESS_SINCE, REVOCATIONS_SINCE } from "../../behaviour.js";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
+import { COSTS } from "../../footprint.js";
+import { growthBy } from "../../growth.js";
+import { CHANGE_ACCESS_CODEC, LOG_OUT_CODEC } from "../codec.js";
+import type { AccessCommand } from "../commands.js";
+import { applyChangeAccess, applyLogOut } from "./access-commands.js";
+
+export const ACCESS = {
+  commands: {
+    "change-access": {
+      since: () => ACCESS_SINCE,
+      codec: CHANGE_ACCESS_CODEC,
+      right: isAdmin,
+      growth: {
+        disk: ({ changes }) => (changes.some(addsRule) ? "takes" : "none"),
+        // An operator may need a user or a grant in order to delete.
+        memory: (_, { changes }) => growthBy("passing", COSTS.accessRule * changes.filter(addsRule).length),
+        demands: () => [],
+        topic: () => null,
+        user: () => "",
+      },
+      outlivesDeadline: () => false,
+      apply: applyChangeAccess,
+    },
+    "log-out": {
+      since: () => REVOCATIONS_SINCE,
+      codec: LOG_OUT_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => true,
+      apply: applyLogOut,
+    },
+  },
+  stored: ["accessRecords"],
+  loader: ({ accessRecords }) => ({ take: (record) => accessRecords.take(record), finish: () => undefined }),
+  memoryBytes: ({ access }) => COSTS.accessRule * access.size,
+  outsideBytes: () => 0,
+  nextDueMs: () => 0,
+  expire: null,
+  runDue: null,
+  settle: null,
+} satisfies Feature<AccessCommand>;

@@ -1,0 +1,301 @@
+/**
+ * The bytes of the commands about consumers, after their code. A number that may be missing is written plus one, with 0 for none.
+ *
+ *     put      name revision settings seek pause redrives
+ *     delete   consumer
+ *     pull     consumer pull max waitMs
+ *     ack      consumer count (job lease outcome [afterMs reason])...
+ *     fill     consumer revision flags after through trimmedThrough count job... [asOf]
+ *     lanes    consumer revision hasLoss count (bookmark through count job...)...
+ *     steer    consumer action kindOfTarget [number | job after]
+ *     bury     consumer job hasLetter [contentType properties payload]
+ *     claim    consumer
+ *     report   consumer revision endpoint reason
+ *     receive  consumer topic autoCreate message
+ */
+import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import { decodeMessage, encodeMessage } from "../topics/message-codec.js";
+import {
+  ACK_OUTCOMES,
+  type AckCommand,
+  type Acknowledgement,
+  type BuryCommand,
+  type ClaimPushCommand,
+  type DeleteConsumerCommand,
+  ENDPOINT_STATES,
+  type FillCommand,
+  type FillLanesCommand,
+  type JobSource,
+  type PullCommand,
+  type PutConsumerCommand,
+  type ReceiveCommand,
+  type ReportPushCommand,
+  type SteerJobCommand,
+} from "./commands.js";
+import { readJobSource, readSettings, writeJobSource, writeSettings } from "./consumer-values.js";
+
+const FIRST_BYTE = 0x38;
+const PAUSES = [null, false, true] as const;
+const ACTIONS = ["redrive", "discard"] as const;
+const TARGETS = ["job", "letter", "letters"] as const;
+/** Flags of a fill. */
+const REDRIVE = 1;
+const HAS_AS_OF = 2;
+
+export const PUT_CONSUMER_CODEC: CommandCodec<PutConsumerCommand> = {
+  code: [FIRST_BYTE, 0],
+  write: writePut,
+  read: readPut,
+};
+
+export const DELETE_CONSUMER_CODEC: CommandCodec<DeleteConsumerCommand> = {
+  code: [FIRST_BYTE, 1],
+  write: (writer, { consumer }) => writer.varint(consumer),
+  read: (reader) => ({ kind: "delete-consumer", consumer: reader.varint() }),
+};
+
+export const PULL_CODEC: CommandCodec<PullCommand> = {
+  code: [FIRST_BYTE, 2],
+  write(writer, { consumer, pull, max, waitMs }) {
+    for (const value of [consumer, pull, max, waitMs]) writer.varint(value);
+  },
+  read: (reader) => ({
+    kind: "pull",
+    consumer: reader.varint(),
+    pull: reader.varint(),
+    max: reader.varint(),
+    waitMs: reader.varint(),
+  }),
+};
+
+export const ACK_CODEC: CommandCodec<AckCommand> = {
+  code: [FIRST_BYTE, 3],
+  write(writer, { consumer, acks }) {
+    writer.varint(consumer);
+    writer.varint(acks.length);
+    for (const ack of acks) writeAck(writer, ack);
+  },
+  read: (reader) => ({ kind: "ack", consumer: reader.varint(), acks: reader.list(readAck) }),
+};
+
+export const FILL_CODEC: CommandCodec<FillCommand> = {
+  code: [FIRST_BYTE, 4],
+  write: writeFill,
+  read: readFill,
+};
+
+export const BURY_CODEC: CommandCodec<BuryCommand> = {
+  code: [FIRST_BYTE, 5],
+  write: writeBury,
+  read: (reader) => ({
+    kind: "bury",
+    consumer: reader.varint(),
+    job: reader.varint(),
+    letter: readLetter(reader),
+  }),
+};
+
+export const CLAIM_PUSH_CODEC: CommandCodec<ClaimPushCommand> = {
+  code: [FIRST_BYTE, 6],
+  write: (writer, { consumer }) => writer.varint(consumer),
+  read: (reader) => ({ kind: "claim-push", consumer: reader.varint() }),
+};
+
+export const REPORT_PUSH_CODEC: CommandCodec<ReportPushCommand> = {
+  code: [FIRST_BYTE, 7],
+  write(writer, { consumer, revision, endpoint, reason }) {
+    writer.varint(consumer);
+    writer.varint(revision);
+    writer.byte(ENDPOINT_STATES.indexOf(endpoint));
+    writer.text(reason);
+  },
+  read: (reader) => ({
+    kind: "report-push",
+    consumer: reader.varint(),
+    revision: reader.varint(),
+    endpoint: reader.oneOf(ENDPOINT_STATES),
+    reason: reader.text(),
+  }),
+};
+
+export const RECEIVE_CODEC: CommandCodec<ReceiveCommand> = {
+  code: [FIRST_BYTE, 8],
+  write(writer, { consumer, topic, autoCreate, message }) {
+    writer.varint(consumer);
+    writer.text(topic);
+    writer.byte(Number(autoCreate));
+    encodeMessage(writer, message);
+  },
+  read: (reader) => ({
+    kind: "receive",
+    consumer: reader.varint(),
+    topic: reader.sharedText(),
+    autoCreate: reader.flag(),
+    message: decodeMessage(reader),
+  }),
+};
+
+export const FILL_LANES_CODEC: CommandCodec<FillLanesCommand> = {
+  code: [FIRST_BYTE, 9],
+  write: writeLanes,
+  read: readLanes,
+};
+
+export const STEER_JOB_CODEC: CommandCodec<SteerJobCommand> = {
+  code: [FIRST_BYTE, 10],
+  write: writeSteer,
+  read: (reader) => ({
+    kind: "steer-job",
+    consumer: reader.varint(),
+    action: reader.oneOf(ACTIONS),
+    target: readTarget(reader),
+  }),
+};
+
+function writePut(writer: ByteWriter, command: PutConsumerCommand): void {
+  writer.text(command.name);
+  writer.varint(command.revision);
+  writeSettings(writer, command.settings);
+  writeOptional(writer, command.seek);
+  writer.byte(PAUSES.indexOf(command.isPaused));
+  writer.byte(Number(command.redrives));
+}
+
+function readPut(reader: ByteReader): PutConsumerCommand {
+  return {
+    kind: "put-consumer",
+    name: reader.text(),
+    revision: reader.varint(),
+    settings: readSettings(reader),
+    seek: readOptional(reader),
+    isPaused: reader.oneOf(PAUSES),
+    redrives: reader.flag(),
+  };
+}
+
+function hasReason(outcome: Acknowledgement["outcome"]): boolean {
+  return outcome === "retry" || outcome === "dead" || outcome === "failed";
+}
+
+function writeAck(writer: ByteWriter, { job, lease, outcome, afterMs, reason }: Acknowledgement): void {
+  writer.varint(job);
+  writer.varint(lease);
+  writer.byte(ACK_OUTCOMES.indexOf(outcome));
+  if (!hasReason(outcome)) return;
+  writeOptional(writer, afterMs);
+  writer.text(reason);
+}
+
+function readAck(reader: ByteReader): Acknowledgement {
+  const job = reader.varint();
+  const lease = reader.varint();
+  const outcome = reader.oneOf(ACK_OUTCOMES);
+  if (!hasReason(outcome)) return { job, lease, outcome, afterMs: null, reason: "" };
+  return { job, lease, outcome, afterMs: readOptional(reader), reason: reader.text() };
+}
+
+function writeFill(writer: ByteWriter, command: FillCommand): void {
+  writer.varint(command.consumer);
+  writer.varint(command.revision);
+  writer.byte((command.isRedrive ? REDRIVE : 0) | (command.asOf === undefined ? 0 : HAS_AS_OF));
+  writer.varint(command.after);
+  writer.varint(command.through);
+  writer.varint(command.trimmedThrough);
+  writeJobs(writer, command.jobs);
+  if (command.asOf !== undefined) writer.varint(command.asOf);
+}
+
+function writeJobs(writer: ByteWriter, jobs: readonly JobSource[]): void {
+  writer.varint(jobs.length);
+  for (const job of jobs) writeJobSource(writer, job);
+}
+
+function readFill(reader: ByteReader): FillCommand {
+  const consumer = reader.varint();
+  const revision = reader.varint();
+  const flags = reader.byte();
+  if (flags >= 2 * HAS_AS_OF) throw reader.malformed("unknown flag");
+  return {
+    kind: "fill",
+    consumer,
+    revision,
+    isRedrive: (flags & REDRIVE) !== 0,
+    after: reader.varint(),
+    through: reader.varint(),
+    trimmedThrough: reader.varint(),
+    jobs: reader.list(readJobSource),
+    ...((flags & HAS_AS_OF) !== 0 && { asOf: reader.varint() }),
+  };
+}
+
+function writeLanes(writer: ByteWriter, { consumer, revision, hasLoss, lanes }: FillLanesCommand): void {
+  writer.varint(consumer);
+  writer.varint(revision);
+  writer.byte(Number(hasLoss));
+  writer.varint(lanes.length);
+  for (const { bookmark, through, jobs } of lanes) {
+    writer.varint(bookmark);
+    writer.varint(through);
+    writeJobs(writer, jobs);
+  }
+}
+
+function readLanes(reader: ByteReader): FillLanesCommand {
+  return {
+    kind: "fill-lanes",
+    consumer: reader.varint(),
+    revision: reader.varint(),
+    hasLoss: reader.flag(),
+    lanes: reader.list(() => ({
+      bookmark: reader.varint(),
+      through: reader.varint(),
+      jobs: reader.list(readJobSource),
+    })),
+  };
+}
+
+function writeSteer(writer: ByteWriter, { consumer, action, target }: SteerJobCommand): void {
+  writer.varint(consumer);
+  writer.byte(ACTIONS.indexOf(action));
+  if (target === "letters") writer.byte(TARGETS.indexOf(target));
+  else if (typeof target === "number") {
+    writer.byte(TARGETS.indexOf("job"));
+    writer.varint(target);
+  } else {
+    writer.byte(TARGETS.indexOf("letter"));
+    writeJobSource(writer, target);
+    writer.varint(target.after);
+  }
+}
+
+function readTarget(reader: ByteReader): SteerJobCommand["target"] {
+  const kind = reader.oneOf(TARGETS);
+  if (kind === "letters") return kind;
+  return kind === "job" ? reader.varint() : { ...readJobSource(reader), after: reader.varint() };
+}
+
+function writeBury(writer: ByteWriter, { consumer, job, letter }: BuryCommand): void {
+  writer.varint(consumer);
+  writer.varint(job);
+  writer.byte(Number(letter !== null));
+  if (letter === null) return;
+  writer.text(letter.contentType);
+  writer.blob(letter.properties);
+  writer.blob(letter.payload);
+}
+
+function readLetter(reader: ByteReader): BuryCommand["letter"] {
+  if (!reader.flag()) return null;
+  return { contentType: reader.sharedText(), properties: reader.blob(), payload: reader.blob() };
+}
+
+function writeOptional(writer: ByteWriter, value: number | null): void {
+  writer.varint(value === null ? 0 : value + 1);
+}
+
+function readOptional(reader: ByteReader): number | null {
+  const value = reader.varint();
+  return value === 0 ? null : value - 1;
+}

@@ -1,0 +1,70 @@
+/**
+ * The bytes of the values that the commands about consumers and their records share.
+ *
+ *     settings   count filter... user flags maxOpen ackWaitMs maxAttempts count backoffMs... destination [count worker...] [giveUpMs]
+ *     job        position topicId lane bytes
+ */
+import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { ConsumerSettings, JobSource } from "./commands.js";
+
+const ORDERED = 1;
+/** Since version 7. */
+const HAS_WORKERS = 2;
+const OWN_RETRIES = 4;
+const HAS_GIVE_UP = 8;
+
+export function writeSettings(writer: ByteWriter, settings: ConsumerSettings): void {
+  writer.texts(settings.filters);
+  writer.text(settings.user);
+  writer.byte(
+    (settings.order === "topic" ? ORDERED : 0) |
+      (settings.workers === undefined ? 0 : HAS_WORKERS) |
+      (settings.hasOwnRetries ? OWN_RETRIES : 0) |
+      (settings.giveUpMs === undefined ? 0 : HAS_GIVE_UP),
+  );
+  writer.varint(settings.maxOpen);
+  writer.varint(settings.ackWaitMs);
+  writer.varint(settings.maxAttempts);
+  writer.varint(settings.backoffMs.length);
+  for (const ms of settings.backoffMs) writer.varint(ms);
+  writer.text(settings.destination);
+  if (settings.workers !== undefined) writer.texts(settings.workers);
+  if (settings.giveUpMs !== undefined) writer.varint(settings.giveUpMs);
+}
+
+export function readSettings(reader: ByteReader): ConsumerSettings {
+  const filters = reader.texts();
+  const user = reader.text();
+  const flags = reader.byte();
+  if (flags >= 2 * HAS_GIVE_UP) throw reader.malformed("unknown flag");
+  return {
+    filters,
+    user,
+    order: (flags & ORDERED) !== 0 ? "topic" : "none",
+    maxOpen: reader.varint(),
+    ackWaitMs: reader.varint(),
+    maxAttempts: reader.varint(),
+    backoffMs: reader.list(() => reader.varint()),
+    destination: reader.text(),
+    ...((flags & HAS_WORKERS) !== 0 && { workers: reader.texts() }),
+    ...((flags & OWN_RETRIES) !== 0 && { hasOwnRetries: true as const }),
+    ...((flags & HAS_GIVE_UP) !== 0 && { giveUpMs: reader.varint() }),
+  };
+}
+
+export function writeJobSource(writer: ByteWriter, { position, topicId, lane, bytes }: JobSource): void {
+  writer.varint(position);
+  writer.varint(topicId);
+  writer.varint(lane);
+  writer.varint(bytes);
+}
+
+export function readJobSource(reader: ByteReader): JobSource {
+  return {
+    position: reader.varint(),
+    topicId: reader.varint(),
+    lane: reader.varint(),
+    bytes: reader.varint(),
+  };
+}

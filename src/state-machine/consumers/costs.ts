@@ -1,0 +1,10 @@
+/** The memory of a consumer without its jobs; see footprint.ts. */
+import { COSTS, textCost } from "../footprint.js";
+import type { ConsumerSettings } from "./commands.js";
+
+export function consumerCost({ name, settings }: { name: string; settings: ConsumerSettings }): number {
+  let bytes = COSTS.consumer + 2 * textCost(name) + textCost(settings.destination);
+  for (const worker of settings.workers ?? []) bytes += textCost(worker);
+  for (const filter of settings.filters) bytes += COSTS.consumerFilter + textCost(filter);
+  return bytes;
+}

@@ -1,0 +1,317 @@
+/** Applies the commands about consumers. */
+
+import { limits } from "../../../limits/limits.js";
+import { CONSUMERS_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
+import {
+  type CommandResult,
+  DONE,
+  type EffectList,
+  isSameOwner,
+  ownerOf,
+  type SessionOwner,
+  UPGRADE_PENDING,
+} from "../../effects.js";
+import type { CommandRules } from "../../feature.js";
+import type { State } from "../../state.js";
+import type { PublishCommand } from "../../topics/commands.js";
+import { applyPublish } from "../../topics/rules/publish.js";
+import { applyDelete, createTopic } from "../../topics/rules/topic-commands.js";
+import { NO_RETENTION } from "../../topics/topic-records.js";
+import type {
+  AckCommand,
+  BuryCommand,
+  ClaimPushCommand,
+  ConsumerCommand,
+  FillCommand,
+  FillLanesCommand,
+  OfConsumer,
+  PullCommand,
+  PutConsumerCommand,
+  ReceiveCommand,
+  ReportPushCommand,
+} from "../commands.js";
+import type { ConsumerState } from "../consumer-state.js";
+import { problemOfName, problemOfSettings, publisherOf, refusalOf } from "../consumer-view.js";
+import { acknowledge, finish, tryNow } from "../job-outcomes.js";
+import { redriveLetters } from "./steer-job.js";
+
+const NOT_FOUND: CommandResult = Object.freeze({ kind: "failed", code: "consumer_not_found" });
+const CHANGED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_changed" });
+const PUSHED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_pushed" });
+const NOT_RETAINED =
+  "a message that came in was stored without its retain flag, because retained messages are at their limit: clear some";
+
+/** The rules of a command about a consumer that exists. `origin` is the process that submitted the command. */
+interface ConsumerRules<Kind extends OfConsumer> extends Omit<CommandRules<Kind>, "apply"> {
+  readonly apply: (
+    state: State,
+    consumer: ConsumerState,
+    command: Kind,
+    origin: SessionOwner,
+    effects: EffectList,
+  ) => CommandResult;
+}
+
+/** Finds the command's consumer first, and afterwards deletes a topic of dead letters that was kept only for it. */
+export function withConsumer<Kind extends Exclude<ConsumerCommand, PutConsumerCommand>>(
+  rules: ConsumerRules<Kind>,
+): CommandRules<Kind> {
+  return {
+    ...rules,
+    apply(state, command, effects, envelope) {
+      if (state.behaviour < rules.since(command)) return UPGRADE_PENDING;
+      const consumer = state.consumers.byNumber(command.consumer);
+      if (consumer === undefined) return NOT_FOUND;
+      state.consumers.touch(consumer);
+      const result = rules.apply(state, consumer, command, ownerOf(envelope), effects);
+      if (consumer.letters.isDoomed && (!consumer.needsLetters || command.kind === "delete-consumer")) {
+        consumer.letters.isDoomed = false;
+        applyDelete(state, { kind: "delete-topic", topic: consumer.deadTopic }, effects);
+      }
+      return result;
+    },
+  };
+}
+
+export function sinceOfPut({ settings: { workers, hasOwnRetries, giveUpMs } }: PutConsumerCommand): number {
+  return (workers ?? hasOwnRetries ?? giveUpMs) === undefined ? CONSUMERS_SINCE : SET_ASIDE_SINCE;
+}
+
+export function applyPut(state: State, command: PutConsumerCommand): CommandResult {
+  if (state.behaviour < sinceOfPut(command)) return UPGRADE_PENDING;
+  const { name, settings, revision, seek, isPaused, redrives } = command;
+  const { consumers, head } = state;
+  const detail = problemOfName(name) ?? problemOfSettings(settings);
+  if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
+  let consumer = consumers.byName(name);
+  if ((consumer?.revision ?? 0) !== revision) return CHANGED;
+  if (consumer === undefined) {
+    if (consumers.size >= limits.consumersMax) return { kind: "failed", code: "too_many_consumers" };
+    consumer = consumers.create({ number: state.takeSource(), name, createdAtMs: state.timeMs, settings });
+    consumer.letters.advance(head);
+    consumer.seek(head, head);
+    consumers.add(consumer);
+  }
+  consumers.touch(consumer);
+  if (consumer.isPushed !== (settings.destination !== "")) {
+    consumer.disown();
+    consumer.pulls = [];
+  }
+  if (settings.destination !== consumer.settings.destination) consumer.endFailing();
+  if (settings.destination !== consumer.settings.destination || isPaused === true) consumer.link = null;
+  // New filters may match later messages of the backlog.
+  if (consumer.backlog !== null) consumer.newest = head;
+  consumers.configure(consumer, settings);
+  consumer.fitToRights(state.access);
+  consumer.revision = state.takeSource();
+  if (seek !== null) consumer.seek(Math.min(seek, head), head);
+  if (isPaused !== null) consumer.isPaused = isPaused;
+  if (redrives) redriveLetters(state, consumer);
+  tryNow(consumer, state.timeMs);
+  return DONE;
+}
+
+export function applyDeleteConsumer({ consumers }: State, consumer: ConsumerState): CommandResult {
+  consumers.delete(consumer);
+  return DONE;
+}
+
+export function applyPull(
+  state: State,
+  consumer: ConsumerState,
+  { pull, max, waitMs }: PullCommand,
+  owner: SessionOwner,
+): CommandResult {
+  if (max === 0) {
+    consumer.pulls = consumer.pulls.filter((it) => it.pull !== pull || !isSameOwner(it.owner, owner));
+    return DONE;
+  }
+  if (consumer.isPushed) return PUSHED;
+  const { timeMs } = state;
+  const leases = consumer.lease(max, timeMs);
+  if (leases.length > 0 || waitMs === 0) return { kind: "leased", leases };
+  if (consumer.pulls.length >= limits.waitingPullsMax)
+    consumer.pulls = consumer.pulls.filter(({ untilMs }) => untilMs > timeMs);
+  if (consumer.pulls.length >= limits.waitingPullsMax) {
+    const detail = `${limits.waitingPullsMax} pulls wait at this consumer already: use fewer workers, or pull without waiting`;
+    return { kind: "failed", code: "overloaded", detail };
+  }
+  consumer.pulls.push({
+    owner,
+    pull,
+    max,
+    untilMs: timeMs + state.stretched(Math.min(waitMs, limits.pullWaitMsMax)),
+  });
+  return { kind: "leased", leases };
+}
+
+export function applyAck(
+  { timeMs }: State,
+  consumer: ConsumerState,
+  { acks }: AckCommand,
+  origin: SessionOwner,
+): CommandResult {
+  const isFenced = consumer.isPushed && !isSameOwner(consumer.owner, origin);
+  const stale: number[] = [];
+  acks.forEach((ack, index) => {
+    if (isFenced || !acknowledge(consumer, ack, timeMs)) stale.push(index);
+  });
+  return { kind: "acked", stale };
+}
+
+/** A fill that was read for other settings or from another cursor does nothing, so a repeat adds no job twice. */
+export function applyFill(
+  { head, timeMs, topics }: State,
+  consumer: ConsumerState,
+  command: FillCommand,
+): CommandResult {
+  const { revision, isRedrive, after, through } = command;
+  const range = isRedrive ? consumer.redrive : consumer.backlog;
+  if (revision !== consumer.revision || range?.after !== after || consumer.room === 0) return CHANGED;
+  if (through <= after || through > head || (command.asOf ?? consumer.nextNumber) !== consumer.nextNumber)
+    return CHANGED;
+  // A topic may have been deleted since the leader read it.
+  consumer.fill({ ...command, jobs: command.jobs.filter(({ topicId }) => topics.byId(topicId)) }, timeMs);
+  return DONE;
+}
+
+/** Each fill replaces its bookmark, so a repeat adds no job twice. */
+export function applyFillLanes(
+  { timeMs, topics }: State,
+  consumer: ConsumerState,
+  command: FillLanesCommand,
+): CommandResult {
+  if (command.revision !== consumer.revision || consumer.isUnauthorized) return CHANGED;
+  for (const lane of command.lanes) {
+    const bookmark = consumer.table.get(lane.bookmark);
+    if (bookmark?.state !== "bookmark" || lane.through < bookmark.position || lane.through > consumer.cursor)
+      continue;
+    consumer.fillLane(bookmark, lane, topics.byId(bookmark.topicId)?.newestPosition ?? 0);
+  }
+  if (command.hasLoss) consumer.noteLoss(timeMs);
+  return DONE;
+}
+
+/** The dead letter is published and the job leaves the table in one step, so there is exactly one. */
+export function applyBury(
+  state: State,
+  consumer: ConsumerState,
+  { job: number, letter }: BuryCommand,
+  _: SessionOwner,
+  effects: EffectList,
+): CommandResult {
+  const job = consumer.table.get(number);
+  if (job?.state !== "dying") return DONE;
+  if (letter === null) {
+    finish(consumer, job, "lost", state.timeMs);
+    return DONE;
+  }
+  const topic = consumer.deadTopic;
+  if (state.topics.byName(topic) === undefined) {
+    if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
+    effects.topicCreated(createTopic(state, topic, NO_RETENTION).ref);
+  }
+  const after = state.topics.byName(topic)?.newestPosition ?? 0;
+  const result = applyPublish(
+    state,
+    {
+      kind: "publish",
+      topic,
+      messages: [{ ...letter, qos: 1, retain: false, expiresAtMs: 0 }],
+      autoCreate: false,
+      idempotency: null,
+      publisher: 0,
+      receipt: null,
+    },
+    effects,
+  );
+  if (result.kind !== "published") return result;
+  consumer.table.remove(job);
+  consumer.letters.isDoomed = false;
+  if (job.isAlone)
+    consumer.letters.expectLate(number, { lease: job.lease, after, through: result.firstPosition });
+  consumer.counts.buried += 1;
+  consumer.counts.dead += 1;
+  return DONE;
+}
+
+/** A message that can never be stored is counted and succeeds, so that it does not hold up the later ones. */
+export function applyReceive(
+  state: State,
+  consumer: ConsumerState,
+  command: ReceiveCommand,
+  origin: SessionOwner,
+  effects: EffectList,
+): CommandResult {
+  // A deposed leader's messages would come after the newer ones that its successor has stored.
+  if (!isSameOwner(consumer.owner, origin)) return CHANGED;
+  const refuse = (problem: string): CommandResult => {
+    consumer.counts.refused += 1;
+    consumer.note(refusalOf(command.topic, problem).toWellFormed(), state.timeMs);
+    return DONE;
+  };
+  // A pause does not fail it: if the pause ended before the next message, that one would be stored first.
+  if (consumer.isUnauthorized) return CHANGED;
+  if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
+  let result = applyPublish(state, publishOf(command), effects);
+  if (result.kind === "failed" && result.code === "retained_full") {
+    consumer.note(NOT_RETAINED, state.timeMs);
+    result = applyPublish(
+      state,
+      publishOf({ ...command, message: { ...command.message, retain: false } }),
+      effects,
+    );
+  }
+  if (result.kind !== "failed") consumer.counts.received += 1;
+  else if (result.code === "invalid_topic") return refuse("that is no topic's name");
+  else if (result.code === "topic_not_found")
+    return refuse("there is no such topic; create it, or turn on --auto-create");
+  return result;
+}
+
+export function publishOf({ consumer, topic, message, autoCreate }: ReceiveCommand): PublishCommand {
+  const publisher = publisherOf({ number: consumer });
+  return {
+    kind: "publish",
+    topic,
+    messages: [message],
+    autoCreate,
+    idempotency: null,
+    publisher,
+    receipt: null,
+  };
+}
+
+export function applyClaim(
+  _state: State,
+  consumer: ConsumerState,
+  _command: ClaimPushCommand,
+  origin: SessionOwner,
+): CommandResult {
+  if (!consumer.isPushed) return CHANGED;
+  consumer.disown();
+  consumer.owner = origin;
+  return DONE;
+}
+
+export function applyReport(
+  { timeMs }: State,
+  consumer: ConsumerState,
+  command: ReportPushCommand,
+  origin: SessionOwner,
+): CommandResult {
+  if (!isSameOwner(consumer.owner, origin)) return CHANGED;
+  const { endpoint, reason, revision } = command;
+  if (endpoint === "refused") consumer.counts.refused += 1;
+  // The answer may be that of an address which has been replaced since.
+  else if (revision !== consumer.revision) return CHANGED;
+  if (endpoint !== "up" && endpoint !== "linked") consumer.note(reason, timeMs);
+  if (endpoint === "refused" || endpoint === "note") return DONE;
+  const isLinked = endpoint === "linked" && reason !== "" && !consumer.isUnauthorized;
+  consumer.link = isLinked ? { sinceMs: timeMs, protocol: reason } : null;
+  if (endpoint === "gone") consumer.isPaused = true;
+  // No message is to blame for the time in which the endpoint could not be reached.
+  if (endpoint === "down") consumer.failingSinceMs = 0;
+  consumer.downSinceMs = endpoint === "down" ? consumer.downSinceMs || timeMs : 0;
+  return DONE;
+}

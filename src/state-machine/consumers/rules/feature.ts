@@ -1,0 +1,158 @@
+/** Consumers with their jobs and dead letters, whether they are pulled, pushed or bridged. */
+import type { Login } from "../../../access/model.js";
+import { CONSUMERS_SINCE, FAIR_SHARES_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
+import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
+import type { State } from "../../state.js";
+import {
+  ACK_CODEC,
+  BURY_CODEC,
+  CLAIM_PUSH_CODEC,
+  DELETE_CONSUMER_CODEC,
+  FILL_CODEC,
+  FILL_LANES_CODEC,
+  PULL_CODEC,
+  PUT_CONSUMER_CODEC,
+  RECEIVE_CODEC,
+  REPORT_PUSH_CODEC,
+  STEER_JOB_CODEC,
+} from "../codec.js";
+import type {
+  AckCommand,
+  BuryCommand,
+  ClaimPushCommand,
+  ConsumerCommand,
+  DeleteConsumerCommand,
+  FillCommand,
+  FillLanesCommand,
+  OfConsumer,
+  PullCommand,
+  ReceiveCommand,
+  ReportPushCommand,
+  SteerJobCommand,
+} from "../commands.js";
+import { mayPull, mayPullByAnyGrant } from "../consumer-view.js";
+import {
+  applyAck,
+  applyBury,
+  applyClaim,
+  applyDeleteConsumer,
+  applyFill,
+  applyFillLanes,
+  applyPull,
+  applyPut,
+  applyReceive,
+  applyReport,
+  sinceOfPut,
+  withConsumer,
+} from "./consumer-commands.js";
+import { PUT_CONSUMER_GROWTH, RECEIVE_GROWTH } from "./growth.js";
+import { consumerLoader } from "./load.js";
+import { applySteerJob } from "./steer-job.js";
+
+export const CONSUMERS = {
+  commands: {
+    "put-consumer": {
+      since: sinceOfPut,
+      codec: PUT_CONSUMER_CODEC,
+      right: isAdmin,
+      growth: PUT_CONSUMER_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyPut,
+    },
+    "delete-consumer": withConsumer<DeleteConsumerCommand>({
+      since: () => CONSUMERS_SINCE,
+      codec: DELETE_CONSUMER_CODEC,
+      right: isAdmin,
+      growth: FREES_DISK,
+      outlivesDeadline: () => false,
+      apply: applyDeleteConsumer,
+    }),
+    pull: withConsumer<PullCommand>({
+      since: () => CONSUMERS_SINCE,
+      codec: PULL_CODEC,
+      right: isWorker,
+      growth: NO_GROWTH,
+      outlivesDeadline: ({ max }) => max === 0,
+      apply: applyPull,
+    }),
+    ack: withConsumer<AckCommand>({
+      since: ({ acks }) =>
+        acks.some(({ outcome }) => outcome === "failed") ? SET_ASIDE_SINCE : CONSUMERS_SINCE,
+      codec: ACK_CODEC,
+      right: isWorker,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyAck,
+    }),
+    fill: withConsumer<FillCommand>({
+      since: ({ asOf }) => (asOf === undefined ? CONSUMERS_SINCE : SET_ASIDE_SINCE),
+      codec: FILL_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyFill,
+    }),
+    "fill-lanes": withConsumer<FillLanesCommand>({
+      since: () => SET_ASIDE_SINCE,
+      codec: FILL_LANES_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyFillLanes,
+    }),
+    "steer-job": withConsumer<SteerJobCommand>({
+      since: () => SET_ASIDE_SINCE,
+      codec: STEER_JOB_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applySteerJob,
+    }),
+    bury: withConsumer<BuryCommand>({
+      since: () => CONSUMERS_SINCE,
+      codec: BURY_CODEC,
+      right: isAdmin,
+      growth: { ...NO_GROWTH, disk: () => "takes" },
+      outlivesDeadline: () => false,
+      apply: applyBury,
+    }),
+    receive: withConsumer<ReceiveCommand>({
+      since: () => CONSUMERS_SINCE,
+      codec: RECEIVE_CODEC,
+      right: isAdmin,
+      growth: RECEIVE_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyReceive,
+    }),
+    "claim-push": withConsumer<ClaimPushCommand>({
+      since: () => CONSUMERS_SINCE,
+      codec: CLAIM_PUSH_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyClaim,
+    }),
+    "report-push": withConsumer<ReportPushCommand>({
+      since: () => CONSUMERS_SINCE,
+      codec: REPORT_PUSH_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyReport,
+    }),
+  },
+  stored: ["consumers"],
+  loader: consumerLoader,
+  memoryBytes: ({ consumers }) => consumers.memoryBytes,
+  outsideBytes: () => 0,
+  nextDueMs: ({ consumers }) => consumers.nextDueMs(),
+  expire: ({ consumers, timeMs }) => consumers.expire(timeMs),
+  runDue: null,
+  settle: ({ consumers, timeMs, nodes }, effects) => consumers.settle(timeMs, nodes.isUp, effects),
+} satisfies Feature<ConsumerCommand>;
+
+function isWorker({ access, consumers, behaviour }: State, login: Login, command: OfConsumer): boolean {
+  const consumer = consumers.byNumber(command.consumer);
+  const rule = behaviour < FAIR_SHARES_SINCE ? mayPullByAnyGrant : mayPull;
+  return consumer === undefined || rule(access, login, consumer.settings);
+}

@@ -1,0 +1,46 @@
+/** Loads consumers, once their jobs and the access rules have been read too. */
+import type { Loader, Loading } from "../../feature.js";
+import { COSTS } from "../../footprint.js";
+import { corrupt } from "../../records/records.js";
+import type { State } from "../../state.js";
+import { decodeConsumer, decodePage, JOB_PAGE_PREFIX, loadJobs } from "../consumer-records.js";
+import type { ConsumerState } from "../consumer-state.js";
+import type { JobState } from "../job-table.js";
+
+export function consumerLoader(state: State, loading: Loading): Loader {
+  const consumers: ConsumerState[] = [];
+  const jobsByConsumer = new Map<number, JobState[]>();
+  return {
+    take(record) {
+      if (record.key.startsWith("c/")) {
+        const consumer = decodeConsumer(record, (made) => state.consumers.create(made));
+        consumers.push(consumer);
+        loading.waits(COSTS.consumer + COSTS.job * consumer.size);
+      } else if (record.key.startsWith(JOB_PAGE_PREFIX)) {
+        const { consumer, jobs } = decodePage(record);
+        const known = jobsByConsumer.get(consumer);
+        if (known === undefined) jobsByConsumer.set(consumer, jobs);
+        else known.push(...jobs);
+        loading.waits(COSTS.job * jobs.length);
+      } else return false;
+      return true;
+    },
+    finish: () => loadConsumers(state, consumers, jobsByConsumer),
+  };
+}
+
+function loadConsumers(state: State, consumers: ConsumerState[], jobs: Map<number, JobState[]>): void {
+  for (const consumer of consumers.sort((a, b) => a.number - b.number)) {
+    if (consumer.revision >= state.nextSource || consumer.newest > state.head)
+      throw corrupt(`consumer ${consumer.number} is newer than the state`);
+    if (state.consumers.byName(consumer.name) !== undefined)
+      throw corrupt(`two consumers of one name, ${consumer.number} among them`);
+    if (consumer.table.changedPages !== null) {
+      loadJobs(consumer, jobs.get(consumer.number)?.sort((a, b) => a.number - b.number) ?? []);
+      jobs.delete(consumer.number);
+    }
+    consumer.fitToRights(state.access);
+    state.consumers.load(consumer);
+  }
+  if (jobs.size > 0) throw corrupt("jobs without a consumer");
+}

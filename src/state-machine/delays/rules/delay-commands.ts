@@ -1,0 +1,146 @@
+/** Accepting and cancelling delayed publishes, and publishing them when they are due. */
+
+import { OPEN_LOGIN } from "../../../access/model.js";
+import { limits } from "../../../limits/limits.js";
+import type { Actor } from "../../access/commands.js";
+import { DEADLINES_SINCE, DELAYS_SINCE } from "../../behaviour.js";
+import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import type { State } from "../../state.js";
+import type { PublishCommand } from "../../topics/commands.js";
+import { DELAYS_TOPIC_ID } from "../../topics/idempotency.js";
+import { type Charged, chargedUser } from "../../topics/rules/charged-user.js";
+import { applyPublish, takesTurn, withReceipt } from "../../topics/rules/publish.js";
+import { isValidName } from "../../topics/rules/topic-commands.js";
+import type { IdempotencyRecord } from "../../topics/topic-records.js";
+import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
+import { decodeBody, encodeBody } from "../delay-records.js";
+import type { Waiting } from "../delays.js";
+
+/** These bound the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
+const DUE_MESSAGES_PER_ENVELOPE_MAX = 2_048;
+const DUE_BYTES_PER_ENVELOPE_MAX = 4 * 1024 * 1024;
+
+const TOO_FAR: CommandResult = Object.freeze({
+  kind: "failed",
+  code: "invalid_request",
+  detail: `a message can be delayed by at most ${limits.delayDaysMax} days`,
+});
+const DAY_MS = 86_400_000;
+
+type ActedDelay = DelayCommand & { readonly actor?: Actor };
+
+export function applyDelay(state: State, command: ActedDelay, effects: EffectList): CommandResult {
+  if (state.behaviour < DELAYS_SINCE) return UPGRADE_PENDING;
+  if (!takesTurn(state, command)) return DISPLACED;
+  return withReceipt(state, command, effects, delay);
+}
+
+function delay(state: State, command: ActedDelay): CommandResult {
+  const { topic, key, messages, idempotency } = command;
+  const first = firstAnswerTo(state, command);
+  if (first !== undefined) {
+    if (first.digest !== idempotency?.digest) return { kind: "failed", code: "idempotency_conflict" };
+    return { kind: "delayed", topic, key, dueMs: first.firstPosition, count: first.count, replayed: true };
+  }
+  const { timeMs } = state;
+  const dueMs = dueMsOf(state, command);
+  // In whole days, because a node adds a little to the longest delay.
+  if (Math.floor(Math.max(command.delayMs, command.atMs - timeMs) / DAY_MS) > limits.delayDaysMax)
+    return TOO_FAR;
+  if (state.topics.byName(topic) === undefined) {
+    if (!isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
+    if (!command.autoCreate) return { kind: "failed", code: "topic_not_found" };
+    if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
+  }
+  const { clientId, publisher, autoCreate, expirySeconds } = command;
+  const login = command.actor?.login ?? OPEN_LOGIN;
+  const body = { login, clientId, publisher, autoCreate, expirySeconds, messages };
+  if (!state.delays.put({ dueMs, topic, key, body: encodeBody(body) }, body))
+    return { kind: "failed", code: "delayed_full" };
+  const count = messages.length;
+  if (idempotency !== null) {
+    const answer = { count, firstPosition: dueMs, firstOffset: 0, timestampMs: timeMs };
+    state.idempotency.remember(
+      DELAYS_TOPIC_ID,
+      `${topic}\n${idempotency.key}`,
+      idempotency.digest,
+      answer,
+      chargedUser(state, command),
+    );
+  }
+  return { kind: "delayed", topic, key, dueMs, count, replayed: false };
+}
+
+function dueMsOf(state: State, { delayMs, atMs }: DelayCommand): number {
+  const endsMs = state.timeMs + state.stretched(delayMs);
+  // The node's clock may be far ahead of a cluster that has restarted with an earlier time.
+  const isCorrection = delayMs > 0 && state.behaviour >= DEADLINES_SINCE;
+  // A due time of 0 would mean never.
+  return Math.max(1, endsMs, isCorrection ? Math.min(atMs, endsMs + DELAY_CORRECTION_MS_MAX + 1) : atMs);
+}
+
+/** The record of the command's Idempotency-Key, if that was seen before. */
+export function firstAnswerTo(
+  state: State,
+  { topic, idempotency }: DelayCommand,
+): IdempotencyRecord | undefined {
+  if (idempotency === null) return undefined;
+  return state.idempotency.find(DELAYS_TOPIC_ID, `${topic}\n${idempotency.key}`, state.timeMs);
+}
+
+export function applyCancelDelay(state: State, { topic, key }: CancelDelayCommand): CommandResult {
+  if (state.behaviour < DELAYS_SINCE) return UPGRADE_PENDING;
+  const waiting = state.delays.find(topic, key);
+  if (waiting === undefined) return { kind: "failed", code: "delayed_not_found" };
+  state.delays.remove(waiting);
+  return DONE;
+}
+
+/** Publishes what is due, by due time and then in the order of arrival. */
+export function publishDue(state: State, effects: EffectList): void {
+  const { delays } = state;
+  let messages = 0;
+  let bytes = 0;
+  while (messages < DUE_MESSAGES_PER_ENVELOPE_MAX && bytes < DUE_BYTES_PER_ENVELOPE_MAX) {
+    const waiting = delays.takeDue(state.timeMs);
+    if (waiting === undefined) return;
+    messages += waiting.count;
+    bytes += waiting.bodyBytes;
+    delays.tally[publishWaiting(state, waiting, effects)] += waiting.count;
+    delays.remove(waiting);
+  }
+}
+
+/**
+ * The login is judged by its grants, as that of a session that is away. It need not be admitted any more: a logout, an expired
+ * token or a new password must not cancel tomorrow's message.
+ */
+function publishWaiting(
+  state: State,
+  { topic, body }: Waiting,
+  effects: EffectList,
+): keyof State["delays"]["tally"] {
+  const { login, clientId, publisher, autoCreate, messages } = decodeBody(body, state.timeMs);
+  if (!state.access.rightsOf(login, clientId).mayWrite(topic, clientId)) return "unauthorized";
+  const command: PublishCommand & Charged = {
+    kind: "publish",
+    topic,
+    messages,
+    autoCreate,
+    idempotency: null,
+    publisher,
+    receipt: null,
+    onBehalfOf: login.user,
+  };
+  return applyPublish(state, command, effects).kind === "published" ? "published" : "refused";
+}
+
+/** Drops the waiting messages of removed users, or they would be published with the rights of a later user of the same name. */
+export function dropDelaysOf({ delays }: State, users: ReadonlySet<string>): void {
+  if (users.size === 0) return;
+  for (const waiting of delays.all()) {
+    if (!users.has(waiting.user) || decodeBody(waiting.body, 0).login.by !== "password") continue;
+    delays.tally.unauthorized += waiting.count;
+    delays.remove(waiting);
+  }
+}

@@ -1,0 +1,37 @@
+/** Delayed publishes. */
+import { DELAYS_SINCE } from "../../behaviour.js";
+import { type Feature, NO_GROWTH } from "../../feature.js";
+import { CANCEL_DELAY_CODEC, DELAY_CODEC } from "../codec.js";
+import type { DelayingCommand } from "../commands.js";
+import { applyCancelDelay, applyDelay, publishDue } from "./delay-commands.js";
+import { DELAY_GROWTH } from "./growth.js";
+
+export const DELAYS = {
+  commands: {
+    delay: {
+      since: () => DELAYS_SINCE,
+      codec: DELAY_CODEC,
+      right: ({ access }, login, { topic, clientId }) =>
+        access.rightsOf(login, clientId).mayWrite(topic, clientId),
+      growth: DELAY_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyDelay,
+    },
+    "cancel-delay": {
+      since: () => DELAYS_SINCE,
+      codec: CANCEL_DELAY_CODEC,
+      right: ({ access }, login, { topic }) => access.rightsOf(login, "").mayWrite(topic),
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyCancelDelay,
+    },
+  },
+  stored: ["delays"],
+  loader: ({ delays }) => ({ take: (record) => delays.take(record), finish: () => delays.loaded() }),
+  memoryBytes: ({ delays }) => delays.memoryBytes,
+  outsideBytes: ({ delays }) => delays.outsideBytes,
+  nextDueMs: ({ delays }) => delays.nextDueMs(),
+  expire: null,
+  runDue: publishDue,
+  settle: null,
+} satisfies Feature<DelayingCommand>;

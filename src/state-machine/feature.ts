@@ -1,0 +1,111 @@
+/**
+ * The declaration of a replicated feature, which features.ts gathers. No field has a default, so that a forgotten one does not compile.
+ * CONTRIBUTING.md has an example.
+ */
+import type { Login } from "../access/model.js";
+import type { CommandCodec } from "../commands/codec/command-codec.js";
+import type { Envelope } from "../commands/command.js";
+import type { Actor } from "./access/commands.js";
+import type { Demand } from "./demand.js";
+import type { CommandResult, EffectList } from "./effects.js";
+import type { Growth } from "./growth.js";
+import type { RecordBatch } from "./records/record-batch.js";
+import type { Meta, StateRecord } from "./records/records.js";
+import type { State } from "./state.js";
+
+export interface Feature<Commands extends { readonly kind: string }> {
+  readonly commands: { readonly [Kind in Commands as Kind["kind"]]: CommandRules<Kind> };
+  /** The fields of `State` that write its records, in that order. */
+  readonly stored: readonly StoredName[];
+  /** Reads those records back. */
+  readonly loader: ((state: State, loading: Loading) => Loader) | null;
+  /** See footprint.ts. */
+  readonly memoryBytes: (state: State) => number;
+  /** The part of `memoryBytes` that lies outside the heap. */
+  readonly outsideBytes: (state: State) => number;
+  /** The time at which the leader has to propose a tick, if no other envelope comes; 0 for none. */
+  readonly nextDueMs: (state: State) => number;
+  /** Begins each envelope, before any feature's `runDue` can see what has expired. */
+  readonly expire: ((state: State) => void) | null;
+  /** Carries out what is due, before the commands of an envelope. */
+  readonly runDue: ((state: State, effects: EffectList) => void) | null;
+  /** Ends each envelope. */
+  readonly settle: ((state: State, effects: EffectList) => void) | null;
+}
+
+export interface CommandRules<Kind> {
+  /**
+   * The oldest behaviour that has the command with these fields. It gives the version of the envelope, and until the group has adopted
+   * it a node refuses the command, which an older member could not read.
+   */
+  readonly since: (command: Kind) => number;
+  readonly codec: CommandCodec<Kind>;
+  /** Whether the login may still do this, after a change of the access rules. `clientId` is that of a publishing session, or "". */
+  readonly right: (state: State, login: Login, command: Kind, clientId: string) => boolean;
+  readonly growth: GrowthRules<Kind>;
+  /** True for a record that something has ended or was done, which stays true and undoes nothing newer. Some are not submitted again. */
+  readonly outlivesDeadline: (command: Kind) => boolean;
+  /** A refused command gives a `failed` result and does not throw. */
+  readonly apply: (
+    state: State,
+    command: Kind & { readonly actor?: Actor },
+    effects: EffectList,
+    envelope: Envelope,
+  ) => CommandResult;
+}
+
+/** What a command would add to the state as it is now. The node that submits it refuses it if there is no room. */
+export interface GrowthRules<Kind> {
+  /** A full disk refuses a command that "takes" room, and gives its last bytes to one that "frees" some. */
+  readonly disk: (command: Kind) => "takes" | "none" | "frees";
+  /** `null` if it adds nothing. */
+  readonly memory: (state: State, command: Kind) => Growth | null;
+  readonly demands: (state: State, command: Kind) => readonly Demand[];
+  /** The topic that it makes if that is missing, for a node's own limit on topics. */
+  readonly topic: (command: Kind) => string | null;
+  /** The user to whom all this counts if the command is submitted without a login; "" for none. */
+  readonly user: (state: State, command: Kind) => string;
+}
+
+export const NO_GROWTH: GrowthRules<unknown> = {
+  disk: () => "none",
+  memory: () => null,
+  demands: () => [],
+  topic: () => null,
+  user: () => "",
+};
+
+export const FREES_DISK: GrowthRules<unknown> = { ...NO_GROWTH, disk: () => "frees" };
+
+/** The `right` of management, and of commands that no client submits. */
+export function isAdmin({ access }: State, login: Login): boolean {
+  return access.rightsOf(login, "").isAdmin;
+}
+
+export interface StoredPart {
+  /** About how many records `writeChanges` has to write, if they can be many. */
+  readonly changedCount?: number;
+  /** Writes the records that have changed since the last call. It may stop when `out` is full, and go on at the next call. */
+  writeChanges(out: RecordBatch): void;
+  writeAll(out: RecordBatch): void;
+}
+
+export type StoredName = {
+  [Name in keyof State]: State[Name] extends StoredPart ? Name : never;
+}[keyof State];
+
+/** Both methods throw `FatalError` `store_corrupt` or `store_version`. */
+export interface Loader {
+  /** Records come in any order. Returns false for one of another feature. It keeps no view, because the store may use the bytes again. */
+  take(record: StateRecord): boolean;
+  /** After the last record, and after the features that come earlier in the table. */
+  finish(meta: Meta): void;
+}
+
+/** Stops a load before it has filled the memory. */
+export interface Loading {
+  /** Counts a record that `take` keeps for `finish`. */
+  waits(memoryBytes: number, outsideBytes?: number): void;
+  /** For a `finish` that takes more memory than its records did. Throws `FatalError` `memory_too_small`. */
+  checkMemory(): void;
+}

@@ -1,0 +1,55 @@
+/** The table of all replicated features, and the look-ups that follow from it. */
+
+import type { Command } from "../commands/command.js";
+import type { StateSize } from "../limits/limits.js";
+import { ACCESS } from "./access/rules/feature.js";
+import { CONSUMERS } from "./consumers/rules/feature.js";
+import { DELAYS } from "./delays/rules/feature.js";
+import type { CommandRules, Feature, StoredName } from "./feature.js";
+import { PRESENCE } from "./presence/rules/feature.js";
+import { SESSIONS } from "./sessions/rules/feature.js";
+import { SHARES } from "./shares/rules/feature.js";
+import type { State } from "./state.js";
+import { STREAM } from "./stream/rules/feature.js";
+import type { PublishCommand } from "./topics/commands.js";
+import { TOPICS } from "./topics/rules/feature.js";
+
+/** Features are written, loaded and run in this order, which decides results. A new one goes last. */
+const TABLE = [STREAM, TOPICS, SESSIONS, SHARES, ACCESS, DELAYS, CONSUMERS, PRESENCE] as const;
+
+type Listed = (typeof TABLE)[number];
+type KindsOf<One> = One extends { readonly commands: infer Commands } ? keyof Commands : never;
+type None<Missing extends never> = Missing;
+
+/** The compiler names any command, and any stored field of `State`, that no feature in the table declares. */
+export type Undeclared = None<
+  Exclude<Command["kind"], KindsOf<Listed>> | Exclude<StoredName, Listed["stored"][number]>
+>;
+
+export const FEATURES: readonly Omit<Feature<never>, "commands">[] = TABLE;
+
+const BY_KIND: Readonly<Record<Command["kind"], CommandRules<Command>>> = Object.assign(
+  {},
+  ...TABLE.map(({ commands }) => commands),
+);
+
+export const COMMAND_RULES: readonly CommandRules<Command>[] = Object.values(BY_KIND);
+
+/** The caller must give the rules no command of another kind. */
+export function rulesOf({ kind }: Command): CommandRules<Command> {
+  return BY_KIND[kind];
+}
+
+/** The path of every publish calls these rules by name, so that it needs no look-up and V8 can inline them. */
+export const PUBLISH: CommandRules<PublishCommand> = TOPICS.commands.publish;
+
+/** See footprint.ts. */
+export function sizeOf(state: State): StateSize {
+  let memoryBytes = state.holdings.memoryBytes;
+  let outsideBytes = 0;
+  for (const feature of FEATURES) {
+    memoryBytes += feature.memoryBytes(state);
+    outsideBytes += feature.outsideBytes(state);
+  }
+  return { memoryBytes, outsideBytes, topicCount: state.topics.size };
+}

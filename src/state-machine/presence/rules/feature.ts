@@ -1,0 +1,53 @@
+/** Presences, and the announcements of clients. */
+import { PRESENCE_SINCE } from "../../behaviour.js";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
+import { ANNOUNCE_CLIENTS_CODEC, HOLD_PRESENCE_CODEC, RELEASE_PRESENCE_CODEC } from "../codec.js";
+import type { PresenceCommand } from "../commands.js";
+import { HOLD_GROWTH } from "./growth.js";
+import {
+  applyAnnounceClients,
+  applyHold,
+  applyReleasePresence,
+  endDuePresences,
+} from "./presence-commands.js";
+
+export const PRESENCE = {
+  commands: {
+    "hold-presence": {
+      since: () => PRESENCE_SINCE,
+      codec: HOLD_PRESENCE_CODEC,
+      right: ({ access }, login, { topic, clientId }) =>
+        access.rightsOf(login, clientId).mayWrite(topic, clientId),
+      growth: HOLD_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyHold,
+    },
+    "release-presence": {
+      since: () => PRESENCE_SINCE,
+      codec: RELEASE_PRESENCE_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => true,
+      apply: applyReleasePresence,
+    },
+    "announce-clients": {
+      since: () => PRESENCE_SINCE,
+      codec: ANNOUNCE_CLIENTS_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyAnnounceClients,
+    },
+  },
+  stored: ["presences"],
+  loader: (state) => ({
+    take: (record) => state.presences.take(record),
+    finish: () => state.presences.loaded(state.nextSource),
+  }),
+  memoryBytes: ({ presences }) => presences.memoryBytes,
+  outsideBytes: () => 0,
+  nextDueMs: ({ presences }) => presences.nextDueMs(),
+  expire: null,
+  runDue: endDuePresences,
+  settle: null,
+} satisfies Feature<PresenceCommand>;

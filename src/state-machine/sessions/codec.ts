@@ -1,0 +1,424 @@
+/**
+ * The bytes of the commands about sessions and nodes, after their code. A flag says whether a field in brackets is there.
+ *
+ *     open         flags clientId expirySeconds [will] [login] [arrivedMs] [seenMs]   (access/codec.ts)
+ *     will         flags topic [contentType] [expirySeconds] [properties] [delaySeconds] payload
+ *     close        flags session epoch [expirySeconds] sentThrough
+ *     displace     flags clientId
+ *     subscribe    session epoch count (flags filter [share] [subscriptionId])...
+ *     unsubscribe  session epoch count (filter share)...
+ *     release      session epoch packetId
+ *     progress     count (flags session epoch [source] [through] [sentThrough] [count received...] [count done...] [inflight]
+ *                  [window] [count begun...])...
+ *     inflight     through count exchange...   (open-exchange.ts)
+ *     node-up      mqtt
+ *     node-down    node incarnation
+ *     admit-edge   name
+ *
+ * The decoder checks every count against the bytes that are left.
+ */
+import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import { readPacketId, writePacketId } from "../../commands/codec/packet-id.js";
+import { readLogin, writeLogin } from "../access/codec.js";
+import { NO_PROPERTIES } from "../topics/commands.js";
+import {
+  MESSAGE_BITS,
+  MESSAGE_CONTENT_TYPE,
+  MESSAGE_EXPIRES,
+  MESSAGE_PROPERTIES,
+  MESSAGE_QOS_MASK,
+  MESSAGE_RETAIN,
+} from "../topics/message-codec.js";
+import type {
+  AdmitEdgeCommand,
+  CloseSessionCommand,
+  DisplaceSessionCommand,
+  InflightTable,
+  NodeDownCommand,
+  NodeUpCommand,
+  OfSession,
+  OpenSessionCommand,
+  ProgressCommand,
+  ReleaseCommand,
+  SessionProgress,
+  SubscribeCommand,
+  SubscriptionOptions,
+  UnsubscribeCommand,
+  Will,
+} from "./commands.js";
+import { readExchange, writeExchange } from "./open-exchange.js";
+
+/** Flags of an open. */
+const OPEN_CLEAN_START = 0x01;
+const OPEN_WILL = 0x02;
+const OPEN_LOGIN = 0x04;
+const OPEN_WITHOUT_TOPIC = 0x08;
+const OPEN_ARRIVAL = 0x10;
+const OPEN_SEEN = 0x20;
+const OPEN_BITS = 0x3f;
+
+/** Flags of a will are those of a message and this one. */
+const WILL_DELAY = 0x40;
+
+/** Flags of a close. */
+const CLOSE_WITH_WILL = 0x01;
+const CLOSE_EXPIRY = 0x02;
+const CLOSE_REASON = 0x04;
+const CLOSE_BITS = 0x07;
+
+/** The flag of a displace. */
+const DISPLACE_FORGET = 0x01;
+
+/** Flags of a subscription: its QoS in the low two bits, Retain Handling in two others. */
+const SUBSCRIPTION_QOS_MASK = 0x03;
+const SUBSCRIPTION_NO_LOCAL = 0x04;
+const SUBSCRIPTION_RETAIN_AS_PUBLISHED = 0x08;
+const SUBSCRIPTION_RETAIN_HANDLING_SHIFT = 4;
+const SUBSCRIPTION_SHARE = 0x40;
+const SUBSCRIPTION_ID = 0x80;
+
+/** Flags of the progress of one session. */
+const PROGRESS_SOURCE = 0x01;
+const PROGRESS_THROUGH = 0x02;
+const PROGRESS_SENT_THROUGH = 0x04;
+const PROGRESS_RECEIVED = 0x08;
+const PROGRESS_DONE = 0x10;
+const PROGRESS_INFLIGHT = 0x20;
+const PROGRESS_WINDOW = 0x40;
+const PROGRESS_BEGUN = 0x80;
+
+/** The smallest encoded size of each item. */
+const SUBSCRIPTION_BYTES_MIN = 2;
+const FILTER_BYTES_MIN = 2;
+const ENTRY_BYTES_MIN = 3;
+const EXCHANGE_BYTES_MIN = 3;
+const POSITION_BYTES_MIN = 1;
+
+const NO_POSITIONS: readonly number[] = Object.freeze([]);
+
+export const OPEN_SESSION_CODEC: CommandCodec<OpenSessionCommand> = {
+  code: [0x0e],
+  write: encodeOpen,
+  read: decodeOpen,
+};
+
+export const CLOSE_SESSION_CODEC: CommandCodec<CloseSessionCommand> = {
+  code: [0x16],
+  write: encodeClose,
+  read: decodeClose,
+};
+
+export const DISPLACE_SESSION_CODEC: CommandCodec<DisplaceSessionCommand> = {
+  code: [0x1e],
+  write(writer, { forget, clientId }) {
+    writer.byte(forget ? DISPLACE_FORGET : 0);
+    writer.text(clientId);
+  },
+  read(reader) {
+    const forget = readFlags(reader, DISPLACE_FORGET) !== 0;
+    return { kind: "displace-session", clientId: reader.text(), forget };
+  },
+};
+
+export const SUBSCRIBE_CODEC: CommandCodec<SubscribeCommand> = {
+  code: [0x26],
+  write: encodeSubscribe,
+  read: (reader) => ({
+    kind: "subscribe",
+    ...readConnection(reader),
+    subscriptions: readList(reader, SUBSCRIPTION_BYTES_MIN, decodeSubscription),
+  }),
+};
+
+export const UNSUBSCRIBE_CODEC: CommandCodec<UnsubscribeCommand> = {
+  code: [0x2e],
+  write: encodeUnsubscribe,
+  read: (reader) => ({
+    kind: "unsubscribe",
+    ...readConnection(reader),
+    filters: readList(reader, FILTER_BYTES_MIN, decodeFilter),
+  }),
+};
+
+export const RELEASE_CODEC: CommandCodec<ReleaseCommand> = {
+  code: [0x36],
+  write(writer, command) {
+    writeConnection(writer, command);
+    writePacketId(writer, command.packetId);
+  },
+  read: (reader) => ({ kind: "release", ...readConnection(reader), packetId: readPacketId(reader) }),
+};
+
+export const PROGRESS_CODEC: CommandCodec<ProgressCommand> = {
+  code: [0x3e],
+  write: encodeProgress,
+  read: (reader) => ({ kind: "progress", entries: readList(reader, ENTRY_BYTES_MIN, decodeEntry) }),
+};
+
+export const NODE_UP_CODEC: CommandCodec<NodeUpCommand> = {
+  code: [0x46],
+  write: (writer, { mqtt }) => writer.text(mqtt),
+  read: (reader) => ({ kind: "node-up", mqtt: reader.text() }),
+};
+
+export const NODE_DOWN_CODEC: CommandCodec<NodeDownCommand> = {
+  code: [0x4e],
+  write(writer, { node, incarnation }) {
+    writer.text(node);
+    writer.varint(incarnation);
+  },
+  read: (reader) => ({ kind: "node-down", node: reader.sharedText(), incarnation: reader.varint() }),
+};
+
+export const ADMIT_EDGE_CODEC: CommandCodec<AdmitEdgeCommand> = {
+  code: [0x1f],
+  write: (writer, { name }) => writer.text(name),
+  read: (reader) => ({ kind: "admit-edge", name: reader.text() }),
+};
+
+function writeConnection(writer: ByteWriter, of: OfSession): void {
+  writer.varint(of.session);
+  writer.varint(of.epoch);
+}
+
+function encodeOpen(writer: ByteWriter, command: OpenSessionCommand): void {
+  const { will, login, arrivedMs, seenMs } = command;
+  let flags = 0;
+  if (command.cleanStart) flags |= OPEN_CLEAN_START;
+  if (will !== null) flags |= OPEN_WILL;
+  if (login !== undefined) flags |= OPEN_LOGIN;
+  if (command.withoutTopic) flags |= OPEN_WITHOUT_TOPIC;
+  if (arrivedMs !== undefined) flags |= OPEN_ARRIVAL;
+  if (seenMs !== undefined) flags |= OPEN_SEEN;
+  writer.byte(flags);
+  writer.text(command.clientId);
+  writer.varint(command.expirySeconds);
+  if (will !== null) encodeWill(writer, will);
+  if (login !== undefined) writeLogin(writer, login);
+  if (arrivedMs !== undefined) writer.varint(arrivedMs);
+  if (seenMs !== undefined) writer.varint(seenMs);
+}
+
+function encodeWill(writer: ByteWriter, will: Will): void {
+  const { contentType, expirySeconds, properties, delaySeconds } = will;
+  let flags: number = will.qos;
+  if (will.retain) flags |= MESSAGE_RETAIN;
+  if (contentType !== "") flags |= MESSAGE_CONTENT_TYPE;
+  if (expirySeconds !== 0) flags |= MESSAGE_EXPIRES;
+  if (properties.byteLength !== 0) flags |= MESSAGE_PROPERTIES;
+  if (delaySeconds !== 0) flags |= WILL_DELAY;
+  writer.byte(flags);
+  writer.text(will.topic);
+  if (contentType !== "") writer.text(contentType);
+  if (expirySeconds !== 0) writer.varint(expirySeconds);
+  if (properties.byteLength !== 0) writer.blob(properties);
+  if (delaySeconds !== 0) writer.varint(delaySeconds);
+  writer.blob(will.payload);
+}
+
+function encodeClose(writer: ByteWriter, command: CloseSessionCommand): void {
+  const { expirySeconds } = command;
+  let flags = 0;
+  if (command.withWill) flags |= CLOSE_WITH_WILL;
+  if (expirySeconds !== null) flags |= CLOSE_EXPIRY;
+  if (command.reason !== undefined) flags |= CLOSE_REASON;
+  writer.byte(flags);
+  writeConnection(writer, command);
+  if (expirySeconds !== null) writer.varint(expirySeconds);
+  writer.varint(command.sentThrough);
+  if (command.reason !== undefined) writer.text(command.reason);
+}
+
+function encodeSubscribe(writer: ByteWriter, command: SubscribeCommand): void {
+  writeConnection(writer, command);
+  writer.varint(command.subscriptions.length);
+  for (const subscription of command.subscriptions) encodeSubscription(writer, subscription);
+}
+
+function encodeSubscription(writer: ByteWriter, subscription: SubscriptionOptions): void {
+  const { filter, share, subscriptionId } = subscription;
+  let flags = subscription.qos | (subscription.retainHandling << SUBSCRIPTION_RETAIN_HANDLING_SHIFT);
+  if (subscription.noLocal) flags |= SUBSCRIPTION_NO_LOCAL;
+  if (subscription.retainAsPublished) flags |= SUBSCRIPTION_RETAIN_AS_PUBLISHED;
+  if (share !== "") flags |= SUBSCRIPTION_SHARE;
+  if (subscriptionId !== 0) flags |= SUBSCRIPTION_ID;
+  writer.byte(flags);
+  writer.text(filter);
+  if (share !== "") writer.text(share);
+  if (subscriptionId !== 0) writer.varint(subscriptionId);
+}
+
+function encodeUnsubscribe(writer: ByteWriter, command: UnsubscribeCommand): void {
+  writeConnection(writer, command);
+  writer.varint(command.filters.length);
+  for (const { filter, share } of command.filters) {
+    writer.text(filter);
+    writer.text(share);
+  }
+}
+
+function encodeProgress(writer: ByteWriter, command: ProgressCommand): void {
+  writer.varint(command.entries.length);
+  for (const entry of command.entries) encodeEntry(writer, entry);
+}
+
+function encodeEntry(writer: ByteWriter, entry: SessionProgress): void {
+  const { source, through, sentThrough, received, done, inflight, window, begun } = entry;
+  let flags = 0;
+  if (source !== 0) flags |= PROGRESS_SOURCE;
+  if (through !== 0) flags |= PROGRESS_THROUGH;
+  if (sentThrough !== 0) flags |= PROGRESS_SENT_THROUGH;
+  if (received.length !== 0) flags |= PROGRESS_RECEIVED;
+  if (done.length !== 0) flags |= PROGRESS_DONE;
+  if (inflight !== undefined) flags |= PROGRESS_INFLIGHT;
+  if (window !== undefined) flags |= PROGRESS_WINDOW;
+  if (begun !== undefined) flags |= PROGRESS_BEGUN;
+  writer.byte(flags);
+  writeConnection(writer, entry);
+  if (source !== 0) writer.varint(source);
+  if (through !== 0) writer.varint(through);
+  if (sentThrough !== 0) writer.varint(sentThrough);
+  if (received.length !== 0) writePositions(writer, received);
+  if (done.length !== 0) writePositions(writer, done);
+  if (inflight !== undefined) writeInflightTable(writer, inflight);
+  if (window !== undefined) writer.varint(window);
+  if (begun !== undefined) writePositions(writer, begun);
+}
+
+function writeInflightTable(writer: ByteWriter, inflight: InflightTable): void {
+  writer.varint(inflight.through);
+  writer.varint(inflight.exchanges.length);
+  for (const exchange of inflight.exchanges) writeExchange(writer, exchange);
+}
+
+function writePositions(writer: ByteWriter, positions: readonly number[]): void {
+  writer.varint(positions.length);
+  for (const position of positions) writer.varint(position);
+}
+
+function readFlags(reader: ByteReader, known: number): number {
+  const flags = reader.byte();
+  if ((flags & ~known) !== 0) throw reader.malformed("unknown flag");
+  return flags;
+}
+
+function readConnection(reader: ByteReader): OfSession {
+  return { session: reader.varint(), epoch: reader.varint() };
+}
+
+function readList<Item>(reader: ByteReader, bytesMin: number, read: (reader: ByteReader) => Item): Item[] {
+  const count = reader.varint();
+  if (count * bytesMin > reader.remaining) throw reader.malformed("count too large");
+  const items: Item[] = [];
+  for (let i = 0; i < count; i += 1) items.push(read(reader));
+  return items;
+}
+
+function decodeOpen(reader: ByteReader): OpenSessionCommand {
+  const flags = readFlags(reader, OPEN_BITS);
+  const clientId = reader.text();
+  const expirySeconds = reader.varint();
+  const will = (flags & OPEN_WILL) !== 0 ? decodeWill(reader) : null;
+  const cleanStart = (flags & OPEN_CLEAN_START) !== 0;
+  const login = (flags & OPEN_LOGIN) === 0 ? {} : { login: readLogin(reader) };
+  const crowded = (flags & OPEN_WITHOUT_TOPIC) === 0 ? {} : ({ withoutTopic: true } as const);
+  const arrival = (flags & OPEN_ARRIVAL) === 0 ? {} : { arrivedMs: reader.varint() };
+  const seen = (flags & OPEN_SEEN) === 0 ? {} : { seenMs: reader.varint() };
+  return {
+    kind: "open-session",
+    clientId,
+    cleanStart,
+    expirySeconds,
+    will,
+    ...login,
+    ...crowded,
+    ...arrival,
+    ...seen,
+  };
+}
+
+function decodeWill(reader: ByteReader): Will {
+  const flags = readFlags(reader, MESSAGE_BITS | WILL_DELAY);
+  const qos = flags & MESSAGE_QOS_MASK;
+  if (qos !== 0 && qos !== 1 && qos !== 2) throw reader.malformed("no such QoS");
+  const topic = reader.sharedText();
+  const contentType = (flags & MESSAGE_CONTENT_TYPE) !== 0 ? reader.sharedText() : "";
+  const expirySeconds = (flags & MESSAGE_EXPIRES) !== 0 ? reader.varint() : 0;
+  const properties = (flags & MESSAGE_PROPERTIES) !== 0 ? reader.blob() : NO_PROPERTIES;
+  const delaySeconds = (flags & WILL_DELAY) !== 0 ? reader.varint() : 0;
+  const payload = reader.blob();
+  const retain = (flags & MESSAGE_RETAIN) !== 0;
+  return { topic, payload, contentType, qos, retain, properties, expirySeconds, delaySeconds };
+}
+
+function decodeClose(reader: ByteReader): CloseSessionCommand {
+  const flags = readFlags(reader, CLOSE_BITS);
+  const connection = readConnection(reader);
+  const expirySeconds = (flags & CLOSE_EXPIRY) !== 0 ? reader.varint() : null;
+  const sentThrough = reader.varint();
+  const withWill = (flags & CLOSE_WITH_WILL) !== 0;
+  const reason = (flags & CLOSE_REASON) === 0 ? {} : { reason: reader.sharedText() };
+  return { kind: "close-session", ...connection, withWill, expirySeconds, sentThrough, ...reason };
+}
+
+function decodeSubscription(reader: ByteReader): SubscriptionOptions {
+  const flags = reader.byte();
+  const qos = flags & SUBSCRIPTION_QOS_MASK;
+  if (qos !== 0 && qos !== 1 && qos !== 2) throw reader.malformed("no such QoS");
+  const retainHandling = (flags >>> SUBSCRIPTION_RETAIN_HANDLING_SHIFT) & 0x03;
+  if (retainHandling !== 0 && retainHandling !== 1 && retainHandling !== 2) {
+    throw reader.malformed("no such retain handling");
+  }
+  const filter = reader.sharedText();
+  const share = (flags & SUBSCRIPTION_SHARE) !== 0 ? reader.sharedText() : "";
+  const subscriptionId = (flags & SUBSCRIPTION_ID) !== 0 ? reader.varint() : 0;
+  return {
+    filter,
+    share,
+    qos,
+    noLocal: (flags & SUBSCRIPTION_NO_LOCAL) !== 0,
+    retainAsPublished: (flags & SUBSCRIPTION_RETAIN_AS_PUBLISHED) !== 0,
+    retainHandling,
+    subscriptionId,
+  };
+}
+
+function decodeFilter(reader: ByteReader): { readonly filter: string; readonly share: string } {
+  return { filter: reader.sharedText(), share: reader.sharedText() };
+}
+
+function decodeEntry(reader: ByteReader): SessionProgress {
+  const flags = reader.byte();
+  const connection = readConnection(reader);
+  const source = (flags & PROGRESS_SOURCE) !== 0 ? reader.varint() : 0;
+  const through = (flags & PROGRESS_THROUGH) !== 0 ? reader.varint() : 0;
+  const sentThrough = (flags & PROGRESS_SENT_THROUGH) !== 0 ? reader.varint() : 0;
+  const received = (flags & PROGRESS_RECEIVED) !== 0 ? readPositions(reader) : NO_POSITIONS;
+  const done = (flags & PROGRESS_DONE) !== 0 ? readPositions(reader) : NO_POSITIONS;
+  let entry: SessionProgress = {
+    session: connection.session,
+    epoch: connection.epoch,
+    source,
+    through,
+    sentThrough,
+    received,
+    done,
+  };
+  if ((flags & PROGRESS_INFLIGHT) !== 0) entry = { ...entry, inflight: readInflightTable(reader, source) };
+  if ((flags & PROGRESS_WINDOW) !== 0) entry = { ...entry, window: reader.varint() };
+  if ((flags & PROGRESS_BEGUN) !== 0) entry = { ...entry, begun: readPositions(reader) };
+  return entry;
+}
+
+function readInflightTable(reader: ByteReader, source: number): InflightTable {
+  return {
+    through: reader.varint(),
+    exchanges: readList(reader, EXCHANGE_BYTES_MIN, () => readExchange(reader, source)),
+  };
+}
+
+function readPositions(reader: ByteReader): readonly number[] {
+  return readList(reader, POSITION_BYTES_MIN, (from) => from.varint());
+}

@@ -1,0 +1,37 @@
+/** The memory of sessions and their parts; see footprint.ts. */
+import { bodyCost, COSTS, newTopicCost, textCost } from "../footprint.js";
+import type { SubscriptionOptions, Will } from "./commands.js";
+
+/** Includes the topic and the retained message that it may become, because nothing can refuse a will once it is due. */
+export function willCost(will: Will | null): number {
+  if (will === null) return 0;
+  const retained = will.retain ? COSTS.retained + COSTS.leaf + COSTS.branch : 0;
+  return newTopicCost(will.topic) + bodyCost(will, 0) + retained;
+}
+
+export function sessionCost(clientId: string): number {
+  return COSTS.session + textCost(clientId);
+}
+
+export function subscriptionsCost(subscriptions: readonly SubscriptionOptions[]): number {
+  let bytes = 0;
+  for (const { filter, share, subscriptionId, within } of subscriptions) {
+    bytes += COSTS.subscription + textCost(filter);
+    // Such terms are seldom shared with other subscriptions.
+    if (subscriptionId !== 0 || within !== undefined) bytes += COSTS.subscription;
+    if (share !== "") bytes += COSTS.member + textCost(share);
+    if (within !== undefined) for (const part of within) bytes += textCost(part);
+  }
+  return bytes;
+}
+
+export function passCost({
+  subscriptions,
+}: {
+  readonly subscriptions: readonly { readonly filter: string }[];
+}): number {
+  let bytes = COSTS.pass;
+  // A pass has its own copy of a long filter that the client has repeated.
+  for (const { filter } of subscriptions) bytes += Math.max(COSTS.passFilter, textCost(filter));
+  return bytes;
+}

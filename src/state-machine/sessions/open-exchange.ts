@@ -1,0 +1,37 @@
+/**
+ * The bytes of an open exchange, in commands and in state records. It omits its source:
+ *
+ *     flags position packetId [subscriptionId]
+ */
+import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import { readPacketId, writePacketId } from "../../commands/codec/packet-id.js";
+import type { OpenExchange } from "./commands.js";
+
+const QOS_2 = 0x01;
+const RECEIVED = 0x02;
+const SUBSCRIPTION_ID = 0x04;
+const BITS = 0x07;
+
+export function writeExchange(writer: ByteWriter, exchange: OpenExchange): void {
+  const { position, packetId, qos, subscriptionId, received } = exchange;
+  writer.byte(
+    (qos === 2 ? QOS_2 : 0) | (received ? RECEIVED : 0) | (subscriptionId === null ? 0 : SUBSCRIPTION_ID),
+  );
+  writer.varint(position);
+  writePacketId(writer, packetId);
+  if (subscriptionId !== null) writer.varint(subscriptionId);
+}
+
+export function readExchange(reader: ByteReader, source: number): OpenExchange {
+  const flags = reader.byte();
+  if ((flags & ~BITS) !== 0) throw reader.malformed("unknown flag");
+  return {
+    source,
+    position: reader.varint(),
+    packetId: readPacketId(reader),
+    qos: (flags & QOS_2) === 0 ? 1 : 2,
+    subscriptionId: (flags & SUBSCRIPTION_ID) === 0 ? null : reader.varint(),
+    received: (flags & RECEIVED) !== 0,
+  };
+}

@@ -1,0 +1,136 @@
+/** Sessions with their subscriptions and wills, and the nodes that serve them. */
+import {
+  ACCESS_SINCE,
+  DEADLINES_SINCE,
+  EDGES_SINCE,
+  FIRST_BEHAVIOUR,
+  INFLIGHT_TABLE_SINCE,
+  PRESENCE_SINCE,
+  SHARE_WINDOWS_SINCE,
+} from "../../behaviour.js";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
+import {
+  ADMIT_EDGE_CODEC,
+  CLOSE_SESSION_CODEC,
+  DISPLACE_SESSION_CODEC,
+  NODE_DOWN_CODEC,
+  NODE_UP_CODEC,
+  OPEN_SESSION_CODEC,
+  PROGRESS_CODEC,
+  RELEASE_CODEC,
+  SUBSCRIBE_CODEC,
+  UNSUBSCRIBE_CODEC,
+} from "../codec.js";
+import type { OpenSessionCommand, ProgressCommand, SessionCommand } from "../commands.js";
+import { OPEN_SESSION_GROWTH, SUBSCRIBE_GROWTH } from "./growth.js";
+import { SessionLoader } from "./load.js";
+import { applyAdmitEdge, applyNodeDown, applyNodeUp } from "./node-commands.js";
+import { applyClose, applyDisplace, applyOpen, applyProgress, applyRelease } from "./session-commands.js";
+import { settleDue } from "./session-lifecycle.js";
+import { applySubscribe, applyUnsubscribe } from "./subscription-commands.js";
+
+export const SESSIONS = {
+  commands: {
+    "open-session": {
+      since: sinceOfOpen,
+      codec: OPEN_SESSION_CODEC,
+      right: isAdmin,
+      growth: OPEN_SESSION_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyOpen,
+    },
+    "close-session": {
+      since: ({ reason }) => (reason === undefined ? FIRST_BEHAVIOUR : PRESENCE_SINCE),
+      codec: CLOSE_SESSION_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => true,
+      apply: applyClose,
+    },
+    "displace-session": {
+      since: () => FIRST_BEHAVIOUR,
+      codec: DISPLACE_SESSION_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyDisplace,
+    },
+    subscribe: {
+      since: () => FIRST_BEHAVIOUR,
+      codec: SUBSCRIBE_CODEC,
+      right: isAdmin,
+      growth: SUBSCRIBE_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applySubscribe,
+    },
+    unsubscribe: {
+      since: () => FIRST_BEHAVIOUR,
+      codec: UNSUBSCRIBE_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyUnsubscribe,
+    },
+    release: {
+      since: () => FIRST_BEHAVIOUR,
+      codec: RELEASE_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyRelease,
+    },
+    progress: {
+      since: sinceOfProgress,
+      codec: PROGRESS_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => true,
+      apply: applyProgress,
+    },
+    "node-up": {
+      since: () => FIRST_BEHAVIOUR,
+      codec: NODE_UP_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => true,
+      apply: applyNodeUp,
+    },
+    "node-down": {
+      since: () => FIRST_BEHAVIOUR,
+      codec: NODE_DOWN_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyNodeDown,
+    },
+    "admit-edge": {
+      since: () => EDGES_SINCE,
+      codec: ADMIT_EDGE_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyAdmitEdge,
+    },
+  },
+  stored: ["origins", "sessions", "lastWords", "nodes"],
+  loader: (state, loading) => new SessionLoader(state, loading),
+  memoryBytes: ({ sessions, passes, lastWords }) =>
+    sessions.memoryBytes + passes.memoryBytes + lastWords.memoryBytes,
+  outsideBytes: ({ sessions }) => sessions.willBytes,
+  nextDueMs: ({ sessions }) => sessions.nextDueMs(),
+  expire: ({ lastWords, timeMs }) => lastWords.expire(timeMs),
+  runDue: settleDue,
+  settle: null,
+} satisfies Feature<SessionCommand>;
+
+function sinceOfOpen({ arrivedMs, withoutTopic, login }: OpenSessionCommand): number {
+  if (arrivedMs !== undefined) return DEADLINES_SINCE;
+  if (withoutTopic) return PRESENCE_SINCE;
+  return login === undefined ? FIRST_BEHAVIOUR : ACCESS_SINCE;
+}
+
+function sinceOfProgress({ entries }: ProgressCommand): number {
+  if (entries.some(({ window, begun }) => window !== undefined || begun !== undefined))
+    return SHARE_WINDOWS_SINCE;
+  return entries.some(({ inflight }) => inflight !== undefined) ? INFLIGHT_TABLE_SINCE : FIRST_BEHAVIOUR;
+}

@@ -1,0 +1,87 @@
+import type { Loader, Loading } from "../../feature.js";
+import { corrupt, type Meta, numberOf, type StateRecord } from "../../records/records.js";
+import type { State } from "../../state.js";
+import { sessionCost, subscriptionsCost, willCost } from "../costs.js";
+import { LAST_WORDS_PREFIX } from "../last-words.js";
+import { NODE_PREFIX, ORIGIN_PREFIX } from "../nodes.js";
+import {
+  decodeNode,
+  decodeOrigin,
+  decodeProgress,
+  decodeSession,
+  type LoadedSession,
+  type ProgressRecord,
+} from "../session-records.js";
+import { willBytesOf } from "../sessions.js";
+
+/** Collects sessions until their progress and their nodes have been read too. */
+export class SessionLoader implements Loader {
+  readonly #state: State;
+  readonly #loading: Loading;
+  readonly #sessions: LoadedSession[] = [];
+  readonly #progress = new Map<number, ProgressRecord>();
+
+  constructor(state: State, loading: Loading) {
+    this.#state = state;
+    this.#loading = loading;
+  }
+
+  take(record: StateRecord): boolean {
+    const { key, value } = record;
+    const { lastWords, nodes, origins } = this.#state;
+    if (key.startsWith("s/")) this.#takeSession(decodeSession(numberOf("s", key), value));
+    else if (key.startsWith("p/")) this.#progress.set(numberOf("p", key), decodeProgress(value));
+    else if (key.startsWith(LAST_WORDS_PREFIX)) lastWords.load(record);
+    else if (key.startsWith(NODE_PREFIX)) nodes.load(key.slice(NODE_PREFIX.length), decodeNode(value));
+    else if (key.startsWith(ORIGIN_PREFIX))
+      origins.load(key.slice(ORIGIN_PREFIX.length), decodeOrigin(value));
+    else return false;
+    return true;
+  }
+
+  finish(meta: Meta): void {
+    const { sessions } = this.#state;
+    this.#sessions.sort((a, b) => a.session.number - b.session.number);
+    for (const loaded of this.#sessions) this.#add(loaded);
+    this.#state.passes.loaded();
+    if (this.#progress.size > 0) throw corrupt("a session is missing whose progress is there");
+    if ((this.#sessions.at(-1)?.session.number ?? 0) >= meta.nextSessionNumber) {
+      throw corrupt("a session is newer than the state");
+    }
+    sessions.nextNumber = meta.nextSessionNumber;
+  }
+
+  #takeSession(loaded: LoadedSession): void {
+    const { clientId, subscriptions, will } = loaded.session;
+    this.#sessions.push(loaded);
+    // The body of a will lies outside the heap, and counts once the session is loaded.
+    this.#loading.waits(
+      sessionCost(clientId) + subscriptionsCost(subscriptions) + willCost(will) - willBytesOf(will),
+    );
+  }
+
+  #add({ session, node }: LoadedSession): void {
+    const { nodes, sessions } = this.#state;
+    const { number } = session;
+    const progress = this.#progress.get(number);
+    this.#progress.delete(number);
+    if ((progress !== undefined) !== session.isKept)
+      throw corrupt(`session ${number} and its progress differ`);
+    if (progress !== undefined) {
+      session.sentThrough = progress.sentThrough;
+      session.live = progress.live;
+      session.inflight = progress.inflight;
+      if (progress.passes.length > 0) session.passes = progress.passes;
+      for (const packetId of progress.incoming) session.addIncoming(packetId);
+    } else session.live.through = session.openedAt;
+    if (node !== null) {
+      const owner = nodes.get(node);
+      if (owner === undefined)
+        throw corrupt(`session ${number} is connected to node ${node}, which is not known`);
+      session.owner = owner.owner;
+      owner.sessions.add(session);
+    }
+    sessions.load(session);
+    this.#state.passes.load(session);
+  }
+}

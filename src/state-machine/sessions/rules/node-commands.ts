@@ -1,0 +1,72 @@
+/** Commands that nodes propose on their own: starts and deaths of nodes, and the admission of edges. */
+import type { Envelope } from "../../../commands/command.js";
+import { type CommandResult, DONE, type EffectList, isEdge } from "../../effects.js";
+import type { State } from "../../state.js";
+import type { AdmitEdgeCommand, NodeDownCommand, NodeUpCommand } from "../commands.js";
+import type { NodeState } from "../nodes.js";
+import type { SessionState } from "../session-state.js";
+import { displace, loseConnections } from "./session-lifecycle.js";
+
+export function applyNodeUp(
+  state: State,
+  command: NodeUpCommand,
+  effects: EffectList,
+  envelope: Envelope,
+): CommandResult {
+  const { origin, incarnation } = envelope;
+  const known = state.nodes.get(origin);
+  if (known !== undefined && known.owner.incarnation !== incarnation) endProcess(state, known, effects);
+  state.nodes.start(origin, incarnation, command.mqtt);
+  return DONE;
+}
+
+/** The node's connections are lost. A node that is alive hears of it and closes them. */
+export function applyNodeDown(state: State, command: NodeDownCommand, effects: EffectList): CommandResult {
+  const node = state.nodes.get(command.node);
+  if (node?.owner.incarnation !== command.incarnation) return DONE;
+  const sessions = sessionsOf(node);
+  for (const session of sessions) displace(state, session, "node_down", effects);
+  loseConnections(state, sessions, effects);
+  if (state.presences.releaseAll(command.node, state.timeMs) || hasPulls(state, command.node))
+    effects.atEnd({ kind: "holds-released", of: node.owner });
+  if (isEdge(command.node)) {
+    state.nodes.forget(command.node);
+    state.origins.forget(command.node);
+  } else state.nodes.down(node);
+  return DONE;
+}
+
+function hasPulls({ consumers }: State, node: string): boolean {
+  return [...consumers.all()].some(({ pulls }) => pulls.some(({ owner }) => owner.node === node));
+}
+
+/** An edge has no disk on which to count its starts, so its incarnation is a number that the state has never given out. */
+export function applyAdmitEdge(state: State, { name }: AdmitEdgeCommand): CommandResult {
+  if (!isEdge(name)) return { kind: "failed", code: "invalid_request", detail: "that is no name of an edge" };
+  if (state.nodes.get(name) !== undefined) return DONE;
+  const incarnation = state.takeSource();
+  state.nodes.start(name, incarnation, "");
+  state.origins.start(name, incarnation);
+  return DONE;
+}
+
+/** The node of a connecting client, registered here if its `node-up` command has not been applied. */
+export function nodeOf(state: State, node: string, incarnation: number, effects: EffectList): NodeState {
+  const known = state.nodes.get(node);
+  if (known?.owner.incarnation === incarnation) return known;
+  if (known !== undefined) endProcess(state, known, effects);
+  return state.nodes.start(node, incarnation, "");
+}
+
+/** The node has started again, so the connections of its last process are gone. */
+function endProcess(state: State, node: NodeState, effects: EffectList): void {
+  const sessions = sessionsOf(node);
+  for (const session of sessions) state.presences.noteClient(session, "node_down");
+  loseConnections(state, sessions, effects);
+  state.presences.releaseAll(node.owner.node, state.timeMs);
+}
+
+/** Sorted by session number, because the order of connecting is not part of the state. */
+function sessionsOf(node: NodeState): readonly SessionState[] {
+  return [...node.sessions].sort((a, b) => a.number - b.number);
+}

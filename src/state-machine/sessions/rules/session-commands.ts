@@ -1,0 +1,199 @@
+/** The commands of sessions: opening, closing, the takeover of a client id, and the progress that clients acknowledge. */
+import { type Login, OPEN_LOGIN } from "../../../access/model.js";
+import type { Envelope } from "../../../commands/command.js";
+import { INFLIGHT_TABLE_SINCE, REVOCATIONS_SINCE } from "../../behaviour.js";
+import { type CommandResult, DISPLACED, DONE, type EffectList, isSameOwner, LATE } from "../../effects.js";
+import { connectedSession, type State } from "../../state.js";
+import type {
+  CloseSessionCommand,
+  DisplaceSessionCommand,
+  OpenSessionCommand,
+  ProgressCommand,
+  ReleaseCommand,
+  SessionProgress,
+} from "../commands.js";
+import { CHANGED_PROGRESS, CHANGED_SESSION, ownedWill, type SessionState } from "../session-state.js";
+import { willBytesOf } from "../sessions.js";
+import { nodeOf } from "./node-commands.js";
+import { displace, endConnection, endSession, replaceConnection, settle } from "./session-lifecycle.js";
+import { fitToRights, forgetPassed } from "./subscription-commands.js";
+
+const FOREIGN_SESSION: CommandResult = Object.freeze({
+  kind: "failed",
+  code: "not_authorized",
+  detail:
+    "the client id has a session of another user, or one with subscriptions that no grant allows: choose another id, grant those topics, or remove the session with `jangada sessions rm`",
+});
+
+const OVERTAKEN: CommandResult = Object.freeze({
+  kind: "failed",
+  code: "not_ready",
+  detail: "this CONNECT was held up, and a later one with the same client id came first",
+});
+/** Two nodes date arrivals with clocks that differ by less than this, and no client gives up a CONNECT so soon. */
+const ARRIVAL_SLACK_MS = 500;
+
+/** One live connection a client id (MQTT-3.1.4-3), Session Present (MQTT-3.2.2-2, 3.2.2-3), Clean Start (MQTT-3.1.2-4 to 3.1.2-6). */
+export function applyOpen(
+  state: State,
+  command: OpenSessionCommand,
+  effects: EffectList,
+  envelope: Envelope,
+): CommandResult {
+  const { clientId, login = OPEN_LOGIN, arrivedMs = state.timeMs } = command;
+  // Comes first, because a new incarnation ends the node's earlier connections and perhaps this session.
+  const node = nodeOf(state, envelope.origin, envelope.incarnation, effects);
+  const known = state.sessions.byClientId(clientId);
+  if (!state.access.admits(login))
+    return { kind: "failed", code: login.user === "" ? "login_required" : "login_failed" };
+  if (known !== undefined && !mayTake(state, known, login, command.cleanStart)) return FOREIGN_SESSION;
+  // It waited at its node while the cluster restarted with an earlier time, so its arrival cannot be compared with others.
+  if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
+  const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
+  const isComparable = !envelope.deadline?.hasOutlivedLeader || isSameOwner(known?.owner ?? null, node.owner);
+  const sureMs = isComparable ? arrivedMs : (command.seenMs ?? arrivedMs);
+  if (knownSinceMs > Math.min(arrivedMs, sureMs) + ARRIVAL_SLACK_MS) return OVERTAKEN;
+  if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
+  // A login never inherits the subscriptions and messages of another user.
+  const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, login));
+  const present = known === undefined ? undefined : takeOver(state, known, cleanStart, effects);
+  const isKept = command.expirySeconds > 0;
+  const session = present ?? state.sessions.create(clientId, isKept, arrivedMs, state.head);
+  if (present === undefined && isKept && state.behaviour >= INFLIGHT_TABLE_SINCE) session.setInflight(0, []);
+  state.sessions.setLogin(session, login);
+  fitToRights(state, session);
+  session.epoch += 1;
+  session.expirySeconds = command.expirySeconds;
+  session.endsAtMs = 0;
+  session.willAtMs = 0;
+  session.sinceMs = arrivedMs;
+  session.openedAt = state.head;
+  state.sessions.setOwner(session, node.owner);
+  node.sessions.add(session);
+  state.sessions.setWill(session, command.will && ownedWill(command.will));
+  state.sessions.touch(session, CHANGED_SESSION);
+  state.shares.online(session);
+  state.presences.noteClient(session, null, command.withoutTopic !== true);
+  return { kind: "opened", session: session.number, epoch: session.epoch, present: present !== undefined };
+}
+
+function isOfAnother(known: SessionState, login: Login): boolean {
+  return known.login.user !== "" && known.login.user !== login.user;
+}
+
+/** Otherwise any user could lock devices out for ever by leaving kept sessions under their client ids. */
+function mayEvict(state: State, known: SessionState, login: Login): boolean {
+  if (state.behaviour < REVOCATIONS_SINCE) return false;
+  const isBlockedOrGone = state.access.subjectsOf(known.login).length === 0;
+  return isBlockedOrGone || login.user === known.clientId;
+}
+
+function mayTake(state: State, known: SessionState, login: Login, cleanStart: boolean): boolean {
+  if (known.login.user !== "") return !isOfAnother(known, login) || mayEvict(state, known, login);
+  // A visitor's session is not protected, or any visitor could occupy the client id of a device.
+  if (known.login.by !== "open" || known.subscriptions.length === 0) return true;
+  // The backlog from before the first user waits for a login that may read it.
+  const rights = state.access.rightsOf(login, known.clientId);
+  if (login.user === "") return known.subscriptions.every(({ filter }) => rights.mayRead(filter));
+  return cleanStart || known.subscriptions.some(({ filter }) => rights.within(filter)?.length !== 0);
+}
+
+function exceedsLimits(state: State, command: OpenSessionCommand, known: SessionState | undefined): boolean {
+  const { sessions } = state;
+  if (known === undefined && sessions.size >= state.sessionsMax) return true;
+  const present = willBytesOf(known?.will ?? null);
+  const added = willBytesOf(command.will);
+  return added > present && sessions.willBytes - present + added > state.willBytesMax;
+}
+
+/** Ends the session's earlier connection. Returns the session if it can be resumed, `undefined` if it has ended. */
+function takeOver(
+  state: State,
+  known: SessionState,
+  cleanStart: boolean,
+  effects: EffectList,
+): SessionState | undefined {
+  if (!settle(state, known, effects)) return undefined;
+  displace(state, known, "taken_over", effects);
+  if (cleanStart || known.expirySeconds === 0) {
+    endSession(state, known, effects);
+    return undefined;
+  }
+  if (known.owner !== null) replaceConnection(state, known, effects);
+  return known;
+}
+
+export function applyClose(state: State, command: CloseSessionCommand, effects: EffectList): CommandResult {
+  const session = connectedSession(state, command);
+  if (session === undefined) return DISPLACED;
+  if (!command.withWill) state.sessions.setWill(session, null);
+  // A session that began with an expiry of 0 cannot get one at DISCONNECT (MQTT 5.0, 3.14.2.2.2).
+  if (command.expirySeconds !== null && session.expirySeconds > 0)
+    session.expirySeconds = command.expirySeconds;
+  session.sentThrough = Math.max(session.sentThrough, Math.min(command.sentThrough, state.head));
+  state.presences.noteClient(session, command.reason ?? "connection_lost");
+  endConnection(state, session, effects);
+  return DONE;
+}
+
+export function applyDisplace(
+  state: State,
+  command: DisplaceSessionCommand,
+  effects: EffectList,
+): CommandResult {
+  const session = state.sessions.byClientId(command.clientId);
+  if (session === undefined || !settle(state, session, effects)) {
+    return { kind: "failed", code: "session_not_found" };
+  }
+  const wasConnected = session.owner !== null;
+  displace(state, session, "administrative", effects);
+  session.sentThrough = wasConnected ? state.head : session.sentThrough;
+  if (command.forget) endSession(state, session, effects);
+  else if (wasConnected) endConnection(state, session, effects);
+  return DONE;
+}
+
+/** Skips entries of an earlier epoch. The session need not be connected: an acknowledgement stays valid after a disconnect. */
+export function applyProgress(state: State, command: ProgressCommand): CommandResult {
+  for (const entry of command.entries) {
+    const session = state.sessions.byNumber(entry.session);
+    if (session?.epoch !== entry.epoch) continue;
+    if (entry.inflight !== undefined && session.isKept) {
+      session.setInflight(entry.source, entry.inflight.exchanges);
+      state.sessions.touch(session, CHANGED_PROGRESS);
+    }
+    if (entry.source === 0) takeLive(state, session, entry);
+    else if (!takePass(state, session, entry)) {
+      state.shares.progress(session, entry);
+    }
+  }
+  return DONE;
+}
+
+function takeLive(state: State, session: SessionState, entry: SessionProgress): void {
+  if (!session.isKept) return;
+  const through = Math.min(entry.through, state.head);
+  session.sentThrough = Math.max(session.sentThrough, Math.min(entry.sentThrough, state.head));
+  const inflightThrough = Math.min(entry.inflight?.through ?? 0, state.head);
+  session.live.take({ through, inflightThrough, received: entry.received, done: entry.done });
+  state.sessions.touch(session, CHANGED_PROGRESS);
+  forgetPassed(state, session);
+}
+
+/** Returns whether the source is one of the session's passes. */
+function takePass(state: State, session: SessionState, entry: SessionProgress): boolean {
+  const pass = session.passes.find(({ source }) => source === entry.source);
+  if (pass === undefined) return false;
+  pass.take({ ...entry, inflightThrough: entry.inflight?.through ?? 0 });
+  if (pass.through >= pass.asOf) state.passes.finish(session, pass);
+  state.sessions.touch(session, CHANGED_PROGRESS);
+  return true;
+}
+
+/** PUBREL: the packet identifier stands for another message from now on (MQTT 5.0, 4.3.3). */
+export function applyRelease(state: State, command: ReleaseCommand): CommandResult {
+  const session = connectedSession(state, command);
+  if (session === undefined) return DISPLACED;
+  if (session.releaseIncoming(command.packetId)) state.sessions.touch(session, CHANGED_PROGRESS);
+  return DONE;
+}

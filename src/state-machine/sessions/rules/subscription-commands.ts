@@ -1,0 +1,298 @@
+/**
+ * Subscribing and unsubscribing. A subscription covers a range of positions, so a replaced or removed one is kept for earlier
+ * messages until the session's cursor has passed them.
+ */
+
+import { areSameParts } from "../../../access/filters.js";
+import { isUnreadable, narrowedBytes, type Rights } from "../../../access/rights.js";
+import type { ErrorCode } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import { isShareName, isTopicFilter, isWildcard } from "../../../topic-names/topic-name.js";
+import { ROOM_SINCE } from "../../behaviour.js";
+import { type CommandResult, DISPLACED, type EffectList } from "../../effects.js";
+import { connectedSession, type State } from "../../state.js";
+import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.js";
+import { PassProgress } from "../delivery-progress.js";
+import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "../session-state.js";
+import { areSameTerms, StoredSubscription, termsOf } from "../subscription.js";
+
+type Subscribed = Extract<CommandResult, { kind: "subscribed" }>["subscriptions"][number];
+
+/** Adds or replaces each subscription (MQTT-3.8.4-3). A refusal does not affect the others (MQTT-3.8.4-6). */
+export function applySubscribe(state: State, command: SubscribeCommand): CommandResult {
+  const session = connectedSession(state, command);
+  if (session === undefined) return DISPLACED;
+  const change = new SubscriptionChange(state, session);
+  const rights = state.access.rightsOf(session.login, session.clientId);
+  const subscriptions = command.subscriptions.map((options) => change.subscribe(rights.narrow(options)));
+  change.finish();
+  return { kind: "subscribed", subscriptions };
+}
+
+/** Nothing that comes after this command matches the filters any more (MQTT-3.10.4-1 to 3.10.4-3). */
+export function applyUnsubscribe(
+  state: State,
+  command: UnsubscribeCommand,
+  effects: EffectList,
+): CommandResult {
+  const session = connectedSession(state, command);
+  if (session === undefined) return DISPLACED;
+  const change = new SubscriptionChange(state, session);
+  const existed = command.filters.map(({ filter, share }) => {
+    if (share !== "") state.shares.beforeLeave(session, { filter, share }, state.head, effects);
+    return change.unsubscribe(filter, share);
+  });
+  change.finish();
+  return { kind: "unsubscribed", existed };
+}
+
+/** From the head on the session's subscriptions match the topics that its login may read now. Returns whether one of them lost any. */
+export function fitToRights(state: State, session: SessionState): boolean {
+  if (session.subscriptions.length + session.memberships.length === 0) return false;
+  const rights = state.access.rightsOf(session.login, session.clientId);
+  const unfit = session.subscriptions.filter((it) => it.stands && !fits(it, rights));
+  const hadShare = state.shares.takeBack(session, (filter) => rights.mayRead(filter));
+  if (unfit.length === 0) return hadShare;
+  const hasLost = unfit.some(({ filter, within = [filter] }) => !rights.mayReadAll(within));
+  const change = new SubscriptionChange(state, session);
+  for (const it of unfit) {
+    if (it.share === "") change.narrow(it, rights);
+    else change.toggleShare(it);
+  }
+  change.finish();
+  return hasLost || hadShare;
+}
+
+function fits({ filter, share, within }: StoredSubscription, rights: Rights): boolean {
+  return share === ""
+    ? areSameParts(within, rights.within(filter))
+    : (within === undefined) === rights.mayRead(filter);
+}
+
+/** Forgets subscriptions that the session's cursor has passed. */
+export function forgetPassed(state: State, session: SessionState): void {
+  const { through } = session.live;
+  const isPassed = ({ end }: StoredSubscription): boolean => end !== 0 && end <= through;
+  if (!session.subscriptions.some(isPassed)) return;
+  state.sessions.setSubscriptions(
+    session,
+    session.subscriptions.filter((it) => !isPassed(it)),
+  );
+  state.sessions.touch(session, CHANGED_SESSION);
+}
+
+/** Changes to the subscriptions of one session by one command. */
+class SubscriptionChange {
+  readonly #state: State;
+  readonly #session: SessionState;
+  readonly #head: number;
+  readonly #records: StoredSubscription[];
+  readonly #standing = new Map<string, StoredSubscription>();
+  readonly #stoodBefore: number;
+  /** Ended subscriptions with QoS 0. No delivery is owed for them, so they can be dropped. */
+  #unowed = 0;
+  #isChanged = false;
+  /** Bytes of narrowed filters in all records and passes. */
+  #narrowedBytes: number;
+  /** This command's subscriptions that ask for retained messages, by filter. */
+  readonly #asking = new Map<string, SubscriptionOptions>();
+  /** Subscriptions of earlier commands that still wait for retained messages. */
+  readonly #waiting: number;
+  /** Their filters; made when first needed. */
+  #waitingFor: Set<string> | null = null;
+  readonly #max: number;
+  /** The limit on current and ended subscriptions together; at the limit, ended ones with QoS 0 are dropped. */
+  readonly #recordsMax: number;
+
+  constructor(state: State, session: SessionState) {
+    this.#state = state;
+    this.#session = session;
+    const isFirst = state.behaviour < ROOM_SINCE;
+    this.#max = isFirst ? limits.subscriptionsPerConnectionMax : limits.subscriptionsPerSessionMax;
+    this.#recordsMax = 2 * this.#max;
+    this.#head = state.head;
+    this.#records = [...session.subscriptions];
+    for (const record of this.#records) {
+      if (record.stands) this.#standing.set(keyOf(record.filter, record.share), record);
+      else if (record.qos === 0) this.#unowed += 1;
+    }
+    this.#narrowedBytes =
+      narrowedBytes(this.#records) + narrowedBytes(session.passes.flatMap((it) => it.subscriptions));
+    this.#stoodBefore = this.#standing.size;
+    this.#waiting = session.passes.reduce((sum, { subscriptions }) => sum + subscriptions.length, 0);
+  }
+
+  subscribe(options: SubscriptionOptions): Subscribed {
+    const present = this.#standing.get(keyOf(options.filter, options.share));
+    const existed = present !== undefined;
+    const refused = this.#whyNot(options, present);
+    if (refused !== null) return { existed, refused };
+    if (options.share !== "") this.#share(options, present);
+    else if (present === undefined) this.#add(options, 0);
+    else this.#replace(present, options);
+    if (this.#asksForRetained(options, existed) && this.#mayAsk) this.#asking.set(options.filter, options);
+    return { existed, refused: null };
+  }
+
+  unsubscribe(filter: string, share: string): boolean {
+    const present = this.#standing.get(keyOf(filter, share));
+    if (present === undefined) return false;
+    this.#standing.delete(keyOf(filter, share));
+    if (share !== "") {
+      this.#state.shares.leave(this.#session, filter, share);
+      this.#records.splice(this.#records.indexOf(present), 1);
+      this.#isChanged = true;
+    } else this.#end(present);
+    return true;
+  }
+
+  /** Earlier messages keep their filters, so that a resumed session gives out the same packet identifiers. Without room it only loses parts. */
+  narrow(present: StoredSubscription, rights: Rights): void {
+    const options = rights.narrow({ ...present.terms, filter: present.filter });
+    this.#isChanged = true;
+    if (this.#hasPlace && this.#takeNarrowed(options)) this.#replace(present, options);
+    else
+      present.terms = termsOf(
+        { ...options, within: present.within?.filter((part) => rights.mayRead(part)) ?? [] },
+        0,
+      );
+  }
+
+  /** Leaves the share, or joins it again. The subscription stays, narrowed to nothing: a client whose session is present does not ask again. */
+  toggleShare(present: StoredSubscription): void {
+    const { filter, share, terms } = present;
+    this.#isChanged = true;
+    if (present.within === undefined) {
+      this.#state.shares.leave(this.#session, filter, share);
+      present.terms = termsOf({ ...terms, within: [] }, 0);
+    } else this.#share({ ...terms, filter, within: undefined }, present);
+  }
+
+  finish(): void {
+    const { sessions } = this.#state;
+    const session = this.#session;
+    const { live } = session;
+    if (this.#asking.size > 0) this.#addPass();
+    if (!this.#isChanged) return;
+    const isFirst = session.subscriptions.length === 0 && live.received.length === 0;
+    if (isFirst && session.isKept) {
+      // Nothing matched so far, so that nothing can be missed up to here.
+      live.take({ through: this.#head, received: [], done: [] });
+      sessions.touch(session, CHANGED_PROGRESS);
+    }
+    sessions.countSubscriptions(this.#standing.size - this.#stoodBefore);
+    sessions.setSubscriptions(
+      session,
+      this.#records.filter(({ until }) => until > live.through),
+    );
+    sessions.touch(session, CHANGED_SESSION);
+  }
+
+  #whyNot(options: SubscriptionOptions, present: StoredSubscription | undefined): ErrorCode | null {
+    const { filter, share } = options;
+    if (isUnreadable(options)) return "not_authorized";
+    if (!this.#takeNarrowed(options)) return "too_many_subscriptions";
+    if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
+    if (share === "" && !this.#session.isKept) return "invalid_request";
+    // An unfinished pass for the same filter delivers its remaining messages anyway.
+    const isServed = (): boolean => present !== undefined && this.#isWaitingFor(filter);
+    if (!this.#mayAsk && this.#asksForRetained(options, present !== undefined) && !isServed())
+      return "too_many_subscriptions";
+    if (present === undefined) return this.#isFull() ? "too_many_subscriptions" : null;
+    const grows = share === "" && !areSameTerms(present, options);
+    return grows && !this.#hasPlace ? "too_many_subscriptions" : null;
+  }
+
+  /** Whether another subscription may wait for retained messages. */
+  get #mayAsk(): boolean {
+    return this.#waiting + this.#asking.size < this.#max;
+  }
+
+  #isWaitingFor(filter: string): boolean {
+    this.#waitingFor ??= new Set(
+      this.#session.passes.flatMap(({ subscriptions }) => subscriptions.map((one) => one.filter)),
+    );
+    return this.#waitingFor.has(filter);
+  }
+
+  /** Reserves bytes for the parts of a narrowed filter; false when they do not fit. */
+  #takeNarrowed(options: SubscriptionOptions): boolean {
+    const bytes = narrowedBytes([options]);
+    if (bytes > 0 && this.#narrowedBytes + bytes > limits.narrowedBytesMax) return false;
+    this.#narrowedBytes += bytes;
+    return true;
+  }
+
+  get #hasPlace(): boolean {
+    return this.#records.length - this.#unowed < this.#recordsMax;
+  }
+
+  #isFull(): boolean {
+    const { sessions, subscriptionsMax } = this.#state;
+    const all = sessions.subscriptions + this.#standing.size - this.#stoodBefore;
+    return this.#standing.size >= this.#max || !this.#hasPlace || all >= subscriptionsMax;
+  }
+
+  #add(options: SubscriptionOptions, source: number): void {
+    const { filter, share } = options;
+    if (this.#records.length >= this.#recordsMax) this.#forgetUnowed();
+    const record = new StoredSubscription(filter, termsOf(options, source), this.#head);
+    this.#records.push(record);
+    this.#standing.set(keyOf(filter, share), record);
+    this.#isChanged = true;
+  }
+
+  /** Earlier messages are still delivered under the earlier options. */
+  #replace(present: StoredSubscription, options: SubscriptionOptions): void {
+    this.#isChanged = true;
+    if (areSameTerms(present, options)) {
+      present.terms = termsOf(options, 0);
+      return;
+    }
+    this.#end(present);
+    this.#add(options, 0);
+  }
+
+  #end(present: StoredSubscription): void {
+    this.#isChanged = true;
+    if (present.since >= this.#head) this.#records.splice(this.#records.indexOf(present), 1);
+    else {
+      present.end = this.#head;
+      if (present.qos === 0) this.#unowed += 1;
+    }
+  }
+
+  /** Drops the oldest ended subscription with QoS 0. */
+  #forgetUnowed(): void {
+    const oldest = this.#records.findIndex(({ stands, qos }) => !stands && qos === 0);
+    if (oldest === -1) return;
+    this.#records.splice(oldest, 1);
+    this.#unowed -= 1;
+  }
+
+  #share(options: SubscriptionOptions, present: StoredSubscription | undefined): void {
+    const source = this.#state.shares.join(this.#session, options);
+    if (present === undefined) this.#add(options, source);
+    else present.terms = termsOf(options, source);
+    this.#isChanged = true;
+  }
+
+  #asksForRetained(options: SubscriptionOptions, existed: boolean): boolean {
+    const { filter, share, retainHandling } = options;
+    if (!this.#session.isKept || share !== "") return false;
+    if (retainHandling === 2 || (retainHandling === 1 && existed)) return false;
+    const { retained, topics, timeMs } = this.#state;
+    if (isWildcard(filter)) return retained.count > 0;
+    const topic = topics.byName(filter);
+    return topic !== undefined && retained.has(topic.id, timeMs);
+  }
+
+  #addPass(): void {
+    const pass = new PassProgress(this.#state.takeSource(), this.#head, [...this.#asking.values()]);
+    this.#state.passes.begin(this.#session, pass);
+  }
+}
+
+export function keyOf(filter: string, share: string): string {
+  return `${share}/${filter}`;
+}

@@ -1,0 +1,23 @@
+/** The commands about the stream as a whole: its identity, its time and its behaviour. */
+
+/** Gives the stream its identity. A later genesis has an effect only if it `renews` the current tag. */
+export interface GenesisCommand {
+  readonly kind: "genesis";
+  /** Four characters of [a-z0-9], part of every event id. */
+  readonly streamTag: string;
+  /** The tag to replace when a node resumes from an older copy of its directory; no effect unless it is the current tag. */
+  readonly renews?: string;
+}
+
+/** Only advances the log's time, so that due wills, delayed publishes and expiries happen. */
+export interface TickCommand {
+  readonly kind: "tick";
+}
+
+/** From here on the group has this behaviour (behaviour.ts). No node may propose it before every member knows it. */
+export interface AdoptBehaviourCommand {
+  readonly kind: "adopt-behaviour";
+  readonly behaviour: number;
+}
+
+export type StreamCommand = GenesisCommand | TickCommand | AdoptBehaviourCommand;

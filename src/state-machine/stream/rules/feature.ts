@@ -1,0 +1,45 @@
+/** The stream as a whole. Its state is in the first record, which the machine itself writes and loads. */
+import { FIRST_BEHAVIOUR } from "../../behaviour.js";
+import { DONE } from "../../effects.js";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
+import { ADOPT_CODEC, GENESIS_CODEC, TICK_CODEC } from "../codec.js";
+import type { StreamCommand } from "../commands.js";
+import { applyAdopt, applyGenesis } from "./stream-commands.js";
+
+export const STREAM = {
+  commands: {
+    genesis: {
+      since: () => FIRST_BEHAVIOUR,
+      codec: GENESIS_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyGenesis,
+    },
+    tick: {
+      since: () => FIRST_BEHAVIOUR,
+      codec: TICK_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => true,
+      apply: () => DONE,
+    },
+    "adopt-behaviour": {
+      // The leader proposes the first of these without that check, once every member can read it.
+      since: () => FIRST_BEHAVIOUR + 1,
+      codec: ADOPT_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyAdopt,
+    },
+  },
+  stored: [],
+  loader: null,
+  memoryBytes: () => 0,
+  outsideBytes: () => 0,
+  nextDueMs: () => 0,
+  expire: null,
+  runDue: null,
+  settle: null,
+} satisfies Feature<StreamCommand>;

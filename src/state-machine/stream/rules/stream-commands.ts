@@ -1,0 +1,41 @@
+/** Adopting the next behaviour, and the stream's tag. */
+import { DEADLINES_SINCE, NEWEST_BEHAVIOUR, unknownBehaviour } from "../../behaviour.js";
+import { pausePushes } from "../../consumers/rules/consumer-changes.js";
+import { type CommandResult, DONE } from "../../effects.js";
+import { FORMER_TAGS_MAX } from "../../records/records.js";
+import type { State } from "../../state.js";
+import type { AdoptBehaviourCommand, GenesisCommand } from "../commands.js";
+
+/** Throws `FatalError` `command_version` for an unknown behaviour, under which this node would diverge from its peers. */
+export function applyAdopt(state: State, { behaviour }: AdoptBehaviourCommand): CommandResult {
+  if (behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("command_version", behaviour);
+  if (behaviour > state.behaviour) state.behaviour = behaviour;
+  return DONE;
+}
+
+const STREAM_TAG = /^[a-z0-9]{4}$/;
+
+/**
+ * Sets or renews the tag in the stream's event ids. A node that starts from an older copy of its directory gives positions out again,
+ * so it needs a new tag. Former tags are kept, so that their ids still tell where a reader resumes.
+ */
+export function applyGenesis(state: State, { streamTag, renews = "" }: GenesisCommand): CommandResult {
+  if (!STREAM_TAG.test(streamTag)) {
+    return { kind: "failed", code: "invalid_request", detail: "a stream tag is four of a-z and 0-9" };
+  }
+  if (state.streamTag !== renews) return DONE;
+  if (renews !== "") pausePushes(state, (consumer) => state.consumers.touch(consumer));
+  // After a restore, the grace of a presence counts from the start of the new cluster.
+  else if (state.behaviour >= DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
+  retireTag(state);
+  state.streamTag = streamTag;
+  return DONE;
+}
+
+/** Ends the present tag at the newest message, and leaves the stream without one. */
+export function retireTag(state: State): void {
+  if (state.streamTag === "") return;
+  const former = [...state.formerTags, { tag: state.streamTag, through: state.head }];
+  state.formerTags = former.slice(-FORMER_TAGS_MAX);
+  state.streamTag = "";
+}

@@ -1,0 +1,73 @@
+/** Loads topics, and then the records that refer to them. */
+import { ownedCopy } from "../../../commands/codec/owned-copy.js";
+import type { Loader, Loading } from "../../feature.js";
+import { COSTS, keyCost, retainedCost, retainedOutside } from "../../footprint.js";
+import { corrupt, numberOf, type StateRecord } from "../../records/records.js";
+import type { State } from "../../state.js";
+import { DELAYS_TOPIC_ID } from "../idempotency.js";
+import { RetainedMessage } from "../retained-message.js";
+import { decodeIdempotency, decodeRetained, type IdempotencyRecord } from "../topic-records.js";
+
+/** A record that is loaded after all topics, in sorted order. */
+interface Numbered<Value> {
+  readonly number: number;
+  readonly value: Value;
+}
+
+export function topicLoader(state: State, loading: Loading): Loader {
+  const past: StateRecord[] = [];
+  const retained: RetainedMessage[] = [];
+  const idempotency: Numbered<IdempotencyRecord>[] = [];
+  return {
+    take(record) {
+      const { key, value } = record;
+      if (key.startsWith("t/")) state.topics.load(record);
+      else if (key.startsWith("e/")) past.push({ key, value: ownedCopy(value) });
+      else if (key.startsWith("r/")) {
+        const id = numberOf("r", key);
+        const message = decodeRetained(value);
+        retained.push(new RetainedMessage({ id, name: "" }, message, message.user));
+        loading.waits(retainedCost(message) + COSTS.leaf, retainedOutside(message));
+      } else if (key.startsWith("i/")) {
+        const numbered = { number: numberOf("i", key), value: decodeIdempotency(value) };
+        idempotency.push(numbered);
+        loading.waits(keyCost(numbered.value));
+      } else return false;
+      return true;
+    },
+    finish(meta) {
+      if (state.topics.nextId > meta.nextTopicId) throw corrupt("a topic is newer than the state");
+      state.topics.nextId = meta.nextTopicId;
+      state.idempotency.nextNumber = meta.nextIdempotencyNumber;
+      past.sort((a, b) => (a.key < b.key ? -1 : 1));
+      for (const record of past) state.pastTopics.load(record);
+      loadRetained(state, retained, loading);
+      loadIdempotency(state, idempotency);
+    },
+  };
+}
+
+function loadRetained(state: State, messages: RetainedMessage[], loading: Loading): void {
+  messages.sort((a, b) => a.position - b.position);
+  for (const message of messages) {
+    const { id } = message.topic;
+    const topic = state.topics.byId(id);
+    if (topic === undefined) throw corrupt(`a retained message of topic ${id}, which does not exist`);
+    if (message.position >= state.nextPosition) throw corrupt("a retained message is newer than the state");
+    message.topic = topic.ref;
+    state.retained.load(message);
+    // Only now is the tree of names built.
+    loading.checkMemory();
+  }
+}
+
+function loadIdempotency(state: State, records: Numbered<IdempotencyRecord>[]): void {
+  records.sort((a, b) => a.number - b.number);
+  for (const { number, value } of records) {
+    if (value.topicId !== DELAYS_TOPIC_ID && state.topics.byId(value.topicId) === undefined) {
+      throw corrupt(`an idempotency key of topic ${value.topicId}, which does not exist`);
+    }
+    if (number >= state.idempotency.nextNumber) throw corrupt("an idempotency key is newer than the state");
+    state.idempotency.load(number, value);
+  }
+}

@@ -1,0 +1,193 @@
+/** Applies a publish atomically. All checks come before the first visible change, so either every message is appended or none. */
+
+import { assertInvariant } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import { ROOM_SINCE } from "../../behaviour.js";
+import { BRIDGE_PUBLISHERS } from "../../consumers/consumer-view.js";
+import {
+  type CommandResult,
+  clientNumberOf,
+  DISPLACED,
+  DONE,
+  type EffectList,
+  type Published,
+  type StoredMessage,
+} from "../../effects.js";
+import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
+import { connectedSession, type State } from "../../state.js";
+import type { OutgoingMessage, PublishCommand } from "../commands.js";
+import { type IdempotencyRecord, NO_RETENTION } from "../topic-records.js";
+import type { TopicState } from "../topics.js";
+import { type Charged, chargedUser } from "./charged-user.js";
+import { createTopic, isValidName } from "./topic-commands.js";
+
+export function applyPublish(
+  state: State,
+  command: PublishCommand & Charged,
+  effects: EffectList,
+): CommandResult {
+  if (!takesTurn(state, command)) return DISPLACED;
+  return command.receipt === null
+    ? publish(state, command, effects)
+    : withReceipt(state, command, effects, publish);
+}
+
+/** Keeps a client's publishes in order across its connections. False for one that comes too late; see last-words.ts. */
+export function takesTurn({ sessions, lastWords }: State, command: Omit<PublishCommand, "kind">): boolean {
+  const { publisher, receipt, topic } = command;
+  const epoch = receipt === null ? command.epoch : receipt.epoch;
+  if (epoch === undefined) return true;
+  const session = sessions.byNumber(publisher);
+  const isConnected = session?.epoch === epoch && session.owner !== null;
+  const speaker = isConnected ? session : lastWords.speaker(publisher, epoch, topic);
+  if (speaker === undefined) return false;
+  lastWords.spoke(speaker);
+  return true;
+}
+
+/** Runs `apply` unless the command's receipt shows a repeat, and keeps the receipt if it succeeds. */
+export function withReceipt<Received extends Pick<PublishCommand, "publisher" | "receipt">>(
+  state: State,
+  command: Received,
+  effects: EffectList,
+  apply: (state: State, command: Received, effects: EffectList) => CommandResult,
+): CommandResult {
+  const { receipt } = command;
+  if (receipt === null) return apply(state, command, effects);
+  const session = connectedSession(state, { session: command.publisher, epoch: receipt.epoch });
+  if (session === undefined) return DISPLACED;
+  if (!session.isKept)
+    return { kind: "failed", code: "invalid_request", detail: "a receipt of a session that is not kept" };
+  if (session.incoming.has(receipt.packetId)) return DONE;
+  if (state.behaviour < ROOM_SINCE && session.incoming.size >= limits.unreleasedMax)
+    return { kind: "failed", code: "overloaded" };
+  const result = apply(state, command, effects);
+  if (result.kind !== "failed") {
+    session.addIncoming(receipt.packetId);
+    state.sessions.touch(session, CHANGED_PROGRESS);
+  }
+  return result;
+}
+
+function publish(state: State, command: PublishCommand, effects: EffectList): CommandResult {
+  const { topic: name, messages, idempotency } = command;
+  let topic = state.topics.byName(name);
+  if (topic === undefined) {
+    if (!isValidName(state, name)) return { kind: "failed", code: "invalid_topic" };
+    if (!command.autoCreate) return { kind: "failed", code: "topic_not_found" };
+    if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
+  } else if (idempotency !== null) {
+    const first = state.idempotency.find(topic.id, idempotency.key, state.timeMs);
+    if (first !== undefined) return repeated(name, first, idempotency.digest);
+  }
+  const retained = lastRetained(messages);
+  if (retained !== undefined && !state.retained.makeRoom(topic?.id, retained, state.timeMs)) {
+    return { kind: "failed", code: "retained_full" };
+  }
+  if (topic === undefined) {
+    topic = createTopic(state, name, NO_RETENTION, chargedUser(state, command));
+    effects.topicCreated(topic.ref);
+  }
+  const published = append(state, topic, messages, retained, effects, command);
+  if (idempotency !== null) {
+    state.idempotency.remember(
+      topic.id,
+      idempotency.key,
+      idempotency.digest,
+      published,
+      chargedUser(state, command),
+    );
+  }
+  return published;
+}
+
+/** The answer to a key that was seen before. */
+function repeated(topic: string, first: IdempotencyRecord, digest: string): CommandResult {
+  if (first.digest !== digest) return { kind: "failed", code: "idempotency_conflict" };
+  const { count, firstPosition, firstOffset, timestampMs } = first;
+  return published(topic, count, firstPosition, firstOffset, timestampMs, true);
+}
+
+/** Only the last retained message of a command can become the topic's retained message. */
+export function lastRetained(messages: readonly OutgoingMessage[]): OutgoingMessage | undefined {
+  for (let i = messages.length - 1; i >= 0; i -= 1) {
+    const message = messages[i];
+    if (message?.retain) return message;
+  }
+  return undefined;
+}
+
+function append(
+  state: State,
+  topic: TopicState,
+  messages: readonly OutgoingMessage[],
+  retained: OutgoingMessage | undefined,
+  effects: EffectList,
+  command: PublishCommand,
+): Published {
+  const { publisher } = command;
+  assertInvariant(messages.length > 0, "a publish without messages was committed");
+  const { timeMs: timestampMs } = state;
+  const firstPosition = state.nextPosition;
+  const firstOffset = topic.nextOffset;
+  let position = firstPosition;
+  let offset = firstOffset;
+  for (const message of messages) {
+    const stored: StoredMessage = {
+      position,
+      offset,
+      topic: topic.ref,
+      timestampMs,
+      payload: message.payload,
+      contentType: message.contentType,
+      qos: message.qos,
+      retain: message.retain,
+      expiresAtMs:
+        message.expiresAtMs === 0 ? 0 : timestampMs + state.stretched(message.expiresAtMs - timestampMs),
+      properties: message.properties,
+      publisher,
+    };
+    effects.append(stored);
+    if (message === retained)
+      state.retained.set(stored, clientOf(state, publisher), chargedUser(state, command));
+    state.shares.assign(stored, effects);
+    state.consumers.offer(stored);
+    position += 1;
+    offset += 1;
+  }
+  state.nextPosition = position;
+  topic.nextOffset = offset;
+  topic.newestPosition = position - 1;
+  state.topics.touch(topic);
+  return published(topic.name, messages.length, firstPosition, firstOffset, timestampMs, false);
+}
+
+/** The client number of a session; 0 when there is no such session. A bridge keeps its own number. */
+function clientOf(state: State, session: number): number {
+  if (session > BRIDGE_PUBLISHERS) return session;
+  const clientId = state.sessions.byNumber(session)?.clientId;
+  return clientId === undefined ? 0 : clientNumberOf(clientId);
+}
+
+function published(
+  topic: string,
+  count: number,
+  firstPosition: number,
+  firstOffset: number,
+  timestampMs: number,
+  replayed: boolean,
+): Published {
+  const lastPosition = firstPosition + count - 1;
+  const lastOffset = firstOffset + count - 1;
+  return {
+    kind: "published",
+    topic,
+    count,
+    firstPosition,
+    lastPosition,
+    firstOffset,
+    lastOffset,
+    timestampMs,
+    replayed,
+  };
+}

@@ -1,0 +1,128 @@
+/** Creating, changing, deleting and ending topics. A deletion also removes the retained message and the idempotency keys. */
+
+import { bridgeOf, isTopicName } from "../../../topic-names/topic-name.js";
+import { BRIDGE_STATES_SINCE, ENDING_TOPICS_SINCE } from "../../behaviour.js";
+import { forgetDeadLetters } from "../../consumers/discard-letters.js";
+import { type CommandResult, DONE, type EffectList } from "../../effects.js";
+import type { State } from "../../state.js";
+import type {
+  CreateTopicCommand,
+  DeleteTopicCommand,
+  EndTopicsCommand,
+  Retention,
+  UpdateTopicCommand,
+} from "../commands.js";
+import { retentionOf } from "../topic-records.js";
+import type { Topic, TopicState } from "../topics.js";
+import { type Charged, chargedUser } from "./charged-user.js";
+
+const BAD_RETENTION: CommandResult = Object.freeze({
+  kind: "failed",
+  code: "invalid_request",
+  detail: "a retention of 0 is not possible; leave it out for the node's default",
+});
+
+/** Before behaviour 6, every name under `$` is refused. */
+export function isValidName(state: State, name: string): boolean {
+  return isTopicName(name) && (state.behaviour >= BRIDGE_STATES_SINCE || bridgeOf(name) === null);
+}
+
+export function applyCreate(
+  state: State,
+  command: CreateTopicCommand & Charged,
+  effects: EffectList,
+): CommandResult {
+  const { topic: name, retention } = command;
+  if (!isValidName(state, name)) return { kind: "failed", code: "invalid_topic" };
+  const present = state.topics.byName(name);
+  if (present !== undefined) {
+    if (command.ifMissing) return DONE;
+    markNamed(state, present);
+    return { kind: "failed", code: "topic_exists" };
+  }
+  if (retention.ageMs === 0 || retention.bytes === 0) return BAD_RETENTION;
+  if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
+  const topic = createTopic(
+    state,
+    name,
+    retentionOf(retention.ageMs, retention.bytes),
+    chargedUser(state, command),
+  );
+  if (!command.ifMissing) markNamed(state, topic);
+  effects.topicCreated(topic.ref);
+  return DONE;
+}
+
+/** The name must be valid and free. */
+export function createTopic(state: State, name: string, retention: Retention, user = ""): TopicState {
+  const nextOffset = state.pastTopics.firstOffsetOf(name);
+  return state.topics.create(name, {
+    retention,
+    createdAtMs: state.timeMs,
+    nextOffset,
+    isNamed: false,
+    user,
+  });
+}
+
+/** A topic that was requested by name never ends by itself, even if a publish created it. */
+function markNamed(state: State, topic: TopicState): void {
+  if (topic.isNamed || state.behaviour < ENDING_TOPICS_SINCE) return;
+  topic.isNamed = true;
+  state.topics.touch(topic);
+}
+
+export function applyUpdate(state: State, command: UpdateTopicCommand): CommandResult {
+  const topic = state.topics.byName(command.topic);
+  if (topic === undefined) return { kind: "failed", code: "topic_not_found" };
+  const { ageMs, bytes } = command.retention;
+  if (ageMs === 0 || bytes === 0) return BAD_RETENTION;
+  topic.retention = retentionOf(
+    ageMs === undefined ? topic.retention.ageMs : (ageMs ?? undefined),
+    bytes === undefined ? topic.retention.bytes : (bytes ?? undefined),
+  );
+  markNamed(state, topic);
+  state.topics.touch(topic);
+  return DONE;
+}
+
+export function applyDelete(state: State, command: DeleteTopicCommand, effects: EffectList): CommandResult {
+  const topic = state.topics.byName(command.topic);
+  if (topic === undefined) return { kind: "failed", code: "topic_not_found" };
+  if (!forgetDeadLetters(state.consumers, topic.name, state.head)) return DONE;
+  state.retained.delete(topic.id);
+  state.idempotency.forgetTopic(topic.id);
+  state.shares.forgetTopic(topic.id);
+  state.consumers.forgetTopic(topic.ref);
+  state.topics.delete(topic);
+  effects.topicDeleted(topic.ref);
+  return DONE;
+}
+
+/**
+ * Whether a topic may end once its messages are gone: it was not requested by name and has no settings, retained message or
+ * idempotency key. A topic that never had a message was created by name, or by a subscription under the first release.
+ */
+export function mayEnd(state: State, { id, isNamed, retention, newestPosition }: Topic): boolean {
+  if (state.behaviour < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;
+  if (retention.ageMs !== undefined || retention.bytes !== undefined) return false;
+  return !state.retained.has(id, state.timeMs) && !state.idempotency.hasKeysOf(id);
+}
+
+/**
+ * Ends empty topics, so that names used once take no lasting room. Retention is not replicated, so the leader vouches that no
+ * message is left; the other conditions are checked here.
+ */
+export function applyEndTopics(state: State, command: EndTopicsCommand, effects: EffectList): CommandResult {
+  for (const { id, newestPosition } of command.topics) {
+    const topic = state.topics.byId(id);
+    if (topic === undefined || topic.newestPosition !== newestPosition || !mayEnd(state, topic)) continue;
+    // An expired retained message may still take room.
+    state.retained.delete(id);
+    state.shares.forgetTopic(id);
+    state.pastTopics.add(topic);
+    state.topics.delete(topic);
+    effects.topicEnded(topic.ref);
+  }
+  return DONE;
+}
