@@ -28,6 +28,13 @@ export type Undeclared = None<
 
 export const FEATURES: readonly Omit<Feature<never>, "commands">[] = TABLE;
 
+/** The steps of every envelope, without the features that have none. */
+export const STEPS = {
+  expire: FEATURES.flatMap(({ expire }) => expire ?? []),
+  runDue: FEATURES.flatMap(({ runDue }) => runDue ?? []),
+  settle: FEATURES.flatMap(({ settle }) => settle ?? []),
+} as const;
+
 const BY_KIND: Readonly<Record<Command["kind"], CommandRules<Command>>> = Object.assign(
   {},
   ...TABLE.map(({ commands }) => commands),

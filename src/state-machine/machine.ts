@@ -20,7 +20,7 @@ import {
   type StoredMessage,
 } from "./effects.js";
 import type { StoredPart } from "./feature.js";
-import { FEATURES, PUBLISH, rulesOf, sizeOf } from "./features.js";
+import { FEATURES, PUBLISH, rulesOf, STEPS, sizeOf } from "./features.js";
 import type { Growth } from "./growth.js";
 import { RecordSetHash } from "./hash.js";
 import type { BacklogHold, Holdings, MemoryParts } from "./holdings.js";
@@ -102,6 +102,8 @@ export class Machine {
   #appliedIndex = 0;
   /** The applied index of the last `takeChanges`. */
   #takenIndex = 0;
+  /** Kept until the state changes, because every publish that books memory asks for it. */
+  #size: StateSize | null = null;
 
   constructor(options: MachineOptions = {}) {
     this.#state = new State(options);
@@ -173,7 +175,8 @@ export class Machine {
 
   /** See footprint.ts. */
   get size(): StateSize {
-    return sizeOf(this.#state);
+    this.#size ??= sizeOf(this.#state);
+    return this.#size;
   }
 
   /** Whether the group has adopted the behaviour that the command needs. */
@@ -240,8 +243,8 @@ export class Machine {
     if (isLate) state.origins.markLate(origin);
     state.nodes.heard(origin, incarnation);
     const effects = new EffectList();
-    for (const { expire } of FEATURES) expire?.(state);
-    for (const { runDue } of FEATURES) runDue?.(state, effects);
+    for (const expire of STEPS.expire) expire(state);
+    for (const runDue of STEPS.runDue) runDue(state, effects);
     const results: CommandResult[] = [];
     const { clientEvents } = state.presences;
     for (const command of envelope.commands) {
@@ -249,7 +252,7 @@ export class Machine {
       results.push(isRefused ? LATE : applyCommand(state, command, envelope, effects));
       if (clientEvents.length > 0) announceClients(state, effects);
     }
-    for (const { settle } of FEATURES) settle?.(state, effects);
+    for (const settle of STEPS.settle) settle(state, effects);
     return { origin, incarnation, sequence, outcome, isLate, results, effects: effects.finish() };
   }
 
@@ -262,11 +265,13 @@ export class Machine {
   #advance(index: number): void {
     assertInvariant(index > this.#appliedIndex, `entry ${index} comes after entry ${this.#appliedIndex}`);
     this.#appliedIndex = index;
+    this.#size = null;
   }
 
   /** Only while no node runs on this state; see leave-cluster.ts. The change is stored with the next entry. */
   leaveCluster(): void {
     leaveCluster(this.#state);
+    this.#size = null;
   }
 
   topicByName(name: string): Topic | undefined {
