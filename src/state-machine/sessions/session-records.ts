@@ -10,6 +10,7 @@
  *     inflight     inflightThrough... count (source exchange)...   one inflightThrough for the live stream and for each pass
  *     state        through count done... count received...
  *     option       flags filter [subscriptionId]
+ *     o/<origin>   incarnation sequence   version 3 says that this envelope was late
  *     n/<node>     flags incarnation mqtt
  *
  * Version 5 has a login before the subscriptions, `flag [count part...]` after each subscription and option, and a flag before `inflight`.

@@ -190,6 +190,9 @@ const acknowledgement: fc.Arbitrary<Acknowledgement> = fc
     ["retry", "dead", "failed"].includes(ack.outcome) ? ack : { ...ack, afterMs: null, reason: "" },
   );
 
+const job = { position: safeNumber, topicId: safeNumber, lane: safeNumber, bytes: safeNumber };
+const jobs = fc.array(fc.record(job), few);
+
 const consumerCommand: fc.Arbitrary<Command> = fc.oneof(
   fc.record({
     kind: fc.constant("put-consumer"),
@@ -227,10 +230,20 @@ const consumerCommand: fc.Arbitrary<Command> = fc.oneof(
     after: safeNumber,
     through: safeNumber,
     trimmedThrough: fc.nat(),
-    jobs: fc.array(
-      fc.record({ position: safeNumber, topicId: safeNumber, lane: safeNumber, bytes: safeNumber }),
-      few,
-    ),
+    jobs,
+  }),
+  fc.record({
+    kind: fc.constant("fill-lanes"),
+    consumer: safeNumber,
+    revision: safeNumber,
+    hasLoss: fc.boolean(),
+    lanes: fc.array(fc.record({ bookmark: safeNumber, through: safeNumber, jobs }), few),
+  }),
+  fc.record({
+    kind: fc.constant("steer-job"),
+    consumer: safeNumber,
+    action: fc.constantFrom("redrive", "discard"),
+    target: fc.oneof(safeNumber, fc.constant("letters"), fc.record({ ...job, after: safeNumber })),
   }),
   fc.record({
     kind: fc.constant("bury"),
@@ -252,6 +265,25 @@ const consumerCommand: fc.Arbitrary<Command> = fc.oneof(
     endpoint: fc.constantFrom(...ENDPOINT_STATES),
     reason: text,
   }),
+);
+
+const accessCommand: fc.Arbitrary<Command> = fc.oneof(
+  fc.record({
+    kind: fc.constant("change-access"),
+    changes: fc.array(
+      fc.oneof(
+        fc.record({ op: fc.constant("remove-user"), name: text }),
+        fc.record({
+          op: fc.constant("grant"),
+          to: text,
+          right: fc.constantFrom("read", "write"),
+          filter: text,
+        }),
+      ),
+      few,
+    ),
+  }),
+  fc.record({ kind: fc.constant("log-out"), user: text, cookie: text, expiresAtMs: safeNumber }),
 );
 
 export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
@@ -280,6 +312,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: consumerCommand, weight: 8 },
   { arbitrary: delayCommand, weight: 2 },
   { arbitrary: presenceCommand, weight: 3 },
+  { arbitrary: accessCommand, weight: 2 },
   { arbitrary: fc.record({ kind: fc.constant("delete-topic"), topic: text }), weight: 1 },
   {
     arbitrary: fc.record(

@@ -171,3 +171,13 @@ it.each([
     expect(results).toMatchObject([{ code: "upgrade_pending" }, { dueMs: driver.timeMs + afterMs }]);
   },
 );
+
+it("submits no command that an older member could not read", () => {
+  const { driver, broker } = new Home(0);
+  const results: unknown[] = [];
+  const logOut = { kind: "log-out", user: "ann", cookie: "c", expiresAtMs: 1 } as const;
+  broker.submit(logOut, (result) => results.push(result));
+  driver.apply({ kind: "adopt-behaviour", behaviour: 6 });
+  broker.submit(logOut, (result) => results.push(result));
+  expect(results).toEqual([{ kind: "failed", code: "upgrade_pending" }, { kind: "done" }]);
+});

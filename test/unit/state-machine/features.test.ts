@@ -1,0 +1,64 @@
+/** The table of features: what follows from a command's declaration, and what the compiler cannot check. */
+import { readdirSync, readFileSync } from "node:fs";
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import type { Command } from "../../../src/commands/command.js";
+import { codeTable } from "../../../src/commands/envelope/code-table.js";
+import { ACTOR, NEWEST_VERSION, versionOf } from "../../../src/commands/envelope/format.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { COMMAND_RULES, rulesOf } from "../../../src/state-machine/features.js";
+import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { Driver } from "./driver.js";
+
+const COMMANDS: readonly Command[] = fc.sample(anyCommand, { numRuns: 1_000, seed: 1 });
+
+it("the properties of the codec are tried on every command", () => {
+  const tried = new Set(COMMANDS.map(rulesOf));
+  expect(COMMAND_RULES.filter((rules) => !tried.has(rules)).map(({ codec }) => codec.code)).toEqual([]);
+});
+
+describe("the behaviour that a command needs", () => {
+  it("gives the versions that earlier releases wrote", () => {
+    expect([1, 2, 3, 4, 5, 6, 7].map(versionOf)).toEqual([2, 3, 4, 5, 5, 6, 7]);
+  });
+
+  it("is supported exactly when a node of that behaviour can read the envelope", () => {
+    const driver = new Driver();
+    for (let behaviour = 1; behaviour <= NEWEST_BEHAVIOUR; behaviour += 1) {
+      driver.apply({ kind: "adopt-behaviour", behaviour });
+      for (const command of COMMANDS) {
+        const version = encodeEnvelope(envelopeOf(command))[0]!;
+        expect(version).toBeLessThanOrEqual(NEWEST_VERSION);
+        expect(driver.machine.supports(command), command.kind).toBe(version <= versionOf(behaviour));
+      }
+    }
+  });
+});
+
+type Coded = Parameters<typeof codeTable>[0];
+
+it.each<[string, Coded]>([
+  ["the same byte", [{ code: [0x48] }, { code: [0x48] }]],
+  ["the same two bytes", [{ code: [0x48, 1] }, { code: [0x48, 1] }]],
+  ["a byte that also leads two", [{ code: [0x48, 0] }, { code: [0x48] }]],
+  ["a byte that is another's with a flag", [{ code: [0x01], flagBits: 0x08 }, { code: [0x09] }]],
+  ["the byte of an actor", [{ code: [ACTOR] }]],
+  ["a zero byte", [{ code: [0] }]],
+])("commands cannot have %s as their code", (_, codecs) => {
+  expect(() => codeTable(codecs)).toThrow(/the code/);
+});
+
+it("the example in CONTRIBUTING.md is the code of delays", () => {
+  const root = new URL("../../../", import.meta.url);
+  const folder = new URL("src/state-machine/delays/", root);
+  const flat = (text: string): string => text.replace(/\s+/g, " ");
+  const code = readdirSync(folder, { recursive: true, encoding: "utf8" })
+    .filter((name) => name.endsWith(".ts"))
+    .map((name) => flat(readFileSync(new URL(name, folder), "utf8")))
+    .join("");
+  const page = readFileSync(new URL("CONTRIBUTING.md", root), "utf8");
+  const section = page.split(/^## /m).find((text) => text.startsWith("Adding a command")) ?? "";
+  const blocks = Array.from(section.matchAll(/^```ts\n(.*?)\n```/gms), ([, block = ""]) => flat(block));
+  expect(blocks).toHaveLength(4);
+  expect(blocks.filter((block) => !code.includes(block))).toEqual([]);
+});
