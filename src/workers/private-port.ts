@@ -6,6 +6,7 @@ import { randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import type { Purpose } from "../feed/net/proof.js";
+import { WaitingRoom } from "../feed/net/waiting-room.js";
 import { systemClock } from "../runtime/clock.js";
 
 export interface PrivateAddress {
@@ -19,16 +20,13 @@ export type PrivatePurpose = Purpose | "edge";
 const SECRET_LENGTH = 64;
 /** The secret, then the purpose and a client's address, padded with spaces. */
 const GREETING_BYTES = 192;
-/** A worker greets at once, so the oldest silent connection makes room for a new one. */
-const SILENT_MAX = 1_024;
-const SILENT_MS_MAX = 30_000;
+const UNPROVED = { socketsMax: 1_024, waitMsMax: 30_000 };
 
 export class PrivatePort {
   readonly #secret = randomBytes(SECRET_LENGTH / 2).toString("hex");
   readonly #server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
   readonly #onProved: (purpose: PrivatePurpose, socket: Socket) => void;
-  /** Oldest first. */
-  readonly #silent = new Set<Socket>();
+  readonly #unproved = new WaitingRoom(systemClock, UNPROVED);
 
   constructor(onProved: (purpose: PrivatePurpose, socket: Socket) => void) {
     this.#onProved = onProved;
@@ -48,29 +46,19 @@ export class PrivatePort {
 
   close(): void {
     this.#server.close();
-    for (const socket of this.#silent) socket.destroy();
+    this.#unproved.close();
   }
 
   #accept(socket: Socket): void {
-    const [oldest] = this.#silent;
-    if (this.#silent.size >= SILENT_MAX) oldest?.destroy();
-    this.#silent.add(socket);
-    const cancel = systemClock.after(SILENT_MS_MAX, () => socket.destroy());
-    const settle = (): void => {
-      cancel();
-      this.#silent.delete(socket);
-      socket.off("readable", read).off("close", settle);
-    };
+    const leave = this.#unproved.enter(socket);
     const read = (): void => {
       const greeting: Buffer | null = socket.read(GREETING_BYTES);
       if (greeting === null) return;
-      settle();
+      leave();
+      socket.off("readable", read);
       this.#judge(socket, greeting);
     };
-    socket
-      .on("error", () => undefined)
-      .on("close", settle)
-      .on("readable", read);
+    socket.on("error", () => undefined).on("readable", read);
   }
 
   #judge(socket: Socket, greeting: Buffer): void {

@@ -18,6 +18,7 @@ import {
   readProof,
   SECRET_HEADER,
 } from "./proof.js";
+import { WaitingRoom } from "./waiting-room.js";
 
 export interface EdgeGateOptions {
   readonly secret: Uint8Array | null;
@@ -34,9 +35,7 @@ export interface EdgeGateOptions {
 const SWITCHING = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${EDGE_PROTOCOL}\r\n\r\n`;
 const MAKE_SECRET =
   "make one (openssl rand -hex 32), and start every member and edge with it in --cluster-secret-file";
-/** A real edge proves itself in milliseconds, so the oldest connection makes room for a new one. */
-const UNPROVED_MAX = 64;
-const UNPROVED_MS_MAX = 5_000;
+const UNPROVED = { socketsMax: 64, waitMsMax: 5_000 };
 /** The answer to the request that adds the first user has that user's password. */
 const LAST_ANSWER_MS = 5_000;
 const PROXY_HEADERS = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
@@ -44,13 +43,13 @@ const PROXY_HEADERS = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
 export class EdgeGate {
   readonly #options: EdgeGateOptions;
   readonly #log: RateLimitedLog;
-  /** Oldest first. */
-  readonly #unproved = new Set<Socket>();
+  readonly #unproved: WaitingRoom;
   readonly #sockets = new Map<Socket, Purpose>();
 
   constructor(options: EdgeGateOptions) {
     this.#options = options;
     this.#log = new RateLimitedLog(options.logger, options.clock);
+    this.#unproved = new WaitingRoom(options.clock, UNPROVED);
   }
 
   /** Why the edge is turned away, with the remedy; `null` if `take` may have the request. */
@@ -101,17 +100,9 @@ export class EdgeGate {
   }
 
   #demandProof(plain: Socket, purpose: Purpose, secret: Uint8Array): void {
-    const { clock, onProved } = this.#options;
+    const { onProved } = this.#options;
     const address = plain.remoteAddress;
-    const [oldest] = this.#unproved;
-    if (this.#unproved.size >= UNPROVED_MAX) oldest?.destroy();
-    this.#unproved.add(plain);
-    const cancel = clock.after(UNPROVED_MS_MAX, () => plain.destroy());
-    const settle = (): void => {
-      cancel();
-      this.#unproved.delete(plain);
-    };
-    plain.on("close", settle);
+    const leave = this.#unproved.enter(plain);
     const judge = async (socket: Socket): Promise<void> => {
       socket.on("error", () => plain.destroy());
       const proof = await readProof(socket);
@@ -121,7 +112,7 @@ export class EdgeGate {
         socket instanceof TLSSocket &&
         isSameProof(proof, proofOf("edge", purpose, secret, socket))
       ) {
-        settle();
+        leave();
         socket.write(proofOf("member", purpose, secret, socket));
         onProved(purpose, socket, true);
         return;
