@@ -1,9 +1,9 @@
 /** A time series chart, drawn by uPlot. The legend has the values under the pointer, or else the newest. */
 import type { VNode } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-// The page loads uPlot as a global from its minified script, a third of the module's size.
+import { useMemo } from "preact/hooks";
 import type UPlot from "uplot";
 import { formatClock } from "../time-of-day.js";
+import { axisOf, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
 import type { Point } from "./use-report.js";
 
 export interface ChartKind {
@@ -29,28 +29,8 @@ const TIME_AXIS = { size: 30, space: 65 } as const;
 const COLOURS = ["--line-1", "--line-2", "--line-3"] as const;
 
 export function Chart({ kind, points, now }: ChartProps): VNode {
-  const [pointedAt, setPointedAt] = useState(-1);
-  const place = useRef<HTMLDivElement>(null);
-  const plot = useRef<UPlot | null>(null);
-  useEffect(() => {
-    const element = place.current;
-    if (element === null) return;
-    const hooks = { setCursor: [({ cursor }: UPlot) => setPointedAt(cursor.idx ?? -1)] };
-    const made = new uPlot({ ...optionsOf(element, kind), hooks }, dataOf(kind, []), element);
-    const fit = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }));
-    fit.observe(element);
-    const theme = matchMedia("(prefers-color-scheme: dark)");
-    theme.onchange = () => made.redraw(false);
-    plot.current = made;
-    return () => {
-      theme.onchange = null;
-      fit.disconnect();
-      made.destroy();
-    };
-  }, [kind]);
-  useEffect(() => {
-    plot.current?.setData(dataOf(kind, points.length === 0 ? [now] : points));
-  }, [kind, points, now]);
+  const data = useMemo(() => dataOf(kind, points.length === 0 ? [now] : points), [kind, points, now]);
+  const { place, pointedAt } = usePlot(kind, optionsOf, data);
   const point = points[pointedAt] ?? now;
   return (
     <figure>
@@ -76,21 +56,10 @@ function dataOf({ lines }: ChartKind, points: readonly Point[]): UPlot.AlignedDa
   ];
 }
 
-/** A canvas cannot use CSS variables. Resolved at each drawing, since the theme may change. */
-function colour(element: HTMLElement, variable: string): () => string {
-  return () => {
-    element.style.color = `var(${variable})`;
-    return getComputedStyle(element).color;
-  };
-}
-
-function optionsOf(element: HTMLElement, { lines, show, steps }: ChartKind): UPlot.Options {
-  const grid = { stroke: colour(element, "--rule"), width: 1 };
-  const axis = { stroke: colour(element, "--muted"), grid, ticks: { show: false } };
+function optionsOf(element: HTMLElement, { lines, show, steps }: ChartKind): PlotOptions {
+  const axis = axisOf(element);
   return {
-    width: element.clientWidth,
     height: HEIGHT,
-    legend: { show: false },
     cursor: { y: false, drag: { x: false }, points: { show: false } },
     axes: [
       {
@@ -107,7 +76,7 @@ function optionsOf(element: HTMLElement, { lines, show, steps }: ChartKind): UPl
       },
     ],
     scales: {
-      x: { range: ({ data: [moments] }) => windowOf(moments, SECONDS_MIN) },
+      x: timeScale(SECONDS_MIN),
       y: { range: (_, __, most) => [0, Math.max(1.1 * most, 1)] },
     },
     series: [
@@ -125,10 +94,4 @@ function optionsOf(element: HTMLElement, { lines, show, steps }: ChartKind): UPl
 function lonePoints({ data }: UPlot, series: number): number[] {
   const has = (at: number): boolean => typeof data[series]?.[at] === "number";
   return [...data[0].keys()].filter((at) => has(at) && !has(at - 1) && !has(at + 1));
-}
-
-/** uPlot's own range for a single sample spans years. */
-export function windowOf(moments: ArrayLike<number>, secondsMin: number): [first: number, last: number] {
-  const last = moments[moments.length - 1] ?? 0;
-  return [Math.min(moments[0] ?? last, last - secondsMin), last];
 }

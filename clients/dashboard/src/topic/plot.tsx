@@ -1,11 +1,10 @@
 /** Draws the points of a field with uPlot. The caption has the value under the pointer, or else the newest. */
 import type { VNode } from "preact";
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-// The page loads uPlot as a global from its minified script.
+import { useMemo } from "preact/hooks";
 import type UPlot from "uplot";
 import { formatNumber } from "../../../../common/format.js";
-import { windowOf } from "../overview/chart.js";
 import { formatClock } from "../time-of-day.js";
+import { axisOf, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
 import { formatDay, formatMoment } from "./message.js";
 import type { Points } from "./series.js";
 
@@ -25,29 +24,12 @@ interface PlotProps {
 }
 
 export function Plot({ points, isState }: PlotProps): VNode {
-  const [pointedAt, setPointedAt] = useState(-1);
-  const place = useRef<HTMLDivElement>(null);
-  const plot = useRef<UPlot | null>(null);
-  useEffect(() => {
-    const element = place.current;
-    if (element === null) return;
-    const hooks = { setCursor: [({ cursor }: UPlot) => setPointedAt(cursor.idx ?? -1)] };
-    const made = new uPlot({ ...optionsOf(element, isState), hooks }, [[], []], element);
-    const fit = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }));
-    fit.observe(element);
-    const theme = matchMedia("(prefers-color-scheme: dark)");
-    theme.onchange = () => made.redraw(false);
-    plot.current = made;
-    return () => {
-      theme.onchange = null;
-      fit.disconnect();
-      made.destroy();
-    };
-  }, [isState]);
   const { times, values } = points;
-  useEffect(() => {
-    plot.current?.setData([times.map((at) => at / 1_000), [...values]]);
-  }, [times, values, isState]);
+  const data = useMemo<UPlot.AlignedData>(
+    () => [times.map((at) => at / 1_000), [...values]],
+    [times, values],
+  );
+  const { place, pointedAt } = usePlot(isState, optionsOf, data);
   const summary = useMemo(() => summaryOf(values), [values]);
   const at =
     typeof values[pointedAt] === "number" ? pointedAt : values.findLastIndex((value) => value !== null);
@@ -70,14 +52,6 @@ function summaryOf(values: Points["values"]): string {
   return `${formatNumber(numbers.length)} values from ${Math.min(...numbers)} to ${Math.max(...numbers)}`;
 }
 
-/** A canvas cannot use CSS variables. Resolved at each drawing, since the theme may change. */
-function colour(element: HTMLElement, variable: string): () => string {
-  return () => {
-    element.style.color = `var(${variable})`;
-    return getComputedStyle(element).color;
-  };
-}
-
 function timeLabels(moments: readonly number[], step: number): string[] {
   return moments.map((moment) => {
     const date = new Date(moment * 1_000);
@@ -87,16 +61,13 @@ function timeLabels(moments: readonly number[], step: number): string[] {
   });
 }
 
-function optionsOf(element: HTMLElement, isState: boolean): UPlot.Options {
-  const grid = { stroke: colour(element, "--rule"), width: 1 };
-  const axis = { stroke: colour(element, "--muted"), grid, ticks: { show: false } };
+function optionsOf(element: HTMLElement, isState: boolean): PlotOptions {
+  const axis = axisOf(element);
   const steps = isState ? uPlot.paths.stepped?.({ align: 1 }) : undefined;
   const widthOf = (labels: readonly string[] | null): number =>
     LABEL.margin + LABEL.character * Math.max(1, ...(labels ?? []).map(({ length }) => length));
   return {
-    width: element.clientWidth,
     height: HEIGHT,
-    legend: { show: false },
     cursor: { y: false, drag: { x: false } },
     axes: [
       {
@@ -115,7 +86,7 @@ function optionsOf(element: HTMLElement, isState: boolean): UPlot.Options {
       },
     ],
     scales: {
-      x: { range: ({ data: [moments] }) => windowOf(moments, SECONDS_MIN) },
+      x: timeScale(SECONDS_MIN),
       ...(isState && { y: { range: [-0.1, 1.1] } }),
     },
     series: [
