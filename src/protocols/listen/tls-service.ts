@@ -128,7 +128,10 @@ export class TlsService {
     };
   }
 
-  /** Node has no public way from a server's TLS socket to the socket that it wraps. */
+  /**
+   * Node has no public way from a server's TLS socket to the socket that it wraps. The addresses cannot link them: a client that rejects the
+   * certificate often resets the connection, which then has none. A `TLSSocket` made without a server does not judge a client's certificate.
+   */
   #takeListener(socket: TLSSocket): HandshakeListener | undefined {
     const { _parent: wrapped } = socket as TLSSocket & { _parent: Socket };
     const listener = this.#listeners.get(wrapped);

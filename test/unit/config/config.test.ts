@@ -241,6 +241,13 @@ describe("complaints", () => {
     },
   );
 
+  // js-yaml, the parser of the access document, calls each of these a bad indentation.
+  test.each(["@", "%", "`"])("a value that begins with %s is told its mistake", (mark) => {
+    expect(complaint(["--config", "f"], {}, { f: `data-dir: ${mark}x` })).toContain(
+      `character ${mark} at line 1`,
+    );
+  });
+
   it("never repeats a long value whole, nor its line breaks", () => {
     expect(complaint(["--mqtt-port", `1\n${"x".repeat(10_000)}`]).length).toBeLessThan(200);
   });
