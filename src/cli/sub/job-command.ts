@@ -56,7 +56,9 @@ export class JobCommand {
   readonly #environment: NodeJS.ProcessEnv;
   /** The sessions of the running commands. */
   readonly #running = new Set<number>();
-  readonly #watchdog = new Watchdog(({ message }) => note(`commands may outlive a killed worker: ${message}`));
+  readonly #watchdog = new Watchdog(({ message }) =>
+    note(`commands may outlive a killed worker: ${message}`),
+  );
 
   constructor(command: string, environment: NodeJS.ProcessEnv) {
     this.#command = command;
