@@ -3,7 +3,12 @@ import type { Acknowledgement, ReportPushCommand } from "../commands/command.js"
 import { limits } from "../limits/limits.js";
 import type { Cancel } from "../runtime/clock.js";
 import { SET_ASIDE_SINCE } from "../state-machine/behaviour.js";
-import { type Consumer, hasOwnRetries, type Job } from "../state-machine/consumers/consumer-view.js";
+import {
+  backoffMs,
+  type Consumer,
+  hasOwnRetries,
+  type Job,
+} from "../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf } from "../state-machine/effects.js";
 import { judge, readJobs } from "./job-reader.js";
 import { ackOf, beforeRetry, type ConsumerParts, printable, submit } from "./parts.js";
@@ -241,9 +246,9 @@ export class PushRun {
 
   /** `Retry-After` makes the consumer's back-off longer, and never shorter. */
   #restMs({ attempt }: Lease, { kind, retryAfterMs = 0 }: Verdict): number | null {
-    const backoffMs = kind === "retry" ? (this.#consumer()?.settings.backoffMs ?? []) : [];
+    const settings = kind === "retry" ? this.#consumer()?.settings : undefined;
     const askedMs = Math.min(retryAfterMs, limits.retryAfterMsMax);
-    return askedMs > (backoffMs[attempt - 1] ?? backoffMs.at(-1) ?? 0) ? askedMs : null;
+    return askedMs > (settings === undefined ? 0 : backoffMs(settings, attempt)) ? askedMs : null;
   }
 
   #count(bytes: number, sign: 1 | -1): void {

@@ -1,8 +1,8 @@
 /** The metrics of consumers. They follow from the replicated state, so all nodes report nearly the same. */
-import { isBridge } from "../consumers/bridge/bridge-settings.js";
+
 import type { Clock } from "../runtime/clock.js";
 import type { Metrics } from "../runtime/metrics.js";
-import type { Consumer } from "../state-machine/consumers/consumer-view.js";
+import { type Consumer, isBridge } from "../state-machine/consumers/consumer-view.js";
 import { foremost, stateOf } from "./consumers.js";
 import { forScrapes, type Lags, type LagTable } from "./lags.js";
 import { CONSUMER_STATES } from "./report.js";

@@ -1,7 +1,6 @@
 /** How consumers are doing: their states, their rows in the overview, and their problems. All of it follows from the replicated state. Pure. */
 import { formatSpan } from "../../common/format.js";
-import { isBridge } from "../consumers/bridge/bridge-settings.js";
-import { type Consumer, deadTopicOf } from "../state-machine/consumers/consumer-view.js";
+import { type Consumer, deadTopicOf, isBridge } from "../state-machine/consumers/consumer-view.js";
 import { type LagTable, NO_LAG } from "./lags.js";
 import { Leaders } from "./pacing.js";
 import { HOUR_MS, problem, SLOW, trendOf, whole } from "./problems.js";
@@ -114,8 +113,9 @@ const RULES: readonly Rule[] = [
     applies: (consumer) => stateOf(consumer) === "down" && wayOf(consumer) === "bridge",
     describe(consumer, lag, asked) {
       const downMs = asked.nowMs - consumer.downSinceMs;
+      const state = consumer.link === null ? "has had no link" : "has had every message refused";
       return problem("bridge_down", downMs > DOWN_CRITICAL_MS, {
-        cause: `Bridge ${consumer.name} has had no link for ${formatSpan(Math.max(1_000, downMs))}, and is ${behind(lag)}.${lastErrorOf(consumer, asked)}`,
+        cause: `Bridge ${consumer.name} ${state} for ${formatSpan(Math.max(1_000, downMs))}, and is ${behind(lag)}.${lastErrorOf(consumer, asked)}`,
         remedy: `Repair the other broker or the line, or correct the settings (\`jangada consumer set ${consumer.name}\`). The bridge connects by itself, and its messages wait.`,
       });
     },

@@ -25,6 +25,12 @@ export class Answers {
     return this.#pending.has(job);
   }
 
+  /** Whether the job's answer will set it aside. */
+  setsAside(job: number): boolean {
+    const outcome = this.#pending.get(job)?.outcome;
+    return outcome === "failed" || outcome === "retry";
+  }
+
   add(ack: Acknowledgement): void {
     this.#pending.set(ack.job, ack);
     if (this.#isCommitting) return;

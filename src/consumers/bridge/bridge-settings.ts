@@ -65,12 +65,6 @@ export interface BridgeSettings extends LaterSettings {
   readonly keepAliveSeconds: number;
 }
 
-const START = '{"bridge":';
-
-export function isBridge(destination: string): boolean {
-  return destination.startsWith(START);
-}
-
 export function readBridge(destination: string): BridgeSettings {
   return { ...LATER_UNSET, ...(JSON.parse(destination) as { bridge: BridgeSettings }).bridge };
 }

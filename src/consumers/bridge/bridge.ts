@@ -1,20 +1,20 @@
 /** Runs one bridge, from a claim until another process or a change ends it: keeps one connection, and reports how it is doing. */
 import type { ReportPushCommand } from "../../commands/command.js";
-import { limits } from "../../limits/limits.js";
 import type { Cancel } from "../../runtime/clock.js";
-import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
-import type { Lease } from "../../state-machine/effects.js";
+import { SET_ASIDE_SINCE } from "../../state-machine/behaviour.js";
+import { type Consumer, isBridge } from "../../state-machine/consumers/consumer-view.js";
 import { ackOf, beforeRetry, type ConsumerParts, printable, submit } from "../parts.js";
 import type { Bridges, Running } from "../pusher.js";
 import { Answers } from "./answers.js";
-import { type BridgeSettings, isBridge, readBridge } from "./bridge-settings.js";
+import { type BridgeSettings, readBridge } from "./bridge-settings.js";
 import { Inbound } from "./inbound.js";
 import type { BridgeLink, Dialer, LinkEnd, LinkTerms } from "./link.js";
 import { remoteFiltersOf, TopicMap } from "./mapping.js";
 import { Notifier } from "./notifier.js";
-import { Outbound, type OutboundParts } from "./outbound.js";
-import { Patience } from "./patience.js";
+import { Outbound } from "./outbound.js";
+import { pauseMs } from "./pace.js";
 import { Resend } from "./resend.js";
+import { type HangUp, Suspects } from "./suspects.js";
 
 /** A connection that has lasted so long was no failed try. */
 const STEADY_MS = 10_000;
@@ -51,11 +51,6 @@ interface Connection {
   isAnnounced: boolean;
 }
 
-/** One lost connection says nothing about a message. */
-function attemptsOf({ settings }: Consumer): number {
-  return Math.max(2, settings.maxAttempts);
-}
-
 export function bridgesBy(dialer: Dialer): Bridges {
   return { isBridge, run: (parts, number) => new Bridge(parts, dialer, number) };
 }
@@ -66,7 +61,7 @@ export class Bridge implements Running {
   readonly #number: number;
   readonly #answers: Answers;
   readonly #notifier: Notifier;
-  readonly #patience: Patience;
+  readonly #suspects = new Suspects();
   /** The rate at which the other broker was found to discard nothing. */
   #found = { rate: 0, untilMs: 0 };
   /** An earlier connection has subscribed with the present client id. */
@@ -80,8 +75,6 @@ export class Bridge implements Running {
   /** The tries that have failed in a row. They choose the address and the pause. */
   #failures = 0;
   #cancelPause: Cancel | null = null;
-  /** The job on which the last connections ended while it was sent alone, how many did, and how many began with a probe. */
-  #suspect = { job: 0, ends: 0, probes: 0 };
   /** The settings have changed since the last subscription, so a new filter may bring retained messages. */
   #hasNewFilters = false;
   #isAnnouncing = false;
@@ -93,7 +86,6 @@ export class Bridge implements Running {
     this.#number = number;
     this.#answers = new Answers(parts, number, () => this.look());
     this.#notifier = new Notifier(parts, number);
-    this.#patience = new Patience(parts.clock);
   }
 
   stop(): void {
@@ -169,8 +161,7 @@ export class Bridge implements Running {
           ...both,
           answers: this.#answers,
           sendMax: connection.terms?.sendMax ?? 1,
-          suspect: this.#toProbe(),
-          patience: this.#patience,
+          suspect: this.#suspects.toProbe(),
           rate: () => this.#rate(settings),
           outage: { through: connection.head, dropsAll: settings.cleanSession },
           note: (text) => void this.#report("note", text),
@@ -262,22 +253,20 @@ export class Bridge implements Running {
     const delivered = outbound?.delivered ?? 0;
     const { mayBeRefusal, wasTooFast = false } = end;
     const reason = end.reason + (wasTooFast && delivered > 0 ? this.#slowDown(outbound?.peak ?? 0) : "");
-    if (outbound === undefined) this.#patience.renew();
     // One message that gets no answer was the cause, and not the rate.
     if (mayBeRefusal && alone !== undefined && delivered === 0) this.#found = { rate: 0, untilMs: 0 };
-    const isNewSuspect =
-      mayBeRefusal && alone !== undefined && this.#blame(consumer, alone, delivered > 0, reason);
+    const hasHope =
+      mayBeRefusal &&
+      alone !== undefined &&
+      this.#blame(consumer, { ...alone, reason, hasDelivered: delivered > 0 });
     const wasSteady = alone === undefined && clock.monotonicMs() - beganMs >= STEADY_MS;
     const hasWorked = outbound !== undefined && (delivered > 0 || wasSteady);
-    this.#failures = hasWorked || (isNewSuspect && addresses === 1) ? 0 : this.#failures + 1;
+    this.#failures = hasWorked || (hasHope && addresses === 1) ? 0 : this.#failures + 1;
     const rounds = Math.floor(this.#failures / addresses);
-    this.#cancelPause = clock.after(
-      Math.min(limits.bridgePauseFirstMs * 2 ** rounds, limits.bridgePauseMsMax),
-      () => {
-        this.#cancelPause = null;
-        this.look();
-      },
-    );
+    this.#cancelPause = clock.after(pauseMs(rounds), () => {
+      this.#cancelPause = null;
+      this.look();
+    });
     if (consumer.downSinceMs === 0)
       logger.warn(
         { consumer: consumer.name, reason: printable(reason) },
@@ -286,29 +275,12 @@ export class Bridge implements Running {
     void this.#report("down", reason);
   }
 
-  /**
-   * In MQTT 3.1.1 a broker refuses a message by hanging up, and that message would hold up the bridge for ever. But a broker with a
-   * full disk hangs up on all messages. So one is a dead letter only if its last connection has delivered another, or when
-   * nothing has been taken for very long. Returns whether the message has attempts left.
-   */
-  #blame(consumer: Consumer, lease: Lease, hasDelivered: boolean, reason: string): boolean {
-    if (this.#suspect.job !== lease.number) this.#suspect = { job: lease.number, ends: 0, probes: 0 };
-    this.#suspect.ends += 1;
-    const { ends } = this.#suspect;
-    const isOverdue = this.#patience.endsWith(consumer);
-    if (ends < attemptsOf(consumer) && !isOverdue) return true;
-    if (hasDelivered || isOverdue)
-      this.#answers.add(ackOf(lease, "dead", `${ends} connections ended on this message: ${reason}`));
-    return false;
-  }
-
-  /** For a suspect's last attempt. After a probe that failed, the suspect has a connection to itself, in case the outage is over. */
-  #toProbe(): OutboundParts["suspect"] {
-    const consumer = this.#consumer();
-    const { job, ends, probes } = this.#suspect;
-    if (consumer === undefined || ends < attemptsOf(consumer) - 1 + probes) return null;
-    this.#suspect.probes += 1;
-    return { job, probes };
+  /** Returns whether the next connection may fare better: the message is out of the way, or has attempts left. */
+  #blame(consumer: Consumer, hangUp: Omit<HangUp, "canSetAside">): boolean {
+    const canSetAside = this.#parts.machine().behaviour >= SET_ASIDE_SINCE;
+    const answer = this.#suspects.endedOn(consumer, { ...hangUp, canSetAside });
+    if (answer !== null) this.#answers.add(answer);
+    return answer !== null || this.#suspects.hasAttempts(consumer);
   }
 
   #endPause(): void {

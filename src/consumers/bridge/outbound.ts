@@ -1,6 +1,7 @@
 /** Sends a bridge's open jobs over one connection, in their order and many at a time. */
 import { limits } from "../../limits/limits.js";
 import type { Cancel } from "../../runtime/clock.js";
+import { SET_ASIDE_SINCE } from "../../state-machine/behaviour.js";
 import type { Consumer, Job } from "../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf, type StoredMessage } from "../../state-machine/effects.js";
 import { judge, readJobs } from "../job-reader.js";
@@ -8,11 +9,10 @@ import { ackOf, type ConsumerParts } from "../parts.js";
 import type { Answers } from "./answers.js";
 import type { BridgeLink, LinkEnd, LinkMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
-import { Pace } from "./pace.js";
-import type { Patience } from "./patience.js";
+import { Pace, pauseMs } from "./pace.js";
 import { Refusals } from "./refusals.js";
 import type { Resend } from "./resend.js";
-import { Scout } from "./scout.js";
+import type { Probing } from "./suspects.js";
 
 export interface OutboundParts {
   readonly parts: ConsumerParts;
@@ -21,15 +21,13 @@ export interface OutboundParts {
   readonly link: BridgeLink;
   readonly topics: TopicMap;
   readonly sendMax: number;
-  readonly patience: Patience;
   /** Messages a second; 0 for no limit. */
   readonly rate: () => number;
   /** The position of the newest message when the connection began, and whether all topics drop their messages up to there. */
   readonly outage: { readonly through: number; readonly dropsAll: boolean };
   /** Shows a text as the last error. */
   readonly note: (text: string) => void;
-  /** A job before which another one is sent as a probe, and the number of earlier probes. */
-  readonly suspect: { readonly job: number; readonly probes: number } | null;
+  readonly suspect: Probing | null;
   /** Ends the connection. */
   readonly fail: (end: LinkEnd) => void;
 }
@@ -42,11 +40,20 @@ interface Taken {
 }
 
 interface Sent {
+  /** Counts up within the connection. */
+  readonly serial: number;
   /** `null` for a message that goes outside its turn, and finishes no job. */
   readonly taken: Taken | null;
   /** Set once the link has answered. */
   refusal: string | null;
   isCertain: boolean;
+}
+
+/** A refused job, until the messages that were under way behind it are answered. Its topic must be at rest when it is set aside. */
+interface Hold {
+  readonly taken: Taken;
+  readonly reason: string;
+  readonly untilSerial: number;
 }
 
 /** A broker that has read a message and not acknowledged it after twice this time, or more on a slow line, has discarded it. */
@@ -74,11 +81,9 @@ export class Outbound {
   #probe: Taken | "wanted" | null;
   readonly #pace: Pace;
   readonly #refusals: Refusals;
-  readonly #scout: Scout;
-  #isScouting = false;
-  #deliveredAtScout = 0;
-  /** What the scout has found. */
-  #ahead: StoredMessage | null = null;
+  /** By lane, oldest first. */
+  readonly #holds = new Map<number, Hold>();
+  #serial = 0;
   #resend: Resend | null = null;
   #reading: readonly Taken[] = [];
   #dropped = 0;
@@ -99,8 +104,7 @@ export class Outbound {
     this.#probe = parts.suspect === null ? null : "wanted";
     const { clock } = parts.parts;
     this.#pace = new Pace(clock, parts.rate);
-    this.#refusals = new Refusals(clock, parts.patience, () => this.#beginRound());
-    this.#scout = new Scout(parts.parts, () => (this.#isStopped ? undefined : parts.consumer()));
+    this.#refusals = new Refusals(clock);
   }
 
   /** The most messages that the other broker has taken in a second. */
@@ -109,8 +113,9 @@ export class Outbound {
   }
 
   /** The job that waits for its PUBACK, if it is the only one. */
-  get alone(): Lease | undefined {
-    return this.#sent.size === 1 && this.#probe === null ? this.#oldest()?.taken?.lease : undefined;
+  get alone(): Pick<Taken, "lease" | "lane"> | undefined {
+    const isAlone = this.#sent.size === 1 && this.#probe === null && this.#holds.size === 0;
+    return (isAlone && this.#oldest()?.taken) || undefined;
   }
 
   /** Whether retained messages were being sent again. */
@@ -126,7 +131,6 @@ export class Outbound {
 
   stop(): void {
     this.#isStopped = true;
-    this.#refusals.stop();
     for (const cancel of [this.#cancelWatch, this.#cancelDoubt, this.#cancelPace, this.#cancelNote])
       cancel?.();
   }
@@ -137,12 +141,10 @@ export class Outbound {
     if (this.#isStopped || this.#isReading || consumer === undefined) return;
     if (this.#bytes > limits.bridgeBytesMax / 2) return;
     if (typeof this.#probe === "object" && this.#probe !== null) return;
-    const idle = [...consumer.open]
-      .filter(({ number }) => !this.#taken.has(number) && !this.#parts.answers.has(number))
-      .sort((one, other) => one.number - other.number);
+    const idle = this.#idle(consumer);
     const probe = this.#probe === "wanted" ? this.#probeAmong(idle) : undefined;
     const batch: Taken[] = [];
-    for (const job of probe === undefined ? this.#refusals.sendable(idle) : [probe]) {
+    for (const job of probe === undefined ? idle : [probe]) {
       this.#taken.add(job.number);
       this.#bytes += job.bytes;
       const { lane, bytes } = job;
@@ -151,6 +153,25 @@ export class Outbound {
     }
     this.#probe = probe === undefined ? null : (batch[0] ?? null);
     if (batch.length > 0) void this.#read(batch);
+  }
+
+  /** The open jobs that may be sent now, oldest first. It finishes those that have arrived already. */
+  #idle({ open }: Consumer): readonly Job[] {
+    const { answers } = this.#parts;
+    const stopped = new Set(this.#holds.keys());
+    const idle: Job[] = [];
+    for (const job of open) {
+      const { number, lane } = job;
+      if (stopped.has(lane)) continue;
+      if (answers.has(number)) {
+        if (answers.setsAside(number)) stopped.add(lane);
+      } else if (this.#refusals.hasArrived(job)) answers.add(ackOf(job, "done"));
+      else {
+        if (this.#refusals.isOvertaken(lane)) stopped.add(lane);
+        if (!this.#taken.has(number)) idle.push(job);
+      }
+    }
+    return idle.sort((one, other) => one.number - other.number);
   }
 
   /** One of another topic if there is one, because it overtakes the suspect. */
@@ -167,29 +188,6 @@ export class Outbound {
     this.#finish(taken, null);
     this.#probe = null;
     this.#parts.parts.clock.soon(() => this.look());
-  }
-
-  #beginRound(): void {
-    const consumer = this.#parts.consumer();
-    if (consumer === undefined) return;
-    this.#refusals.keepOnly(consumer.open);
-    const isStuck =
-      this.#taken.size + this.#sent.size === 0 && consumer.open.size >= consumer.settings.maxOpen;
-    if (isStuck && this.#refusals.lacksProof && !this.#isScouting && this.#ahead === null)
-      void this.#sendScout();
-    this.look();
-  }
-
-  async #sendScout(): Promise<void> {
-    this.#isScouting = true;
-    if (this.delivered > this.#deliveredAtScout) this.#scout.forget();
-    this.#deliveredAtScout = this.delivered;
-    const message = await this.#scout.next((it) => !this.#isStale(it)).catch(() => undefined);
-    this.#isScouting = false;
-    const isStuck = [...(this.#parts.consumer()?.open ?? [])].every(({ lane }) => this.#refusals.holds(lane));
-    if (message === undefined || this.#isStopped || !isStuck) return;
-    this.#ahead = message;
-    this.#sendQueued();
   }
 
   async #read(batch: readonly Taken[]): Promise<void> {
@@ -220,7 +218,7 @@ export class Outbound {
     while (!this.#isStopped && this.#cancelPace === null && this.#sent.size < this.#window) {
       const taken = this.#queue[this.#next];
       if (taken !== undefined) this.#sendJob(consumer, taken);
-      else if (!this.#sendExtra(consumer)) break;
+      else if (!this.#sendRetained(consumer)) break;
     }
     this.#isSending = false;
     if (this.#cancelWatch === null) this.#watch(consumer.settings.ackWaitMs);
@@ -233,18 +231,15 @@ export class Outbound {
     if (message !== null && this.#mustWait()) return;
     this.#next += 1;
     taken.message = undefined;
-    // What the scout has found may be this job, or older.
-    this.#ahead = null;
     if (message !== null) this.#send(message, taken);
   }
 
-  /** Sends what the scout has found, or a retained message again. Returns whether it did. */
-  #sendExtra(consumer: Consumer): boolean {
-    const message = this.#ahead ?? this.#resend?.peek(consumer);
+  /** Sends a retained message again. Returns whether it did. */
+  #sendRetained(consumer: Consumer): boolean {
+    const message = this.#resend?.peek(consumer);
     if (message === undefined && this.#sent.size === 0) this.#resend = null;
     if (message === undefined || this.#mustWait()) return false;
-    if (this.#ahead === null) this.#resend?.shift();
-    this.#ahead = null;
+    this.#resend?.shift();
     this.#send(message, null);
     return true;
   }
@@ -261,7 +256,8 @@ export class Outbound {
 
   #send(message: StoredMessage, taken: Taken | null): void {
     const { parts, link } = this.#parts;
-    const sent: Sent = { taken, refusal: null, isCertain: false };
+    this.#serial += 1;
+    const sent: Sent = { serial: this.#serial, taken, refusal: null, isCertain: false };
     if (this.#answerMs === null) this.#firstSentMs = parts.clock.monotonicMs();
     this.#sent.add(sent);
     link.send(this.#crossing(message), (refusal, isCertain = false) => {
@@ -271,6 +267,7 @@ export class Outbound {
       for (const oldest of this.#sent) {
         if (oldest.refusal === null) break;
         this.#answered(oldest, oldest.refusal);
+        if (this.#holds.size > 0) this.#endHolds(oldest.serial);
       }
       this.#sendQueued();
     });
@@ -278,7 +275,7 @@ export class Outbound {
 
   /** Finishes a job that is not to be sent, and then gives `null`. */
   #toSend(consumer: Consumer, taken: Taken): StoredMessage | null {
-    const { lease, lane } = taken;
+    const { lease } = taken;
     const verdict = judge(this.#parts.parts, consumer, lease, taken.message);
     if (verdict === null || typeof verdict === "string") {
       if (taken === this.#probe) this.#endProbe(taken);
@@ -295,8 +292,7 @@ export class Outbound {
         `messages from before this connection were dropped, as the bridge's settings ask: ${this.#dropped}`,
       );
       this.#finish(taken, "skip");
-    } else if (this.#refusals.hasArrived({ number: lease.number, lane })) this.#finish(taken, "done");
-    else return verdict.message;
+    } else return verdict.message;
     return null;
   }
 
@@ -310,7 +306,7 @@ export class Outbound {
   }
 
   #answered(sent: Sent, refusal: string): void {
-    const { sendMax, consumer: present } = this.#parts;
+    const { sendMax } = this.#parts;
     const { taken } = sent;
     this.#sent.delete(sent);
     if (refusal === "") {
@@ -323,26 +319,44 @@ export class Outbound {
     }
     if (this.#window < sendMax) this.#window += 1;
     if (taken === null) {
-      if (refusal === "") this.#refusals.proven();
+      if (refusal === "") this.#refusals.taken();
       else this.#noteSoon(refusal);
+    } else if (this.#holds.has(taken.lane)) {
+      if (refusal === "") this.#refusals.overtook({ number: taken.lease.number, lane: taken.lane });
+      this.#finish(taken, null);
+    } else if (refusal === "") {
+      this.#refusals.taken(taken.lane);
+      this.#finish(taken, "done");
+    } else this.#refused(taken, refusal, sent.isCertain);
+  }
+
+  #refused(taken: Taken, reason: string, isCertain: boolean): void {
+    const { lease, lane } = taken;
+    // Members of the release before cannot set a job aside.
+    const canRetry = !isCertain && this.#parts.parts.machine().behaviour >= SET_ASIDE_SINCE;
+    if (!canRetry || this.#refusals.refused({ number: lease.number, lane })) {
+      this.#finish(taken, "dead", reason);
       return;
     }
-    const job = { number: taken.lease.number, lane: taken.lane };
-    const consumer = refusal === "" || sent.isCertain ? undefined : present();
-    if (refusal === "") this.#finish(taken, this.#refusals.accepted(job));
-    else if (consumer === undefined) this.#finish(taken, "dead", refusal);
-    else {
-      const wasHeld = this.#refusals.holds(job.lane);
-      const outcome = this.#refusals.refused(job, consumer);
-      this.#finish(taken, outcome, refusal);
-      if (!wasHeld && this.#refusals.holds(job.lane)) this.#putBack(job.lane);
-      if (outcome === null) this.#noteSoon(refusal);
-      // No commit follows that would make the bridge look.
-      if (outcome === null && this.#sent.size === 0) this.#parts.parts.clock.soon(() => this.look());
+    this.#holds.set(lane, { taken, reason, untilSerial: this.#serial });
+    this.#putBack(lane);
+  }
+
+  #endHolds(answeredSerial: number): void {
+    for (const [lane, { taken, reason, untilSerial }] of this.#holds) {
+      if (untilSerial > answeredSerial) return;
+      this.#holds.delete(lane);
+      this.#finish(taken, null);
+      const { lease } = taken;
+      this.#parts.answers.add(
+        this.#refusals.blames(lane)
+          ? { ...ackOf(lease, "retry", reason), afterMs: pauseMs(lease.attempt - 1) }
+          : ackOf(lease, "failed", reason),
+      );
     }
   }
 
-  /** Forgets the unsent messages of a topic that is now held. They are read again in their turn. */
+  /** Forgets the unsent messages of a topic that was refused. They are read again in their turn. */
   #putBack(lane: number): void {
     const unsent = this.#queue.slice(this.#next);
     for (const taken of [...unsent, ...this.#reading]) if (taken.lane === lane) this.#finish(taken, null);

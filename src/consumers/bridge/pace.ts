@@ -1,8 +1,14 @@
 /** Spaces a bridge's outgoing messages, and measures how many the other broker takes in a second. */
+import { limits } from "../../limits/limits.js";
 import type { Clock } from "../../runtime/clock.js";
 
 /** Timers come late. So much of the delay may be made up for at once. */
 const CATCH_UP_MS = 10;
+
+/** The pause before the next try, after so many earlier pauses. */
+export function pauseMs(earlier: number): number {
+  return Math.min(limits.bridgePauseFirstMs * 2 ** earlier, limits.bridgePauseMsMax);
+}
 
 export class Pace {
   /** The most messages that were taken within one second. */

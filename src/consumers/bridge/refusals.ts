@@ -1,171 +1,97 @@
 /**
- * Decides what becomes of messages that the other broker refuses in a PUBACK. A refusal holds its topic, whose oldest message is then
- * tried alone, in rounds. A try spends an attempt only if the other broker has taken some message since the topic was held.
+ * What one connection knows of the topics whose messages the other broker refuses in a PUBACK. The machine sets a refused job aside,
+ * makes its topic wait, and has the rule of blame. A connection sees more than the machine: that a later message of the same topic was
+ * taken, and that a topic is refused as a whole.
  */
-import { limits } from "../../limits/limits.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
-import type { Consumer, Job } from "../../state-machine/consumers/consumer-view.js";
-import type { Patience } from "./patience.js";
+import type { Clock } from "../../runtime/clock.js";
+import type { Job } from "../../state-machine/consumers/consumer-view.js";
 
 type Which = Pick<Job, "number" | "lane">;
 
-interface Hold {
-  /** How many messages had been taken when it began. */
-  readonly takenBefore: number;
-  /** Whose turn it is: the oldest message's, or that of a later one which may show that the topic is not refused as a whole. */
-  due: "oldest" | "later" | null;
-  /** The oldest message, while it is being tried. */
-  trying: number | null;
-  attempts: number;
+interface Refusal {
+  /** The topic's last refused job, and how many messages had been taken when it was first refused. */
+  job: number;
+  takenBefore: number;
+  isBlamed: boolean;
+  /** The jobs before it that were given up, in a row. */
   deaths: number;
-  /** The later messages that have been answered. */
-  readonly refused: Set<number>;
+  /** Later jobs that were taken. They go again only if an earlier one is taken after them. */
   readonly arrived: Set<number>;
 }
 
 /** A message that was taken longer ago says nothing about the other broker's present state. */
 const PROOF_MS = 60_000;
-/** After so many dead letters in a row the topic itself is refused. Trying each message alone would let its backlog hold up the others. */
+/** After so many dead letters in a row the topic itself is refused. Retrying each of its messages would let its backlog grow for ever. */
 const DEATHS_TO_BAR = 3;
+/** The oldest topics beyond this are forgotten, which leaves them to the machine's rule. */
+const TOPICS_MAX = 10_000;
 
 export class Refusals {
   readonly #clock: Clock;
-  readonly #patience: Patience;
-  readonly #roundBegins: () => void;
-  /** All by lane. */
-  readonly #holds = new Map<number, Hold>();
-  readonly #barred = new Set<number>();
-  /** Messages that were taken behind one that then died. They need not go again. */
-  readonly #arrived = new Map<number, Set<number>>();
+  /** By lane, least recent first. */
+  readonly #topics = new Map<number, Refusal>();
   #taken = 0;
   #takenAtMs = 0;
-  /** The rounds since a message was taken. */
-  #rounds = 0;
-  #cancelRound: Cancel | null = null;
 
-  constructor(clock: Clock, patience: Patience, roundBegins: () => void) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#patience = patience;
-    this.#roundBegins = roundBegins;
   }
 
-  stop(): void {
-    this.#cancelRound?.();
-  }
-
-  holds(lane: number): boolean {
-    return this.#holds.has(lane);
-  }
-
-  /** Those of the jobs that may be sent now. They must be given oldest first, and each that is returned must be sent. */
-  *sendable(jobs: readonly Job[]): Generator<Job> {
-    for (const job of jobs) {
-      const hold = this.#holds.get(job.lane);
-      if (hold?.due === null || (hold?.due === "later" && hold.refused.has(job.number))) continue;
-      if (hold?.due === "oldest") hold.trying = job.number;
-      if (hold !== undefined) hold.due = null;
-      yield job;
-    }
-  }
-
-  /** Whether a job that is about to be sent is at the other broker already, and in its order. */
-  hasArrived({ number, lane }: Which): boolean {
-    const arrived = this.#arrived.get(lane);
-    if (arrived === undefined) return false;
-    const has = arrived.delete(number);
-    if (!has || arrived.size === 0) this.#arrived.delete(lane);
-    return has;
-  }
-
-  /** The other broker has taken a message. */
-  proven(): void {
+  /** The other broker has taken a message. `lane` is that of a job which it has taken in its turn. */
+  taken(lane?: number): void {
     this.#taken += 1;
-    this.#patience.renew();
-    if (this.#holds.size === 0) return;
+    if (this.#topics.size === 0) return;
     this.#takenAtMs = this.#clock.monotonicMs();
-    if (this.#rounds > 1) {
-      this.#cancelRound?.();
-      this.#cancelRound = null;
+    if (lane !== undefined) this.#topics.delete(lane);
+  }
+
+  /** The job was taken behind a refused one of its topic. */
+  overtook({ number, lane }: Which): void {
+    this.taken();
+    this.#topics.get(lane)?.arrived.add(number);
+  }
+
+  /** Whether later jobs of the topic are at the other broker already. */
+  isOvertaken(lane: number): boolean {
+    return (this.#topics.get(lane)?.arrived.size ?? 0) > 0;
+  }
+
+  /** For the oldest unfinished job of a topic: whether it is at the other broker already. It is asked once. */
+  hasArrived({ number, lane }: Which): boolean {
+    const arrived = this.#topics.get(lane)?.arrived;
+    if (arrived?.delete(number) !== true) return false;
+    if (arrived.size === 0) this.#topics.delete(lane);
+    return true;
+  }
+
+  /** Returns whether the job is to be given up without a retry. */
+  refused({ number, lane }: Which): boolean {
+    const first = { job: number, takenBefore: this.#taken, isBlamed: false };
+    const refusal = this.#topics.get(lane) ?? { ...first, deaths: 0, arrived: new Set() };
+    if (refusal.job !== number) {
+      if (refusal.arrived.size > 0) refusal.deaths = 0;
+      else if (refusal.isBlamed) refusal.deaths += 1;
+      Object.assign(refusal, first);
     }
-    this.#rounds = 0;
-    this.#planRound();
-  }
-
-  /** `null` leaves the job open. */
-  accepted({ number, lane }: Which): "done" | null {
-    const hold = this.#holds.get(lane);
-    if (hold?.trying === number) this.#holds.delete(lane);
-    else hold?.arrived.add(number);
-    this.#barred.delete(lane);
-    this.proven();
-    return this.#holds.has(lane) ? null : "done";
-  }
-
-  /** `null` leaves the job open. */
-  refused({ number, lane }: Which, consumer: Consumer): "dead" | null {
-    if (this.#barred.has(lane)) return "dead";
-    const hold = this.#holds.get(lane) ?? this.#hold(lane);
-    const isFirst = hold.refused.size === 0;
-    hold.refused.add(number);
-    this.#planRound();
-    if (!isFirst && hold.trying !== number) return null;
-    hold.trying = null;
-    if (this.#taken === hold.takenBefore || this.#clock.monotonicMs() - this.#takenAtMs > PROOF_MS) {
-      if (this.#patience.endsWith(consumer)) return "dead";
-      if (!isFirst) hold.due = "later";
-      return null;
+    this.#topics.delete(lane);
+    this.#topics.set(lane, refusal);
+    for (const oldest of this.#topics.keys()) {
+      if (this.#topics.size <= TOPICS_MAX) break;
+      this.#topics.delete(oldest);
     }
-    hold.attempts += 1;
-    this.#rounds = 0;
-    if (hold.attempts < consumer.settings.maxAttempts) return null;
-    this.#died(lane, hold);
-    return "dead";
+    return refusal.deaths >= DEATHS_TO_BAR && this.#hasProof();
   }
 
-  #hold(lane: number): Hold {
-    const hold: Hold = {
-      takenBefore: this.#taken,
-      due: null,
-      trying: null,
-      attempts: 1,
-      deaths: 0,
-      refused: new Set(),
-      arrived: new Set(),
-    };
-    this.#holds.set(lane, hold);
-    return hold;
+  /** Whether the topic's last refusal spends an attempt, whatever the machine has seen. */
+  blames(lane: number): boolean {
+    const refusal = this.#topics.get(lane);
+    if (refusal === undefined) return false;
+    const blames = refusal.arrived.size > 0 || (this.#taken > refusal.takenBefore && this.#hasProof());
+    refusal.isBlamed ||= blames;
+    return blames;
   }
 
-  #died(lane: number, hold: Hold): void {
-    hold.deaths += 1;
-    hold.attempts = 0;
-    hold.due = "oldest";
-    if (hold.arrived.size > 0) this.#arrived.set(lane, hold.arrived);
-    else if (hold.deaths === DEATHS_TO_BAR) this.#barred.add(lane);
-    else return;
-    this.#holds.delete(lane);
-  }
-
-  /** Forgets the topics that have no open job. */
-  keepOnly(open: Iterable<Job>): void {
-    const lanes = new Set([...open].map(({ lane }) => lane));
-    for (const lane of this.#holds.keys()) if (!lanes.has(lane)) this.#holds.delete(lane);
-  }
-
-  /** Whether topics are held, and nothing has been taken for some rounds. */
-  get lacksProof(): boolean {
-    return this.#holds.size > 0 && this.#rounds > 1;
-  }
-
-  #planRound(): void {
-    if (this.#cancelRound !== null) return;
-    const pauseMs = Math.min(limits.bridgePauseFirstMs * 2 ** this.#rounds, limits.bridgePauseMsMax);
-    this.#cancelRound = this.#clock.after(pauseMs, () => {
-      this.#cancelRound = null;
-      this.#rounds += 1;
-      for (const hold of this.#holds.values()) hold.due = "oldest";
-      this.#roundBegins();
-      if (this.#holds.size > 0) this.#planRound();
-    });
+  #hasProof(): boolean {
+    return this.#clock.monotonicMs() - this.#takenAtMs <= PROOF_MS;
   }
 }

@@ -17,10 +17,6 @@ function isEqual(one: Uint8Array | undefined, other: Uint8Array): boolean {
   return one?.length === other.length && one.every((byte, at) => byte === other[at]);
 }
 
-function hasGoneOut({ open, backlog }: Consumer, position: number): boolean {
-  return position <= (backlog?.after ?? position) && ![...open].some((job) => job.position === position);
-}
-
 export class Replay {
   readonly #parts: ConsumerParts;
   readonly #kind: LinkTerms["replay"];
@@ -68,14 +64,16 @@ export class Replay {
     const goesOut = consumer.reads(topic);
     const ours = machine().retained(topic, clock.nowMs());
     // Without a retained message, the topic's newest one may be the one that cleared it.
-    const position = ours?.position ?? machine().topicByName(topic)?.newestPosition ?? 0;
+    const local = machine().topicByName(topic);
+    const position = ours?.position ?? local?.newestPosition ?? 0;
+    const isWaiting = local !== undefined && position >= consumer.oldestOf(local.id);
     // The other side may be answering what this connection has sent.
     if (goesOut && position > this.#head && !isCopy && !this.#queued.has(topic)) return "retained";
     const mayBeKnown = mayBeCopy && (goesOut || this.#queuedCount < QUEUED_AT_ONCE);
     if (mayBeKnown && isEqual(this.#queued.get(topic) ?? ours?.payload, payload)) return "known";
-    if (!goesOut || position < this.#unsentFrom || ours?.publisher === publisherOf(consumer))
+    if (!goesOut || (position < this.#unsentFrom && !isWaiting) || ours?.publisher === publisherOf(consumer))
       return "retained";
-    if (this.#isLive && hasGoneOut(consumer, position)) return "retained";
+    if (this.#isLive && !isWaiting && position <= (consumer.backlog?.after ?? position)) return "retained";
     if (ours === undefined && position > this.#head && !isCopy) return "retained";
     return isCopy && ours !== undefined ? "known" : "plain";
   }

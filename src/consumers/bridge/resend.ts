@@ -17,6 +17,7 @@ export class Resend {
       .machine()
       .retainedMatching(consumer.settings.filters, parts.clock.nowMs())
       .filter(({ position, publisher }) => position < unsentFrom && publisher !== publisherOf(consumer))
+      .filter(({ topic, position }) => position < consumer.oldestOf(topic.id))
       .map(({ topic, position }) => [topic.name, position] as const)
       .reverse();
   }

@@ -2,7 +2,6 @@
 import { randomBytes } from "node:crypto";
 import {
   type BridgeSettings,
-  isBridge,
   LATER_UNSET,
   laterSettingOf,
   type Mapping,
@@ -11,6 +10,7 @@ import {
 } from "../../consumers/bridge/bridge-settings.js";
 import { remoteFiltersOf } from "../../consumers/bridge/mapping.js";
 import { JangadaError } from "../../errors.js";
+import { isBridge } from "../../state-machine/consumers/consumer-view.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
 import { MASK } from "../webhook/destination.js";
 import { type BrokerAddress, isEncrypted, maskedAddress, parseBrokerAddress } from "./address.js";

@@ -22,13 +22,14 @@ import {
   type Consumer,
   type ConsumerCounts,
   deadTopicOf,
+  isBridge,
   type Job,
   publisherOf,
   type Range,
   rightsOfUser,
 } from "./consumer-view.js";
 import { DeadLetters } from "./dead-letters.js";
-import { type JobState, JobTable } from "./job-table.js";
+import { type JobState, JobTable, type Order } from "./job-table.js";
 
 /** A pull that found no job. It is replicated, so that the entry which brings a message also leases it. */
 export interface WaitingPull {
@@ -52,6 +53,10 @@ const UNKNOWN = SEEK_LATEST;
 const LOST =
   "retention removed messages before they were delivered: raise --session-backlog-bytes, or add workers";
 const NO_JOBS: ReadonlySet<Job> = new Set();
+
+function orderOf({ order, destination }: ConsumerSettings): Order {
+  return isBridge(destination) ? "pipelined" : order;
+}
 
 export class ConsumerState implements Consumer {
   readonly number: number;
@@ -100,7 +105,7 @@ export class ConsumerState implements Consumer {
     this.deadTopic = deadTopicOf(made.name);
     this.createdAtMs = made.createdAtMs;
     this.settings = made.settings;
-    this.table.setOrdered(made.settings.order === "topic");
+    this.table.setOrder(orderOf(made.settings));
     this.#others = others;
   }
 
@@ -199,6 +204,10 @@ export class ConsumerState implements Consumer {
     for (const job of this.table.all()) if (job.reason !== "") yield job;
   }
 
+  oldestOf(topicId: number): number {
+    return this.table.firstOf(topicId)?.position ?? Number.POSITIVE_INFINITY;
+  }
+
   isDead(position: number): boolean {
     return this.letters.isDead(position);
   }
@@ -217,6 +226,11 @@ export class ConsumerState implements Consumer {
 
   waitingPulls(nowMs: number): number {
     return this.pulls.reduce((count, { untilMs }) => count + Number(untilMs > nowMs), 0);
+  }
+
+  configure(settings: ConsumerSettings): void {
+    this.settings = settings;
+    this.table.setOrder(orderOf(settings));
   }
 
   /** Must follow every change of the settings, and of the user's rights. */
@@ -305,14 +319,34 @@ export class ConsumerState implements Consumer {
       const [first] = jobs;
       if (!isPushed && first !== undefined && (bytes > limits.pullBytesMax || first.isAlone || job.isAlone))
         break;
-      job.lease += 1;
-      job.attempt += 1;
-      this.move(job, "leased", dueMs);
-      jobs.push(job);
+      for (const one of this.#withWitnesses(job)) {
+        one.lease += 1;
+        one.attempt += 1;
+        this.move(one, "leased", dueMs);
+        jobs.push(one);
+      }
     }
     const isBatch = this.setsAside && !isPushed && jobs.length > 1;
     for (const job of jobs) job.isInBatch = isBatch;
     return jobs.map(leaseOf);
+  }
+
+  /** A bridge may have only one topic. While nothing else is taken, the jobs behind a failed one show whether any message is. */
+  #withWitnesses(job: JobState): readonly JobState[] {
+    const { table, settings, counts } = this;
+    const jobs = [job];
+    if (!table.isPipelined || job.blamedFrom <= counts.done) return jobs;
+    const max = Math.min(this.laneMax, settings.maxOpen - table.open.size);
+    for (let next = job.behind; next?.state === "waiting" && jobs.length < max; next = next.behind)
+      jobs.push(next);
+    return jobs;
+  }
+
+  /** Takes back the open jobs behind a failed one of a bridge. They go again after it, and their attempts do not count. */
+  releaseBehind(job: JobState): void {
+    if (!this.table.isPipelined) return;
+    for (let next = job.behind; next !== null && next.state !== "waiting"; next = next.behind)
+      if (next.state === "leased") this.release(next);
   }
 
   /** Takes back all open jobs. Their attempts do not count. */

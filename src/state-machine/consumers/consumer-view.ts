@@ -103,6 +103,8 @@ export interface Consumer {
   readonly memoryBytes: number;
   /** The unfinished jobs that have failed, by their numbers. It walks the whole table, and entries may be applied meanwhile. */
   failing(): Iterable<Job>;
+  /** Of a bridge: the position of the topic's oldest message that is in the table or behind a bookmark; `Infinity` for none. */
+  oldestOf(topicId: number): number;
   /** No dead letter up to this position counts any more. */
   readonly lettersAfter: number;
   /** Whether the letter at this position of its topic `$dead/NAME` has been neither redriven nor discarded. */
@@ -117,16 +119,27 @@ export function deadTopicOf(consumer: string): string {
   return DEAD_PREFIX + consumer;
 }
 
+/** src/consumers/bridge/bridge-settings.ts has the format. */
+export function isBridge(destination: string): boolean {
+  return destination.startsWith('{"bridge":');
+}
+
 export const DEFAULT_RETRIES: Pick<ConsumerSettings, "maxAttempts" | "backoffMs"> = {
   maxAttempts: 5,
   backoffMs: [1_000, 5_000, 30_000, 120_000],
 };
 
+/** The last entry of the list stands for all later attempts. */
+export function backoffMs(settings: ConsumerSettings, attempt: number): number {
+  return settings.backoffMs[attempt - 1] ?? settings.backoffMs.at(-1) ?? 0;
+}
+
 /** Whether an operator has chosen the retries. Settings from before behaviour 7 show that only by differing from the defaults. */
-export function hasOwnRetries({ hasOwnRetries: isGiven, maxAttempts, backoffMs }: ConsumerSettings): boolean {
-  const defaults = DEFAULT_RETRIES;
+export function hasOwnRetries(settings: ConsumerSettings): boolean {
   return (
-    isGiven === true || maxAttempts !== defaults.maxAttempts || backoffMs.join() !== defaults.backoffMs.join()
+    settings.hasOwnRetries === true ||
+    settings.maxAttempts !== DEFAULT_RETRIES.maxAttempts ||
+    settings.backoffMs.join() !== DEFAULT_RETRIES.backoffMs.join()
   );
 }
 

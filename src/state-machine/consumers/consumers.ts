@@ -114,8 +114,7 @@ export class Consumers {
 
   configure(consumer: ConsumerState, settings: Consumer["settings"]): void {
     this.#listen(consumer, false);
-    consumer.settings = settings;
-    consumer.table.setOrdered(settings.order === "topic");
+    consumer.configure(settings);
     this.#listen(consumer, true);
   }
 

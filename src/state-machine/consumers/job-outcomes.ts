@@ -8,6 +8,7 @@
 import { limits } from "../../limits/limits.js";
 import type { Acknowledgement } from "./commands.js";
 import type { ConsumerState } from "./consumer-state.js";
+import { backoffMs } from "./consumer-view.js";
 import type { JobState } from "./job-table.js";
 
 const EXPIRED = "no acknowledgement came within ackWaitSeconds";
@@ -42,7 +43,10 @@ export function acknowledge(consumer: ConsumerState, ack: Acknowledgement, nowMs
       noteFailure(consumer, job, ack.reason || DEFAULT_REASONS[outcome], nowMs);
       if (outcome === "dead") consumer.move(job, "dying");
       else if (outcome === "failed") blame(consumer, job, afterMs ?? 0, nowMs);
-      else spendAttempt(consumer, job, afterMs ?? backoffMs(consumer, job), nowMs);
+      else {
+        if (consumer.table.isPipelined) markFailed(consumer, job);
+        spendAttempt(consumer, job, afterMs ?? backoffMs(consumer.settings, job.attempt), nowMs);
+      }
       break;
     default:
       finish(consumer, job, outcome, nowMs);
@@ -124,13 +128,18 @@ function noteFailure(consumer: ConsumerState, job: JobState, reason: string, now
   consumer.table.setReason(job, reason);
 }
 
+function markFailed(consumer: ConsumerState, job: JobState): void {
+  consumer.table.setBlamedFrom(job, consumer.counts.done + 1);
+  consumer.releaseBehind(job);
+}
+
 function blame(consumer: ConsumerState, job: JobState, askedMs: number, nowMs: number): void {
   const { counts, settings } = consumer;
   const hasFailedBefore = job.blamedFrom !== 0;
   const isBlamed = hasFailedBefore && job.blamedFrom <= counts.done;
-  job.blamedFrom = counts.done + 1;
+  markFailed(consumer, job);
   if (isBlamed) {
-    spendAttempt(consumer, job, Math.max(askedMs, backoffMs(consumer, job)), nowMs);
+    spendAttempt(consumer, job, Math.max(askedMs, backoffMs(settings, job.attempt)), nowMs);
     return;
   }
   consumer.failingSinceMs ||= nowMs;
@@ -176,11 +185,6 @@ function retry(consumer: ConsumerState, job: JobState, restMs: number, nowMs: nu
 
 function rest(consumer: ConsumerState, job: JobState, restMs: number, nowMs: number): void {
   consumer.move(job, "resting", nowMs + consumer.stretched(Math.min(restMs, limits.consumerWaitMsMax)));
-}
-
-/** The last entry of the list stands for all later attempts. */
-function backoffMs({ settings }: ConsumerState, { attempt }: JobState): number {
-  return settings.backoffMs[attempt - 1] ?? settings.backoffMs.at(-1) ?? 0;
 }
 
 /** A job that was done after its last lease ran out is no dead letter after all. */

@@ -42,11 +42,19 @@ export class JobState implements Job {
   }
 }
 
-/** The jobs of one topic, without its bookmark. Only the first may be leased. */
+/**
+ * With "topic" only the first job of a lane may be leased. With "pipelined" all may, since one connection keeps their order, until one
+ * fails: then the others wait for that one.
+ */
+export type Order = "none" | "topic" | "pipelined";
+
+/** The jobs of one topic, without its bookmark. */
 interface Lane {
   first: JobState;
   last: JobState;
   size: number;
+  /** The jobs whose push has failed. Only a pipelined table counts them. */
+  failed: number;
 }
 
 /** A bookmark is followed up while its lane still has a job to work on. */
@@ -77,7 +85,8 @@ export class JobTable {
   /** The pages that have changed since the last checkpoint; `null` while the jobs are stored in the consumer's own record. */
   changedPages: Set<number> | null = null;
   readonly #jobs = new Map<number, JobState>();
-  /** By topic; `null` without topic order. */
+  #order: Order = "none";
+  /** By topic; `null` without an order. */
   #lanes: Map<number, Lane> | null = null;
   #reasonBytes = 0;
 
@@ -95,9 +104,19 @@ export class JobTable {
     return COSTS.job * this.size + COSTS.lane * (this.laneCount + this.bookmarks.size) + this.#reasonBytes;
   }
 
-  /** 0 without topic order. */
+  get isPipelined(): boolean {
+    return this.#order === "pipelined";
+  }
+
+  /** 0 unless the topic's jobs wait for each other. */
   laneSize(topicId: number): number {
-    return this.#lanes?.get(topicId)?.size ?? 0;
+    const lane = this.#lanes?.get(topicId);
+    return lane === undefined || (this.isPipelined && lane.failed === 0) ? 0 : lane.size;
+  }
+
+  /** The topic's oldest job, or else its bookmark. Without an order only the bookmark is known. */
+  firstOf(topicId: number): JobState | undefined {
+    return this.#lanes?.get(topicId)?.first ?? this.bookmarks.get(topicId);
   }
 
   get(number: number): JobState | undefined {
@@ -140,6 +159,13 @@ export class JobTable {
     this.#count(job, 1);
   }
 
+  /** For a job that is leased. */
+  setBlamedFrom(job: JobState, blamedFrom: number): void {
+    const isFirstFailure = job.blamedFrom === 0;
+    job.blamedFrom = blamedFrom;
+    if (isFirstFailure) this.#countFailed(job, 1);
+  }
+
   remove(job: JobState): void {
     this.#leave(job);
     this.#jobs.delete(job.number);
@@ -157,9 +183,10 @@ export class JobTable {
     this.#rebuild(kept);
   }
 
-  setOrdered(isOrdered: boolean): void {
-    if (isOrdered === (this.#lanes !== null)) return;
-    this.#lanes = isOrdered ? new Map() : null;
+  setOrder(order: Order): void {
+    if (order === this.#order) return;
+    this.#order = order;
+    this.#lanes = order === "none" ? null : new Map();
     this.#rebuild([...this.all()]);
   }
 
@@ -187,14 +214,14 @@ export class JobTable {
   #join(job: JobState): void {
     job.behind = null;
     const lane = this.#lanes?.get(job.lane);
-    if (lane === undefined) {
-      this.#lanes?.set(job.lane, { first: job, last: job, size: 1 });
-      return;
+    if (lane === undefined) this.#lanes?.set(job.lane, { first: job, last: job, size: 1, failed: 0 });
+    else {
+      lane.last.behind = job;
+      lane.last = job;
+      lane.size += 1;
+      this.#lookAtBookmark(job.lane);
     }
-    lane.last.behind = job;
-    lane.last = job;
-    lane.size += 1;
-    this.#lookAtBookmark(job.lane);
+    if (job.blamedFrom !== 0) this.#countFailed(job, 1);
   }
 
   #part(job: JobState): void {
@@ -209,10 +236,25 @@ export class JobTable {
     } else if (job.behind === null) this.#lanes?.delete(job.lane);
     else {
       lane.first = job.behind;
-      if (!isUnderWay(lane.first)) this.#enter(lane.first);
+      if (!this.isPipelined && !isUnderWay(lane.first)) this.#enter(lane.first);
     }
     job.behind = null;
+    if (job.blamedFrom !== 0) this.#countFailed(job, -1);
     this.#lookAtBookmark(job.lane);
+  }
+
+  /** The first failed job of a pipelined lane stops the others, and the last one to go lets them run again. */
+  #countFailed({ lane: topicId }: Job, sign: 1 | -1): void {
+    const lane = this.isPipelined ? this.#lanes?.get(topicId) : undefined;
+    if (lane === undefined) return;
+    const others: JobState[] = [];
+    if (lane.failed === 0 || lane.failed + sign === 0)
+      for (let job: JobState | null = lane.first; job !== null; job = job.behind)
+        if (job.blamedFrom === 0 && !isUnderWay(job)) others.push(job);
+    for (const job of others) this.#leave(job);
+    lane.failed += sign;
+    for (const job of others) this.#enter(job);
+    this.#lookAtBookmark(topicId);
   }
 
   #lookAtBookmark(topicId: number): void {
@@ -249,8 +291,14 @@ export class JobTable {
     if (job.state === "leased") return this.open;
     if (job.state === "resting") return this.resting;
     if (job.state === "dying") return this.dying;
-    if (this.#lanes !== null && this.#lanes.get(job.lane)?.first !== job) return null;
+    if (this.#waitsInLane(job)) return null;
     return job.state === "held" ? this.held : this.ready;
+  }
+
+  #waitsInLane(job: JobState): boolean {
+    if (this.#lanes === null) return false;
+    const lane = this.#lanes.get(job.lane);
+    return this.isPipelined ? job.blamedFrom === 0 && lane?.failed !== 0 : lane?.first !== job;
   }
 }
 

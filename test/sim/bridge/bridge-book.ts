@@ -23,6 +23,8 @@ export class BridgeBook {
   readonly #missing = new Set<string>();
   /** By position: how many connections ended while the message was the only one without a PUBACK. */
   readonly #ends = new Map<number, number>();
+  /** The positions that were refused for a time. Later messages that were under way may have been taken meanwhile. */
+  readonly #refused = new Set<number>();
   #readThrough = 0;
 
   constructor(world: World, ledger: Ledger) {
@@ -38,7 +40,7 @@ export class BridgeBook {
     for (const [topic, { last, newest }] of this.#in)
       if (last !== newest) return `the newest message as the last of ${topic} here`;
     for (const [topic, { last, newest }] of this.#out) {
-      const isOwed = !this.#ledger.mayStayAway(this.#ledger.at(newest)!) && !this.isSuspect(newest);
+      const isOwed = !this.#ledger.mayStayAway(this.#ledger.at(newest)!) && !this.#mayBeLate(newest);
       if (last !== newest && isOwed) return `${newest} as the last of ${topic} there, which is ${last}`;
     }
     return null;
@@ -65,7 +67,7 @@ export class BridgeBook {
       () => `the bridge sends ${position} of ${topic}, which it has finished`,
     );
     if (isProbe) return;
-    const isInOrder = arrive(this.#out, topic, position) || this.isSuspect(position);
+    const isInOrder = arrive(this.#out, topic, position) || this.#mayBeLate(position);
     this.#world.check(isInOrder, () => `the bridge sends ${position} of ${topic} after a later one`);
     this.#world.counts["bridged out"] += 1;
   }
@@ -73,6 +75,14 @@ export class BridgeBook {
   /** The first message of a connection may overtake one on which a connection has ended. It has to come again in its turn. */
   isProbe({ position }: Fact, open: Iterable<{ readonly position: number }>): boolean {
     return [...open].some((job) => job.position < position && this.#ends.has(job.position));
+  }
+
+  refusedForATime(position: number): void {
+    this.#refused.add(position);
+  }
+
+  #mayBeLate(position: number): boolean {
+    return this.isSuspect(position) || this.#refused.has(position);
   }
 
   endedOn(position: number): void {

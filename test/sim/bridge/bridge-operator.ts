@@ -58,6 +58,7 @@ export class BridgeOperator {
       ackWaitMs: 20 * this.#setting.profile.whimMs,
       maxAttempts: 2,
       backoffMs: [],
+      ...(chance.of(0.3) && { giveUpMs: 10 * this.#setting.profile.whimMs }),
       destination: writeBridge(bridgeSettings({ prefix: PREFIX, in: ["far/#"], keepAliveSeconds })),
     };
   }

@@ -1,6 +1,7 @@
 /**
  * The broker at the other end of the bridge. It keeps the bridge's session, sends again what has no PUBACK, and gives the session
- * to the newest connection. It refuses some messages, and while there are faults it is slow, goes down and cuts connections.
+ * to the newest connection. It refuses some messages, and while there are faults it is slow, goes down, cuts connections, and
+ * for a time refuses one topic or all.
  */
 import { NO_PROPERTIES } from "../../../src/commands/command.js";
 import type { Dialer, LinkMessage } from "../../../src/consumers/bridge/link.js";
@@ -35,6 +36,8 @@ export class OtherBroker {
   /** How many of the queue have gone over the present connection. */
   #sent = 0;
   #downUntilMs = -1;
+  /** `topic` is `null` for all. */
+  #refusing: { readonly topic: string | null; readonly untilMs: number } = { topic: null, untilMs: -1 };
   #number = 0;
 
   constructor(parts: Parts) {
@@ -97,7 +100,11 @@ export class OtherBroker {
     const { number, open } = history.machine.consumers.byName(BRIDGE)!;
     // The bridge cannot tell a refusal from an outage while it has no other message that is taken.
     const isTold = world.isCalm && [...open].every(({ position }) => isRefused(ledger.at(position)!));
-    if (!isRefused(fact)) {
+    if (this.#refusesNow(fact)) {
+      world.counts["refusals by PUBACK"] += 1;
+      this.book.refusedForATime(fact.position);
+      puback("unspecified error");
+    } else if (!isRefused(fact)) {
       this.book.arrived(fact, history.consumers.isUnfinished(number, fact.position), isProbe);
       puback("");
     } else if (this.#protocol === "5.0" || isTold) {
@@ -107,6 +114,17 @@ export class OtherBroker {
       world.counts["hang-ups on a message"] += 1;
       this.#drop("it has hung up", true);
     }
+  }
+
+  #refusesNow({ topic }: Fact): boolean {
+    const { world, profile } = this.parts;
+    const { chance } = this;
+    if (world.isCalm || this.#protocol !== "5.0") return false;
+    if (world.nowMs >= this.#refusing.untilMs && chance.of(0.03)) {
+      const untilMs = world.nowMs + chance.around(10 * profile.whimMs);
+      this.#refusing = { topic: chance.pick([topic, null]), untilMs };
+    }
+    return world.nowMs < this.#refusing.untilMs && (this.#refusing.topic ?? topic) === topic;
   }
 
   puback(link: SimLink, message: LinkMessage): void {

@@ -21,8 +21,6 @@ export class SimLink implements BridgeLink {
   readonly #unanswered = new Map<Fact, Set<string>>();
   /** Arrived, and not yet read. */
   readonly #unread: (() => void)[] = [];
-  /** The topics of which a message was refused. */
-  readonly #refused = new Set<string>();
   #sendMax = 0;
   #hasSent = false;
   #isPaused = false;
@@ -52,24 +50,15 @@ export class SimLink implements BridgeLink {
     world.check(!this.#unanswered.has(fact), () => `the bridge has ${id} under way twice`);
     world.check(this.#unanswered.size < this.#sendMax, () => `the bridge exceeds the Receive Maximum`);
     const { appliedIndex, consumers } = this.#life.replica.machine;
-    const { number, open, settings } = consumers.byName(BRIDGE)!;
-    // While refused topics fill all places, a message of another topic may go ahead without a lease. It finishes no job.
-    const isScout =
-      open.size >= settings.maxOpen &&
-      [...open].every(
-        ({ position }) => position !== fact.position && this.#refused.has(ledger.at(position)!.topic),
-      );
-    const heard = isScout
-      ? new Set<string>()
-      : history.consumers.bridged(number, fact.position, appliedIndex);
-    const isProbe = isScout || (!this.#hasSent && this.#broker.book.isProbe(fact, open));
+    const { number, open } = consumers.byName(BRIDGE)!;
+    const heard = history.consumers.bridged(number, fact.position, appliedIndex);
+    const isProbe = !this.#hasSent && this.#broker.book.isProbe(fact, open);
     this.#hasSent = true;
     this.#unanswered.set(fact, heard);
     this.#tell(`sends ${fact.position}`);
     const puback = (refusal: string, isCertain?: boolean): void => {
       this.#unanswered.delete(fact);
-      if (refusal !== "") this.#refused.add(fact.topic);
-      heard.add(refusal === "" ? "done" : "dead");
+      for (const word of refusal === "" ? ["done"] : ["dead", "failed", "refused"]) heard.add(word);
       done(refusal, isCertain);
     };
     this.#toBroker(() =>
@@ -94,7 +83,7 @@ export class SimLink implements BridgeLink {
     if (this.#unanswered.size !== 1) return;
     for (const [{ position }, heard] of this.#unanswered) {
       this.#broker.book.endedOn(position);
-      if (this.#broker.book.isSuspect(position)) heard.add("dead");
+      if (this.#broker.book.isSuspect(position)) heard.add("dead").add("refused");
     }
   }
 

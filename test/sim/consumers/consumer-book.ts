@@ -12,7 +12,6 @@ import {
   SEEK_LATEST,
 } from "../../../src/commands/command.js";
 import { readMessageProperties } from "../../../src/commands/message-properties.js";
-import { isBridge } from "../../../src/consumers/bridge/bridge-settings.js";
 import type { Delivery } from "../../../src/consumers/consumers.js";
 import {
   type Applied,
@@ -56,7 +55,7 @@ export class ConsumerBook implements Moment {
   /** Of the present envelope, not yet matched with a command. */
   #letters: StoredMessage[] = [];
   /** What the endpoint answered under a lease. */
-  readonly #heard = new WeakMap<Grant, Set<string>>();
+  readonly #heard = new WeakMap<Grant | Work, Set<string>>();
 
   constructor(world: World, time: TimeBook, machine: Machine, access: AccessBook, mayTrim: boolean) {
     this.world = world;
@@ -151,20 +150,20 @@ export class ConsumerBook implements Moment {
     return this.#heardUnder(grant);
   }
 
-  /** The same for a message that a bridge sends. Its link checks the bytes. */
+  /** The same for a message that a bridge sends. Its link checks the bytes. An arrival behind a refused message outlasts its lease. */
   bridged(consumer: number, position: number, index: number): Set<string> {
     const grant = grantAt(this.#all.get(consumer)!, position, index);
     this.world.check(grant !== undefined, () => `the bridge sends ${position} without a lease`);
-    return grant === undefined ? new Set() : this.#heardUnder(grant);
+    return grant === undefined ? new Set() : this.#heardUnder(grant.work);
   }
 
   isUnfinished(consumer: number, position: number): boolean {
     return this.#all.get(consumer)!.unfinished.has(position);
   }
 
-  #heardUnder(grant: Grant): Set<string> {
-    if (!this.#heard.has(grant)) this.#heard.set(grant, new Set());
-    return this.#heard.get(grant)!;
+  #heardUnder(key: Grant | Work): Set<string> {
+    if (!this.#heard.has(key)) this.#heard.set(key, new Set());
+    return this.#heard.get(key)!;
   }
 
   #delivered(model: ConsumerModel, grant: Grant | undefined, delivery: Omit<Delivery, "receipt">): void {
@@ -255,7 +254,7 @@ export class ConsumerBook implements Moment {
   #offer(model: ConsumerModel, message: StoredMessage, isOptional: boolean): void {
     const { name } = message.topic;
     // A run has one bridge, so such a message would be an echo.
-    if (isFromBridge(message) && isBridge(model.settings.destination)) return;
+    if (isFromBridge(message) && model.isBridge) return;
     // An unsure message may have been taken by the filters from before a change.
     if (isDeadLetter(message) || !(model.matches(name) || message.position <= this.#unsureThrough)) return;
     model.add(message, message, isOptional || !this.#keeps(model, name));
@@ -305,7 +304,7 @@ export class ConsumerBook implements Moment {
         ack.outcome as string
       ];
       world.check(
-        !isPush || needed === undefined || this.#heard.get(work.grant!)?.has(needed) === true,
+        !isPush || needed === undefined || this.#heardUnder(model.isBridge ? work : work.grant!).has(needed),
         () =>
           `consumer ${model.name} counts ${work.stored.position} as ${needed}, which its endpoint never said`,
       );

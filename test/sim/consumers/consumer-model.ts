@@ -4,6 +4,7 @@
  */
 
 import type { Acknowledgement, ConsumerSettings } from "../../../src/commands/command.js";
+import { isBridge } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { Lease, StoredMessage } from "../../../src/state-machine/effects.js";
 import { filterMatches } from "../../../src/topic-names/topic-name.js";
 import type { TimeBook } from "../time/time-book.js";
@@ -86,6 +87,10 @@ export class ConsumerModel {
 
   get isPushed(): boolean {
     return this.settings.destination !== "";
+  }
+
+  get isBridge(): boolean {
+    return isBridge(this.settings.destination);
   }
 
   matches(topic: string): boolean {
@@ -225,7 +230,17 @@ export class ConsumerModel {
       work.dueMs <= this.#now.timeMs &&
       !(work.isHeld && work.failedAt === this.done);
     const candidates = isOrdered ? this.#firstOfEachTopic() : [...this.unfinished.values()];
-    return candidates.find((work) => isReady(work) && this.isOwed(work));
+    return candidates.find((work) => isReady(work) && this.isOwed(work) && !this.#failedBefore(work));
+  }
+
+  /** The message that a bridge has to try again before this one. */
+  #failedBefore({ stored }: Work): Work | undefined {
+    if (!this.isBridge) return undefined;
+    for (const other of this.unfinished.values()) {
+      const isBefore = other.stored.topic.id === stored.topic.id && other.stored.position < stored.position;
+      if (isBefore && other.failedAt !== null) return other;
+    }
+    return undefined;
   }
 
   /** Without the topics that have a redriven letter, which has no place in their order. */
@@ -260,7 +275,9 @@ export class ConsumerModel {
       else if ((work.failedAt ?? this.done) < this.done)
         this.#fail(work, reason, Math.max(afterMs ?? 0, backoffMs()), false);
       else this.#failWithoutBlame(work, reason, afterMs ?? 0, isGivenUp);
-      if (outcome === "failed") work.failedAt = this.done;
+      if (outcome === "failed" || (outcome === "retry" && this.isBridge)) work.failedAt = this.done;
+      for (const other of this.#open)
+        if (outcome !== "dead" && this.#failedBefore(other) === work) this.#release(other);
       work.grant = null;
       work.isAlone = false;
     } else if (outcome === "done") {
@@ -319,6 +336,9 @@ export class ConsumerModel {
     if (work.dueMs > this.#now.timeMs) return "before its back-off is over";
     if (this.isPaused) return "while it is paused";
     if (this.#open.size >= this.settings.maxOpen) return "beyond maxOpen";
+    const failed = this.#failedBefore(work);
+    if (failed !== undefined && failed.state !== "leased")
+      return `out of order: ${failed.stored.position} was refused, and is ${failed.state}`;
     return this.settings.order === "topic" ? this.#objectionOfOrder(work) : null;
   }
 

@@ -57,7 +57,7 @@ export const BRIDGES: readonly Mutant[] = [
     name: "bridges: one lost connection makes a dead letter",
     rule: "an outage is a backlog",
     ...OF_ONE_NODE,
-    edits: edit(`${BRIDGE}/bridge.js`, "Math.max(2, settings.maxAttempts)", "1"),
+    edits: edit(`${BRIDGE}/suspects.js`, "Math.max(ENDS_MIN, settings.maxAttempts)", "1"),
     shows: /as dead, which its endpoint never said/,
   },
 ];

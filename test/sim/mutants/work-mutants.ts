@@ -87,11 +87,7 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "with topic order, each topic has one open message",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(
-      `${MACHINE}/consumers/consumer-state.js`,
-      'this.table.setOrdered(made.settings.order === "topic");',
-      "",
-    ),
+    edits: edit(`${MACHINE}/consumers/consumer-state.js`, "this.table.setOrder(orderOf(made.settings));", ""),
     shows: /another state|without a lease/,
   },
   {

@@ -1,12 +1,8 @@
 /** Topics here and at the other broker. */
 import { expect, it } from "vitest";
-import {
-  isBridge,
-  type Mapping,
-  readBridge,
-  writeBridge,
-} from "../../../src/consumers/bridge/bridge-settings.js";
+import { type Mapping, readBridge, writeBridge } from "../../../src/consumers/bridge/bridge-settings.js";
 import { remoteFiltersOf, TopicMap } from "../../../src/consumers/bridge/mapping.js";
+import { isBridge } from "../../../src/state-machine/consumers/consumer-view.js";
 import { bridgeSettings } from "../../support/bridge-settings.js";
 
 function line(pattern: string, direction: Mapping["direction"], localPrefix = "", prefix = ""): Mapping {

@@ -1,5 +1,6 @@
 /** A message is blamed for its own refusals, and only for those. */
 import { expect, it } from "vitest";
+import { limits } from "../../../src/limits/limits.js";
 import { publish } from "../state-machine/fleet-commands.js";
 import { type BridgeNode, linked, local, text } from "./played-bridge.js";
 
@@ -47,6 +48,7 @@ it("keeps a backlog in order while everything is refused", async () => {
   await play(node, 1, () => false);
   await node.run(local("1"), local("2"), on("other", "x"), local("3"));
   await play(node, 400, () => true);
+  expect(node.consumer.downSinceMs).toBeGreaterThan(0);
   expect(node.consumer).toMatchObject({ counts: { dead: 0 }, lastError: { message: "not authorized" } });
   expect((await play(node, 130, () => false)).filter((body) => body !== "x")).toEqual(["1", "2", "3"]);
   expect(node.consumer.counts).toMatchObject({ dead: 0, done: 5 });
@@ -55,9 +57,21 @@ it("keeps a backlog in order while everything is refused", async () => {
 it.each([1, 20])("a refused topic that fills all %i places does not hold up another", async (maxOpen) => {
   const node = await linked({ maxOpen });
   await node.run(...Array.from({ length: 200 }, () => on("no", "bad")), on("yes", "1"), on("yes", "2"));
-  // The first one goes ahead to show that messages are taken, and again in its turn.
-  expect(await play(node, 40, (body) => body === "bad")).toEqual(["1", "1", "2"]);
-  expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 200, done: 2 } });
+  expect(await play(node, 1, (body) => body === "bad")).toEqual(["1", "2"]);
+  expect([...node.consumer.failing()]).toMatchObject([{ reason: "not authorized" }]);
+  expect(node.consumer.open.size).toBe(0);
+  // While others are taken, the topic's backlog becomes dead letters.
+  for (let n = 0; n < 10; n += 1) {
+    await node.run(on("yes", "more"));
+    await play(node, 20, (body) => body === "bad");
+  }
+  expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 200, done: 12 } });
+});
+
+it("holds no message up behind more refused topics than it has places", async () => {
+  const node = await linked({ maxOpen: 20 });
+  await node.run(...Array.from({ length: 300 }, (_, n) => on(`no/${n}`, "bad")), on("yes", "good"));
+  expect(await play(node, 1, (body) => body === "bad")).toEqual(["good"]);
 });
 
 it("gives one message up after three days in which nothing was taken", async () => {
@@ -67,7 +81,7 @@ it("gives one message up after three days in which nothing was taken", async () 
   await node.settle(3 * DAY_MS - 60_000);
   await play(node, 4, () => true);
   expect(node.consumer.counts.dead).toBe(0);
-  await node.settle(60_000);
+  await node.settle(limits.outageMsMax);
   await play(node, 200, () => true);
   expect(node.consumer.counts.dead).toBe(1);
 });
@@ -75,12 +89,19 @@ it("gives one message up after three days in which nothing was taken", async () 
 it("lets time decide about hang-ups with maxOpen 1", async () => {
   const node = await linked({ maxOpen: 1 });
   await node.run(local("bad"), local("good"));
-  for (let day = 0; day <= 3; day += 1) {
-    expect(node.consumer.counts.dead).toBe(0);
-    await node.hangUp(true);
-    await node.settle(DAY_MS);
-    await node.accept();
-  }
+  const hangUp = async (times: number): Promise<void> => {
+    for (let n = 0; n < times && node.consumer.counts.dead === 0; n += 1) {
+      await node.hangUp(true);
+      await node.settle(limits.outageMsMax);
+      await node.accept();
+    }
+  };
+  await hangUp(10);
+  expect(node.consumer.counts.dead).toBe(0);
+  await node.hangUp(true);
+  await node.settle(3 * DAY_MS);
+  await node.accept();
+  await hangUp(2);
   expect([node.consumer.counts.dead, await node.puback()]).toEqual([1, "good"]);
 });
 

@@ -1,12 +1,12 @@
 /** A consumer as the routes show it. */
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
-import { isBridge, readBridge } from "../../../consumers/bridge/bridge-settings.js";
+import { readBridge } from "../../../consumers/bridge/bridge-settings.js";
 import { limits } from "../../../limits/limits.js";
 import { stateOf } from "../../../overview/consumers.js";
 import { type LagTable, NO_LAG } from "../../../overview/lags.js";
 import { CONSUMER_STATES } from "../../../overview/report.js";
-import { type Consumer, hasOwnRetries } from "../../../state-machine/consumers/consumer-view.js";
+import { type Consumer, hasOwnRetries, isBridge } from "../../../state-machine/consumers/consumer-view.js";
 import { describeBridge } from "../../bridge/destination.js";
 import { describeDestination, type ShownDestination } from "../../webhook/destination.js";
 import { mayName } from "../access/readable-topics.js";

@@ -5,12 +5,13 @@ import { overlap } from "../../../access/filters.js";
 import type { AccessRules } from "../../../access/rules.js";
 import type { Broker } from "../../../broker.js";
 import { type ConsumerSettings, SEEK_LATEST } from "../../../commands/command.js";
-import { isBridge, readBridge, writeBridge } from "../../../consumers/bridge/bridge-settings.js";
+import { readBridge, writeBridge } from "../../../consumers/bridge/bridge-settings.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { SET_ASIDE_SINCE } from "../../../state-machine/behaviour.js";
 import {
   DEFAULT_RETRIES,
+  isBridge,
   problemOfFilter,
   rightsOfUser,
 } from "../../../state-machine/consumers/consumer-view.js";

@@ -2,10 +2,9 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import type { PutConsumerCommand } from "../../../commands/command.js";
-import { isBridge } from "../../../consumers/bridge/bridge-settings.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
-import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
+import { type Consumer, isBridge } from "../../../state-machine/consumers/consumer-view.js";
 import { assertKnownToAll } from "../../bridge/destination.js";
 import { rotateSecret } from "../../webhook/destination.js";
 import { awaitConsistency, consistency } from "../consistency.js";

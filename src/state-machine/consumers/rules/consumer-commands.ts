@@ -307,11 +307,11 @@ export function applyReport(
   else if (revision !== consumer.revision) return CHANGED;
   if (endpoint !== "up" && endpoint !== "linked") consumer.note(reason, timeMs);
   if (endpoint === "refused" || endpoint === "note") return DONE;
+  // No message is to blame for the time in which the endpoint could not be reached. A bridge's link may have ended on a message.
+  if (endpoint === "down" && consumer.link === null) consumer.failingSinceMs = 0;
   const isLinked = endpoint === "linked" && reason !== "" && !consumer.isUnauthorized;
   consumer.link = isLinked ? { sinceMs: timeMs, protocol: reason } : null;
   if (endpoint === "gone") consumer.isPaused = true;
-  // No message is to blame for the time in which the endpoint could not be reached.
-  if (endpoint === "down") consumer.failingSinceMs = 0;
   consumer.downSinceMs = endpoint === "down" ? consumer.downSinceMs || timeMs : 0;
   return DONE;
 }
