@@ -180,7 +180,8 @@ export class SimNode {
     try {
       await inspect(setting, this.id, life);
     } catch (error) {
-      if (life.scope.alive && !this.#explains(error) && life.restores === restores)
+      // A node that has begun to stop closes its store under the read.
+      if (life.scope.alive && this.isServing && !this.#explains(error) && life.restores === restores)
         setting.world.fail(`node ${this.id} cannot read: ${String(error)}`);
     }
   }

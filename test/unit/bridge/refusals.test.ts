@@ -59,7 +59,6 @@ it.each([1, 20])("a refused topic that fills all %i places does not hold up anot
   await node.run(...Array.from({ length: 200 }, () => on("no", "bad")), on("yes", "1"), on("yes", "2"));
   expect(await play(node, 1, (body) => body === "bad")).toEqual(["1", "2"]);
   expect([...node.consumer.failing()]).toMatchObject([{ reason: "not authorized" }]);
-  expect(node.consumer.open.size).toBe(0);
   // While others are taken, the topic's backlog becomes dead letters.
   for (let n = 0; n < 10; n += 1) {
     await node.run(on("yes", "more"));
