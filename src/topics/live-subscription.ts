@@ -131,6 +131,12 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     if (!this.#isStalled) this.#fanout.catchUp.wake(this);
   }
 
+  skipped(): void {
+    this.fallBehind();
+    if (this.#state === "behind" && !this.#isStalled && this.#waitingFor === null)
+      this.#fanout.catchUp.wake(this);
+  }
+
   topicDeleted(): void {
     if (this.#state === "closed") return;
     const change = this.#changes.shift();
@@ -153,6 +159,8 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
   #step(): "more" | "full" | "done" {
     for (let step = 0; step < STEPS_PER_TURN; step += 1) {
       if (!this.#canStep() || this.#join()) return "done";
+      // Its next change of filters is ahead of the store, and `skipped` wakes it.
+      if (this.#cursor >= this.#broker.flushedThrough) return "done";
       const page = this.#nextPage();
       if (page === "full") return "full";
       if (page === null) return "done";
@@ -205,15 +213,21 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     return true;
   }
 
-  /** Whether all matches up to `position` (at most the head) were delivered. May flush the broker to find out. */
+  /** Whether all matches up to `position` were delivered. May flush the broker to find out. */
   #isAt(position: number): boolean {
     const broker = this.#broker;
+    if (this.#cursor < position && this.#isAheadOfStore(position)) return false;
     if (this.#cursor < position && this.#cursor >= broker.flushedThrough) {
       broker.flush();
       // The queue was empty, so no match lies in between.
       if (this.#isOpen() && this.#cursor >= broker.flushedThrough) this.#cursor = position;
     }
     return this.#isOpen() && this.#cursor >= position;
+  }
+
+  /** A snapshot's state is known before its messages are. Until then an empty queue says nothing about the positions in between. */
+  #isAheadOfStore(position: number): boolean {
+    return position > this.#fanout.flusher.publishedThrough;
   }
 
   /** The next page, from memory or the store; `null` when a read is in flight or has failed. */

@@ -24,6 +24,8 @@ export interface BrokerMember {
   /** Only a live member is handed the batches. */
   take(batch: DeliveryBatch): void;
   fallBehind(): void;
+  /** A snapshot has brought messages that were never queued. */
+  skipped(): void;
   topicDeleted(): void;
   close(): void;
 }
@@ -132,7 +134,7 @@ export class TopicBroker {
   /** Messages up to `position` came with a snapshot, past the queue: subscribers read them from the store. */
   skip(position: number): void {
     this.flush();
-    for (const subscription of [...this.live]) subscription.fallBehind();
+    for (const subscription of [...this.members]) subscription.skipped();
     this.#flushedThrough = position;
   }
 

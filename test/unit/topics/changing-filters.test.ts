@@ -110,3 +110,16 @@ describe("following another way", () => {
     expect([sink.positions.length, made]).toEqual([300, 300]);
   });
 });
+
+test("a change beyond the head, as a snapshot brings it, waits for the messages before it", async () => {
+  const bench = new Bench();
+  const { sink, subscription } = subscribe(bench, "a");
+  bench.publish(["a"]);
+  await bench.settle();
+  subscription.follow({ after: 1, filters: filterSet("a"), changes: [{ at: 3, filters: filterSet("#") }] });
+  await bench.settle();
+  expect(subscription.cursor).toBe(1);
+  bench.install(() => bench.publish(["a", "b", "b"]));
+  await bench.settle();
+  expect(sink.positions).toEqual([1, 2, 4]);
+});
