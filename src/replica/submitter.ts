@@ -115,8 +115,8 @@ export class Submitter {
   /** The bytes that were applied lately, as of `#appliedMs`. They fade within about `QUEUE_MS`. */
   #appliedBytes = 0;
   #appliedMs = 0;
-  /** Raft refused a batch in flight when it was proposed again. */
-  #wasResendRefused = false;
+  /** The last batches in flight, which Raft refused when they were proposed again. No later batch may go ahead of them. */
+  #unsent: Batch[] = [];
   #drained: (() => void)[] = [];
 
   constructor(options: SubmitterOptions) {
@@ -138,8 +138,10 @@ export class Submitter {
     this.#openBytes += after - before;
     this.#pendingBytes += after - before;
     this.#pendingCommands += 1;
-    if (after >= limits.proposalBytesTarget) this.#flush();
-    else if (this.#inFlight.length === 0) this.#flushSoon();
+    if (after >= limits.proposalBytesTarget) {
+      this.#close();
+      this.#flush();
+    } else if (this.#inFlight.length === 0) this.#flushSoon();
   }
 
   /** The queue is more than half full, or too long for the link: edges stop reading from publishers. */
@@ -246,9 +248,8 @@ export class Submitter {
   proposeAgain(): void {
     this.#movedMs = this.#options.clock.monotonicMs();
     this.#proposedAgainMs = this.#movedMs;
-    // After a refusal the watch tries again.
-    this.#wasResendRefused = !this.#inFlight.every(({ payload }) => this.#options.propose(payload));
-    if (!this.#wasResendRefused) this.#flush();
+    this.#unsent = [...this.#inFlight];
+    this.#flush();
   }
 
   /** Fails all waiting callers when the node stops. Their commands may still have committed. */
@@ -258,6 +259,7 @@ export class Submitter {
     this.#stopWatch();
     const batches = [...this.#inFlight, ...this.#closed];
     this.#inFlight = [];
+    this.#unsent = [];
     this.#closed = [];
     const waiting = [...batches.flatMap((batch) => batch.waiting), ...this.#waiting];
     this.#waiting = [];
@@ -299,6 +301,13 @@ export class Submitter {
   }
 
   #flush(): void {
+    for (let batch = this.#unsent[0]; batch !== undefined; batch = this.#unsent[0]) {
+      if (!this.#options.propose(batch.payload)) {
+        this.#retryLater();
+        return;
+      }
+      this.#unsent.shift();
+    }
     if (this.#waiting.length > 0) this.#close();
     while (this.#closed.length > 0 && this.#inFlight.length < this.#options.limits.proposalsInFlightMax) {
       const batch = this.#closed[0];
@@ -358,6 +367,7 @@ export class Submitter {
         "invariant",
         `batch ${sequence} was applied out of turn (${batch?.sequence ?? "none"} was next)`,
       );
+    if (this.#unsent[0] === batch) this.#unsent.shift();
     this.#pendingBytes -= batch.bytes;
     this.#pendingCommands -= batch.commands;
     this.#movedMs = this.#options.clock.monotonicMs();
@@ -386,7 +396,7 @@ export class Submitter {
       for (const batch of [...this.#inFlight, ...this.#closed]) {
         if (nowMs - batch.begunMs > limits.submitPatienceMs) this.#answerUnknown(batch);
       }
-      if (this.#inFlight.length === 0 || (this.#options.leads() && !this.#wasResendRefused)) return;
+      if (this.#inFlight.length === 0 || this.#options.leads()) return;
       if (nowMs - this.#movedMs >= this.#resendMs) {
         this.#resendMs = Math.min(this.#resendMs * 2, RESEND_MS_MAX);
         this.proposeAgain();

@@ -242,8 +242,8 @@ const BROKER: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       "dist/src/replica/submitter.js",
-      "this.#wasResendRefused = !this.#inFlight.every(",
-      "this.#wasResendRefused = !this.#inFlight.slice(1).every(",
+      "this.#unsent = [...this.#inFlight];",
+      "this.#unsent = this.#inFlight.slice(1);",
     ),
     shows: /not within|never answered/,
   },

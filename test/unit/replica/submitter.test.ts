@@ -221,6 +221,18 @@ describe("Submitter", () => {
     ]);
   });
 
+  test("no new batch goes ahead of one that was refused when it was proposed again", () => {
+    const submitter = create();
+    submit(submitter, "a");
+    clock.run();
+    proposed.length = 0;
+    takes = false;
+    submitter.proposeAgain();
+    takes = true;
+    submit(submitter, "b".repeat(1_000));
+    expect(proposed.map((payload) => decodeEnvelope(payload).sequence)).toEqual([1, 2]);
+  });
+
   test("abandon tells everybody who waits, in flight or not", () => {
     const submitter = create();
     submit(submitter, "a");
