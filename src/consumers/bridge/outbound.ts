@@ -40,8 +40,6 @@ interface Taken {
 }
 
 interface Sent {
-  /** Counts up within the connection. */
-  readonly serial: number;
   /** `null` for a message that goes outside its turn, and finishes no job. */
   readonly taken: Taken | null;
   /** Set once the link has answered. */
@@ -49,11 +47,12 @@ interface Sent {
   isCertain: boolean;
 }
 
-/** A refused job, until the messages that were under way behind it are answered. Its topic must be at rest when it is set aside. */
+/** A refused job, until the messages of its topic that follow it are answered. Its topic must be at rest when it is set aside. */
 interface Hold {
   readonly taken: Taken;
   readonly reason: string;
-  readonly untilSerial: number;
+  /** The other jobs of its topic that are taken. */
+  left: number;
 }
 
 /** A broker that has read a message and not acknowledged it after twice this time, or more on a slow line, has discarded it. */
@@ -81,9 +80,8 @@ export class Outbound {
   #probe: Taken | "wanted" | null;
   readonly #pace: Pace;
   readonly #refusals: Refusals;
-  /** By lane, oldest first. */
+  /** By lane. */
   readonly #holds = new Map<number, Hold>();
-  #serial = 0;
   #resend: Resend | null = null;
   #reading: readonly Taken[] = [];
   #dropped = 0;
@@ -256,8 +254,7 @@ export class Outbound {
 
   #send(message: StoredMessage, taken: Taken | null): void {
     const { parts, link } = this.#parts;
-    this.#serial += 1;
-    const sent: Sent = { serial: this.#serial, taken, refusal: null, isCertain: false };
+    const sent: Sent = { taken, refusal: null, isCertain: false };
     if (this.#answerMs === null) this.#firstSentMs = parts.clock.monotonicMs();
     this.#sent.add(sent);
     link.send(this.#crossing(message), (refusal, isCertain = false) => {
@@ -267,7 +264,6 @@ export class Outbound {
       for (const oldest of this.#sent) {
         if (oldest.refusal === null) break;
         this.#answered(oldest, oldest.refusal);
-        if (this.#holds.size > 0) this.#endHolds(oldest.serial);
       }
       this.#sendQueued();
     });
@@ -322,7 +318,10 @@ export class Outbound {
       if (refusal === "") this.#refusals.taken();
       else this.#noteSoon(refusal);
     } else if (this.#holds.has(taken.lane)) {
-      if (refusal === "") this.#refusals.overtook({ number: taken.lease.number, lane: taken.lane });
+      if (refusal === "") {
+        if (!this.#refusals.isOvertaken(taken.lane)) this.#putBack(taken.lane);
+        this.#refusals.overtook({ number: taken.lease.number, lane: taken.lane });
+      }
       this.#finish(taken, null);
     } else if (refusal === "") {
       this.#refusals.taken(taken.lane);
@@ -338,22 +337,28 @@ export class Outbound {
       this.#finish(taken, "dead", reason);
       return;
     }
-    this.#holds.set(lane, { taken, reason, untilSerial: this.#serial });
-    this.#putBack(lane);
+    // When a retry fails and nothing else is taken, the later jobs of the topic go on, to show whether any is.
+    const isRetry = (this.#parts.consumer()?.job(lease.number)?.reason ?? "") !== "";
+    if (!isRetry || this.#refusals.blames(lane)) this.#putBack(lane);
+    const others = [
+      ...[...this.#sent].map((it) => it.taken),
+      ...this.#queue.slice(this.#next),
+      ...this.#reading,
+    ];
+    const hold: Hold = { taken, reason, left: others.filter((it) => it?.lane === lane).length };
+    if (hold.left === 0) this.#setAside(hold);
+    else this.#holds.set(lane, hold);
   }
 
-  #endHolds(answeredSerial: number): void {
-    for (const [lane, { taken, reason, untilSerial }] of this.#holds) {
-      if (untilSerial > answeredSerial) return;
-      this.#holds.delete(lane);
-      this.#finish(taken, null);
-      const { lease } = taken;
-      this.#parts.answers.add(
-        this.#refusals.blames(lane)
-          ? { ...ackOf(lease, "retry", reason), afterMs: pauseMs(lease.attempt - 1) }
-          : ackOf(lease, "failed", reason),
-      );
-    }
+  #setAside({ taken, reason }: Hold): void {
+    const { lease, lane } = taken;
+    this.#holds.delete(lane);
+    this.#finish(taken, null);
+    this.#parts.answers.add(
+      this.#refusals.blames(lane)
+        ? { ...ackOf(lease, "retry", reason), afterMs: pauseMs(lease.attempt - 1) }
+        : ackOf(lease, "failed", reason),
+    );
   }
 
   /** Forgets the unsent messages of a topic that was refused. They are read again in their turn. */
@@ -381,13 +386,17 @@ export class Outbound {
   }
 
   #finish(
-    { lease, bytes }: Taken,
+    { lease, lane, bytes }: Taken,
     outcome: "done" | "dead" | "release" | "skip" | "lost" | null,
     reason = "",
   ): void {
     this.#taken.delete(lease.number);
     this.#bytes -= bytes;
     if (outcome !== null) this.#parts.answers.add(ackOf(lease, outcome, reason));
+    const hold = this.#holds.get(lane);
+    if (hold === undefined) return;
+    hold.left -= 1;
+    if (hold.left === 0) this.#setAside(hold);
   }
 
   #oldest(): Sent | undefined {

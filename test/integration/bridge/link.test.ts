@@ -92,12 +92,9 @@ it("a refusal is a dead letter with its reason, and a redrive sends it again", a
   isAllowed = true;
   await api.do("POST /consumers/refusal/redrive");
   await api.shows("refusal", { done: 2, dead: 0, lag: 0 });
-  expect(other.got("publish").map(({ topic }) => topic)).toEqual([
-    "site/refusal/no",
-    "site/refusal/yes",
-    "site/refusal/no",
-    "site/refusal/no",
-  ]);
+  // The first refusal came before anything was taken, so it spent no attempt. Two attempts and the redrive follow.
+  const [no, yes] = ["site/refusal/no", "site/refusal/yes"];
+  expect(other.got("publish").map(({ topic }) => topic)).toEqual([no, yes, no, no, no]);
 });
 
 it("a full quota is an outage, and costs no message", async () => {

@@ -35,12 +35,15 @@ it("gives a message up that is refused while another topic is taken", async () =
   expect(node.messages.at(-1)?.topic.name).toBe("$dead/c");
 });
 
-it("tells by a later message of the same topic, and sends that once", async () => {
-  const node = await linked();
-  await node.run(local("bad"), local("1"), local("2"));
-  expect(await play(node, 20, (body) => body === "bad")).toEqual(["1", "2"]);
-  expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 1, done: 2 } });
-});
+it.each([1, 100])(
+  "tells by a later message of its topic, sent once, with a window of %i",
+  async (sendMax) => {
+    const node = await linked({}, { sendMax });
+    await node.run(local("bad"), local("1"), local("2"));
+    expect(await play(node, 20, (body) => body === "bad")).toEqual(["1", "2"]);
+    expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 1, done: 2 } });
+  },
+);
 
 it("keeps a backlog in order while everything is refused", async () => {
   const node = await linked();
