@@ -11,9 +11,7 @@ const APART = [
   // Replace the clock under the metrics, which a process sets up only once.
   "test/integration/edge/cut-off.test.ts",
   "test/unit/node/rest.test.ts",
-  // Measure the memory of their process.
-  "test/fuzz/**/*.test.ts",
-  "test/unit/state-machine/footprint.test.ts",
+  // Measures the memory of its process.
   "test/unit/topic-names/topic-trie.test.ts",
   // Count the sockets of their process.
   "test/unit/cluster/transport/tcp-transport.test.ts",
@@ -21,6 +19,22 @@ const APART = [
   // Holds the syntax trees of all sources, which every later garbage collection would walk.
   "test/tidy.test.ts",
 ];
+/** They take four fifths of the time, so `npm run test:slow` runs them. A new file belongs to `npm test` until it is named here. */
+const SLOW = [
+  "test/integration/{access,backup,bridge,cli,corruption,crash,crash-places,disk-calls,edge}/**/*.test.ts",
+  "test/integration/{import,large-requests,promises,tls,workers}/**/*.test.ts",
+  "test/integration/cluster/{alone,moved,open-job,sessions}.test.ts",
+  "test/integration/memory.test.ts",
+  "test/sim/{edges,modes,presence,shrink,sim,sim-of-many,users,work}.test.ts",
+  "test/unit/cluster/log/snapshot-faults.test.ts",
+  "test/unit/cluster/transport/strangers.test.ts",
+  "test/unit/contracts/{log-store,message-store}.test.ts",
+  "test/unit/mqtt/delivery/{share-turns,slow-line}.test.ts",
+  "test/unit/replica/reply-topics.test.ts",
+  "test/unit/store/{segment-store.fuzz,two-crashes}.test.ts",
+];
+/** Slow files that measure the memory of their process. */
+const SLOW_APART = ["test/fuzz/**/*.test.ts", "test/unit/state-machine/footprint.test.ts"];
 /** They type the commands of the manual into a shell, and most of their time is the start of programs: `npm run suite pages`. */
 const PAGES = [
   "test/integration/docs/{access,bridges,consumers,device-certificates,fleet,home-assistant,pages,recipes,tls-recipes,webhooks}.test.ts",
@@ -83,9 +97,17 @@ export default defineConfig({
         isolate: false,
         execArgv: V8_FLAGS,
         include: ["test/**/*.test.ts"],
-        exclude: [...ELSEWHERE, ...APART, ...PAGES],
+        exclude: [...ELSEWHERE, ...APART, ...PAGES, ...SLOW, ...SLOW_APART],
       }),
       project("apart", { ...OWN, include: APART }, false),
+      project("slow", {
+        ...OWN,
+        isolate: false,
+        execArgv: V8_FLAGS,
+        include: SLOW,
+        exclude: [...APART, ...PAGES],
+      }),
+      project("slow-apart", { ...OWN, include: SLOW_APART }, false),
       project("pages", { ...OWN, isolate: false, include: PAGES }),
       project("browser", {
         ...OFFLINE,
