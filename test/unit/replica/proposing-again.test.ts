@@ -172,7 +172,7 @@ describe("A proposer whose proposals get lost", () => {
     isLeader = true;
     submitter.proposeAgain();
     hasLeader = true;
-    expect(proposedAgainMs(600)).toEqual([500]);
+    expect(proposedAgainMs(600)).toEqual([50]);
   });
 
   test("while there is no leader nothing is lost: it goes when there is one", () => {

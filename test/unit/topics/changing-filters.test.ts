@@ -119,7 +119,7 @@ test("a change beyond the head, as a snapshot brings it, waits for the messages 
   subscription.follow({ after: 1, filters: filterSet("a"), changes: [{ at: 3, filters: filterSet("#") }] });
   await bench.settle();
   expect(subscription.cursor).toBe(1);
-  bench.install(() => bench.publish(["a", "b", "b"]));
+  bench.install(() => bench.append(["a", "b", "b"]));
   await bench.settle();
   expect(sink.positions).toEqual([1, 2, 4]);
 });
