@@ -184,8 +184,8 @@ const PUSHES: readonly Mutant[] = [
     conditions: consuming(),
     edits: edit(
       `${MACHINE}/consumers/job-table.js`,
-      "this.#lanes.get(job.lane)?.first !== job)",
-      'this.#lanes.get(job.lane)?.first !== job && !(job.isLoose ||= this.#lanes.get(job.lane)?.first.state === "resting"))',
+      ": lane?.first !== job;",
+      ': lane?.first !== job && !(job.isLoose ||= lane?.first.state === "resting");',
     ),
     shows: /out of order/,
   },
