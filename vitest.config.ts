@@ -19,7 +19,7 @@ const APART = [
   // Holds the syntax trees of all sources, which every later garbage collection would walk.
   "test/tidy.test.ts",
 ];
-/** They take four fifths of the time, so `npm run test:slow` runs them. A new file belongs to `npm test` until it is named here. */
+/** They take most of the time, so `npm run test:slow` runs them. A new file belongs to `npm test` until it is named here. */
 const SLOW = [
   "test/integration/{access,backup,bridge,cli,corruption,crash,crash-places,disk-calls,edge}/**/*.test.ts",
   "test/integration/{import,large-requests,promises,tls,workers}/**/*.test.ts",
