@@ -23,7 +23,6 @@ export const FEW_READERS = 8;
 export interface BrokerMember {
   /** Only a live member is handed the batches. */
   take(batch: DeliveryBatch): void;
-  fallBehind(): void;
   /** A snapshot has brought messages that were never queued. */
   skipped(): void;
   topicDeleted(): void;

@@ -82,6 +82,16 @@ it("a CONNECT that waited for a new leader takes over no connection of another n
   expect(step("a", waited)).toBe("opened");
 });
 
+it("while the log lags, a CONNECT takes over only a connection that its node knew of", () => {
+  const seenMs = driver.timeMs;
+  driver.timeMs += 900;
+  const arrivedMs = driver.timeMs;
+  expect(step("b", open("c", { arrivedMs }), { lagMs: 16_000 })).toBe("opened");
+  expect(step("a", open("c", { arrivedMs, seenMs }))).toBe("not_ready");
+  expect(step("a", open("c", { arrivedMs, seenMs: arrivedMs }))).toBe("opened");
+  expect(step("b", open("c", { arrivedMs, seenMs }), { lagMs: 20 })).toBe("opened");
+});
+
 it("a delay is not made longer by the clock of a node that is ahead of the log's time", () => {
   const { timeMs } = driver;
   const delay = {

@@ -50,9 +50,9 @@ export function applyOpen(
   // It waited at its node while the cluster restarted with an earlier time, so its arrival cannot be compared with others.
   if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
   const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
-  const isComparable = !envelope.deadline?.hasOutlivedLeader || isSameOwner(known?.owner ?? null, node.owner);
-  const sureMs = isComparable ? arrivedMs : (command.seenMs ?? arrivedMs);
-  if (knownSinceMs > Math.min(arrivedMs, sureMs) + ARRIVAL_SLACK_MS) return OVERTAKEN;
+  const isSameClock = isSameOwner(known?.owner ?? null, node.owner);
+  const sureMs = isSameClock ? arrivedMs : earliestArrivalMs(state, command, envelope);
+  if (knownSinceMs > sureMs + ARRIVAL_SLACK_MS) return OVERTAKEN;
   if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
   // A login never inherits the subscriptions and messages of another user.
   const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, login));
@@ -75,6 +75,16 @@ export function applyOpen(
   state.shares.online(session);
   state.presences.noteClient(session, null, command.withoutTopic !== true);
   return { kind: "opened", session: session.number, epoch: session.epoch, present: present !== undefined };
+}
+
+/**
+ * A node's clock may be ahead of the others by as much as the log lags behind the true time, and by any amount if it was read under
+ * another leader. The node's last entry is before the arrival by every clock.
+ */
+function earliestArrivalMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
+  const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
+  const aheadMs = deadline?.hasOutlivedLeader ? Number.POSITIVE_INFINITY : state.lagMs;
+  return Math.min(arrivedMs, Math.max(seenMs, arrivedMs - aheadMs));
 }
 
 function isOfAnother(known: SessionState, login: Login): boolean {
