@@ -17,7 +17,7 @@ const DIRECTIONS = ["out", "in", "both"] as const;
 function mappingOf(written: unknown): unknown {
   const found = [...String(written).matchAll(/"([^"]*)"|\S+/g)];
   const [pattern, way = "out", ...rest] = found.map(([word, quoted]) => quoted ?? word);
-  const direction = way.replace(/:drop$/, "");
+  const [, direction = way, outage] = /^(.*):(drop|keep)$/.exec(way) ?? [];
   // A line that was copied from mosquitto.conf has a QoS before the prefixes.
   const prefixes = rest.length % 2 === 1 && /^[012]$/.test(rest[0] ?? "") ? rest.slice(1) : rest;
   if (prefixes.length !== 0 && prefixes.length !== 2) return undefined;
@@ -26,7 +26,7 @@ function mappingOf(written: unknown): unknown {
     direction,
     localPrefix: prefixes[0],
     prefix: prefixes[1],
-    ...(direction !== way && { outage: "drop" }),
+    ...(outage !== undefined && { outage }),
   };
 }
 
@@ -39,7 +39,7 @@ function mapping(): Kind<object> {
     direction: z.enum(DIRECTIONS, error),
     localPrefix: prefix,
     prefix,
-    outage: z.literal("drop").optional(),
+    outage: z.enum(["drop", "keep"]).optional(),
   };
   return {
     placeholder: "MAPPING",
@@ -61,7 +61,7 @@ export const bridgeSettings = {
   ),
   map: repeatable(
     mapping(),
-    "bridge: a rule with its own direction and prefixes, written 'PATTERN out|in|both LOCAL REMOTE'; with :drop after the direction, its messages do not wait during an outage; may be repeated",
+    "bridge: a rule with its own direction and prefixes, written 'PATTERN out|in|both LOCAL REMOTE'; with :drop after the direction, its messages do not wait during an outage, and with :keep the outgoing ones wait in spite of --clean-session; may be repeated",
   ),
   "client-id": {
     kind: printable("ID"),

@@ -6,8 +6,11 @@ export interface Mapping {
   readonly direction: "out" | "in" | "both";
   readonly localPrefix: string;
   readonly prefix: string;
-  /** Its messages cross only while the link is up, as with a QoS of 0 in mosquitto's line. */
-  readonly outage?: "drop";
+  /**
+   * With "drop" its messages cross only while the link is up, as with a QoS of 0 in mosquitto's line. With "keep" its outgoing messages
+   * wait in spite of `cleanSession`.
+   */
+  readonly outage?: "drop" | "keep";
 }
 
 export const PROTOCOLS = ["auto", "5.0", "3.1.1"] as const;
@@ -71,7 +74,7 @@ export function readBridge(destination: string): BridgeSettings {
 
 /** The name of a setting that a member before behaviour 7 would ignore. */
 export function laterSettingOf(settings: BridgeSettings): string | undefined {
-  if (settings.mappings.some(({ outage }) => outage !== undefined)) return "outage";
+  if (settings.mappings.some(({ outage }) => outage === "drop")) return "outage";
   return (Object.keys(LATER_UNSET) as (keyof LaterSettings)[]).find(
     (name) => settings[name] !== LATER_UNSET[name],
   );

@@ -68,6 +68,8 @@ export class Bridge implements Running {
   #hadSession = false;
   /** The connections that have tried to send the retained messages again; `null` while that is not needed. */
   #resendTries: number | null = null;
+  /** The other broker has brought none of the retained messages that are known here, so it is given back its own too. */
+  #hasLostRetained = false;
   #revision = 0;
   #destination = "";
   #settings: BridgeSettings | null = null;
@@ -163,7 +165,7 @@ export class Bridge implements Running {
           sendMax: connection.terms?.sendMax ?? 1,
           suspect: this.#suspects.toProbe(),
           rate: () => this.#rate(settings),
-          outage: { through: connection.head, dropsAll: settings.cleanSession },
+          outageThrough: connection.head,
           note: (text) => void this.#report("note", text),
         });
         this.look();
@@ -209,10 +211,12 @@ export class Bridge implements Running {
     const consumer = this.#consumer();
     if (consumer === undefined || this.#resendTries === null || this.#resendTries >= RESEND_TRIES) return;
     this.#resendTries += 1;
-    const resend = new Resend(this.#parts, consumer);
+    const resend = new Resend(this.#parts, consumer, new TopicMap(settings), connection.head);
     const waitMs = remoteFiltersOf(settings).length > 0 ? RESEND_AFTER_MS : 0;
     connection.cancelResend = this.#parts.clock.after(waitMs, () => {
       connection.cancelResend = undefined;
+      this.#hasLostRetained ||= connection.inbound?.hasKnownCopy === false;
+      if (!this.#hasLostRetained) resend.leaveOutIncoming();
       connection.outbound?.resend(resend);
     });
   }
@@ -234,8 +238,14 @@ export class Bridge implements Running {
     const connection = this.#connection;
     this.#connection = null;
     if (this.#settings !== null) this.#notifier.tell(this.#settings, false);
-    if (connection?.isAnnounced && connection.cancelResend === undefined && !connection.outbound?.isResending)
+    if (
+      connection?.isAnnounced &&
+      connection.cancelResend === undefined &&
+      !connection.outbound?.isResending
+    ) {
       this.#resendTries = null;
+      this.#hasLostRetained = false;
+    }
     connection?.cancelResend?.();
     connection?.cancelReturn?.();
     connection?.inbound?.stop();

@@ -49,6 +49,10 @@ export class Inbound {
     this.#replay = new Replay(parts.parts, parts.replay, consumer);
   }
 
+  get hasKnownCopy(): boolean {
+    return this.#replay.hasKnownCopy;
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#cancelHold?.();

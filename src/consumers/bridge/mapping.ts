@@ -2,7 +2,8 @@
 import { filterMatches } from "../../topic-names/topic-name.js";
 import type { BridgeSettings, Mapping } from "./bridge-settings.js";
 
-type Topics = Pick<BridgeSettings, "prefix" | "localPrefix" | "in" | "mappings">;
+type Topics = Pick<BridgeSettings, "prefix" | "localPrefix" | "in" | "mappings"> &
+  Partial<Pick<BridgeSettings, "cleanSession">>;
 
 function mappingsIn({ mappings, in: filters, localPrefix, prefix }: Topics): Mapping[] {
   return [
@@ -65,10 +66,11 @@ export class TopicMap {
 
   /** For a local topic: whether its messages go out only while the link is up. */
   dropsOutgoing(topic: string): boolean {
-    return this.#out.find(([filter]) => filterMatches(filter, topic))?.[1].outage === "drop";
+    const outage = this.#out.find(([filter]) => filterMatches(filter, topic))?.[1].outage;
+    return outage === undefined ? this.#topics.cleanSession === true : outage === "drop";
   }
 
-  /** The same for one of the remote filters. */
+  /** For one of the remote filters: whether a kept session is to queue nothing for it. */
   dropsIncoming(remoteFilter: string): boolean {
     return this.#in.every(
       ([filter, { outage }]) => filter !== withoutShare(remoteFilter) || outage === "drop",

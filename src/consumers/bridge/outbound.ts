@@ -23,8 +23,8 @@ export interface OutboundParts {
   readonly sendMax: number;
   /** Messages a second; 0 for no limit. */
   readonly rate: () => number;
-  /** The position of the newest message when the connection began, and whether all topics drop their messages up to there. */
-  readonly outage: { readonly through: number; readonly dropsAll: boolean };
+  /** The position of the newest message when the connection began. */
+  readonly outageThrough: number;
   /** Shows a text as the last error. */
   readonly note: (text: string) => void;
   readonly suspect: Probing | null;
@@ -294,8 +294,8 @@ export class Outbound {
 
   /** A topic's present retained message, or the one that cleared it, is never stale. */
   #isStale({ position, topic, retain, payload }: StoredMessage): boolean {
-    const { parts, topics, outage } = this.#parts;
-    if (position > outage.through || !(outage.dropsAll || topics.dropsOutgoing(topic.name))) return false;
+    const { parts, topics, outageThrough } = this.#parts;
+    if (position > outageThrough || !topics.dropsOutgoing(topic.name)) return false;
     if (!retain) return true;
     const present = parts.machine().retained(topic.name, parts.clock.nowMs());
     return present === undefined ? payload.length > 0 : present.position !== position;

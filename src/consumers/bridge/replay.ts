@@ -18,6 +18,8 @@ function isEqual(one: Uint8Array | undefined, other: Uint8Array): boolean {
 }
 
 export class Replay {
+  /** The other broker has brought a retained message that is here already, so it has not lost its data. */
+  hasKnownCopy = false;
   readonly #parts: ConsumerParts;
   readonly #kind: LinkTerms["replay"];
   /** When the connection began, the messages from the first of these positions to the second had not gone out. */
@@ -70,7 +72,10 @@ export class Replay {
     // The other side may be answering what this connection has sent.
     if (goesOut && position > this.#head && !isCopy && !this.#queued.has(topic)) return "retained";
     const mayBeKnown = mayBeCopy && (goesOut || this.#queuedCount < QUEUED_AT_ONCE);
-    if (mayBeKnown && isEqual(this.#queued.get(topic) ?? ours?.payload, payload)) return "known";
+    if (mayBeKnown && isEqual(this.#queued.get(topic) ?? ours?.payload, payload)) {
+      this.hasKnownCopy = true;
+      return "known";
+    }
     if (!goesOut || (position < this.#unsentFrom && !isWaiting) || ours?.publisher === publisherOf(consumer))
       return "retained";
     if (this.#isLive && !isWaiting && position <= (consumer.backlog?.after ?? position)) return "retained";

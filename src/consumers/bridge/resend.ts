@@ -2,32 +2,53 @@
 import { type Consumer, publisherOf } from "../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { ConsumerParts } from "../parts.js";
+import type { TopicMap } from "./mapping.js";
+
+interface Place {
+  readonly topic: string;
+  readonly position: number;
+  /** It came in by the bridge. */
+  readonly isIncoming: boolean;
+}
 
 export class Resend {
   readonly #parts: ConsumerParts;
   /** Newest first. */
-  readonly #places: (readonly [topic: string, position: number])[];
+  #places: Place[];
 
-  /** Leaves out what came in by the bridge, and what has yet to go out as a job. */
-  constructor(parts: ConsumerParts, consumer: Consumer) {
+  /** Leaves out what has yet to go out as a job, and what came in after `head` or from another topic than it would go to. */
+  constructor(parts: ConsumerParts, consumer: Consumer, topics: TopicMap, head: number) {
     let unsentFrom = (consumer.backlog?.after ?? Number.POSITIVE_INFINITY) + 1;
     for (const { position } of consumer.open) unsentFrom = Math.min(unsentFrom, position);
+    const isDue = ({ topic, position, isIncoming }: Place): boolean =>
+      isIncoming
+        ? position <= head && topics.localOf(topics.remoteOf(topic)) === topic
+        : position < unsentFrom;
     this.#parts = parts;
     this.#places = parts
       .machine()
       .retainedMatching(consumer.settings.filters, parts.clock.nowMs())
-      .filter(({ position, publisher }) => position < unsentFrom && publisher !== publisherOf(consumer))
       .filter(({ topic, position }) => position < consumer.oldestOf(topic.id))
-      .map(({ topic, position }) => [topic.name, position] as const)
+      .map(({ topic, position, publisher }) => ({
+        topic: topic.name,
+        position,
+        isIncoming: publisher === publisherOf(consumer),
+      }))
+      .filter(isDue)
       .reverse();
+  }
+
+  /** A broker that still has its data lacks such a message only because it was deleted there. */
+  leaveOutIncoming(): void {
+    this.#places = this.#places.filter(({ isIncoming }) => !isIncoming);
   }
 
   /** The next one that is still its topic's retained message, so that none follows a newer value. */
   peek(consumer: Consumer): StoredMessage | undefined {
     const { machine, clock } = this.#parts;
     for (let place = this.#places.at(-1); place !== undefined; place = this.#places.at(-1)) {
-      const present = machine().retained(place[0], clock.nowMs());
-      if (present?.position === place[1] && consumer.reads(place[0])) return present;
+      const present = machine().retained(place.topic, clock.nowMs());
+      if (present?.position === place.position && consumer.reads(place.topic)) return present;
       this.shift();
     }
     return undefined;

@@ -90,7 +90,7 @@ export function makeBridge(name: string, given: GivenBridge, before: BridgeSetti
       direction,
       localPrefix,
       prefix,
-      ...(outage === "drop" && { outage }),
+      ...(outage !== undefined && { outage }),
     })),
     fallbacks: others.map(({ url }) => url),
     clientId: merged.clientId || `jangada-${name}-${randomBytes(4).toString("hex")}`,

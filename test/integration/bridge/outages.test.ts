@@ -117,6 +117,41 @@ it.for([
   },
 );
 
+it("with a clean session, the outgoing messages of a mapping that says so still wait", async (context) => {
+  const url = `mqtt://${await startMosquitto(context)}`;
+  const [line, far] = [await lineTo(url), await sideAt(url, "mixed/#")];
+  const mappings = [{ pattern: "mixed/kept", direction: "out", outage: "keep" }];
+  await connectBridge(api, "mixed", { to: line.url, cleanSession: true, mappings });
+  await outage("mixed", line, async () => {
+    for (const topic of ["mixed/other", "mixed/kept"]) await api.publish(topic, "1");
+  });
+  await far.hears("mixed/kept 1");
+});
+
+it.for([
+  ["some", ["some/a"], []],
+  ["all", ["all/a", "all/b"], ["all/a 1", "all/b 1"]],
+] as const)(
+  "a broker that lacks %s of its own retained messages gets them back only if it has lost its data",
+  async ([name, missing, restored], context) => {
+    const url = `mqtt://${await startMosquitto(context)}`;
+    const [line, far, near] = [await lineTo(url), await sideAt(url, `${name}/#`), await here(`${name}/#`)];
+    await connectBridge(api, name, { to: line.url, in: [`${name}/#`], cleanSession: true });
+    const values = [`${name}/a 1`, `${name}/b 1`];
+    for (const value of values) await far.say(value, { retain: true });
+    await near.hears(...values);
+    // The resent messages go oldest first, so this one comes last.
+    const own = `${name}/own 1`;
+    await near.say(own, { retain: true });
+    await far.hears(...values, own);
+    await api.shows(name, { lag: 0 });
+    await outage(name, line, async () => {
+      for (const topic of [...missing, `${name}/own`]) await far.say(`${topic} `, { retain: true });
+    });
+    await eventually(() => expect(far.heard.slice(4 + missing.length)).toEqual([...restored, own]));
+  },
+);
+
 it("without the retain flag, each message reaches a broker that hangs up on it", async () => {
   const other = await PlayedBroker.start({ answer: ({ retain }) => (retain ? "hang up" : 0) });
   await connectBridge(api, "plain", { to: other.url, protocol: "3.1.1", outgoingRetain: false });

@@ -226,7 +226,7 @@ describe("a bridge's lines", () => {
     ["topic a/# both 1\nlocal_cleansession true", { mappings: [{ ...out, ...drop }, into] }],
     [
       "topic a/# both 1\ncleansession true\nlocal_cleansession false",
-      { mappings: [out, { ...into, ...drop }] },
+      { mappings: [{ ...out, outage: "keep" }, into], cleanSession: true },
     ],
     ["topic a/# out 1\nbridge_outgoing_retain false", { mappings: [out], outgoingRetain: false }],
     [

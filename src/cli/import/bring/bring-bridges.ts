@@ -63,7 +63,7 @@ function differingFields({ body }: PlannedBridge, present: Consumer): readonly s
       one.direction,
       one.localPrefix || "",
       one.prefix || "",
-      one.outage === "drop",
+      one.outage ?? "",
     ]);
   };
   const unset = Object.entries(UNSET).filter(([field]) => field in present);

@@ -10,7 +10,7 @@ export interface Mapping {
   readonly direction: Way | "both";
   readonly localPrefix?: string;
   readonly prefix?: string;
-  readonly outage?: "drop";
+  readonly outage?: "drop" | "keep";
 }
 
 interface Topics {
@@ -40,15 +40,14 @@ export function planTopics(conf: Conf, section: Section): Topics | undefined {
   });
   if (lines.length === 0) return undefined;
   const clean = cleanWaysOf(section);
-  const isClean = clean.in && clean.out;
   const queuesQos0 = conf.broker.all("queue_qos0_messages").at(-1)?.isTrue === true;
   const mappings = lines.flatMap(({ line, written }) => {
     const isQos0 = written.qos === "0";
     const drops = { in: clean.in || isQos0, out: clean.out || (isQos0 && !queuesQos0) };
     sayOfLine(line, written, drops);
-    return mappingsOf(written, isClean ? { in: false, out: false } : drops);
+    return mappingsOf(written, drops, clean.in);
   });
-  return { mappings, ...(isClean && { cleanSession: true }) };
+  return { mappings, ...(clean.in && { cleanSession: true }) };
 }
 
 /** The session at the other broker holds what comes in, and the local one what goes out. */
@@ -58,22 +57,22 @@ function cleanWaysOf(section: Section): Drops {
   const fate = (isDropped: boolean): string => (isDropped ? "are dropped" : "wait for the link");
   local?.say("carried", `during an outage, outgoing messages ${fate(drops.out)}`);
   remote?.say("carried", `during an outage, ${local ? "incoming " : ""}messages ${fate(drops.in)}`);
-  if (drops.in && !drops.out)
-    remote?.say(
-      "differs",
-      "to keep its outgoing messages the bridge asks for a kept session, and subscribes at QoS 0; if the other side refuses such sessions or queues QoS 0, remove local_cleansession",
-    );
   return drops;
 }
 
-function mappingsOf({ pattern, direction, localPrefix, prefix }: Written, drops: Drops): Mapping[] {
+/** A mapping names its `outage` only where that differs from what the session does. */
+function mappingsOf(
+  { pattern, direction, localPrefix, prefix }: Written,
+  drops: Drops,
+  isClean: boolean,
+): Mapping[] {
   const ways = direction === "both" && drops.in !== drops.out ? (["out", "in"] as const) : [direction];
   return ways.map((way) => ({
     pattern,
     direction: way,
     ...(localPrefix && { localPrefix }),
     ...(prefix && { prefix }),
-    ...(drops[way === "in" ? "in" : "out"] && { outage: "drop" as const }),
+    ...(drops[way === "in" ? "in" : "out"] !== isClean && { outage: isClean ? "keep" : "drop" }),
   }));
 }
 

@@ -36,7 +36,9 @@ const mapping = z
     outage: z
       .enum(["keep", "drop"])
       .optional()
-      .describe("With `drop`, its messages cross only while the link is up. The default is `keep`."),
+      .describe(
+        "With `drop`, its messages cross only while the link is up. The default is `keep`, or `drop` with `cleanSession`, under which only outgoing messages can be kept.",
+      ),
   })
   .meta({ id: "BridgeMapping" });
 
@@ -73,7 +75,11 @@ const fields = {
     .min(1)
     .max(MQTT_MAX)
     .describe("30 unless it is set."),
-  cleanSession: z.boolean().describe("True drops the messages of an outage in both directions."),
+  cleanSession: z
+    .boolean()
+    .describe(
+      "True drops the messages of an outage in both directions, except outgoing ones whose mapping says `keep`.",
+    ),
   outgoingRetain: z.boolean().describe("False sends all messages without the retain flag."),
   notifications: z
     .enum(NOTIFICATIONS)
