@@ -254,7 +254,7 @@ const operation = {
     name: "max-connections",
     kind: count(1, CONNECTIONS_MAX),
     defaultValue: limits.connectionsMax,
-    help: "the most connections that the node accepts; MQTT and HTTP each get this many, and with --workers they do so at each worker",
+    help: "the most connections that the node accepts; MQTT and HTTP each get this many, and with --workers they do so at each worker process",
   },
   subscriptionsMax: {
     name: "max-subscriptions",
