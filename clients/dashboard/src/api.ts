@@ -1,5 +1,7 @@
 /** The operator routes of the node that serves this page, which `@jangada/client` does not cover. */
+
 import { Jangada, JangadaError, type Topic } from "@jangada/client";
+import type * as Api from "./answers.js";
 import type { MqttPlace } from "./command-lines.js";
 
 /** The page lies at the node's root, or where a proxy has put that. */
@@ -7,93 +9,21 @@ export const HOME = new URL(".", document.baseURI);
 export const jangada = new Jangada(HOME);
 
 /** Per second. */
-export interface TopicRates {
-  readonly messagesIn: number;
-  readonly bytesIn: number;
-}
-
-export interface Rates extends TopicRates {
-  readonly messagesOut: number;
-  readonly bytesOut: number;
-}
-
-export interface Lagging {
-  /** Kept messages that match, and that the reader has yet to get. */
-  readonly lag: number;
-  /** `false` for an estimate. */
-  readonly lagExact?: boolean;
-  /** The lag's growth per second; `null` while unknown. */
-  readonly lagTrend: number | null;
-}
-
-export interface Client extends Lagging {
-  readonly id: string;
-  /** "" without a login. */
-  readonly user: string;
-  /** `http` stands for the publishes of one user from one address. */
-  readonly edge: "mqtt" | "sse" | "http";
-  readonly address: string;
-  readonly rates: Rates;
-}
-
-export interface ConnectedClient extends Client {
-  readonly connectedAt: number;
-  readonly subscriptions: readonly string[];
-}
-
+export type TopicRates = Api.Topic["rates"];
+export type Rates = Api.Client["rates"];
+export type Lagging = Pick<Api.Client, "lag" | "lagTrend"> & Partial<Pick<Api.Client, "lagExact">>;
+export type Client = Pick<Api.Client, "id" | "user" | "edge" | "address" | "rates"> & Lagging;
+export type ConnectedClient = Api.Client;
 export type RatedTopic = Topic & { readonly rates: TopicRates };
+export type Session = Api.Session;
 
-export interface Session extends Lagging {
-  readonly clientId: string;
-  /** "" without a login. */
-  readonly user: string;
-  readonly connected: boolean;
-  readonly node: string | null;
-  readonly kept: boolean;
-  readonly endsAt: number | null;
-  readonly since: number;
-  readonly subscriptions: number;
-  readonly inFlight: number;
-}
+/** A balancer may pick a node of an older release, which leaves these fields out. */
+type Later<Answer, Field extends keyof Answer> = Omit<Answer, Field> & Partial<Pick<Answer, Field>>;
 
-export interface Member {
-  readonly id: string;
-  readonly role: "leader" | "voter" | "learner";
-  readonly peer: string | null;
-  readonly alive: boolean;
-  readonly matchIndex: number;
-  readonly catchUp?: CatchUp;
-  /** A balancer may pick a node of an older release, which leaves this out, like the cluster's `edges`. */
-  readonly workers?: number;
-}
-
-export interface Edge {
-  readonly name: string;
-  readonly member: string;
-  readonly version: string;
-  readonly mqtt: string;
-  readonly http: string;
-  readonly clients: number;
-  readonly lag: number;
-  readonly since: number;
-}
-
-export interface CatchUp {
-  readonly by: "log" | "snapshot";
-  readonly bytesLeft: number;
-  readonly bytesTotal: number;
-  readonly secondsLeft: number | null;
-}
-
-export interface Cluster {
-  readonly nodeId: string;
-  readonly leaderId: string;
-  readonly term: number;
-  readonly commitIndex: number;
-  readonly appliedIndex: number;
-  readonly members: readonly Member[];
-  readonly edges?: readonly Edge[];
-}
+export type Member = Later<Api.Member, "workers">;
+export type Edge = Api.Edge;
+export type CatchUp = NonNullable<Api.Member["catchUp"]>;
+export type Cluster = Later<Omit<Api.Cluster, "members">, "edges"> & { readonly members: readonly Member[] };
 
 /** The group, and whether the members' progress is known; only a leader tracks it. */
 export interface ClusterView extends Cluster {

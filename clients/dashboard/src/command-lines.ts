@@ -1,18 +1,15 @@
 /** Commands and snippets that reproduce the current view, for the user to copy. Pure. */
+
 import { quoted } from "../../../common/format.js";
+import type { Node } from "./answers.js";
 
 export interface CommandLine {
   readonly what: string;
   readonly line: string;
 }
 
-/** Where the node takes MQTT clients, from GET /node. */
-export interface MqttPlace {
-  readonly mqttPort: number;
-  /** With a certificate. `mqttPort` is then on loopback only, and `mqttAdvertise` is a TLS address. */
-  readonly mqttsPort?: number;
-  readonly mqttAdvertise: string | null;
-}
+/** Where the node takes MQTT clients, from GET /node. With `mqttsPort`, `mqttPort` is on loopback only, and `mqttAdvertise` has TLS. */
+export type MqttPlace = Pick<Node, "mqttPort" | "mqttsPort" | "mqttAdvertise">;
 
 function isOverTls({ protocol, hostname }: URL, { mqttsPort }: MqttPlace): boolean {
   const isLocal = ["127.0.0.1", "localhost", "[::1]"].includes(hostname);

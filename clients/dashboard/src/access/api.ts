@@ -1,12 +1,8 @@
 /** The node's routes below /access. */
+import type { Answers } from "../answers.js";
 import { ask } from "../api.js";
 
-export interface User {
-  readonly name: string;
-  readonly hasPassword: boolean;
-  readonly groups: readonly string[];
-  readonly blocked: boolean;
-}
+export type User = Answers["GET /access/users"]["users"][number];
 
 interface UserChange {
   readonly password?: string | null;
@@ -16,31 +12,15 @@ interface UserChange {
 }
 
 /** Has the password if the node generated it. */
-export interface ChangedUser {
-  readonly name: string;
-  readonly password?: string;
-}
-
-export interface Grant {
-  readonly to: string;
-  readonly right: string;
-  readonly filter: string;
-}
-
-export type LimitName = "connections" | "subscriptions" | "publishesPerSecond" | "bytesPerSecond";
+export type ChangedUser = Pick<Answers["POST /access/users"], "name" | "password">;
+export type Grant = Answers["GET /access/grants"]["grants"][number];
+export type LimitsTo = Answers["GET /access/limits"]["limits"][number];
 /** 0 or missing where none is set. */
-export type Limits = Readonly<Partial<Record<LimitName, number>>>;
-export type LimitsTo = Limits & { readonly to: string };
+export type Limits = Omit<LimitsTo, "to">;
+export type LimitName = keyof Limits;
+export type Usage = Answers["GET /access/usage"]["users"][number];
 
-export interface Usage {
-  readonly user: string;
-  readonly connections: number;
-  readonly subscriptions: number;
-  readonly slowed: number;
-  readonly refused: number;
-  readonly limits: Limits;
-}
-
+/** /openapi.json leaves the settings of an issuer open. */
 export interface Issuer {
   readonly name: string;
   readonly audience: string;
@@ -51,11 +31,7 @@ export interface Issuer {
   readonly userPrefix?: string;
 }
 
-export interface Decision {
-  readonly allowed: boolean;
-  readonly reason: string;
-  readonly grants: readonly Grant[];
-}
+export type Decision = Answers["GET /access/why"];
 
 export const PAGE_ROWS = 25;
 
@@ -71,21 +47,21 @@ async function call<Answer>(method: string, path: string, query: Query = {}, bod
 }
 
 export const access = {
-  users: (prefix: string, after: string): Promise<{ users: readonly User[]; next: string | null }> =>
+  users: (prefix: string, after: string): Promise<Answers["GET /access/users"]> =>
     call("GET", "users", { prefix, after, limit: String(PAGE_ROWS) }),
   addUser: (name: string, user: UserChange): Promise<ChangedUser> =>
     call("POST", "users", {}, { name, ...user }),
   changeUser: (name: string, change: UserChange): Promise<ChangedUser> =>
     call("PATCH", "users", { name }, change),
   removeUser: (name: string): Promise<unknown> => call("DELETE", "users", { name }),
-  grants: (): Promise<{ grants: readonly Grant[] }> => call("GET", "grants"),
+  grants: (): Promise<Answers["GET /access/grants"]> => call("GET", "grants"),
   grant: (to: string, rights: readonly string[], filter: string): Promise<unknown> =>
     call("POST", "grants", {}, { to, rights, filter }),
   revoke: ({ to, right, filter }: Grant): Promise<unknown> =>
     call("DELETE", "grants", { to, rights: right, filter }),
-  limits: (): Promise<{ limits: readonly LimitsTo[] }> => call("GET", "limits"),
+  limits: (): Promise<Answers["GET /access/limits"]> => call("GET", "limits"),
   limit: (to: string, limits: Limits): Promise<unknown> => call("PATCH", "limits", { to }, limits),
-  usage: (): Promise<{ users: readonly Usage[] }> => call("GET", "usage"),
+  usage: (): Promise<Answers["GET /access/usage"]> => call("GET", "usage"),
   issuers: (): Promise<{ issuers: readonly Issuer[] }> => call("GET", "issuers"),
   setIssuer: (name: string, settings: object): Promise<unknown> => call("PUT", "issuers", { name }, settings),
   removeIssuer: (name: string): Promise<unknown> => call("DELETE", "issuers", { name }),

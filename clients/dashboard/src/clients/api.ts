@@ -1,91 +1,23 @@
 /** The routes behind the view of clients, and how its address names a client and a search. */
-import { ask, type Client, type Lagging, type Rates, read } from "../api.js";
+import type * as Api from "../answers.js";
+import { ask, type Client, read } from "../api.js";
 
 export const STATES = ["refused", "connected", "away", "left"] as const;
 export type State = (typeof STATES)[number];
-
-export interface Advice {
-  readonly reason: string;
-  /** "" if there is nothing to do. */
-  readonly remedy: string;
-}
-
-export interface ClientEvent extends Advice {
-  readonly kind: string;
-  readonly cause: string;
-  readonly detail: string;
-  readonly topic: string;
-  readonly user: string;
-  readonly address: string;
-  readonly node: string;
-  readonly count: number;
-  readonly firstAt: number;
-  readonly lastAt: number;
-}
+export type Advice = Pick<ClientEvent, "reason" | "remedy">;
+export type ClientEvent = ClientReport["events"][number];
 
 export interface ClientName extends Pick<Client, "id" | "edge"> {
   readonly node: string | null;
 }
 
-export interface FoundClient extends Client, ClientName {
-  /** False where the id is only an address. */
-  readonly named: boolean;
-  readonly state: State;
-  readonly since: number;
-  readonly subscriptions: readonly string[];
-  readonly hasSession: boolean;
-  readonly event: ClientEvent | null;
-}
-
-export interface Answered {
-  readonly nodeId: string;
-  readonly unanswered: readonly string[];
-}
-
-export interface ClientList extends Answered {
-  readonly clients: readonly FoundClient[];
-  readonly more: boolean;
-}
-
-export interface Connection extends Lagging {
-  readonly node: string;
-  readonly protocol: string | null;
-  readonly encrypted: boolean | null;
-  readonly keepAliveSeconds: number | null;
-  readonly user: string;
-  readonly address: string;
-  readonly connectedAt: number;
-  readonly rates: Rates;
-}
-
-export interface Session extends Lagging {
-  readonly user: string;
-  readonly node: string | null;
-  readonly kept: boolean;
-  readonly expirySeconds: number | null;
-  readonly endsAt: number | null;
-  readonly inFlight: number;
-}
-
-export interface Will {
-  /** `null`, like the payload, if the login may not read it. */
-  readonly topic: string | null;
-  readonly payload: string | null;
-  readonly qos: number;
-  readonly retain: boolean;
-  readonly delaySeconds: number;
-}
-
-export interface ClientReport extends Answered, Pick<Client, "id" | "edge"> {
-  readonly state: State | "unknown";
-  readonly diagnosis: Advice & { readonly isProblem: boolean };
-  readonly connection: Connection | null;
-  readonly session: Session | null;
-  readonly subscriptions: readonly { readonly filter: string; readonly qos: number | null }[];
-  readonly subscriptionCount: number;
-  readonly will: Will | null;
-  readonly events: readonly ClientEvent[];
-}
+export type FoundClient = ClientList["clients"][number];
+export type Answered = Pick<ClientList, "nodeId" | "unanswered">;
+export type ClientList = Api.ClientList;
+export type Connection = NonNullable<ClientReport["connection"]>;
+export type Session = NonNullable<ClientReport["session"]>;
+export type Will = NonNullable<ClientReport["will"]>;
+export type ClientReport = Api.ClientReport;
 
 export interface Search {
   readonly text: string;

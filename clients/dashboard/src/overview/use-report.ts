@@ -1,63 +1,18 @@
 /** A hook that polls GET /overview. The node keeps the history; after the first answer only its new points travel. */
+
 import type { Identity } from "@jangada/client";
 import { useMemo } from "preact/hooks";
-import { type Client, type Lagging, read, type TopicRates } from "../api.js";
+import type { Answers } from "../answers.js";
+import { read } from "../api.js";
 import { mayMonitor } from "../rights.js";
 import { type Polled, usePolled } from "../use-polled.js";
 
-export interface Problem {
-  readonly kind: string;
-  readonly severity: "critical" | "warning";
-  readonly node: string | null;
-  readonly subject: string;
-  /** Both have commands in backticks. */
-  readonly cause: string;
-  readonly remedy: string;
-  readonly topics: readonly string[];
-}
+export type Problem = Report["problems"][number];
 
 /** One node's figures over a few seconds. Rates are per second; latencies are `null` without traffic. */
-export interface Point {
-  readonly at: number;
-  /** In the whole cluster. */
-  readonly published: number;
-  readonly messagesIn: number;
-  readonly messagesOut: number;
-  readonly bytesIn: number;
-  readonly bytesOut: number;
-  readonly refused: number;
-  readonly clients: number;
-  readonly memoryBytes: number;
-  readonly heapBytes: number;
-  readonly publishP50Ms: number | null;
-  readonly publishP99Ms: number | null;
-  readonly deliveryP99Ms: number | null;
-  readonly diskP50Ms: number | null;
-  readonly diskP99Ms: number | null;
-}
-
-export type ClientOfNode = Client & { readonly node: string };
-
-export interface Report {
-  readonly nodeId: string;
-  readonly at: number;
-  /** The worst first. */
-  readonly problems: readonly Problem[];
-  readonly now: Point;
-  readonly history: { readonly points: readonly Point[] };
-  readonly nodes: readonly {
-    readonly id: string;
-    readonly role: string;
-    readonly alive: boolean;
-    readonly now: Point | null;
-  }[];
-  readonly edges?: readonly { readonly id: string; readonly now: Point | null }[];
-  readonly publishers: readonly ClientOfNode[];
-  readonly subscribers: readonly ClientOfNode[];
-  readonly slow: readonly ClientOfNode[];
-  readonly shares: readonly (Lagging & { readonly name: string })[];
-  readonly topics: readonly { readonly name: string; readonly rates: TopicRates }[];
-}
+export type Point = Report["now"];
+export type ClientOfNode = Report["publishers"][number];
+export type Report = Answers["GET /overview"];
 
 const HISTORY_MS = 3_600_000;
 
@@ -72,7 +27,9 @@ function reportLoader(): () => Promise<Report> {
     const points = [...known.filter(({ at }) => at > report.at - HISTORY_MS), ...report.history.points];
     // A balancer may pick another node.
     const isSameNode = before === null || before.nodeId === report.nodeId;
-    last = isSameNode ? { ...report, history: { points } } : await read<Report>("overview");
+    last = isSameNode
+      ? { ...report, history: { ...report.history, points } }
+      : await read<Report>("overview");
     return last;
   };
 }

@@ -1,6 +1,8 @@
 /** Asks the node for the rows that are in sight: once a second, at once when they change, and one request at a time. */
+
 import { JangadaError } from "@jangada/client";
 import { useEffect, useRef, useState } from "preact/hooks";
+import type * as Api from "../answers.js";
 import { read } from "../api.js";
 import { messageOf, untilVisible } from "../use-polled.js";
 import type { Folding } from "./folding.js";
@@ -11,36 +13,12 @@ const PAUSE_MS = 30;
 /** A house of this many topics opens with all its values in sight. */
 const UNFOLD_TOPICS = 200;
 
-export interface Preview {
-  readonly timestamp: number;
-  readonly bytes: number;
-  readonly text?: string;
-  readonly hex?: string;
-  readonly truncated: boolean;
-}
+export type Preview = Api.Preview;
 
 /** A row of GET /tree. */
-export interface TreeRow {
-  readonly name: string;
-  readonly label: string;
-  readonly depth: number;
-  readonly index: number;
-  readonly siblings: number;
-  readonly isTopic: boolean;
-  readonly topics: number;
-  readonly open: boolean;
-  readonly published: number;
-  readonly retained: boolean;
-  readonly value: Preview | null;
-}
+export type TreeRow = Api.TreeRow;
 
-interface Answer {
-  readonly rows: readonly TreeRow[];
-  readonly offset: number;
-  readonly total: number;
-  readonly topics: number;
-  readonly now: number;
-}
+type Answer = Api.TreePage;
 
 export interface Wanted {
   readonly search: string;

@@ -31,7 +31,7 @@ const COLUMNS: readonly Column<Consumer>[] = [
   { name: "Kind", cell: kindOf },
   {
     name: "Topics",
-    cell: ({ filters, in: brought = [] }) => <Name text={[...filters, ...brought].join(", ") || "-"} />,
+    cell: ({ filters, in: brought }) => <Name text={[...filters, ...(brought ?? [])].join(", ") || "-"} />,
   },
   {
     name: "Last error",

@@ -12,8 +12,10 @@ type Rows = Readonly<Record<string, string | readonly string[] | false | null | 
 const seconds = (count: number): string => formatSpan(count * 1_000);
 
 /** As `--map` takes it. */
-const mappingText = ({ pattern, direction, localPrefix, prefix }: Mapping): string =>
-  [pattern, direction, localPrefix, prefix].map((word) => word || '""').join(" ");
+const mappingText = ({ pattern, direction, outage, localPrefix, prefix }: Mapping): string =>
+  [pattern, outage ? `${direction}:${outage}` : direction, localPrefix, prefix]
+    .map((word) => word || '""')
+    .join(" ");
 
 function bridgeRows(bridge: Consumer): Rows {
   return {
@@ -26,7 +28,7 @@ function bridgeRows(bridge: Consumer): Rows {
     "Client id": bridge.clientId,
     "User there": bridge.username,
     Protocol: bridge.protocol,
-    "Keep-alive": bridge.keepAliveSeconds !== undefined && seconds(bridge.keepAliveSeconds),
+    "Keep-alive": typeof bridge.keepAliveSeconds === "number" && seconds(bridge.keepAliveSeconds),
     TLS: [
       bridge.ca && "its own authorities",
       bridge.cert && "a client certificate",
