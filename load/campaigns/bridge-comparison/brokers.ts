@@ -22,7 +22,12 @@ interface Home {
   readonly data: string;
 }
 
-async function homeOf(directory: string, bridge: readonly string[]): Promise<Home> {
+/** `launch` starts the process. It calls `started` at once, so that the process is stopped even if the rest fails. */
+async function brokerIn(
+  directory: string,
+  bridge: readonly string[],
+  launch: (home: Home, isEmpty: boolean, started: (child: Child) => void) => Promise<void>,
+): Promise<Broker> {
   const [port, conf, data] = [await freePort(), join(directory, "mosquitto.conf"), join(directory, "data")];
   const lines = [
     `listener ${port} 127.0.0.1`,
@@ -37,45 +42,37 @@ async function homeOf(directory: string, bridge: readonly string[]): Promise<Hom
   ];
   mkdirSync(directory, { recursive: true });
   writeFileSync(conf, `${lines.join("\n")}\n`);
-  return { port, conf, data };
-}
-
-function empty(data: string): void {
-  rmSync(data, { recursive: true, force: true });
-  mkdirSync(data);
+  let child: Child | undefined;
+  return {
+    port,
+    start(isEmpty) {
+      if (isEmpty) rmSync(data, { recursive: true, force: true });
+      mkdirSync(data, { recursive: true });
+      return launch({ port, conf, data }, isEmpty, (started) => {
+        child = started;
+      });
+    },
+    stop: async () => void (await child?.stop("SIGTERM", PATIENCE_MS)),
+  };
 }
 
 export async function mosquittoIn(directory: string, bridge: readonly string[]): Promise<Broker> {
   const program = findProgram("mosquitto");
   if (program === null) throw new Error("mosquitto is not installed; install it");
-  const { port, conf, data } = await homeOf(directory, bridge);
-  let child: Child | undefined;
-  return {
-    port,
-    async start(isEmpty) {
-      if (isEmpty) empty(data);
-      const started = await Child.start(program, ["-c", conf]);
-      child = started;
-      await waitUntil(() => started.ended || accepts(port), PATIENCE_MS);
-      if (!(await accepts(port))) throw new Error(`mosquitto did not start\n${started.tail}`);
-    },
-    stop: async () => void (await child?.stop("SIGTERM", PATIENCE_MS)),
-  };
+  return brokerIn(directory, bridge, async ({ port, conf }, _, started) => {
+    const child = await Child.start(program, ["-c", conf]);
+    started(child);
+    await waitUntil(() => child.ended || accepts(port), PATIENCE_MS);
+    if (!(await accepts(port))) throw new Error(`mosquitto did not start\n${child.tail}`);
+  });
 }
 
-export async function nodeIn(directory: string, bridge: readonly string[], program: string): Promise<Broker> {
-  const { port, conf, data } = await homeOf(directory, bridge);
-  let child: Child | undefined;
-  return {
-    port,
-    async start(isEmpty) {
-      if (isEmpty) empty(data);
-      ({ child } = await startServer({ dataDir: data, mqttPort: port, program }));
-      if (!isEmpty) return;
-      const args = [program, "import", "mosquitto", conf, "--data-dir", data];
-      const importer = await Child.start(process.execPath, args, { cwd: directory });
-      if ((await importer.exited) !== 0) throw new Error(`the import failed\n${importer.tail}`);
-    },
-    stop: async () => void (await child?.stop("SIGTERM", PATIENCE_MS)),
-  };
+export function nodeIn(directory: string, bridge: readonly string[], program: string): Promise<Broker> {
+  return brokerIn(directory, bridge, async ({ port, conf, data }, isEmpty, started) => {
+    started((await startServer({ dataDir: data, mqttPort: port, program })).child);
+    if (!isEmpty) return;
+    const args = [program, "import", "mosquitto", conf, "--data-dir", data];
+    const importer = await Child.start(process.execPath, args, { cwd: directory });
+    if ((await importer.exited) !== 0) throw new Error(`the import failed\n${importer.tail}`);
+  });
 }

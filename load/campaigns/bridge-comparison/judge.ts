@@ -22,6 +22,7 @@ export const BETTER = {
   "qos-0": "mosquitto loses a message that was published at QoS 0 during an outage",
   session:
     "over MQTT 5.0, mosquitto asks for no session expiry, and loses the incoming messages of an outage",
+  restart: "with a clean session at the far end only, mosquitto loses its outgoing queue when it restarts",
   order: "mosquitto delivers a retained message of an outage out of order",
   acknowledged: "mosquitto passes a message on at QoS 0, and Jangada at QoS 1",
 } as const;
@@ -53,6 +54,8 @@ export class Judge {
   readonly #published = new Map<string, Publish>();
   /** The serial of each topic's last deletion. */
   readonly #deleted = new Map<string, number>();
+  /** What waited at mosquitto's near end when it restarted without storing its queue. */
+  readonly #forgotten = new Set<Publish>();
   /** The payloads that each end has had since it was last wiped. */
   readonly #known = both(() => ({ near: new Set<string>(), far: new Set<string>() }));
 
@@ -66,6 +69,8 @@ export class Judge {
       this.#published.set(String(publish.serial), publish);
       if (publish.kind === "deletion") this.#deleted.set(publish.topic, publish.serial);
     }
+    if (step.fault === "restart-near" && this.#set.lines.includes("cleansession true"))
+      for (const publish of step.before) if (publish.end === "near") this.#forgotten.add(publish);
     return ENDS.flatMap((end) => {
       const here = both((bridge) => seen[bridge][end]);
       if (step.fault === `wipe-${end}`) both((bridge) => this.#known[bridge][end].clear());
@@ -203,6 +208,7 @@ export class Judge {
   #lossOf(publish: Publish): Reason {
     if (!this.#keeps(publish)) return null;
     if (publish.qos === 0) return "qos-0";
+    if (this.#forgotten.has(publish)) return "restart";
     return this.#protocol === "5.0" && publish.end === "far" ? "session" : null;
   }
 }

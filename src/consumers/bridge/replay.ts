@@ -71,7 +71,8 @@ export class Replay {
     const isWaiting = local !== undefined && position >= consumer.oldestOf(local.id);
     // The other side may be answering what this connection has sent.
     if (goesOut && position > this.#head && !isCopy && !this.#queued.has(topic)) return "retained";
-    const mayBeKnown = mayBeCopy && (goesOut || this.#queuedCount < QUEUED_AT_ONCE);
+    // No broker retains an empty message (MQTT-3.3.1-7), so a deletion is never a copy.
+    const mayBeKnown = mayBeCopy && payload.length > 0 && (goesOut || this.#queuedCount < QUEUED_AT_ONCE);
     if (mayBeKnown && isEqual(this.#queued.get(topic) ?? ours?.payload, payload)) {
       this.hasKnownCopy = true;
       return "known";

@@ -115,6 +115,14 @@ describe("a retained message on a connection that subscribes anew", () => {
     ]);
   });
 
+  it("is never a copy if it is a deletion", async () => {
+    const node = await linked({}, { replay: "mixed" });
+    node.link.bring("", { ...RETAIN, wasQueued: true });
+    node.link.bring("", RETAIN);
+    await node.run();
+    expect(node.messages.map(text)).toEqual(["", ""]);
+  });
+
   it("is new if it may answer what was published since the connection began", async () => {
     const node = await linked({}, { replay: "first" });
     await node.run(local("ours", RETAIN));

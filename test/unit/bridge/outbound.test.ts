@@ -66,6 +66,19 @@ it("gives a message up after maxAttempts hang-ups, when a probe has shown that a
   expect(node.consumer.counts).toMatchObject({ dead: 1, done: 2 });
 });
 
+it("sets a message aside after two hang-ups once its topic has had a dead letter", async () => {
+  const node = await linked({ maxAttempts: 5 });
+  const other = (body: string) => publish("jobs/other", { payload: Buffer.from(body) });
+  await node.run(local("a"), other("c"));
+  await hangingUp(node, "a", 6);
+  expect(node.consumer.counts).toMatchObject({ dead: 1, done: 1 });
+  await node.run(local("b"));
+  await hangingUp(node, "b", 1);
+  expect([...node.consumer.failing()]).toEqual([]);
+  await hangingUp(node, "b", 1);
+  expect([...node.consumer.failing()]).toMatchObject([{ reason: expect.stringMatching(/^2 connections/) }]);
+});
+
 it.each([
   ["hangs up on every message", "abc", true],
   ["is lost for another reason", "a", false],

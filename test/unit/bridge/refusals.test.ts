@@ -114,3 +114,28 @@ it("gives a message up at once if no outage can be the cause", async () => {
   await node.settle();
   expect(node.consumer.counts.dead).toBe(1);
 });
+
+/** The retained value "new" waits in the store behind a refused message of its topic, and the link has been lost. */
+async function withWaitingValue(): Promise<BridgeNode> {
+  const node = await linked({ maxOpen: 1, maxAttempts: 100 });
+  await node.run(local("bad"), ...Array.from({ length: 200 }, () => local("bad")));
+  await node.run(local("new", { retain: true }), on("other", "x"));
+  expect(await play(node, 1, (body) => body === "bad")).toEqual(["x"]);
+  await node.hangUp();
+  await node.settle(limits.bridgePauseMsMax);
+  return node;
+}
+
+it("sends no retained message again ahead of the messages that its topic waits with", async () => {
+  const node = await withWaitingValue();
+  await node.accept({ isSessionNew: true });
+  expect(await play(node, 8, (body) => body === "bad")).toEqual([]);
+});
+
+it("lets no old copy replace a retained message that waits with its topic", async () => {
+  const node = await withWaitingValue();
+  await node.accept({ replay: "first" });
+  node.link.bring("old", { retain: true });
+  await node.run();
+  expect(text(node.driver.machine.retained("jobs/a", 0)!)).toBe("new");
+});
