@@ -30,6 +30,8 @@ const META_BYTES = 160;
 const FREE_ROOT_AT = 88;
 const ENTRIES_ROOT_AT = 136;
 const PAGE_BYTES_MAX = 65_536;
+/** More than one transaction can take and free again. A damaged count of pages must not decide how much memory the check takes. */
+const UNWRITTEN_PAGES_MAX = 2 ** 24;
 
 /** Throws `FatalError` `store_corrupt` for a damaged file; a missing file is fine. System errors pass unchanged. */
 export async function checkLmdbFile(path: string): Promise<void> {
@@ -54,9 +56,12 @@ export async function checkLmdbFile(path: string): Promise<void> {
     if (second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes) throw corrupt(path, "its first pages do not agree");
     const newest =
       first.readBigUInt64LE(TRANSACTION_AT) >= second.readBigUInt64LE(TRANSACTION_AT) ? first : second;
-    const needed = (Number(newest.readBigUInt64LE(LAST_PAGE_AT)) + 1) * pageBytes;
-    if (size < needed) throw corrupt(path, `the file has ${size} bytes where ${needed} were committed`);
-    const damage = damageOfTrees(file.fd, newest, pageBytes);
+    const [count, present] = [Number(newest.readBigUInt64LE(LAST_PAGE_AT)) + 1, Math.floor(size / pageBytes)];
+    const cutShort = `the file has ${size} bytes where ${count * pageBytes} were committed`;
+    if (count - present > UNWRITTEN_PAGES_MAX) throw corrupt(path, cutShort);
+    const pages = new LmdbPages(count, present);
+    const damage = damageOfTrees(file.fd, newest, pageBytes, pages);
+    if (!pages.lacksOnlyFree) throw corrupt(path, damage === null ? cutShort : `${cutShort}, and ${damage}`);
     if (damage !== null) throw corrupt(path, damage);
   } finally {
     await file.close();
@@ -64,8 +69,7 @@ export async function checkLmdbFile(path: string): Promise<void> {
 }
 
 /** Checks both trees, then that no free list (the values of the second tree) names a page in use. */
-function damageOfTrees(file: number, meta: Buffer, pageBytes: number): string | null {
-  const pages = new LmdbPages(Number(meta.readBigUInt64LE(LAST_PAGE_AT)));
+function damageOfTrees(file: number, meta: Buffer, pageBytes: number, pages: LmdbPages): string | null {
   const whole = { file, pageBytes, pages, transaction: meta.readBigUInt64LE(TRANSACTION_AT) };
   const entries = {
     ...whole,
@@ -295,19 +299,35 @@ const ID_BYTES = 8;
  */
 export class LmdbPages {
   readonly #isTaken: Uint8Array;
+  readonly #present: number;
 
-  constructor(lastPage: number) {
-    this.#isTaken = new Uint8Array(lastPage + 1).fill(1, 0, PAGES_FIRST);
+  /** Of `count` pages, the file has the first `present`. */
+  constructor(count: number, present: number) {
+    this.#isTaken = new Uint8Array(count).fill(1, 0, PAGES_FIRST);
+    this.#present = Math.min(count, present);
   }
 
+  /**
+   * To be asked after the free lists were taken. LMDB does not write a page that one transaction has both taken and freed, so a sound
+   * file may end before its last page.
+   */
+  get lacksOnlyFree(): boolean {
+    return !this.#isTaken.includes(0, this.#present);
+  }
+
+  /** Whether the page is in the file. */
   has(number: number): boolean {
-    return Number.isSafeInteger(number) && number >= PAGES_FIRST && number < this.#isTaken.length;
+    return Number.isSafeInteger(number) && number >= PAGES_FIRST && number < this.#present;
   }
 
   /** Marks a run of pages as used. Returns false if a page is out of range or used already. */
   take(first: number, count: number): boolean {
+    return this.has(first + count - 1) && this.#mark(first, count);
+  }
+
+  #mark(first: number, count: number): boolean {
     const end = first + count;
-    if (count < 1 || !this.has(first) || !this.has(end - 1)) return false;
+    if (count < 1 || first < PAGES_FIRST || end > this.#isTaken.length) return false;
     const isFree = this.#isTaken.subarray(first, end).every((taken) => taken === 0);
     this.#isTaken.fill(1, first, end);
     return isFree;
@@ -324,10 +344,10 @@ export class LmdbPages {
     if (last < 0 || last > list.length / ID_BYTES - 1) return false;
     for (let place = 1; place <= last; place += 1) {
       const entry = at(place);
-      if (entry > 0 && !this.take(entry, 1)) return false;
+      if (entry > 0 && !this.#mark(entry, 1)) return false;
       if (entry >= 0) continue;
       place += 1;
-      if (place > last || !this.take(at(place), -entry)) return false;
+      if (place > last || !this.#mark(at(place), -entry)) return false;
     }
     return true;
   }

@@ -20,11 +20,11 @@ describe("a page", () => {
     ["that is no number", Number.NaN, 1, false],
     ["too large a number to be one", 2 ** 60, 1, false],
   ])("is taken: %s", (_what, first, count, expected) => {
-    expect(new LmdbPages(9).take(first, count)).toBe(expected);
+    expect(new LmdbPages(10, 10).take(first, count)).toBe(expected);
   });
 
   it("has one use", () => {
-    const pages = new LmdbPages(9);
+    const pages = new LmdbPages(10, 10);
     expect([pages.take(4, 3), pages.take(7, 1), pages.take(3, 2), pages.take(5, 1)]).toEqual([
       true,
       true,
@@ -52,8 +52,15 @@ describe("a list of free pages", () => {
     ["no length at all", Buffer.alloc(0), false],
     ["half an entry", Buffer.alloc(12), false],
   ])("names %s", (_what, list, expected) => {
-    const pages = new LmdbPages(9);
+    const pages = new LmdbPages(10, 10);
     pages.take(4, 1);
     expect(pages.takeFree(list)).toBe(expected);
   });
+});
+
+it("a file may lack its last pages only if they are free", () => {
+  const pages = new LmdbPages(10, 7);
+  expect([pages.take(7, 1), pages.take(5, 3), pages.takeFree(listOf(2, 7, 9))]).toEqual([false, false, true]);
+  expect(pages.lacksOnlyFree).toBe(false);
+  expect([pages.takeFree(listOf(1, 8)), pages.lacksOnlyFree]).toEqual([true, true]);
 });

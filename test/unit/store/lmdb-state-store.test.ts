@@ -42,6 +42,24 @@ async function filled(): Promise<void> {
   await store.close();
 }
 
+it("opens a file whose last pages were freed before they were written, and uses them later", async () => {
+  const keys = Array.from({ length: 2_000 }, (_, i) => `k${i}`);
+  const values = keys.map((key) => put(key, Buffer.alloc(100)));
+  let store = await opened();
+  for (let i = 0; i < 5; i += 1) await store.commit([put("a", `${i}`)]);
+  await store.commit(values);
+  await store.commit(keys.map((key) => ({ key, value: null })));
+  await store.close();
+  const bytes = await readFile(data);
+  const lastPage = Math.max(...[0, PAGE_BYTES].map((meta) => Number(bytes.readBigUInt64LE(meta + 144))));
+  expect(bytes.length).toBeLessThan(lastPage * PAGE_BYTES);
+  store = await opened();
+  expect([...store.load()].map(({ key }) => key)).toEqual(["a"]);
+  for (let i = 0; i < 3; i += 1) await store.commit(values);
+  await store.close();
+  expect([...(await opened()).load()]).toHaveLength(2_001);
+});
+
 describe("a damaged file", () => {
   const corrupt = { code: "store_corrupt" };
 
