@@ -321,7 +321,8 @@ export class ConsumerState implements Consumer {
         break;
       for (const one of this.#withWitnesses(job)) {
         one.lease += 1;
-        one.attempt += 1;
+        // A last attempt that ran out in a batch is made once more, alone.
+        if (!one.isAlone || one.attempt < settings.maxAttempts) one.attempt += 1;
         this.move(one, "leased", dueMs);
         jobs.push(one);
       }

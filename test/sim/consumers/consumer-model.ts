@@ -209,12 +209,16 @@ export class ConsumerModel {
     const isOrdered = this.settings.order === "topic";
     work.grant = { ...lease, work, index, endIndex: Number.POSITIVE_INFINITY, version, isOrdered, isInBatch };
     work.state = "leased";
-    work.attempts += 1;
+    work.attempts = this.#nextAttempt(work);
     work.dueMs = this.isPushed ? Number.POSITIVE_INFINITY : this.#leaseEndMs();
     this.grants.push(work.grant);
     this.#open.add(work);
     this.#byJob.set(lease.number, work);
     world.counts[lease.isRedriven ? "redriven leases" : "leases"] += 1;
+  }
+
+  #nextAttempt({ attempts, isAlone }: Work): number {
+    return isAlone && attempts >= this.settings.maxAttempts ? attempts : attempts + 1;
   }
 
   #leaseEndMs(): number {
@@ -332,7 +336,7 @@ export class ConsumerModel {
     if (work === undefined) return "that it was never to read";
     if (work.state === "leased") return "twice at a time";
     if (work.state === "dying") return "after its last attempt";
-    if (attempt !== work.attempts + 1) return `as attempt ${attempt} after ${work.attempts} attempts`;
+    if (attempt !== this.#nextAttempt(work)) return `as attempt ${attempt} after ${work.attempts} attempts`;
     if (work.dueMs > this.#now.timeMs) return "before its back-off is over";
     if (this.isPaused) return "while it is paused";
     if (this.#open.size >= this.settings.maxOpen) return "beyond maxOpen";

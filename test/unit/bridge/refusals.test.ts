@@ -115,14 +115,18 @@ it("gives a message up at once if no outage can be the cause", async () => {
   expect(node.consumer.counts.dead).toBe(1);
 });
 
-/** The retained value "new" waits in the store behind a refused message of its topic, and the link has been lost. */
+/** The retained value "new" waits behind a refused message of its topic, which has a long pause. The link has been lost. */
 async function withWaitingValue(): Promise<BridgeNode> {
   const node = await linked({ maxOpen: 1, maxAttempts: 100 });
-  await node.run(local("bad"), ...Array.from({ length: 200 }, () => local("bad")));
-  await node.run(local("new", { retain: true }), on("other", "x"));
-  expect(await play(node, 1, (body) => body === "bad")).toEqual(["x"]);
+  await node.run(local("bad"), local("new", { retain: true }));
+  const isResting = () => [...node.consumer.failing()].some((it) => it.state === "resting" && it.attempt > 5);
+  while (!isResting()) {
+    await node.run(on("other", "x"));
+    await play(node, 1, (body) => body === "bad");
+  }
   await node.hangUp();
-  await node.settle(limits.bridgePauseMsMax);
+  await node.settle(2_000);
+  expect([node.links.length, [...node.consumer.open], node.consumer.backlog]).toEqual([2, [], null]);
   return node;
 }
 

@@ -173,6 +173,7 @@ describe("a lease that runs out", () => {
       await node.run(...jobs("a", "crash", ...named(8, "b")));
       while (node.consumer.size > 0) {
         const pulled = await node.pull(10);
+        for (const { attempt } of pulled) expect(attempt).toBeLessThanOrEqual(maxAttempts);
         if (pulled.some(({ message }) => message.topic.name === "jobs/crash")) await node.pass(30_000);
         else await node.ack(...receiptsOf(pulled, "done"));
       }
