@@ -8,13 +8,11 @@ import { PATIENCE_MS } from "./test/support/until.js";
 const APART = [
   // Replaces modules (`vi.mock`).
   "test/unit/mqtt/delivery/exactly-once.test.ts",
-  // Replace the clock under the metrics, which a process sets up only once.
-  "test/integration/edge/cut-off.test.ts",
+  // Replaces the clock under the metrics, which a process sets up only once.
   "test/unit/node/rest.test.ts",
   // Measures the memory of its process.
   "test/unit/topic-names/topic-trie.test.ts",
-  // Count the sockets of their process.
-  "test/unit/cluster/transport/tcp-transport.test.ts",
+  // Counts the sockets of its process.
   "test/unit/node/core.test.ts",
   // Holds the syntax trees of all sources, which every later garbage collection would walk.
   "test/tidy.test.ts",
@@ -23,18 +21,37 @@ const APART = [
 const SLOW = [
   "test/integration/{access,backup,bridge,cli,corruption,crash,crash-places,disk-calls,edge}/**/*.test.ts",
   "test/integration/{import,large-requests,promises,tls,workers}/**/*.test.ts",
+  "test/integration/bad-input/slow-strangers.test.ts",
+  "test/integration/clients/{failures,tabs}.test.ts",
   "test/integration/cluster/{alone,moved,open-job,sessions}.test.ts",
+  "test/integration/consumers/retention.test.ts",
+  "test/integration/docs/failed-jobs.test.ts",
+  "test/integration/http/access/{management,tickets}.test.ts",
+  "test/integration/http/{both-paths,content-encoding,starting,unread-answers,websocket-fuzz}.test.ts",
   "test/integration/memory.test.ts",
+  "test/integration/mqtt/{bridge-recipe,flow,refused-messages,spoilt-packets,sys}.test.ts",
+  "test/integration/overview/**/*.test.ts",
+  "test/integration/sse/slow-readers.test.ts",
+  "test/integration/webhooks/processes.test.ts",
   "test/sim/{edges,modes,presence,shrink,sim,sim-of-many,users,work}.test.ts",
-  "test/unit/cluster/log/snapshot-faults.test.ts",
+  "test/unit/cluster/log/{disk,snapshot}-faults.test.ts",
   "test/unit/cluster/transport/strangers.test.ts",
-  "test/unit/contracts/{log-store,message-store}.test.ts",
-  "test/unit/mqtt/delivery/{share-turns,slow-line}.test.ts",
+  "test/unit/contracts/{log-store,message-store,transport}.test.ts",
+  "test/unit/load/**/*.test.ts",
+  "test/unit/mqtt/delivery/{inflight-table,share-turns,slow-line}.test.ts",
+  "test/unit/mqtt/packets/fuzz.test.ts",
   "test/unit/replica/reply-topics.test.ts",
-  "test/unit/store/{segment-store.fuzz,two-crashes}.test.ts",
+  "test/unit/state-machine/{session,shared}-properties.test.ts",
+  "test/unit/store/{lmdb-state-store,repair,segment-store.crash,segment-store.fuzz,two-crashes}.test.ts",
+  "test/unit/topics/shared-work.test.ts",
 ];
-/** Slow files that measure the memory of their process. */
-const SLOW_APART = ["test/fuzz/**/*.test.ts", "test/unit/state-machine/footprint.test.ts"];
+/** Slow files that measure the memory or the sockets of their process, or replace its clock. */
+const SLOW_APART = [
+  "test/fuzz/**/*.test.ts",
+  "test/integration/edge/cut-off.test.ts",
+  "test/unit/cluster/transport/tcp-transport.test.ts",
+  "test/unit/state-machine/footprint.test.ts",
+];
 /** They type the commands of the manual into a shell, and most of their time is the start of programs: `npm run suite pages`. */
 const PAGES = [
   "test/integration/docs/{access,bridges,consumers,device-certificates,fleet,home-assistant,pages,recipes,tls-recipes,webhooks}.test.ts",
@@ -105,7 +122,7 @@ export default defineConfig({
         isolate: false,
         execArgv: V8_FLAGS,
         include: SLOW,
-        exclude: [...APART, ...PAGES],
+        exclude: [...APART, ...PAGES, ...SLOW_APART],
       }),
       project("slow-apart", { ...OWN, include: SLOW_APART }, false),
       project("pages", { ...OWN, isolate: false, include: PAGES }),
