@@ -201,7 +201,7 @@ const DISKS: readonly Mutant[] = [
     nodes: 1,
     edits: edit(`${STORE}/messages/segment-writer.js`, "await disk.syncDirectory(directory);", ""),
     conditions: FAILING_DISKS,
-    shows: /the segment is missing/,
+    shows: /the segment is missing|are damaged/,
   },
   {
     name: "disks: a rewrite renames a copy that is not synced",
@@ -215,11 +215,19 @@ const DISKS: readonly Mutant[] = [
     name: "disks: segments of messages are not cut back to the mark",
     rule: "ARCHITECTURE: at start the message segments are cut back to the mark",
     nodes: 1,
-    edits: edit(
-      `${STORE}/messages/recovery.js`,
-      "active.lastPosition = await scanSegment(file, path, bytes,",
-      "active.lastPosition = await scanSegment(file, path, size,",
-    ),
+    // The salvage of a damaged segment cuts it back too.
+    edits: [
+      ...edit(
+        `${STORE}/messages/recovery.js`,
+        "active.lastPosition = await scanSegment(file, path, bytes,",
+        "active.lastPosition = await scanSegment(file, path, size,",
+      ),
+      ...edit(
+        `${STORE}/messages/recovery.js`,
+        "async #salvagedActive(error) {",
+        "async #salvagedActive(error) { throw error;",
+      ),
+    ],
     shows: /it ends at position|no group begins|cut short|does not check/,
   },
 ];

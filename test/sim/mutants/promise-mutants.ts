@@ -28,7 +28,11 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: a caller is answered before the deadline has passed",
     rule: ORDER,
     nodes: 3,
-    edits: edit(SUBMITTER, "const DEADLINE_SHARE = 0.9;", "const DEADLINE_SHARE = 2;"),
+    // A batch whose callers were answered is also marked as late before it is sent again.
+    edits: [
+      ...edit(SUBMITTER, "const DEADLINE_SHARE = 0.9;", "const DEADLINE_SHARE = 2;"),
+      ...edit(SUBMITTER, "overdue(batch.payload)", "batch.payload"),
+    ],
     conditions: struckBy("cut"),
     shows: /^order: h\d/,
   },

@@ -16,7 +16,7 @@ const CONSUMERS: readonly Mutant[] = [
       "this.cursor = hasRoom ? position : position - 1;",
       "this.cursor = position;",
     ),
-    shows: /lacks the end of|out of order/,
+    shows: /lacks the end of|out of order|from a taker that waits/,
   },
   {
     name: "consumers: a fill leaves the cursor one short",
