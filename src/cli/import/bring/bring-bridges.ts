@@ -79,13 +79,13 @@ export async function bringBridges(
   bridges: readonly PlannedBridge[],
   waits: boolean,
 ): Promise<boolean> {
-  const started = new Map<string, Consumer | undefined>();
+  const started = new Map<string, boolean>();
   let isAnyWaiting = false;
   for (const bridge of bridges) {
     try {
       const present = await findConsumer(run, bridge.name);
       const outcome = await bringBridge(run, bridge, present, waits);
-      if (outcome === "started" && !run.isDry) started.set(bridge.name, present);
+      if (outcome === "started" && !run.isDry) started.set(bridge.name, present === undefined);
       isAnyWaiting ||= outcome === "waiting";
     } catch (failure) {
       if (!(failure instanceof ClientFailure) || failure.mayBeDone || failure.code === "unreachable")
@@ -93,7 +93,7 @@ export async function bringBridges(
       run.fail(`${failure.code}: the node refuses the bridge of ${bridge.line.place}: ${failure.message}`);
     }
   }
-  await Promise.all([...started].map(([name, before]) => sayOfLink(run, name, before)));
+  await Promise.all([...started].map(([name, isFresh]) => sayOfLink(run, name, isFresh)));
   return isAnyWaiting;
 }
 
@@ -149,7 +149,9 @@ async function makePaused(run: Run, { name, body }: PlannedBridge): Promise<void
 }
 
 /** A wrong address, password or certificate shows only when the bridge connects. */
-async function sayOfLink(run: Run, name: string, before: Consumer | undefined): Promise<void> {
+async function sayOfLink(run: Run, name: string, isFresh: boolean): Promise<void> {
+  // Read after the change, because the earlier settings may have failed once more just before it.
+  const before = isFresh ? undefined : await findConsumer(run, name);
   for (let look = 0; look < LINK_WAIT.looks; look += 1) {
     const { link, lastError } = (await findConsumer(run, name)) ?? {};
     if (link?.connected) return await run.say(`the bridge ${name} is connected`);
