@@ -28,7 +28,7 @@ const START_TIMEOUT_MS = 300_000;
 export class ClusterNode {
   readonly id: number;
   readonly place: Place;
-  readonly #flags: readonly string[];
+  #flags: readonly string[];
   readonly #nodeArgs: readonly string[];
   #server: Server | undefined;
   #paused = false;
@@ -62,6 +62,13 @@ export class ClusterNode {
   /** It is started with `--join`, and was no founder. */
   get joins(): boolean {
     return this.#flags.includes("--join");
+  }
+
+  /** For its next start. The member by which it once joined may have been replaced since. */
+  joinAt({ host, port }: Address): void {
+    this.#flags = this.#flags.map((flag, at, all) =>
+      all[at - 1] === "--join" ? `http://${host}:${port}` : flag,
+    );
   }
 
   get isEdge(): boolean {

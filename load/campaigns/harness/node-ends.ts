@@ -21,6 +21,7 @@ export async function wipeAndReplace(
 ): Promise<ClusterNode> {
   await victim.kill();
   await rm(victim.place.dataDir, { recursive: true, force: true });
+  if (victim.joins) victim.joinAt((await cluster.leader()).http);
   const child = await victim.spawn();
   const ended = await waitUntil(() => child.ended, REFUSAL_TIMEOUT_MS);
   if (!ended) child.signal("SIGKILL");
