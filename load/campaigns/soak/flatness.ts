@@ -7,8 +7,6 @@
 /** The growth allowed over the second half, whatever its length: a leak exceeds any fixed bound in the end. */
 const GAIN_MAX = {
   "live heap, MiB": 3,
-  /** V8 goes on compiling the paths that only faults take, but the program has an end. */
-  "compiled code, MiB": 5,
   /** Up to 32 MiB of the log's newest entries come and go as it is cut. */
   "buffers held, MiB": 16,
   "outside of the heap, MiB": 12,

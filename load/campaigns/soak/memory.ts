@@ -4,9 +4,8 @@ import type { ClusterNode } from "../../lib/cluster-node.js";
 import { builtFile } from "../../lib/paths.js";
 
 export interface Memory {
-  /** Objects and compiled code. */
+  /** Objects. */
   readonly heapMiB: number;
-  readonly codeMiB: number;
   /** Buffers, which lie outside the heap. */
   readonly buffersMiB: number;
   /** Anonymous memory outside the heap: buffers, native libraries, and freed pages that the allocator keeps. */

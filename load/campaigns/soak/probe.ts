@@ -3,7 +3,6 @@
  * the figure does not depend on V8's timing.
  */
 import { readFileSync } from "node:fs";
-import { getHeapCodeStatistics } from "node:v8";
 import { MEMORY_LINE, type Memory } from "./memory.js";
 
 const MIB = 1024 * 1024;
@@ -16,10 +15,8 @@ function anonymousMiB(): number {
 
 function measure(): Memory {
   const { heapUsed, heapTotal, external } = process.memoryUsage();
-  const code = getHeapCodeStatistics();
   return {
     heapMiB: heapUsed / MIB,
-    codeMiB: (code.code_and_metadata_size + code.bytecode_and_metadata_size) / MIB,
     buffersMiB: external / MIB,
     outsideMiB: anonymousMiB() - heapTotal / MIB,
     resources: process.getActiveResourcesInfo().length,

@@ -85,8 +85,7 @@ export async function sampleHeld(
   const series = memory === null ? null : await metricSeries(node);
   if (memory === null || series === null) return [];
   const values = {
-    "live heap, MiB": memory.heapMiB - memory.codeMiB,
-    "compiled code, MiB": memory.codeMiB,
+    "live heap, MiB": memory.heapMiB,
     "buffers held, MiB": memory.buffersMiB,
     "outside of the heap, MiB": memory.outsideMiB,
     "timers and handles": memory.resources,
