@@ -1,5 +1,6 @@
 /** Reads blocks and groups of a segment and verifies their checksums. */
 import { readFully } from "../../../common/disk.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
 import {
   type BlockEntry,
   decodeBlock,
@@ -74,25 +75,29 @@ export function openGroup(
   return { head, blocks };
 }
 
-/**
- * The part of a block above `floor`. Floors lie between blocks, unless a replay after a crash grouped the messages differently; only
- * then is the block read.
- */
+/** The messages of a block above `floor`, whose topic has no name. */
+export async function messagesAbove(
+  handle: SegmentHandle,
+  block: BlockEntry,
+  floor: number,
+): Promise<StoredMessage[]> {
+  const messages: StoredMessage[] = [];
+  await readBlocks(handle, [block], (from) =>
+    decodeBlock(from, 0, { id: block.topicId, name: "" }, floor, block.lastPosition, (it) =>
+      messages.push(it),
+    ),
+  );
+  return messages;
+}
+
+/** The part of a block above `floor`. The block is read only if the floor lies within it. */
 export async function partAbove(
   handle: SegmentHandle,
   block: BlockEntry,
   floor: number,
 ): Promise<BlockEntry> {
   if (block.firstPosition > floor) return block;
-  let messages = 0;
-  let bytes = 0;
-  let firstPosition = 0;
-  await readBlocks(handle, [block], (from) => {
-    decodeBlock(from, 0, { id: block.topicId, name: "" }, floor, block.lastPosition, (message) => {
-      if (messages === 0) firstPosition = message.position;
-      messages += 1;
-      bytes += message.payload.length;
-    });
-  });
-  return { ...block, messages, bytes, firstPosition };
+  const messages = await messagesAbove(handle, block, floor);
+  const bytes = messages.reduce((sum, { payload }) => sum + payload.length, 0);
+  return { ...block, messages: messages.length, bytes, firstPosition: messages[0]?.position ?? 0 };
 }

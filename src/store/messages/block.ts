@@ -18,6 +18,8 @@ import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 
 export const GROUP_HEADER_BYTES = 32;
 export const BLOCK_HEADER_BYTES = 56;
+/** A block's row in the index of a segment that is not packed (sidecar.ts). */
+export const ROW_BYTES = 40;
 /** Bytes of a record that are neither payload nor content type nor properties, at most: numbers and flags. */
 export const RECORD_BYTES_MAX = 40;
 /** The further bytes of a record with a publisher or properties, at most. */
@@ -59,6 +61,22 @@ export interface BlockEntry {
   readonly firstPosition: number;
   readonly lastPosition: number;
   readonly newestTimestampMs: number;
+  /** Only in a packed segment, where `offset` and `length` are those of the piece that has the block. */
+  readonly packed?: PackedFacts;
+}
+
+export interface PackedFacts {
+  /** Before compression. */
+  readonly recordBytes: number;
+  /** The block's share of the segment and its index. */
+  readonly diskBytes: number;
+}
+
+/** A packed block may span weeks, so it counts only with the part of its positions that lies above `floor`. */
+export function diskBytesOf({ length, packed, firstPosition, lastPosition }: BlockEntry, floor = 0): number {
+  if (lastPosition <= floor) return 0;
+  if (packed === undefined) return length + ROW_BYTES;
+  return packed.diskBytes * Math.min(1, (lastPosition - floor) / (lastPosition - firstPosition + 1));
 }
 
 /** Writes a number of up to 53 bits, 7 bits a byte, lowest first; gives the end. */

@@ -4,7 +4,7 @@
  */
 import { type Disk, type DiskFile, type Pace, readFully, unlessMissing } from "../../../common/disk.js";
 import { lowerBound } from "../../../common/search.js";
-import type { BlockEntry } from "./block.js";
+import { type BlockEntry, ROW_BYTES } from "./block.js";
 import { corrupt } from "./segment-format.js";
 import type { SegmentIndex, TopicSummary } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";
@@ -13,7 +13,6 @@ import {
   decodeSidecarHeader,
   GROUP_BYTES,
   isSoundSidecar,
-  ROW_BYTES,
   rowsOffset,
   SIDECAR_HEADER_BYTES,
   type SidecarHeader,
@@ -30,6 +29,7 @@ interface Topic extends TopicSummary {
 }
 
 export class SealedIndex implements SegmentIndex {
+  readonly isPacked = false;
   readonly header: SidecarHeader;
   readonly #file: DiskFile;
   readonly #reads: SharedReads;

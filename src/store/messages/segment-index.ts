@@ -15,10 +15,13 @@ export interface TopicSummary {
   /** Newest timestamp of the topic's first block in the segment. */
   readonly firstTimestampMs: number;
   readonly newestTimestampMs: number;
+  /** Only in a packed segment: the sum of `diskBytesOf`. Those of all topics add up to the segment and its index. */
+  readonly diskBytes?: number;
 }
 
 export interface SegmentIndex {
   topicIds(): Iterable<number>;
+  readonly isPacked: boolean;
   readonly topicCount: number;
   readonly blockCount: number;
   summary(topicId: number): TopicSummary | undefined;
@@ -63,6 +66,7 @@ class Column {
 }
 
 export class GrowingIndex implements SegmentIndex {
+  isPacked = false;
   /** By topic, its place among the topics' rows: first block, last block, messages, bytes. */
   readonly #places = new Map<number, number>();
   readonly #topics = new Column();

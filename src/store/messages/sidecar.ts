@@ -13,13 +13,12 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import { TurnCounter } from "../../../common/turn-counter.js";
-import type { BlockEntry } from "./block.js";
+import { type BlockEntry, ROW_BYTES } from "./block.js";
 import type { GrowingIndex } from "./segment-index.js";
 
 export const SIDECAR_HEADER_BYTES = 56;
 export const TOPIC_BYTES = 48;
 export const GROUP_BYTES = 8;
-export const ROW_BYTES = 40;
 const MAGIC = 0x5849_474a; // "JGIX"
 const VERSION = 1;
 /** Rows written before other work gets a turn: a few milliseconds. */

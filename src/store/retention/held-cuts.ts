@@ -2,8 +2,8 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
 import type { HeldTable, RetentionPolicy } from "../message-store.js";
+import { diskBytesOf } from "../messages/block.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
-import { ROW_BYTES } from "../messages/sidecar.js";
 import { visitTopics } from "./segment-usage.js";
 
 /** A span is one segment, or several where the table would else be too large. */
@@ -83,10 +83,10 @@ async function measure(
           (id, blocks) => {
             const row = rows.get(id) ?? 0;
             const { above = 0, through = 0 } = ranges[row] ?? {};
-            for (const { lastPosition, length } of blocks) {
-              if (lastPosition <= above || lastPosition > through) continue;
-              bytes[row * spans + span] = (bytes[row * spans + span] ?? 0) + length + ROW_BYTES;
-              counted += length + ROW_BYTES;
+            for (const block of blocks) {
+              const held = Math.max(0, diskBytesOf(block, above) - diskBytesOf(block, through));
+              bytes[row * spans + span] = (bytes[row * spans + span] ?? 0) + held;
+              counted += held;
             }
           },
         ),

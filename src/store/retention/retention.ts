@@ -7,8 +7,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
 import { levelFor } from "../../limits/limits.js";
 import type { EarlyRemoval, HoldAbove, RetentionOutcome, RetentionPolicy } from "../message-store.js";
+import { diskBytesOf } from "../messages/block.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
-import { ROW_BYTES } from "../messages/sidecar.js";
 import type { TopicState, TopicTable } from "../messages/topic-table.js";
 import { cutsOfHeld, type HeldExcess } from "./held-cuts.js";
 import { isWasteful } from "./rewrite-choice.js";
@@ -121,7 +121,7 @@ export class RetentionRound implements RetentionOutcome {
     return drops;
   }
 
-  /** A piece goes when it is wholly too old, or when the topic still reaches its byte limit without it. */
+  /** A portion goes when it is wholly too old, or when the topic still reaches its byte limit without it. */
   async #applyTopicLimits(forget: (topicId: number) => void): Promise<void> {
     const { table, usage } = this.#segments;
     const past: TopicState[] = [];
@@ -139,12 +139,12 @@ export class RetentionRound implements RetentionOutcome {
       const isDue = state.messages > 0 && (state.firstTimestampMs < cutoffMs || state.bytes > bytes);
       if (isDue) past.push(state);
     }
-    await this.plan.advance(past, (piece, { state, bytes }) => {
+    await this.plan.advance(past, (portion, { state, bytes }) => {
       // Asked again instead of kept: a round may cover every topic, and must fit into the heap.
       const limits = this.#policy.topic(state.ref.id);
       if (limits === null) return false;
       const cutoffMs = this.#policy.nowMs - limits.ageMs;
-      return piece.newestTimestampMs < cutoffMs || state.bytes - bytes - piece.bytes >= limits.bytes;
+      return portion.newestTimestampMs < cutoffMs || state.bytes - bytes - portion.bytes >= limits.bytes;
     });
     // A later `advance` replaces a topic's trim, and leaves this one as it is.
     this.#due = new Map(this.plan.trims);
@@ -160,17 +160,17 @@ export class RetentionRound implements RetentionOutcome {
         visitTopics(index, isProtected, (id, blocks) => {
           const state = table.get(id);
           if (state === undefined) return;
-          const live = blocks.filter(({ lastPosition }) => lastPosition > this.plan.floorOf(state));
-          sizes.set(state, (sizes.get(state) ?? 0) + sum(live.map(({ length }) => length + ROW_BYTES)));
+          const floor = this.plan.floorOf(state);
+          sizes.set(state, (sizes.get(state) ?? 0) + sum(blocks.map((block) => diskBytesOf(block, floor))));
         }),
       );
     }
     const level = levelFor(sizes.values(), sum(sizes.values()) * share);
     const largest = [...sizes].filter(([, size]) => size > level).map(([state]) => state);
-    await this.plan.advance(largest, ({ length }, { state }) => {
+    await this.plan.advance(largest, ({ diskBytes }, { state }) => {
       const size = sizes.get(state) ?? 0;
-      if (length === undefined || size <= level) return false;
-      sizes.set(state, size - length - ROW_BYTES);
+      if (diskBytes === undefined || size <= level) return false;
+      sizes.set(state, size - diskBytes);
       return true;
     });
   }

@@ -3,11 +3,11 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
 import type { HeldBytes } from "../message-store.js";
-import { type BlockEntry, GROUP_HEADER_BYTES } from "../messages/block.js";
+import { type BlockEntry, diskBytesOf, GROUP_HEADER_BYTES, ROW_BYTES } from "../messages/block.js";
 import { diskBytes, type Segment, type SegmentCatalog } from "../messages/segment-catalog.js";
 import { SEGMENT_HEADER_BYTES } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
-import { GROUP_BYTES, ROW_BYTES, SIDECAR_HEADER_BYTES, TOPIC_BYTES } from "../messages/sidecar.js";
+import { GROUP_BYTES, SIDECAR_HEADER_BYTES, TOPIC_BYTES } from "../messages/sidecar.js";
 import type { TopicState, TopicTable } from "../messages/topic-table.js";
 
 /** With this many topics to look into, a segment's rows are read at once instead of topic by topic. */
@@ -103,6 +103,7 @@ export class SegmentUsage {
     return this.#catalog.use(segment, async ({ index }) => {
       const { lastPosition, kind } = segment;
       const total = diskBytes(segment);
+      if (index.isPacked) return this.#measurePacked(index, total, floorOf);
       const indexed = kind === "sealed" ? 1 : 0;
       const headerBytes = (groups: number): number =>
         SEGMENT_HEADER_BYTES +
@@ -136,5 +137,33 @@ export class SegmentUsage {
       const ofProtected = Math.floor(live * (sums.protected / ofBlocks));
       return { total, ordinary: live - ofProtected, protected: ofProtected, deleted };
     });
+  }
+
+  /** Reads only the rows of topics whose floors lie within the segment. */
+  async #measurePacked(
+    index: SegmentIndex,
+    total: number,
+    floorOf: (state: TopicState) => number,
+  ): Promise<Usage> {
+    const sums = { ordinary: 0, protected: 0, deleted: 0 };
+    const add = (state: TopicState, bytes: number): void => {
+      sums[state.isProtected ? "protected" : "ordinary"] += bytes;
+    };
+    const isCut = (id: number): boolean => {
+      const state = this.#table.get(id);
+      const { diskBytes = 0, firstPosition = 0, lastPosition = 0 } = index.summary(id) ?? {};
+      if (state === undefined) sums.deleted += diskBytes;
+      else if (floorOf(state) < firstPosition) add(state, diskBytes);
+      else return floorOf(state) < lastPosition;
+      return false;
+    };
+    await visitTopics(index, isCut, (id, blocks) => {
+      const state = this.#table.get(id);
+      if (state !== undefined) for (const block of blocks) add(state, diskBytesOf(block, floorOf(state)));
+    });
+    // Rounded up, because a segment without live bytes counts as empty.
+    const ofProtected = Math.min(total, Math.ceil(sums.protected));
+    const ordinary = Math.min(total - ofProtected, Math.ceil(sums.ordinary));
+    return { total, ordinary, protected: ofProtected, deleted: Math.floor(sums.deleted) };
   }
 }

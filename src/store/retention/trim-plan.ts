@@ -1,8 +1,9 @@
-/** New floors for topics, always at the end of a block. A plan changes nothing until the store applies it. */
+/** New floors for topics. A plan changes nothing until the store applies it. */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
-import { partAbove } from "../messages/block-reader.js";
+import { type BlockEntry, diskBytesOf } from "../messages/block.js";
+import { messagesAbove, partAbove } from "../messages/block-reader.js";
 import type { Segment, SegmentCatalog, SegmentHandle } from "../messages/segment-catalog.js";
 import type { TopicState } from "../messages/topic-table.js";
 import { PRELOAD_TOPICS_MIN, type SegmentUsage, type Usage } from "./segment-usage.js";
@@ -19,18 +20,18 @@ export interface TopicTrim {
   firstTimestampMs: number;
 }
 
-/** One block, or all of a topic's blocks in a segment. */
-export interface Piece {
+/** One message, one block, or all of a topic's blocks in a segment. */
+export interface Portion {
   readonly messages: number;
   readonly bytes: number;
   readonly lastPosition: number;
   readonly newestTimestampMs: number;
-  /** Bytes on disk; only a block has it. */
-  readonly length?: number;
+  /** Only a message and a block have it. */
+  readonly diskBytes?: number | undefined;
 }
 
-/** Decides on a topic's oldest piece. After a no for all blocks of a segment, it is asked block by block. */
-export type Goes = (piece: Piece, trim: TopicTrim) => boolean;
+/** Decides on a topic's oldest portion. After a no for all blocks of a segment, it is asked block by block. */
+export type Goes = (portion: Portion, trim: TopicTrim) => boolean;
 
 export class TrimPlan {
   /** Also has topics that lose nothing, to refresh the position and time of their oldest block. */
@@ -69,8 +70,11 @@ export class TrimPlan {
     return usages;
   }
 
-  /** Raises each topic's floor while `goes` says so. Opens only the segments with these topics' oldest messages. */
-  async advance(states: Iterable<TopicState>, goes: Goes): Promise<void> {
+  /**
+   * Raises each topic's floor while `goes` says so. Opens only the segments with these topics' oldest messages. With `isExact`, and
+   * in a packed segment, the block that stays is read, and `goes` is asked message by message.
+   */
+  async advance(states: Iterable<TopicState>, goes: Goes, isExact = false): Promise<void> {
     const pending = new Set<TopicTrim>();
     for (const state of states) {
       if (this.#turns.isDue()) await nextTurn();
@@ -96,7 +100,7 @@ export class TrimPlan {
         for (const trim of here) {
           if (this.#turns.isDue()) await nextTurn();
           const { floor } = trim;
-          if (await takeBlocks(handle, trim, goes)) pending.delete(trim);
+          if (await takeBlocks(handle, trim, goes, isExact || handle.index.isPacked)) pending.delete(trim);
           if (trim.floor > floor) this.#touched.add(segment.number);
         }
         handle.index.unload();
@@ -110,30 +114,61 @@ function mayHaveAbove(segment: Segment, { state, floor }: TopicTrim): boolean {
 }
 
 /** Takes a topic's oldest blocks in a segment while `goes` says so. True when one stays, which is then noted as the oldest. */
-async function takeBlocks(handle: SegmentHandle, trim: TopicTrim, goes: Goes): Promise<boolean> {
+async function takeBlocks(
+  handle: SegmentHandle,
+  trim: TopicTrim,
+  goes: Goes,
+  isExact: boolean,
+): Promise<boolean> {
   const { id } = trim.state.ref;
   const summary = handle.index.summary(id);
   if (summary === undefined || summary.lastPosition <= trim.floor) return false;
   // The summary suffices when all of the topic's blocks here are untrimmed and all are to go.
-  if (summary.firstPosition > trim.floor && goes(summary, trim)) {
+  if (summary.firstPosition > trim.floor && goes({ ...summary, diskBytes: undefined }, trim)) {
     take(trim, summary);
     return false;
   }
   for (const block of await handle.index.blocks(id, trim.floor, Number.POSITIVE_INFINITY)) {
-    const piece = await partAbove(handle, block, trim.floor);
-    if (goes(piece, trim)) {
-      take(trim, piece);
+    const whole = {
+      ...(await partAbove(handle, block, trim.floor)),
+      diskBytes: diskBytesOf(block, trim.floor),
+    };
+    if (goes(whole, trim)) {
+      take(trim, whole);
       continue;
     }
-    trim.firstPosition = piece.firstPosition;
-    trim.firstTimestampMs = piece.newestTimestampMs;
+    const oldest = isExact && whole.messages > 1 ? await takeMessages(handle, block, trim, goes) : whole;
+    if (oldest === null) continue;
+    trim.firstPosition = oldest.firstPosition;
+    trim.firstTimestampMs = oldest.newestTimestampMs;
     return true;
   }
   return false;
 }
 
-function take(trim: TopicTrim, piece: Piece): void {
-  trim.floor = piece.lastPosition;
-  trim.messages += piece.messages;
-  trim.bytes += piece.bytes;
+/** Gives the first message of the block that stays. */
+async function takeMessages(
+  handle: SegmentHandle,
+  block: BlockEntry,
+  trim: TopicTrim,
+  goes: Goes,
+): Promise<Pick<BlockEntry, "firstPosition" | "newestTimestampMs"> | null> {
+  for (const { position, payload, timestampMs } of await messagesAbove(handle, block, trim.floor)) {
+    const one: Portion = {
+      messages: 1,
+      bytes: payload.length,
+      lastPosition: position,
+      newestTimestampMs: timestampMs,
+      diskBytes: diskBytesOf(block, trim.floor) - diskBytesOf(block, position),
+    };
+    if (!goes(one, trim)) return { firstPosition: position, newestTimestampMs: timestampMs };
+    take(trim, one);
+  }
+  return null;
+}
+
+function take(trim: TopicTrim, portion: Portion): void {
+  trim.floor = portion.lastPosition;
+  trim.messages += portion.messages;
+  trim.bytes += portion.bytes;
 }

@@ -4,9 +4,10 @@
  */
 import { crc32 } from "node:zlib";
 import { FatalError } from "../../../src/errors.js";
+import { ROW_BYTES } from "../../../src/store/messages/block.js";
 import { SealedIndex } from "../../../src/store/messages/sealed-index.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";
-import { encodeSidecar, ROW_BYTES, SIDECAR_HEADER_BYTES } from "../../../src/store/messages/sidecar.js";
+import { encodeSidecar, SIDECAR_HEADER_BYTES } from "../../../src/store/messages/sidecar.js";
 import { decodeTrims, encodeTrims } from "../../../src/store/messages/trims.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { must, type Target } from "../target.js";
