@@ -25,7 +25,9 @@ const FILES: readonly (readonly [from: string, to: string])[] = [
   // These three import each other by relative paths, so they lie as in the repository.
   [join(built, "clients", "dashboard", "src"), "assets/clients/dashboard/src"],
   [join(built, "clients", "chat"), "assets/clients/chat"],
-  [join(built, "common", "format.js"), "assets/common/format.js"],
+  ...["changing-fields.js", "fields.js", "format.js", "raster.js"].map(
+    (file) => [join(built, "common", file), `assets/common/${file}`] as const,
+  ),
   [join(built, "clients", "js", "src"), "assets/js/src"],
   [packaged("preact", "dist", "preact.mjs"), "assets/preact/dist/preact.mjs"],
   [packaged("preact", "hooks", "dist", "hooks.mjs"), "assets/preact/hooks/dist/hooks.mjs"],

@@ -1,6 +1,6 @@
 /** Payloads as people read them. Pure. */
+import { isJson, JSON_TOKEN } from "../../../common/fields.js";
 
-export const JSON_TOKEN = /"(?:[^"\\]|\\.)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g;
 const DEPTH_MAX = 20;
 const HEX_ROW_BYTES = 8;
 
@@ -11,15 +11,6 @@ export function textOf(bytes: Uint8Array): string | null {
     return /[^\P{Cc}\t\n\r]/u.test(text) ? null : text;
   } catch {
     return null;
-  }
-}
-
-export function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
   }
 }
 

@@ -3,13 +3,6 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { differenceOf, stepOf } from "../../../clients/dashboard/src/topic/diff.js";
 import { Feed } from "../../../clients/dashboard/src/topic/feed.js";
-import {
-  fieldsOf,
-  firstChoice,
-  numberOf,
-  numericFieldsOf,
-  WHOLE,
-} from "../../../clients/dashboard/src/topic/fields.js";
 import { overlaps, topicWithin } from "../../../clients/dashboard/src/topic/filters.js";
 import {
   olderPage,
@@ -19,6 +12,7 @@ import {
 } from "../../../clients/dashboard/src/topic/pages.js";
 import { Series } from "../../../clients/dashboard/src/topic/series.js";
 import { lineOf } from "../../../clients/dashboard/src/topic/stored.js";
+import { fieldsOf, firstChoice, numberOf, numericFieldsOf, WHOLE } from "../../../common/fields.js";
 
 describe("the fields of a payload", () => {
   it("have paths, and every digit as published", () => {

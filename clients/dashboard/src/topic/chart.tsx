@@ -2,10 +2,10 @@
 import type { Topic } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { firstChoice, numericFieldsOf, WHOLE } from "../../../../common/fields.js";
 import { formatNumber } from "../../../../common/format.js";
 import { usePolled } from "../use-polled.js";
 import { replaceHash } from "../view.js";
-import { firstChoice, numericFieldsOf, WHOLE } from "./fields.js";
 import { cut } from "./message.js";
 import { Plot } from "./plot.js";
 import { inTurn, LOOK_EVERY_MS, pagesOf, type Sight } from "./requests.js";

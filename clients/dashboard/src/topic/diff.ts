@@ -1,5 +1,5 @@
 /** What changed from one payload to the next: by field for JSON, else by line. Pure. */
-import { ANALYSED_CHARACTERS_MAX, fieldsOf } from "./fields.js";
+import { ANALYSED_CHARACTERS_MAX, fieldsOf } from "../../../../common/fields.js";
 
 /** The comparison of lines fills a table. Beyond this size, the whole part that differs counts as replaced. */
 const CELLS_MAX = 250_000;

@@ -2,11 +2,13 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.js";
+import { rasterOf } from "../../../../common/raster.js";
 import { copy } from "../commands.js";
 import { useRunAction } from "../notice.js";
 import { PAYLOAD_FORMS, type PayloadForm, shownPayload } from "../payload.js";
 import { formatClock, formatTime } from "../time-of-day.js";
 import type { Stored } from "./pages.js";
+import { Picture } from "./picture.js";
 import { bytesOf, propertiesOf } from "./stored.js";
 
 /** Characters, at first and on request. Laying out a whole megabyte would freeze the page; it can be saved instead. */
@@ -56,7 +58,9 @@ export function FormChoice({ form, onChoose }: FormChoiceProps): VNode {
 function save({ offset }: Stored, bytes: Uint8Array<ArrayBuffer>): void {
   // With its own media type, a payload of HTML could be opened as a page of this origin.
   const href = URL.createObjectURL(new Blob([bytes], { type: "application/octet-stream" }));
-  Object.assign(document.createElement("a"), { href, download: `message-${offset}` }).click();
+  const raster = rasterOf(bytes);
+  const download = `message-${offset}${raster?.base64At === null ? `.${raster.format}` : ""}`;
+  Object.assign(document.createElement("a"), { href, download }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
@@ -65,17 +69,27 @@ export function Payload({ message, form }: { readonly message: Stored; readonly 
   const runAction = useRunAction();
   const [lengthMax, setLengthMax] = useState<number>(SHOWN.first);
   const bytes = useMemo(() => bytesOf(message), [message]);
-  const { kind, text, isCut } = useMemo(() => shownPayload(bytes, form, lengthMax), [bytes, form, lengthMax]);
+  const shown = useMemo(() => shownPayload(bytes, form, lengthMax), [bytes, form, lengthMax]);
+  const raster = useMemo(() => (form === "formatted" ? rasterOf(bytes) : null), [bytes, form]);
+  const { kind, text } = shown;
+  const isCut = shown.isCut && raster === null;
   const { payload, offset, id } = message;
   const isShort = kind !== "hex" && text.length <= 24 && !text.includes("\n");
+  const written = (
+    <pre class={isShort ? "short" : kind} tabIndex={isShort ? undefined : 0}>
+      {text}
+    </pre>
+  );
   return (
     <div class="payload">
       {bytes.length === 0 ? (
         <p class="hint">The payload is empty.</p>
+      ) : raster === null ? (
+        written
       ) : (
-        <pre class={isShort ? "short" : kind} tabIndex={isShort ? undefined : 0}>
-          {text}
-        </pre>
+        <Picture message={message} raster={raster}>
+          {written}
+        </Picture>
       )}
       <Properties message={message} />
       <div class="about">
@@ -92,7 +106,7 @@ export function Payload({ message, form }: { readonly message: Stored; readonly 
             Copy
           </button>
         )}
-        {(isCut || payload === undefined) && (
+        {(shown.isCut || payload === undefined) && (
           <button type="button" onClick={() => save(message, bytes)}>
             Save
           </button>

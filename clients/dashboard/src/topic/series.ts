@@ -1,5 +1,5 @@
 /** The points of a chart: one field of a topic's stored messages, and then of its new ones. It has no I/O of its own. */
-import { numberOf, numericFieldsOf } from "./fields.js";
+import { numberOf, numericFieldsOf } from "../../../../common/fields.js";
 import { countWithin, newestPage, type Page, positionOf, type ReadPage } from "./pages.js";
 
 /** By their names in the address. "" stands for the newest messages, however old they are. */

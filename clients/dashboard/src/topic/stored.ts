@@ -1,4 +1,5 @@
 /** A stored message as people read it. Pure. */
+import { nameOfRaster, rasterOf } from "../../../../common/raster.js";
 import { hexOf, type PayloadForm, textOf } from "../payload.js";
 import type { Stored } from "./pages.js";
 
@@ -21,6 +22,8 @@ export const clearsRetained = ({ retain, payload }: Stored): boolean => retain =
 
 /** The payload's beginning on one line. */
 export function lineOf(bytes: Uint8Array, form: PayloadForm): string {
+  const raster = form === "formatted" ? rasterOf(bytes) : null;
+  if (raster !== null) return nameOfRaster(raster.format);
   // As a stream, the decoder leaves out a character that was cut in half.
   const start = new TextDecoder().decode(bytes.subarray(0, LINE_CHARACTERS), {
     stream: bytes.length > LINE_CHARACTERS,

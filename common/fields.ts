@@ -1,5 +1,6 @@
 /** The fields of a JSON payload by their paths, and the numbers among them. Pure. */
-import { isJson, JSON_TOKEN } from "../payload.js";
+
+export const JSON_TOKEN = /"(?:[^"\\]|\\.)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g;
 
 /** A longer payload is neither compared nor charted, because that would hold up the page at each message. */
 export const ANALYSED_CHARACTERS_MAX = 256 * 1024;
@@ -15,6 +16,15 @@ const STATES: ReadonlyMap<string, number> = new Map([
   ...["true", "on", "open", "online"].map((word) => [word, 1] as const),
   ...["false", "off", "closed", "offline"].map((word) => [word, 0] as const),
 ]);
+
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 /** An object or array that is being read. */
 interface Parent {
@@ -36,11 +46,14 @@ function pathIn(parent: Parent | undefined): string {
  * The values of a JSON object or array by path (`power.phases[0]`), each as it was written: parsing would round numbers
  * above 2^53. `null` for any other text, and for one that is too large.
  */
-export function fieldsOf(text: string): ReadonlyMap<string, string> | null {
+export function fieldsOf(
+  text: string,
+  pathCharactersMax: number = PATH_CHARACTERS_MAX,
+): ReadonlyMap<string, string> | null {
   if (text.length > ANALYSED_CHARACTERS_MAX || !/^\s*[{[]/.test(text) || !isJson(text)) return null;
   const fields = new Map<string, string>();
   const parents: Parent[] = [];
-  let room = PATH_CHARACTERS_MAX;
+  let room = pathCharactersMax;
   for (const token of text.match(JSON_TOKEN) ?? []) {
     const parent = parents.at(-1);
     if (token === ":") continue;

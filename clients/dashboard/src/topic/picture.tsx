@@ -1,0 +1,37 @@
+/** Shows a payload that is a raster image. */
+import type { VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import { nameOfRaster, type Raster } from "../../../../common/raster.js";
+import type { Stored } from "./pages.js";
+import { bytesOf } from "./stored.js";
+
+function base64Of(message: Stored, { base64At }: Raster): string {
+  if (base64At !== null) return message.payload?.slice(base64At) ?? "";
+  // The node sends an image as text if its bytes happen to be UTF-8.
+  return (
+    message.payloadBase64 ?? btoa(Array.from(bytesOf(message), (byte) => String.fromCharCode(byte)).join(""))
+  );
+}
+
+interface PictureProps {
+  readonly message: Stored;
+  readonly raster: Raster;
+  /** Shown instead if the browser cannot decode the image. */
+  readonly children: VNode;
+}
+
+export function Picture({ message, raster, children }: PictureProps): VNode {
+  const [brokenId, setBrokenId] = useState("");
+  const source = useMemo(
+    () => `data:image/${raster.format};base64,${base64Of(message, raster)}`,
+    [message, raster],
+  );
+  const name = nameOfRaster(raster.format);
+  if (brokenId !== message.id) return <img src={source} alt={name} onError={() => setBrokenId(message.id)} />;
+  return (
+    <>
+      <p class="hint">The browser cannot read this {name}.</p>
+      {children}
+    </>
+  );
+}
