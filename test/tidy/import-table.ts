@@ -432,6 +432,16 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
 
   // Outside programs: they see the node as users do, over the network.
-  { files: "clients/", may: ["common/format.ts", "node:", "npm:"] },
+  {
+    files: "clients/",
+    may: [
+      "common/changing-fields.ts",
+      "common/fields.ts",
+      "common/format.ts",
+      "common/raster.ts",
+      "node:",
+      "npm:",
+    ],
+  },
   { files: "load/", may: ["node:", "npm:"] },
 ];
