@@ -4,7 +4,7 @@
  */
 import type { Login } from "./access/model.js";
 import type { AccessRules } from "./access/rules.js";
-import type { Command, Retention } from "./commands/command.js";
+import type { Command, Retention, RetentionChange, RetentionRule } from "./commands/command.js";
 import type { DelayedView } from "./state-machine/delays/delay-view.js";
 import type { CommandResult, Effect, StoredMessage, TopicRef } from "./state-machine/effects.js";
 import type { Session } from "./state-machine/sessions/session-view.js";
@@ -15,7 +15,7 @@ import type { SubscribeRequest, Subscription } from "./topics/subscriber.js";
 /** A topic as GET /topics shows it. */
 export interface TopicView extends TopicRef {
   readonly createdAtMs: number;
-  /** The topic's own settings; missing fields are the node's defaults. */
+  /** The topic's own settings; `RetentionControl.of` gives those in force. */
   readonly retention: Retention;
   /** Messages and payload bytes that are kept now. An edge does not know them, and says 0. */
   readonly messages: number;
@@ -224,6 +224,67 @@ export interface Broker {
   arrivalMs(): number;
 }
 
+/** The retention in force for a topic, which need not exist. */
+export interface TopicRetention {
+  /** Infinity means forever. */
+  readonly ageMs: number;
+  readonly ageFrom: "topic" | "rule" | "node";
+  /** The topic's own limit on its payload bytes. */
+  readonly bytes: number | undefined;
+  /** From the rule, unless the topic has a retention of its own. */
+  readonly last: number | undefined;
+  /** The most specific rule that matches. If it has bytes, the topic counts against them instead of `nodeBytes`. */
+  readonly rule: RetentionRule | undefined;
+  /** The other rules that match and have no effect, the most specific first. */
+  readonly overridden: readonly RetentionRule[];
+  /** `--retention-bytes` of this member. */
+  readonly nodeBytes: number;
+  readonly isRefusing: boolean;
+}
+
+/**
+ * "filling": at the rate so far, the budget will be full before the age is reached. "cut_short": in the last hour, the budget or the
+ * node's limit removed messages that the rule asks to keep.
+ */
+export const RULE_STATES = ["ok", "filling", "cut_short", "refusing"] as const;
+
+/** A rule with what it keeps on this member. */
+export interface RuleView {
+  readonly rule: RetentionRule;
+  readonly state: (typeof RULE_STATES)[number];
+  /** Those with messages. */
+  readonly topics: number;
+  readonly messages: number;
+  /** On disk. */
+  readonly usedBytes: number;
+  /** The age of its oldest message; `null` without one. */
+  readonly reachMs: number | null;
+  /** How far back a full budget would reach at the rate so far; `null` without a budget or a message. */
+  readonly budgetReachMs: number | null;
+}
+
+/** What a change of a rule does on this member. */
+export interface RetentionPreview {
+  /** The rule that is replaced or removed. */
+  readonly previous: RetentionRule | undefined;
+  /** The present topics for which the rule will hold, or held until its removal. */
+  readonly topics: number;
+  /** Beyond what is due anyway, in any topic. `bytes` are of payloads. Messages that a session or a consumer needs go later. */
+  readonly removes: { readonly topics: number; readonly messages: number; readonly bytes: number };
+  /** Whole sentences, each with its remedy. */
+  readonly warnings: readonly string[];
+}
+
+export interface RetentionControl {
+  /** `--retention-age` and `--retention-bytes` of this member. */
+  readonly defaults: { readonly ageMs: number; readonly bytes: number };
+  of(topic: string): TopicRetention;
+  /** In the order of their filters. */
+  rules(): Promise<readonly RuleView[]>;
+  /** Changes nothing. Rejects with the `JangadaError` with which the command would fail. */
+  preview(change: RetentionChange): Promise<RetentionPreview>;
+}
+
 /** Lists, figures and status. Changes by operators are commands, and go through `Broker.submit`. */
 export interface Management {
   /** Topics whose name starts with `prefix`, ordered by name, after the name `after`, `limit` at most. */
@@ -237,6 +298,8 @@ export interface Management {
   sessions(after: number, limit: number): readonly Session[];
   /** The delayed publishes that wait, of one topic or of all, in no particular order. They may be walked over several turns. */
   delayed(topic: string | null): Iterable<DelayedView>;
+  /** Throws at an edge or a worker, which has to pass such requests on to its member. */
+  retention(): RetentionControl;
   status(): NodeStatus;
   /** Walks all topics. */
   figures(): NodeFigures;

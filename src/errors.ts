@@ -40,6 +40,9 @@ export const ERROR_CODES = {
   job_not_found:
     "the consumer has no failing job and no dead letter with that id; `jangada consumer failing` and `jangada consumer dead` list them",
   too_many_consumers: "the limit of consumers is reached; remove some with `jangada consumer rm`",
+  rule_not_found: "no retention rule has exactly this filter; `jangada retention ls` lists them",
+  too_many_rules:
+    "the limit of retention rules is reached; remove some, or replace many by one with a wildcard",
   retained_not_found: "the topic has no retained message",
   delayed_not_found:
     "no delayed message waits under that topic and key: it was published or cancelled; GET /delayed lists them",
@@ -57,6 +60,8 @@ export const ERROR_CODES = {
   retained_full: "the limit of retained messages is reached; delete some by retaining an empty payload",
   delayed_full:
     "the quota of delayed messages is reached; wait until some are due, or cancel some with DELETE /delayed",
+  retention_full:
+    "the budget of the topic's retention rule is full, and the rule refuses new messages; `jangada retention why TOPIC` names it: raise its bytes, or delete some of its topics",
   idempotency_conflict: "this Idempotency-Key was used with another request; use a new key",
   unsupported_media_type: "this route does not take that content type",
   not_acceptable: "this route cannot answer in the type that Accept asks for",

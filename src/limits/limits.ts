@@ -447,6 +447,8 @@ export const limits = Object.freeze({
   retentionAgeMs: 24 * HOUR_MS,
   retentionBytes: 1024 * MIB,
   retentionPeriodMs: 10_000,
+  /** Decides results, so it changes only with a behaviour. */
+  retentionRulesMax: 1_000,
 
   /** Bytes that lagging kept sessions may keep from retention, beyond `retentionBytes`. */
   sessionBacklogBytes: 1024 * MIB,

@@ -1,5 +1,6 @@
 /** The shapes of GET /overview. They check the answers of peers, and describe the route in /openapi.json. */
 import * as z from "zod";
+import { RULE_STATES } from "../broker.js";
 
 export const rates = z
   .object({ messagesIn: z.number(), bytesIn: z.number(), messagesOut: z.number(), bytesOut: z.number() })
@@ -66,6 +67,20 @@ const consumerRow = z.object({
   dead: z.number().describe("Dead letters that have not been redriven."),
 });
 
+const ruleRow = z.object({
+  filter: z.string(),
+  ageMs: z.number().nullable().describe("Null for no limit, as in `bytes` and `last`."),
+  bytes: z.number().nullable(),
+  last: z.number().nullable(),
+  whenFull: z.string().describe("drop or refuse."),
+  state: z.string().describe(`One of ${RULE_STATES.join(", ")}.`),
+  topics: z.number(),
+  messages: z.number(),
+  usedBytes: z.number().describe("On this node's disk."),
+  reachMs: z.number().nullable().describe("The age of the oldest message; null without one."),
+  budgetReachMs: z.number().nullable().describe("How far back a full budget would reach at the rate so far."),
+});
+
 const overview = z.object({
   nodeId: z.string(),
   at: z.number(),
@@ -96,6 +111,12 @@ const overview = z.object({
     .describe(
       "Those that are not active or have dead letters first, then by lag. An older release leaves the field out.",
     ),
+  retention: z
+    .array(ruleRow)
+    .optional()
+    .describe(
+      "The rules whose filters the user may read, those in trouble first. An older release leaves the field out.",
+    ),
   topics: z.array(z.object({ name: z.string(), rates: rates.pick({ messagesIn: true, bytesIn: true }) })),
 });
 
@@ -122,6 +143,7 @@ export type Lag = z.infer<typeof lag>;
 export type ClientName = z.infer<typeof clientName>;
 export type ClientRow = z.infer<typeof clientRow>;
 export type ConsumerRow = z.infer<typeof consumerRow>;
+export type RuleRow = z.infer<typeof ruleRow>;
 export type Problem = z.infer<typeof problem>;
 export type Point = z.infer<typeof point>;
 export type NodeReport = z.infer<typeof nodeReport>;

@@ -12,6 +12,7 @@ import type {
   Readiness,
   RetainedPage,
   RetainedQuery,
+  RetentionControl,
   SessionListener,
   TopicView,
 } from "../broker.js";
@@ -21,7 +22,7 @@ import {
   type DelayCommand,
   type OpenSessionCommand,
 } from "../commands/command.js";
-import { JangadaError, PAUSED } from "../errors.js";
+import { assertInvariant, JangadaError, PAUSED } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { StallWatch } from "../runtime/stall-watch.js";
 import { REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
@@ -66,6 +67,8 @@ export interface LocalBrokerOptions {
   /** See `DiskPressure.isPaused`. */
   readonly isPaused?: () => boolean;
   readonly readiness: () => Readiness;
+  /** Only a member has it. */
+  readonly retention?: (() => RetentionControl) | undefined;
   readonly status: () => NodeStatus;
   readonly nowMs: () => number;
   /** This node's wall clock; `nowMs` is the log's time. */
@@ -92,6 +95,8 @@ export class LocalBroker implements Broker, Management {
   submit(command: Command, done: Done, login?: Login): void {
     const { machine } = this.#options.replica;
     if (this.#wouldExceedTopics(command)) done({ kind: "failed", code: "too_many_topics" });
+    // The machine checks again. This check keeps a refused flood out of the log.
+    else if (machine.exceedsBudget(command)) done({ kind: "failed", code: "retention_full" });
     // An older member could not read the entry.
     else if (!machine.supports(command)) done({ kind: "failed", code: "upgrade_pending" });
     else if (this.#mayBeGivenUp(command, login)) done({ kind: "failed", code: "not_ready", detail: STALLED });
@@ -283,6 +288,12 @@ export class LocalBroker implements Broker, Management {
 
   readiness(): Readiness {
     return this.#options.readiness();
+  }
+
+  retention(): RetentionControl {
+    const { retention } = this.#options;
+    assertInvariant(retention !== undefined, "only a member is asked about retention");
+    return retention();
   }
 
   status(): NodeStatus {

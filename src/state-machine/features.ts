@@ -7,6 +7,7 @@ import { CONSUMERS } from "./consumers/rules/feature.js";
 import { DELAYS } from "./delays/rules/feature.js";
 import type { CommandRules, Feature, StoredName } from "./feature.js";
 import { PRESENCE } from "./presence/rules/feature.js";
+import { RETENTION } from "./retention/rules/feature.js";
 import { SESSIONS } from "./sessions/rules/feature.js";
 import { SHARES } from "./shares/rules/feature.js";
 import type { State } from "./state.js";
@@ -15,7 +16,7 @@ import type { PublishCommand } from "./topics/commands.js";
 import { TOPICS } from "./topics/rules/feature.js";
 
 /** Features are written, loaded and run in this order, which decides results. A new one goes last. */
-const TABLE = [STREAM, TOPICS, SESSIONS, SHARES, ACCESS, DELAYS, CONSUMERS, PRESENCE] as const;
+const TABLE = [STREAM, TOPICS, SESSIONS, SHARES, ACCESS, DELAYS, CONSUMERS, PRESENCE, RETENTION] as const;
 
 type Listed = (typeof TABLE)[number];
 type KindsOf<One> = One extends { readonly commands: infer Commands } ? keyof Commands : never;

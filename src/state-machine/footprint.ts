@@ -37,6 +37,8 @@ export const COSTS = Object.freeze({
   sharedHeld: 100,
   sharedWaiting: 70,
   accessRule: 300,
+  /** With its place in the trie, and its figures. */
+  retentionRule: 900,
   /** A delayed publish with its entry among the deadlines, and the table of a topic's delayed publishes. */
   delay: 270,
   delaysOfTopic: 230,

@@ -4,7 +4,7 @@
  */
 
 import type { AccessRules } from "../access/rules.js";
-import type { Command, Envelope } from "../commands/command.js";
+import type { Command, Envelope, PublishCommand } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import type { GivenMemory, StateSize } from "../limits/limits.js";
 import { applyCommand } from "./apply-command.js";
@@ -30,6 +30,8 @@ import type { Presences } from "./presence/presences.js";
 import { announceClients } from "./presence/rules/presence-commands.js";
 import { RecordBatch, type StateChange } from "./records/record-batch.js";
 import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records/records.js";
+import type { RetentionRules } from "./retention/retention-rules.js";
+import { refusalOfBudget } from "./retention/rules/budgets.js";
 import type { NodeUp } from "./sessions/nodes.js";
 import type { Session } from "./sessions/session-view.js";
 import type { ShareView } from "./shares/shared-groups.js";
@@ -94,6 +96,10 @@ export interface DelayedCounts {
 /** The earlier of two due times, of which 0 means never. */
 function earlier(oneMs: number, otherMs: number): number {
   return oneMs === 0 || (otherMs !== 0 && otherMs < oneMs) ? otherMs : oneMs;
+}
+
+function mayBeRepeat(_: State, { receipt, idempotency }: Omit<PublishCommand, "kind">): boolean {
+  return receipt !== null || idempotency !== null;
 }
 
 export class Machine {
@@ -382,6 +388,15 @@ export class Machine {
 
   get presences(): Pick<Presences, "size" | "holders" | "announcesClients" | "byTopic" | "all"> {
     return this.#state.presences;
+  }
+
+  get retention(): Pick<RetentionRules, "size" | "current" | "get" | "uses" | "isRefusing"> {
+    return this.#state.retention;
+  }
+
+  /** Whether a full budget refuses the command. A possible repeat is left to the log, because this state may not have the first try yet. */
+  exceedsBudget(command: Command): boolean {
+    return refusalOfBudget(this.#state, command, mayBeRepeat) !== null;
   }
 
   get consumers(): ConsumersView {

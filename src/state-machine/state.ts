@@ -11,6 +11,7 @@ import { COSTS } from "./footprint.js";
 import { Holdings, type MemoryParts } from "./holdings.js";
 import { Presences } from "./presence/presences.js";
 import type { FormerTag } from "./records/records.js";
+import { RetentionRules } from "./retention/retention-rules.js";
 import { LastWords } from "./sessions/last-words.js";
 import { Nodes, Origins } from "./sessions/nodes.js";
 import { OpenPasses } from "./sessions/open-passes.js";
@@ -65,6 +66,7 @@ export class State {
   readonly shares: SharedGroups;
   readonly consumers: Consumers;
   readonly presences = new Presences((ms) => this.stretched(ms));
+  readonly retention = new RetentionRules();
   /** The version of the rules in force (behaviour.ts); it only grows. */
   behaviour = 1;
   /** The log's time: never moves backwards. */
@@ -77,7 +79,7 @@ export class State {
   streamTag = "";
   /** Oldest first. */
   formerTags: readonly FormerTag[] = [];
-  /** Number that the next share, pass over retained messages, presence, consumer, revision of one, or incarnation of an edge gets. */
+  /** Number that the next share, pass over retained messages, presence, retention rule, consumer, revision of one, or incarnation of an edge gets. */
   nextSource = 1;
   /** Counted by this process, and no part of the state. */
   readonly counters = { willsPublished: 0, willsDropped: 0 };
@@ -129,7 +131,8 @@ export class State {
 
   get memoryParts(): MemoryParts {
     return {
-      topicMemory: this.topics.memoryBytes + TOPIC_AT_WORK_BYTES * this.topics.size,
+      topicMemory:
+        this.topics.memoryBytes + TOPIC_AT_WORK_BYTES * this.topics.size + this.retention.memoryBytes,
       retainedMemory: this.retained.memoryBytes + this.presences.memoryBytes,
       delayMemory: this.delays.memoryBytes,
       sessionMemory: this.sessions.memoryBytes + this.passes.memoryBytes + this.shares.memoryBytes,

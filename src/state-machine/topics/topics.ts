@@ -9,15 +9,16 @@ import { newTopicCost, topicCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, numberOf, recordKey, type StateRecord } from "../records/records.js";
+import type { RuledTopic } from "../retention/rule-set.js";
 import type { Retention } from "./commands.js";
 import { decodeTopic, encodeTopic, type TopicRecord } from "./topic-records.js";
 
 /** The read-only view of a topic, valid between two envelopes. */
-export interface Topic extends TopicRef {
+export interface Topic extends TopicRef, RuledTopic {
   /** The same frozen object in every message and effect of this topic. */
   readonly ref: TopicRef;
   readonly createdAtMs: number;
-  /** The topic's own settings; a missing field is the node's default. */
+  /** The topic's own settings, which come before a rule and the node's default. */
   readonly retention: Retention;
   /** Offset that the next message gets. */
   readonly nextOffset: number;
@@ -201,7 +202,19 @@ function writeTopic(out: RecordBatch, topic: TopicState): void {
 function topicState(id: number, fields: TopicRecord): TopicState {
   const { name, createdAtMs, retention, nextOffset, newestPosition, isNamed, user } = fields;
   const ref = Object.freeze({ id, name });
-  return { id, name, ref, createdAtMs, retention, nextOffset, newestPosition, isNamed, user, changed: false };
+  return {
+    id,
+    name,
+    ref,
+    createdAtMs,
+    retention,
+    nextOffset,
+    newestPosition,
+    isNamed,
+    user,
+    changed: false,
+    ruleMatch: null,
+  };
 }
 
 /** Topics in name order. Changes are merged in when a page is requested, so a burst of new topics costs one merge. */

@@ -286,6 +286,27 @@ const accessCommand: fc.Arbitrary<Command> = fc.oneof(
   fc.record({ kind: fc.constant("log-out"), user: text, cookie: text, expiresAtMs: safeNumber }),
 );
 
+const retentionCommand: fc.Arbitrary<Command> = fc.oneof(
+  fc.record({
+    kind: fc.constant("set-retention"),
+    rule: fc.record(
+      {
+        filter: text,
+        ageMs: fc.oneof(safeNumber, fc.constant(Number.POSITIVE_INFINITY)),
+        bytes: safeNumber,
+        last: safeNumber,
+        whenFull: fc.constantFrom("drop", "refuse"),
+      },
+      { requiredKeys: ["filter", "whenFull"] },
+    ),
+  }),
+  fc.record({ kind: fc.constant("remove-retention"), filter: text }),
+  fc.record({
+    kind: fc.constant("measure-budgets"),
+    uses: fc.array(fc.record({ filter: text, usedBytes: safeNumber, addedBytes: safeNumber }), few),
+  }),
+);
+
 export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: publish, weight: 5 },
   {
@@ -313,6 +334,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: delayCommand, weight: 2 },
   { arbitrary: presenceCommand, weight: 3 },
   { arbitrary: accessCommand, weight: 2 },
+  { arbitrary: retentionCommand, weight: 3 },
   { arbitrary: fc.record({ kind: fc.constant("delete-topic"), topic: text }), weight: 1 },
   {
     arbitrary: fc.record(

@@ -13,6 +13,7 @@ import {
   type Published,
   type StoredMessage,
 } from "../../effects.js";
+import { chargeBudget } from "../../retention/rules/budgets.js";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
 import { connectedSession, type State } from "../../state.js";
 import type { OutgoingMessage, PublishCommand } from "../commands.js";
@@ -159,6 +160,7 @@ function append(
   topic.nextOffset = offset;
   topic.newestPosition = position - 1;
   state.topics.touch(topic);
+  chargeBudget(state, topic, messages);
   return published(topic.name, messages.length, firstPosition, firstOffset, timestampMs, false);
 }
 

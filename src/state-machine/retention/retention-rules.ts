@@ -1,0 +1,150 @@
+/**
+ * The retention rules, and how full the budgets of the refusing ones are. Each member applies the rules to its own disk.
+ *
+ *     k/NUMBER   the rule as in codec.ts, usedBytes addedBytes
+ */
+import { COSTS, textCost } from "../footprint.js";
+import type { RecordBatch } from "../records/record-batch.js";
+import {
+  corrupt,
+  numberOf,
+  openRecord,
+  RECORD_VERSION,
+  recordKey,
+  type StateRecord,
+} from "../records/records.js";
+import { readRule, writeRule } from "./codec.js";
+import type { BudgetUse, RetentionRule } from "./commands.js";
+import { RuleSet } from "./rule-set.js";
+
+interface Entry {
+  readonly number: number;
+  readonly rule: RetentionRule;
+  /** See `BudgetUse`. */
+  usedBytes: number;
+  addedBytes: number;
+}
+
+export function ruleCost(filter: string): number {
+  return COSTS.retentionRule + 2 * textCost(filter);
+}
+
+export class RetentionRules {
+  /** See footprint.ts. */
+  memoryBytes = 0;
+  readonly #byFilter = new Map<string, Entry>();
+  /** By number; `null` for a removed rule. */
+  readonly #changed = new Map<number, Entry | null>();
+  #current: RuleSet | null = null;
+  #refusing = 0;
+
+  get size(): number {
+    return this.#byFilter.size;
+  }
+
+  /** Without a refusing rule, a publish need not look at the rules. */
+  get mayRefuse(): boolean {
+    return this.#refusing > 0;
+  }
+
+  /** Another object after each change of a rule. The other rules stay the same objects. */
+  get current(): RuleSet {
+    this.#current ??= new RuleSet(Array.from(this.#byFilter.values(), ({ rule }) => rule));
+    return this.#current;
+  }
+
+  get(filter: string): RetentionRule | undefined {
+    return this.#byFilter.get(filter)?.rule;
+  }
+
+  /** Of the refusing rules. */
+  uses(): BudgetUse[] {
+    return [...this.#byFilter.values()]
+      .filter(({ rule }) => rule.whenFull === "refuse")
+      .map(({ rule: { filter }, usedBytes, addedBytes }) => ({ filter, usedBytes, addedBytes }));
+  }
+
+  /** The size of the next message plays no part, or a small message would overtake a large one that was refused. */
+  isRefusing({ filter, whenFull, bytes = 0 }: RetentionRule): boolean {
+    return whenFull === "refuse" && (this.#byFilter.get(filter)?.usedBytes ?? 0) >= bytes;
+  }
+
+  set(rule: RetentionRule, takeNumber: () => number): void {
+    const { number = takeNumber(), usedBytes = 0, addedBytes = 0 } = this.#byFilter.get(rule.filter) ?? {};
+    const entry = { number, rule, usedBytes: rule.whenFull === "refuse" ? usedBytes : 0, addedBytes };
+    this.remove(rule.filter);
+    this.#insert(entry);
+    this.#changed.set(number, entry);
+  }
+
+  remove(filter: string): void {
+    const entry = this.#byFilter.get(filter);
+    if (entry === undefined) return;
+    this.#byFilter.delete(filter);
+    this.#count(entry.rule, -1);
+    this.#changed.set(entry.number, null);
+  }
+
+  charge(filter: string, bytes: number): void {
+    const entry = this.#byFilter.get(filter);
+    if (entry === undefined) return;
+    entry.usedBytes += bytes;
+    entry.addedBytes += bytes;
+    this.#changed.set(entry.number, entry);
+  }
+
+  /** Passes over the measurement of a rule that has been removed since. */
+  measured({ filter, usedBytes, addedBytes }: BudgetUse): void {
+    const entry = this.#byFilter.get(filter);
+    if (entry?.rule.whenFull !== "refuse" || addedBytes > entry.addedBytes) return;
+    entry.usedBytes = usedBytes + entry.addedBytes - addedBytes;
+    this.#changed.set(entry.number, entry);
+  }
+
+  writeChanges(out: RecordBatch): void {
+    for (const [number, entry] of this.#changed) {
+      if (entry === null) out.remove(recordKey("k", number));
+      else writeEntry(out, entry);
+    }
+    this.#changed.clear();
+  }
+
+  writeAll(out: RecordBatch): void {
+    for (const entry of this.#byFilter.values()) writeEntry(out, entry);
+  }
+
+  /** See `Loader.take`. */
+  take({ key, value }: StateRecord): boolean {
+    if (!key.startsWith("k/")) return false;
+    const reader = openRecord(value);
+    const rule = readRule(reader);
+    if (this.#byFilter.has(rule.filter)) throw corrupt("two retention rules have the same filter");
+    this.#insert({
+      number: numberOf("k", key),
+      rule,
+      usedBytes: reader.varint(),
+      addedBytes: reader.varint(),
+    });
+    reader.end();
+    return true;
+  }
+
+  #insert(entry: Entry): void {
+    this.#byFilter.set(entry.rule.filter, entry);
+    this.#count(entry.rule, 1);
+  }
+
+  #count({ filter, whenFull }: RetentionRule, sign: 1 | -1): void {
+    this.memoryBytes += sign * ruleCost(filter);
+    if (whenFull === "refuse") this.#refusing += sign;
+    this.#current = null;
+  }
+}
+
+function writeEntry(out: RecordBatch, { number, rule, usedBytes, addedBytes }: Entry): void {
+  out.writer.byte(RECORD_VERSION);
+  writeRule(out.writer, rule);
+  out.writer.varint(usedBytes);
+  out.writer.varint(addedBytes);
+  out.put(recordKey("k", number));
+}

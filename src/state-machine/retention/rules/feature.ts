@@ -1,0 +1,50 @@
+/** Retention rules. */
+import { RETENTION_RULES_SINCE } from "../../behaviour.js";
+import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
+import { growthBy } from "../../growth.js";
+import { MEASURE_BUDGETS_CODEC, REMOVE_RETENTION_CODEC, SET_RETENTION_CODEC } from "../codec.js";
+import type { RetentionCommand } from "../commands.js";
+import { ruleCost } from "../retention-rules.js";
+import { applyChange, applyMeasure } from "./rule-commands.js";
+
+export const RETENTION = {
+  commands: {
+    "set-retention": {
+      since: () => RETENTION_RULES_SINCE,
+      codec: SET_RETENTION_CODEC,
+      right: isAdmin,
+      growth: {
+        ...FREES_DISK,
+        // Not "lasting", because a rule that empties topics is a way out of a full memory.
+        memory: ({ retention }, { rule: { filter } }) =>
+          retention.get(filter) === undefined ? growthBy("passing", ruleCost(filter)) : null,
+      },
+      outlivesDeadline: () => false,
+      apply: applyChange,
+    },
+    "remove-retention": {
+      since: () => RETENTION_RULES_SINCE,
+      codec: REMOVE_RETENTION_CODEC,
+      right: isAdmin,
+      growth: FREES_DISK,
+      outlivesDeadline: () => false,
+      apply: applyChange,
+    },
+    "measure-budgets": {
+      since: () => RETENTION_RULES_SINCE,
+      codec: MEASURE_BUDGETS_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyMeasure,
+    },
+  },
+  stored: ["retention"],
+  loader: ({ retention }) => ({ take: (record) => retention.take(record), finish: () => undefined }),
+  memoryBytes: ({ retention }) => retention.memoryBytes,
+  outsideBytes: () => 0,
+  nextDueMs: () => 0,
+  expire: null,
+  runDue: null,
+  settle: null,
+} satisfies Feature<RetentionCommand>;

@@ -1,0 +1,57 @@
+/** Setting and removing retention rules. */
+import { limits } from "../../../limits/limits.js";
+import { CLIENTS_PREFIX, DEAD_PREFIX, isTopicFilter } from "../../../topic-names/topic-name.js";
+import { RETENTION_RULES_SINCE } from "../../behaviour.js";
+import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
+import type { State } from "../../state.js";
+import type { MeasureBudgetsCommand, RetentionChange, RetentionRule } from "../commands.js";
+import type { RetentionRules } from "../retention-rules.js";
+
+const STORED_PREFIXES = [DEAD_PREFIX, CLIENTS_PREFIX, "$SYS/"];
+
+/** The result that the change would have. */
+export function checkChange(
+  {
+    behaviour,
+    retention,
+  }: { readonly behaviour: number; readonly retention: Pick<RetentionRules, "get" | "size"> },
+  change: RetentionChange,
+): CommandResult {
+  if (behaviour < RETENTION_RULES_SINCE) return UPGRADE_PENDING;
+  const { filter } = change.kind === "set-retention" ? change.rule : change;
+  if (!isTopicFilter(filter)) return { kind: "failed", code: "invalid_filter" };
+  const isKnown = retention.get(filter) !== undefined;
+  if (change.kind === "remove-retention") return isKnown ? DONE : { kind: "failed", code: "rule_not_found" };
+  const detail = faultOf(change.rule);
+  if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
+  return isKnown || retention.size < limits.retentionRulesMax
+    ? DONE
+    : { kind: "failed", code: "too_many_rules" };
+}
+
+function faultOf({ filter, ageMs, bytes, last, whenFull }: RetentionRule): string | null {
+  if (whenFull === "refuse" && bytes === undefined)
+    return "a rule can refuse messages only when its budget is full; give it bytes too";
+  if ((ageMs ?? bytes ?? last) === undefined) return "a rule needs at least one of age, bytes and last";
+  if (ageMs === 0 || bytes === 0 || last === 0)
+    return "age, bytes and last must be above 0; leave one out for no such limit";
+  if (!filter.startsWith("$")) return null;
+  if (!STORED_PREFIXES.some((prefix) => filter.startsWith(prefix)))
+    return `no stored topic can match this filter; those with a $ begin with one of ${STORED_PREFIXES.join(", ")}`;
+  return whenFull === "refuse"
+    ? "the cluster writes the topics under $ itself, so a rule cannot refuse their messages; let it drop the oldest"
+    : null;
+}
+
+export function applyChange(state: State, change: RetentionChange): CommandResult {
+  const result = checkChange(state, change);
+  if (result.kind === "failed") return result;
+  if (change.kind === "set-retention") state.retention.set(change.rule, () => state.takeSource());
+  else state.retention.remove(change.filter);
+  return DONE;
+}
+
+export function applyMeasure({ retention }: State, { uses }: MeasureBudgetsCommand): CommandResult {
+  for (const use of uses) retention.measured(use);
+  return DONE;
+}
