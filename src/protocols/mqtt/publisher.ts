@@ -40,6 +40,7 @@ const PASSING: ReadonlySet<RefusalCode> = new Set([
   "disk_full",
   "memory_full",
   "delayed_full",
+  "retention_full",
   "upgrade_pending",
   "internal",
 ]);

@@ -80,7 +80,7 @@ describe("QoS 1", () => {
     expect(server.metrics.of("bytesIn")).toBe(8);
   });
 
-  it.each(["disk_full", "no_leader", "outcome_unknown", "not_ready"] as const)(
+  it.each(["disk_full", "retention_full", "no_leader", "outcome_unknown", "not_ready"] as const)(
     "that fails with %s ends the connection without PUBACK, so that the client sends it again",
     async (code) => {
       server.broker.refusal = code;

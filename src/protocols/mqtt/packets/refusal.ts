@@ -109,6 +109,7 @@ const MEANINGS: Partial<Record<RefusalCode, readonly Reason[]>> = {
   too_many_topics: [Reason.QuotaExceeded],
   too_many_subscriptions: [Reason.QuotaExceeded],
   retained_full: [Reason.QuotaExceeded],
+  retention_full: [Reason.QuotaExceeded],
   delayed_full: [Reason.QuotaExceeded],
   disk_full: [Reason.QuotaExceeded],
   memory_full: [Reason.QuotaExceeded],

@@ -53,6 +53,7 @@ describe("what a client is told", () => {
     ["overloaded", "puback", Reason.QuotaExceeded],
     ["overloaded", "connack", Reason.ServerBusy],
     ["retained_full", "puback", Reason.QuotaExceeded],
+    ["retention_full", "puback", Reason.QuotaExceeded],
     ["too_many_subscriptions", "suback", Reason.QuotaExceeded],
     ["payload_format_invalid", "pubrec", Reason.PayloadFormatInvalid],
     ["idempotency_conflict", "puback", Reason.ImplementationSpecificError],
