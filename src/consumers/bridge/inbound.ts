@@ -27,7 +27,12 @@ interface Waiting {
 }
 
 /** A lack of room lasts. The connection stays for so long, so that messages still go out, and the next one tries again. */
-const NO_ROOM: ReadonlySet<ErrorCode> = new Set(["disk_full", "memory_full", "too_many_topics"]);
+const NO_ROOM: ReadonlySet<ErrorCode> = new Set([
+  "disk_full",
+  "memory_full",
+  "too_many_topics",
+  "retention_full",
+]);
 const NO_ROOM_MS = 10_000;
 const UNASKED =
   "no incoming filter of the bridge matches it; the session there may have a subscription of earlier settings";
