@@ -45,13 +45,13 @@ export class Member {
     this.raft = this.#createRaft();
     this.cluster = new GroupControl(this.raft, ports.config.nodeId);
     this.serving = serve(this.#upstream());
-    const { submitter, clock } = this.serving;
+    const { submitter, clock, contact } = this.serving;
     const { raft, replica, cluster, serving } = this;
     const otherNode = (): string | null => this.upkeep.liveness.otherNode();
     const { feeds, edges } = createFeeding(ports, { raft, replica, cluster, serving, otherNode });
     this.feeds = feeds;
     this.edges = edges;
-    this.upkeep = createUpkeep(ports, { raft, replica, submitter, clock, feeds, edges });
+    this.upkeep = createUpkeep(ports, { raft, replica, submitter, clock, contact, feeds, edges });
   }
 
   handOver(): Promise<void> {
@@ -108,6 +108,7 @@ export class Member {
       refusal: (command, pendingBytes) => roomRefusal(space, raft.diskPressure, command, pendingBytes),
       memories: () => raft.diskPressure.memories,
       liveness: { otherNode: () => this.upkeep.liveness.otherNode() },
+      retention: () => this.upkeep.rules,
       status: () => cluster.localStatus(),
     };
   }

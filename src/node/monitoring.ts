@@ -48,7 +48,7 @@ interface Front {
 
 /** What monitoring reads differently at a member and at an edge. */
 export interface MonitoredSources
-  extends Pick<OverviewSources, "store" | "machine" | "disks">,
+  extends Pick<OverviewSources, "store" | "machine" | "disks" | "rules">,
     Pick<NodeServices, "allEdges"> {
   readonly links: NodeLinks;
   /** `null` at an edge, which has no retention of its own. */
@@ -191,6 +191,7 @@ export function memberSources(core: Core): MonitoredSources {
     links,
     allEdges: async () => (links.nodes().some(isEdge) ? member.edges.all() : []),
     retention: () => member.upkeep.housekeeping.report(),
+    rules: member.upkeep.rules,
     damage: () => member.upkeep.repair.report(),
   };
 }

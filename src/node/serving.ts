@@ -25,7 +25,7 @@ import type { ServingPorts } from "./ports.js";
 
 /** What the serving half asks of the group. The member's half answers it. */
 export interface Upstream
-  extends Pick<LocalBrokerOptions, "liveness" | "status">,
+  extends Pick<LocalBrokerOptions, "liveness" | "status" | "retention">,
     Pick<ContactWatchOptions, "barrier" | "isAlone">,
     Pick<SubmitterOptions, "propose" | "leads"> {
   /** The number of the Raft group, which event ids carry. */
@@ -100,7 +100,13 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
   const broker = createBroker(ports, upstream, { ...parts, sessions });
   const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
   const presences = new Presences({ broker, clock, logger, autoCreate: config.autoCreate });
-  const contact = new ContactWatch({ ...ports, ...upstream, submitter, beatMs: limits.feed.beatMs });
+  const contact = new ContactWatch({
+    ...ports,
+    ...upstream,
+    submitter,
+    logMs: () => clock.nowMs(),
+    beatMs: limits.feed.beatMs,
+  });
   return {
     ...parts,
     broker,
@@ -143,7 +149,7 @@ function createLogClock(
 
 function createBroker(
   { config, limits, lifecycle, clock: wallClock }: ServingPorts,
-  { group, replica, store, liveness, status }: Upstream,
+  { group, replica, store, liveness, status, retention }: Upstream,
   { clock, ...parts }: Parts,
 ): LocalBroker {
   let eventIds: EventIds | undefined;
@@ -153,6 +159,7 @@ function createBroker(
     store,
     liveness,
     status,
+    retention,
     // Made at the first use, because the stream gets its tag during the start.
     eventIds: () => {
       eventIds ??= new EventIds(group, replica.machine);

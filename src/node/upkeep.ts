@@ -12,9 +12,11 @@ import { limits as usualLimits } from "../limits/limits.js";
 import { SelfRepair } from "../repair/self-repair.js";
 import { BehaviourKeeper } from "../replica/behaviour-keeper.js";
 import { CatchUpWatch } from "../replica/catch-up-watch.js";
+import type { ContactWatch } from "../replica/contact-watch.js";
 import { Housekeeping } from "../replica/housekeeping.js";
 import { NodeLiveness } from "../replica/node-liveness.js";
 import type { Replica } from "../replica/replica.js";
+import { RuleKeeper } from "../replica/rule-keeper.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
 import { TopicKeeper } from "../replica/topic-keeper.js";
@@ -27,6 +29,7 @@ export interface Group {
   readonly replica: Replica;
   readonly submitter: Submitter;
   readonly clock: LogClock;
+  readonly contact: Pick<ContactWatch, "currentAtMs">;
   readonly feeds: Pick<Feeds, "retained" | "behaviours">;
   readonly edges: Pick<EdgeList, "isVouchedFor" | "isStarting">;
 }
@@ -37,6 +40,7 @@ export interface Upkeep {
   readonly timekeeper: Timekeeper;
   readonly liveness: NodeLiveness;
   readonly housekeeping: Housekeeping;
+  readonly rules: RuleKeeper;
   readonly repair: SelfRepair;
   /** Starts the other tasks, and resolves after the first round of retention. */
   start(): Promise<void>;
@@ -77,13 +81,15 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     periodMs: limits.topicLookPeriodMs,
   });
   const repair = createRepair(ports, group);
-  const housekeeping = createHousekeeping(ports, group);
+  const rules = createRuleKeeper(ports, group);
+  const housekeeping = createHousekeeping(ports, group, rules);
   const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
   return {
     catchUp,
     timekeeper,
     liveness,
     housekeeping,
+    rules,
     repair,
     async start(): Promise<void> {
       await housekeeping.start();
@@ -152,9 +158,26 @@ function createRepair(
   return new SelfRepair({ nodeId: config.nodeId, raft, replica, storage, clock, logger, scrub });
 }
 
+function createRuleKeeper(
+  { config, storage }: MemberPorts,
+  { raft, replica, submitter, clock, contact }: Group,
+): RuleKeeper {
+  return new RuleKeeper({
+    machine: () => replica.machine,
+    store: storage.store,
+    clock,
+    currentAtMs: () => Math.max(replica.machine.timeMs, contact.currentAtMs),
+    defaults: { ageMs: config.retentionAgeMs, bytes: config.retentionBytes },
+    disks: () => raft.diskPressure.disks(),
+    isLeader: () => raft.isLeader,
+    submit: (command) => submitter.submit(command, () => undefined),
+  });
+}
+
 function createHousekeeping(
   { config, limits, storage: { store, space }, lifecycle, logger, metrics }: MemberPorts,
   { raft, replica, clock, feeds }: Group,
+  rules: RuleKeeper,
 ): Housekeeping {
   return new Housekeeping({
     replica,
@@ -163,11 +186,8 @@ function createHousekeeping(
     checkpointPeriodMs: limits.checkpointPeriodMs,
     checkpointAt: limits.checkpointAt,
     retentionPeriodMs: limits.retentionPeriodMs,
-    retention: {
-      ageMs: config.retentionAgeMs,
-      bytes: config.retentionBytes,
-      heldBytes: config.sessionBacklogBytes,
-    },
+    rules,
+    heldBytesMax: config.sessionBacklogBytes,
     // The other half is for the log, and for the snapshot that lets go of the old files.
     roomBytes: () => space.freeBytes() / 2,
     // A paused peer waits for this node's messages to fit on its disk.
@@ -186,10 +206,15 @@ function createHousekeeping(
           loss,
           "messages were removed before their --retention-age, because all messages together exceeded --retention-bytes",
         );
+      else if (loss.retention === "rule")
+        logger.warn(
+          loss,
+          "the budget of a retention rule is full, so its topics lost their oldest messages early; see jangada retention ls",
+        );
       else
         logger.warn(
           loss,
-          "topics with their own retention exceed --retention-bytes, so the largest of them lost messages; raise --retention-bytes, or shorten their retention",
+          "topics with their own retention, or a rule without bytes, exceed --retention-bytes, so the largest of them lost messages; raise --retention-bytes, or shorten their retention",
         );
     },
     onDamaged: () =>

@@ -1,6 +1,7 @@
 /** Puts the overview together from the reports of all members, edges and workers. Without a request it only samples, once a step. */
 import type { NodeStatus } from "../broker.js";
 import type { MemoryUse } from "../limits/limits.js";
+import type { RuleKeeper } from "../replica/rule-keeper.js";
 import { isEdge, nodeOf, nodeOfWorker } from "../state-machine/effects.js";
 import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
@@ -26,11 +27,14 @@ import {
   type OverviewReport,
   type Problem,
 } from "./report.js";
+import { overbookedProblem, ruleProblems, ruleRows } from "./retention.js";
 
 export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
   readonly disks: () => ReadonlyMap<string, DiskUse>;
   readonly memories: () => readonly MemoryUse[];
+  /** Only a member has it. */
+  readonly rules?: Pick<RuleKeeper, "latest" | "overbooked">;
   /** The problems that only this node can see. */
   readonly ownProblems: (history: History) => Iterable<Problem>;
   /** The `nodeReport` of a member, an edge or a worker, this one's too; `null` without an answer. */
@@ -59,13 +63,13 @@ export class Overview {
     return this.#history.step();
   }
 
-  /** `mayRead` decides which topics and shares are named. */
+  /** `mayRead` decides which topics, shares and rules are named. */
   async report(
     sinceMs: number,
     mayRead: (name: string) => boolean,
     isAdmin: boolean,
   ): Promise<OverviewReport> {
-    const { clock, disks, machine, memories, reportAt } = this.#sources;
+    const { clock, disks, machine, memories, reportAt, rules } = this.#sources;
     const status = this.#sources.status();
     const fed = [...machine().nodesUp()].map(({ node }) => node).filter(isEdge);
     const edges = fed.filter((name) => nodeOfWorker(name) === null);
@@ -86,25 +90,23 @@ export class Overview {
     const unnamed = highest(waiting, 1, ({ name, lag }) => (name === "" ? lag : 0));
     const consumerLags = await this.lags.ofAllConsumers();
     const consumers = [...machine().consumers.all()];
+    const ruled = rules?.latest().filter(({ rule }) => mayRead(rule.filter)) ?? [];
     const problems = [
       ...memberProblems(status),
       ...silenceProblems(given.flatMap(([name, report]) => (report === null ? [name] : []))),
       ...diskProblems(disks()),
       ...memoryProblems(memories()),
       ...reports.flatMap((report) => report.problems),
+      ...ruleProblems(ruled),
+      ...(rules?.overbooked().map(overbookedProblem) ?? []),
       ...floodProblems(reports),
       ...slowProblems(slow, [...shares, ...unnamed]),
       ...consumerProblems(consumers, consumerLags, { nowMs: clock.nowMs(), isAdmin }),
     ];
-    // Every member reports the replicated ceilings, and several workers may have the same problem. The worst one stays.
-    const mildFirst = problems.sort(
-      (one, other) => Number(one.severity === "critical") - Number(other.severity === "critical"),
-    );
-    const distinct = new Map(mildFirst.map((it) => [`${it.kind} ${it.node} ${it.subject}`, it]));
     return {
       nodeId: status.nodeId,
       at: clock.nowMs(),
-      problems: [...distinct.values()]
+      problems: distinct(problems)
         .filter(({ kind }) => isAdmin || kind !== USER_LIMIT)
         .map((it) => ({ ...it, topics: it.topics.filter(mayRead) }))
         .sort((one, other) => Number(other.severity === "critical") - Number(one.severity === "critical")),
@@ -122,6 +124,7 @@ export class Overview {
       slow,
       shares,
       consumers: consumerRows(consumers, consumerLags, ROWS),
+      retention: ruleRows(ruled),
       topics: await this.#busiestTopics(mayRead),
     };
   }
@@ -175,6 +178,14 @@ export class Overview {
     });
     return leaders.sorted().map(({ id, name }) => ({ name, rates: meters.topicRates(id) }));
   }
+}
+
+/** Every member reports the replicated ceilings, and several workers may have the same problem. The worst one stays. */
+function distinct(problems: readonly Problem[]): Problem[] {
+  const mildFirst = problems.toSorted(
+    (one, other) => Number(one.severity === "critical") - Number(other.severity === "critical"),
+  );
+  return [...new Map(mildFirst.map((it) => [`${it.kind} ${it.node} ${it.subject}`, it])).values()];
 }
 
 /** Puts the reports of workers into those of their nodes. */

@@ -21,6 +21,7 @@ export interface ContactWatchOptions {
   /** `FeedLimits.beatMs`, which grows with the election timeout. */
   readonly beatMs: number;
   readonly clock: Clock;
+  readonly logMs: () => number;
   readonly logger: Logger;
 }
 
@@ -40,6 +41,7 @@ export class ContactWatch {
   /** Periods are counted, not time, so that a process which was frozen gets the chance to catch up. */
   #unconfirmedPeriods = 0;
   #isTicking = false;
+  #currentAtMs = 0;
   #timer: RestingTimer | null = null;
 
   constructor(options: ContactWatchOptions) {
@@ -49,6 +51,11 @@ export class ContactWatch {
   /** The last confirmation is overdue. */
   get isInDoubt(): boolean {
     return this.#unconfirmedPeriods >= DOUBT_PERIODS;
+  }
+
+  /** The log's time at which the last barrier that has passed began; 0 before the first. */
+  get currentAtMs(): number {
+    return this.#options.isAlone() ? this.#options.logMs() : this.#currentAtMs;
   }
 
   start(): void {
@@ -73,7 +80,12 @@ export class ContactWatch {
       return;
     }
     this.#unconfirmedPeriods += 1;
-    barrier().then(this.#confirmed, () => undefined);
+    const askedAtMs = this.#options.logMs();
+    const passed = (): void => {
+      this.#currentAtMs = askedAtMs;
+      this.#confirmed();
+    };
+    barrier().then(passed, () => undefined);
     if (this.#unconfirmedPeriods >= TICK_PERIODS && lifecycle.knowsLeader) this.#tick();
     const overdue = this.#unconfirmedPeriods - CUT_OFF_PERIODS;
     if (overdue === 0)
@@ -93,11 +105,11 @@ export class ContactWatch {
     });
   }
 
-  readonly #confirmed = (): void => {
+  #confirmed(): void {
     if (this.#unconfirmedPeriods >= CUT_OFF_PERIODS)
       this.#options.logger.info({}, "this node has caught up with its cluster, and serves again");
     this.#reset();
-  };
+  }
 
   #reset(): void {
     this.#unconfirmedPeriods = 0;

@@ -2,6 +2,7 @@
 
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { RaftNode } from "../../cluster/node.js";
+import type { RuleView } from "../broker.js";
 import type { LogClock } from "../commands/log-clock.js";
 import type { Metrics } from "../runtime/metrics.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -11,11 +12,13 @@ import type { DiskWatch } from "./disk-watch.js";
 import type { Housekeeping } from "./housekeeping.js";
 import type { MemoryWatch } from "./memory-watch.js";
 import type { Replica } from "./replica.js";
+import type { RuleKeeper } from "./rule-keeper.js";
 import type { Submitter } from "./submitter.js";
 
 export interface GaugeSources {
   readonly raft: RaftNode;
   readonly housekeeping: Housekeeping;
+  readonly rules: Pick<RuleKeeper, "latest">;
   readonly disk: DiskWatch;
   readonly memory: MemoryWatch;
   readonly log: Pick<LogStore, "bytes">;
@@ -50,6 +53,7 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   metrics.gauge("raft_log_bytes", "Bytes of the Raft log", () => log.bytes());
   metrics.gauge("store_bytes", "Bytes of the message segments", () => store.bytes());
   registerDiskGauges(metrics, sources);
+  registerRuleGauges(metrics, sources);
   registerServingGauges(metrics, sources);
 }
 
@@ -139,7 +143,7 @@ function registerDiskGauges(metrics: Metrics, { disk, raft, housekeeping }: Gaug
     Object.entries(housekeeping.report().held),
   );
   for (const unit of ["messages", "bytes"] as const) {
-    const help = `The ${unit} that --retention-bytes removed within the node's or a topic's retention`;
+    const help = `The ${unit} that --retention-bytes or a budget removed within the node's, a topic's or a rule's retention`;
     metrics.totals(`retention_early_${unit}`, help, "retention", () =>
       Object.entries(housekeeping.report().early).map(([retention, count]) => [retention, count[unit]]),
     );
@@ -156,6 +160,25 @@ function registerDiskGauges(metrics: Metrics, { disk, raft, housekeeping }: Gaug
   );
   metrics.gauge("disk_paused", "1 while this member is behind for lack of room", () =>
     Number(raft.diskPressure.isPaused),
+  );
+}
+
+function registerRuleGauges(metrics: Metrics, { rules }: GaugeSources): void {
+  const gauge = (name: string, help: string, figure: (view: RuleView) => number | undefined): void =>
+    metrics.gauges(name, help, "filter", () =>
+      rules.latest().flatMap((view) => {
+        const value = figure(view);
+        return value === undefined ? [] : [[view.rule.filter, value] as const];
+      }),
+    );
+  gauge("retention_rule_used_bytes", "Bytes on disk that a retention rule keeps", (it) => it.usedBytes);
+  gauge("retention_rule_budget_bytes", "A rule's budget, if it has one", (it) => it.rule.bytes);
+  gauge("retention_rule_reach_seconds", "Age of a rule's oldest message", (it) => (it.reachMs ?? 0) / 1000);
+  gauge("retention_rule_filling", "1 while a rule's budget is going to be too small", (it) =>
+    Number(it.state === "filling"),
+  );
+  gauge("retention_rule_refusing", "1 while a rule refuses new messages", (it) =>
+    Number(it.state === "refusing"),
   );
 }
 

@@ -11,6 +11,8 @@ import type {
   RewriteOutcome,
 } from "../store/message-store.js";
 import type { Replica } from "./replica.js";
+import { asksForMore } from "./rule-advice.js";
+import { REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
 import { SessionHolds } from "./session-holds.js";
 
 /** Messages that one round of retention removed although sessions still needed them. */
@@ -25,14 +27,15 @@ export interface SessionLoss {
 export interface HousekeepingOptions {
   readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint" | "replayBytes">;
   readonly store: Pick<MessageStore, "retain" | "rewrite" | "wantsRound" | "held" | "bytes">;
-  /** `nowMs` is the log's time, so all nodes agree on a message's age. */
+  /** `nowMs` is the log's time. */
   readonly clock: Clock;
   readonly checkpointPeriodMs: number;
   /** Under traffic a checkpoint waits until one of these is reached; see `limits`. */
   readonly checkpointAt: { readonly logBytes: number; readonly records: number; readonly ageMs: number };
   readonly retentionPeriodMs: number;
-  /** `ageMs` is each topic's default. `bytes` limits all topics together; lagging sessions may hold `heldBytes` more. */
-  readonly retention: { readonly ageMs: number; readonly bytes: number; readonly heldBytes: number };
+  readonly rules: Pick<RuleKeeper, "defaults" | "wantsRound" | "beginRound" | "removedEarly">;
+  /** What lagging sessions may hold beyond the limits. */
+  readonly heldBytesMax: number;
   readonly onSessionLoss: (loss: SessionLoss) => void;
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
   /** See `RewritePolicy.onDamaged`. */
@@ -49,8 +52,6 @@ export interface HousekeepingOptions {
   readonly onFailed: (error: Error) => void;
 }
 
-/** A round of retention is followed by a rest this many times as long, because it may scan very many sessions. */
-const REST_FACTOR = 10;
 /** After this many checkpoint periods without an envelope, the timer runs once in as many: a disk may still fill. */
 const IDLE_PERIODS = 4;
 
@@ -72,8 +73,8 @@ export class Housekeeping {
 
   /** Begins; retention runs once at once, so that a node that was down for long shows nothing that is too old. */
   async start(): Promise<void> {
-    const { clock, store, checkpointPeriodMs, retentionPeriodMs } = this.#options;
-    await this.#inTurn(() => this.#retain());
+    const { clock, store, rules, checkpointPeriodMs, retentionPeriodMs } = this.#options;
+    await this.#inTurn(() => this.#retain(true));
     const isUrgent = (): boolean => store.wantsRound || this.#options.isEager?.() === true;
     this.#checkpointAtMs = clock.monotonicMs();
     const checkpoint = this.#oneAtATime(() => {
@@ -88,7 +89,7 @@ export class Housekeeping {
       task: () => {
         this.#idlePeriods += 1;
         if (isUrgent() || this.#isCheckpointDue()) checkpoint();
-        if (isUrgent()) round();
+        if (isUrgent() || rules.wantsRound) round();
       },
       restMs: () => (this.#idlePeriods < IDLE_PERIODS || isUrgent() ? 0 : IDLE_PERIODS * checkpointPeriodMs),
     });
@@ -158,14 +159,17 @@ export class Housekeeping {
   }
 
   #roundUnlessTooSoon(): Promise<void> {
-    const { clock, retention, roomBytes, isEager } = this.#options;
+    const { clock, rules, store, roomBytes, isEager } = this.#options;
     return this.#inTurn(async () => {
       const startMs = clock.monotonicMs();
       if (startMs < this.#retainNotBeforeMs) return;
       await this.#retain();
       const endMs = clock.monotonicMs();
       this.#retainNotBeforeMs = endMs + REST_FACTOR * (endMs - startMs);
-      await this.#rewrite(roomBytes?.() ?? Number.POSITIVE_INFINITY, isEager?.() ? 0 : retention.bytes);
+      await this.#rewrite(
+        roomBytes?.() ?? Number.POSITIVE_INFINITY,
+        isEager?.() ? 0 : rules.defaults.bytes + store.held.rule,
+      );
     });
   }
 
@@ -179,8 +183,8 @@ export class Housekeeping {
     });
   }
 
-  async #retain(): Promise<void> {
-    const { store, replica, clock, retention, onSessionLoss, onEarlyLoss } = this.#options;
+  async #retain(isStart = false): Promise<void> {
+    const { store, replica, clock, rules, heldBytesMax, onSessionLoss, onEarlyLoss } = this.#options;
     const { machine } = replica;
     const yieldTurn = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
     const needed = new SessionHolds(() => replica.machine, yieldTurn);
@@ -191,18 +195,14 @@ export class Housekeeping {
     const hasHolders =
       machine.sessionCounts().sessions + machine.sharedCounts().shares + machine.consumers.size > 0;
     const { lost, lostMessages } = await store.retain({
-      nowMs: clock.nowMs(),
-      bytesMax: retention.bytes,
-      heldBytesMax: retention.heldBytes,
+      ...rules.beginRound(isStart),
+      heldBytesMax,
       isSparseKnown: machine.behaviour >= SPARSE_FILES_SINCE,
-      topic: (id) => {
-        const topic = replica.machine.topicById(id);
-        if (topic === undefined) return null;
-        const { ageMs, bytes } = topic.retention;
-        const isProtected = ageMs !== undefined || bytes !== undefined;
-        return { ageMs: ageMs ?? retention.ageMs, bytes: bytes ?? Number.POSITIVE_INFINITY, isProtected };
-      },
-      onEarly: (removals) => {
+      onEarly: (all) => {
+        const removals = all.filter(
+          ({ rule, isProtected }) => isProtected || rule === undefined || asksForMore(rule),
+        );
+        rules.removedEarly(removals);
         for (const loss of this.#removals.add(removals, clock.nowMs())) onEarlyLoss?.(loss);
       },
       ...(hasHolders && { holds, rankHeld: (table) => needed.rank(table) }),
@@ -213,7 +213,7 @@ export class Housekeeping {
   }
 }
 
-/** Messages that `--retention-bytes` removed before their topic's limits did, and their payload bytes. */
+/** Messages that `--retention-bytes` or a budget removed before their topic's limits did, and their payload bytes. */
 interface EarlyCount {
   readonly messages: number;
   readonly bytes: number;
@@ -227,43 +227,52 @@ export interface EarlyTopic extends EarlyRemoval {
 /** Why this node's messages take their room, and which were removed ahead of time. */
 export interface RetentionReport {
   readonly held: HeldBytes;
-  /** Since the start, by whose retention was cut short: the node's, or a topic's own. */
-  readonly early: { readonly node: EarlyCount; readonly topic: EarlyCount };
-  /** The latest removal of each of a few topics: protected ones first, then the newest. */
+  /** Since the start, by whose retention was cut short. */
+  readonly early: Readonly<Record<EarlyLoss["retention"], EarlyCount>>;
+  /** The latest removal by `--retention-bytes` from each of a few topics: protected ones first, then the newest. */
   readonly latest: readonly EarlyTopic[];
 }
 
 /** Topics named in a report or a log line. */
 const NAMED_MAX = 10;
 
-/** One round's early removals from protected topics, or from the others. */
+/** One round's early removals from ordinary topics, from protected ones, or from those in the budget of a rule. */
 export interface EarlyLoss extends EarlyCount {
-  readonly retention: "node" | "topic";
+  readonly retention: "node" | "topic" | "rule";
   readonly topics: number;
   /** The topics that lost most. */
   readonly names: readonly string[];
 }
 
 class EarlyRemovals {
-  early: RetentionReport["early"] = { node: { messages: 0, bytes: 0 }, topic: { messages: 0, bytes: 0 } };
+  early: RetentionReport["early"] = {
+    node: { messages: 0, bytes: 0 },
+    topic: { messages: 0, bytes: 0 },
+    rule: { messages: 0, bytes: 0 },
+  };
   latest: readonly EarlyTopic[] = [];
 
   /** Counts one round's removals and returns their sums. */
   add(removals: readonly EarlyRemoval[], atMs: number): EarlyLoss[] {
-    return (["node", "topic"] as const).flatMap((retention) => {
-      const part = removals.filter(({ isProtected }) => isProtected === (retention === "topic"));
+    return (["node", "topic", "rule"] as const).flatMap((retention) => {
+      const part = removals.filter((removal) => retentionOf(removal) === retention);
       if (part.length === 0) return [];
       const largest = part.sort((a, b) => b.bytes - a.bytes).slice(0, NAMED_MAX);
       const names = largest.map(({ topic }) => topic);
       const others = this.latest.filter(({ topic }) => !names.includes(topic));
-      this.latest = [...largest.map((removal) => ({ ...removal, atMs })), ...others]
-        .sort((a, b) => Number(b.isProtected) - Number(a.isProtected))
-        .slice(0, NAMED_MAX);
+      if (retention !== "rule")
+        this.latest = [...largest.map((removal) => ({ ...removal, atMs })), ...others]
+          .sort((a, b) => Number(b.isProtected) - Number(a.isProtected))
+          .slice(0, NAMED_MAX);
       const count = part.reduce(plus, { messages: 0, bytes: 0 });
       this.early = { ...this.early, [retention]: plus(this.early[retention], count) };
       return [{ retention, ...count, topics: part.length, names }];
     });
   }
+}
+
+function retentionOf({ rule, isProtected }: EarlyRemoval): EarlyLoss["retention"] {
+  return rule?.bytes !== undefined ? "rule" : isProtected ? "topic" : "node";
 }
 
 function plus(a: EarlyCount, b: EarlyCount): EarlyCount {

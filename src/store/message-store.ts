@@ -1,4 +1,5 @@
 /** Port: the stored messages, written behind the log and read by cursor. segment-store.ts implements it. */
+import type { RetentionRule } from "../commands/command.js";
 import { JangadaError } from "../errors.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import type { Repairs } from "./repairs.js";
@@ -81,29 +82,61 @@ export interface HeldTable {
 export interface TopicLimits {
   readonly ageMs: number;
   readonly bytes: number;
-  /** The topic has a retention of its own. */
+  /** Messages. */
+  readonly last?: number | undefined;
+  /** The other topics under the same limit on bytes lose messages first. */
   readonly isProtected?: boolean;
+  /** The store measures the topics of one rule together, and keeps them within its budget if it has one. */
+  readonly rule?: RetentionRule | undefined;
 }
 
 export interface EarlyRemoval {
   readonly topic: string;
   readonly isProtected: boolean;
+  readonly rule?: RetentionRule | undefined;
   readonly messages: number;
   readonly bytes: number;
 }
 
-/** Limits for one round of retention. */
-export interface RetentionPolicy {
+/** What the topics of a rule keep, without the messages that stay only for sessions. */
+export interface RuleFigures {
+  topics: number;
+  messages: number;
+  diskBytes: number;
+  oldestMs: number;
+  /** Its budget or the node's limit removes messages in this round. */
+  isCut: boolean;
+}
+
+/** What a round would do if nothing were held. */
+export interface Survey {
+  /** By filter. A rule that has had no messages may be missing. */
+  readonly rules: ReadonlyMap<string, Readonly<RuleFigures>>;
+  /** By topic id, the messages and payload bytes that would go. */
+  readonly trims: ReadonlyMap<number, { readonly messages: number; readonly bytes: number }>;
+}
+
+export interface RetentionLimits {
   readonly nowMs: number;
-  /** The limit on live bytes on disk. The oldest messages of ordinary topics go first, then those of the largest protected ones. */
+  /** The limit on live bytes on disk outside budgets. The oldest messages of ordinary topics go first, then those of the largest protected ones. */
   readonly bytesMax: number;
+  /** `null` for a topic that is gone. */
+  readonly topic: (topicId: number) => TopicLimits | null;
+}
+
+/** Everything that one round of retention needs. */
+export interface RetentionPolicy extends RetentionLimits {
   /** The limit on held bytes beyond `bytesMax`. Defaults to 0. */
   readonly heldBytesMax?: number;
   /** All members know behaviour 5: until the next round, files may get ranges of dropped segments and very sparse groups. */
   readonly isSparseKnown?: boolean;
-  /** `null` for a topic that is gone. */
-  readonly topic: (topicId: number) => TopicLimits | null;
-  /** Called at most once a round, with the messages that `bytesMax` removed within their topics' limits. */
+  /** Leaves out `bytesMax` and the budgets. */
+  readonly isByTopicOnly?: boolean;
+  /** Asked at the end of a round. A topic whose rule has changed since `topic` was asked loses nothing. */
+  readonly ruleNow?: (topicId: number) => RetentionRule | undefined;
+  /** Called at the end of a round, unless `isByTopicOnly`. */
+  readonly onMeasured?: (rules: Survey["rules"]) => void;
+  /** Called at most once a round, with the messages that `bytesMax` or a budget removed within their topics' limits. */
   readonly onEarly?: (removals: readonly EarlyRemoval[]) => void;
   /**
    * Called at most once a round, with the position up to which each topic would be trimmed. Returns the holds on these topics. The
@@ -146,8 +179,10 @@ export interface RewriteOutcome {
 export interface HeldBytes {
   /** Within the node's retention. */
   readonly retention: number;
-  /** Within the retention of protected topics, which have their own. */
+  /** Within the retention of protected topics, which have their own or a rule without a budget. */
   readonly topic: number;
+  /** Within the budgets of rules. */
+  readonly rule: number;
   /** Past retention, but needed by kept sessions or shares. */
   readonly sessions: number;
   /** Trimmed or deleted, in files that are not rewritten yet. */
@@ -207,6 +242,9 @@ export interface MessageStore {
 
   /** Applies the limits: hides the messages past them, and drops the segments that have no others. */
   retain(policy: RetentionPolicy): Promise<RetentionOutcome>;
+
+  /** Tries each of the limits on the same messages, and removes none. Those in force come last. Gives nothing if it meets damage. */
+  survey(limits: readonly RetentionLimits[]): Promise<readonly Survey[]>;
 
   /** Frees the room of dead messages that share segments with live ones. One at a time; it ends early if `retain` drops segments. */
   rewrite(policy: RewritePolicy): Promise<RewriteOutcome>;

@@ -19,11 +19,13 @@ import type {
   PastQuery,
   ReadPage,
   ReadQuery,
+  RetentionLimits,
   RetentionOutcome,
   RetentionPolicy,
   RewriteOutcome,
   RewritePolicy,
   StoreMark,
+  Survey,
   TopicSelection,
   TopicStats,
 } from "./message-store.js";
@@ -230,11 +232,19 @@ export class SegmentStore implements MessageStore {
     return holesIn(lost, topics, after, through).reduce((most, hole) => Math.max(most, hole.through), floor);
   }
 
+  retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
+    return this.#round((reclaimer) => reclaimer.retain(policy));
+  }
+
+  survey(limits: readonly RetentionLimits[]): Promise<readonly Survey[]> {
+    return this.#round((reclaimer) => reclaimer.survey(limits));
+  }
+
   /** Rounds come one after the other. */
-  async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
+  async #round<T>(run: (reclaimer: Reclaimer) => Promise<T>): Promise<T> {
     const { reclaimer } = this.#state;
     while ((this.#retaining ?? this.#repairing) !== null) await (this.#retaining ?? this.#repairing);
-    const round = reclaimer.retain(policy);
+    const round = run(reclaimer);
     const end = (): void => {
       this.#retaining = null;
     };

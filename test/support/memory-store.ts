@@ -12,10 +12,13 @@ import {
   type PastQuery,
   type ReadPage,
   type ReadQuery,
+  type RetentionLimits,
   type RetentionOutcome,
   type RetentionPolicy,
   type RewriteOutcome,
+  type RuleFigures,
   type StoreMark,
+  type Survey,
   type TopicSelection,
   type TopicStats,
 } from "../../src/store/message-store.js";
@@ -141,10 +144,45 @@ export class MemoryMessageStore implements MessageStore {
       consent = { through: floors, holdAbove: floors.size === 0 ? nothing : await policy.holds(floors) };
     }
     const { floors, lost, lostMessages } = this.#plan(policy, consent);
-    for (const [topicId, floor] of floors) this.#floors.set(topicId, floor);
+    const { rules } = this.#survey(policy);
+    for (const [topicId, floor] of floors)
+      if (!policy.ruleNow || policy.ruleNow(topicId) === policy.topic(topicId)?.rule)
+        this.#floors.set(topicId, floor);
     this.#dropTrimmed();
     this.#image.floors = new Map(this.#floors);
+    if (!policy.isByTopicOnly) policy.onMeasured?.(rules);
     return { lost, lostMessages };
+  }
+
+  async survey(limits: readonly RetentionLimits[]): Promise<readonly Survey[]> {
+    return limits.map((it) => this.#survey(it));
+  }
+
+  #survey(limits: RetentionLimits): Survey {
+    const { floors } = this.#plan(limits, null);
+    const rules = new Map<string, RuleFigures>();
+    const trims = new Map<number, { messages: number; bytes: number }>();
+    for (const all of groupedByTopic(this.#messages)) {
+      const id = all[0]?.topic.id ?? 0;
+      const kept = all.filter(({ position }) => position > (floors.get(id) ?? 0));
+      trims.set(id, { messages: all.length - kept.length, bytes: bytesOf(all) - bytesOf(kept) });
+      const filter = limits.topic(id)?.rule?.filter;
+      if (filter === undefined || kept[0] === undefined) continue;
+      const {
+        topics = 0,
+        messages = 0,
+        diskBytes = 0,
+        oldestMs = Number.POSITIVE_INFINITY,
+      } = rules.get(filter) ?? {};
+      rules.set(filter, {
+        topics: topics + 1,
+        messages: messages + kept.length,
+        diskBytes: diskBytes + bytesOf(kept),
+        oldestMs: Math.min(oldestMs, kept[0].timestampMs),
+        isCut: false,
+      });
+    }
+    return { rules, trims };
   }
 
   #plan(policy: RetentionPolicy, consent: Consent | null): Plan {
@@ -161,7 +199,7 @@ export class MemoryMessageStore implements MessageStore {
       }
     }
     const left = readable.filter(({ topic, position }) => position > (floors.get(topic.id) ?? 0));
-    const excess = head(left, bytesOf(left) - policy.bytesMax).filter(mayGo);
+    const excess = beyondBytes(left, policy).filter(mayGo);
     const held = excess.filter(isHeld);
     const lost = head(held, bytesOf(held) - (policy.heldBytesMax ?? 0));
     for (const { topic, position } of [...excess.filter((message) => !isHeld(message)), ...lost]) {
@@ -182,7 +220,7 @@ export class MemoryMessageStore implements MessageStore {
   readonly wantsRound = false;
 
   get held(): HeldBytes {
-    return { retention: this.bytes(), topic: 0, sessions: 0, dead: 0 };
+    return { retention: this.bytes(), topic: 0, rule: 0, sessions: 0, dead: 0 };
   }
 
   forget(topicId: number): void {
@@ -300,11 +338,24 @@ function pastTopicLimits(messages: readonly StoredMessage[], policy: RetentionPo
     const limits = policy.topic(topic.id);
     if (limits === null) break;
     const isOld = timestampMs < policy.nowMs - limits.ageMs;
-    if (!isOld && rest - payload.length < limits.bytes) break;
+    const isSurplus = messages.length - past.length > (limits.last ?? messages.length);
+    if (!isOld && !isSurplus && rest - payload.length < limits.bytes) break;
     rest -= payload.length;
     past.push(message);
   }
   return past;
+}
+
+/** The oldest messages that exceed the node's limit, or the budget of their rule. */
+function beyondBytes(messages: readonly StoredMessage[], policy: RetentionPolicy): StoredMessage[] {
+  const budgets = messages.map(({ topic }) => {
+    const rule = policy.topic(topic.id)?.rule;
+    return rule?.bytes === undefined ? undefined : rule;
+  });
+  return [...new Set(budgets)].flatMap((rule) => {
+    const its = messages.filter((_, at) => budgets[at] === rule);
+    return rule?.whenFull === "refuse" ? [] : head(its, bytesOf(its) - (rule?.bytes ?? policy.bytesMax));
+  });
 }
 
 /** The first messages, as many as it takes for so many bytes. */

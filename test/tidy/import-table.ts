@@ -260,6 +260,8 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/commands/command.ts",
       "src/consumers/bridge/bridge-settings.ts",
       "src/replica/housekeeping.ts",
+      "src/replica/rule-advice.ts",
+      "src/replica/rule-keeper.ts",
       "src/state-machine/",
       "src/store/message-store.ts",
       "src/topic-names/",

@@ -6,6 +6,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 import type { TopicSelection } from "../message-store.js";
+import { type Account, ORDINARY } from "./account.js";
 import type { RecentMessages } from "./recent-messages.js";
 
 export interface TopicState {
@@ -21,7 +22,7 @@ export interface TopicState {
   lastPosition: number;
   floor: number;
   /** As of the last round of retention. */
-  isProtected: boolean;
+  account: Account;
 }
 
 /** Topics matched against filters before other work gets a turn: a millisecond or two. */
@@ -215,7 +216,7 @@ export class TopicTable {
       firstTimestampMs: 0,
       lastPosition: 0,
       floor: 0,
-      isProtected: false,
+      account: ORDINARY,
     };
     this.#states.set(ref.id, state);
     this.setFloor(state, this.#floorsAhead.get(ref.id) ?? 0);

@@ -3,10 +3,12 @@
 import { writeAside } from "../../../common/disk.js";
 import type {
   HeldBytes,
+  RetentionLimits,
   RetentionOutcome,
   RetentionPolicy,
   RewriteOutcome,
   RewritePolicy,
+  Survey,
 } from "../message-store.js";
 import { isLive } from "../messages/holes.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
@@ -19,7 +21,7 @@ import { type RewriteParts, RewriteRound } from "./rewrite.js";
 import { SegmentUsage, type Spared } from "./segment-usage.js";
 import type { TopicTrim } from "./trim-plan.js";
 
-export const NO_BYTES: HeldBytes = { retention: 0, topic: 0, sessions: 0, dead: 0 };
+export const NO_BYTES: HeldBytes = { retention: 0, topic: 0, rule: 0, sessions: 0, dead: 0 };
 const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
 export interface ReclaimerParts extends Omit<RewriteParts, "usage" | "drop" | "isSparseKnown"> {
@@ -35,7 +37,7 @@ export class Reclaimer {
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
   #isSparseKnown = false;
-  #spared: Spared = { ordinary: 0, protected: 0 };
+  #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
   constructor(parts: ReclaimerParts, kept: KeptTrims) {
     const usage = new SegmentUsage(parts.catalog, parts.table);
@@ -78,6 +80,21 @@ export class Reclaimer {
       await round.spare(holdAbove);
       await this.#carryOut(round, policy);
       return { lostMessages: round.lostMessages, lost: round.lost };
+    });
+  }
+
+  async survey(all: readonly RetentionLimits[]): Promise<readonly Survey[]> {
+    const { writer } = this.#parts;
+    if (writer.isClosed) return [];
+    return this.#unlessDamaged([], async () => {
+      const surveys: Survey[] = [];
+      for (const limits of all) {
+        if (writer.isClosed) return [];
+        const round = new RetentionRound(this.#counted(), limits);
+        await round.propose((topicId) => this.forget(topicId));
+        surveys.push({ rules: round.rules, trims: round.plan.trims });
+      }
+      return surveys;
     });
   }
 
@@ -126,9 +143,13 @@ export class Reclaimer {
     return this.#parts;
   }
 
-  async #carryOut(round: RetentionRound, { onEarly }: RetentionPolicy): Promise<void> {
+  async #carryOut(
+    round: RetentionRound,
+    { onEarly, onMeasured, isByTopicOnly }: RetentionPolicy,
+  ): Promise<void> {
     const { catalog, writer, remove } = this.#parts;
     const { plan } = round;
+    await round.leaveOutChanged();
     const drops = await round.drops();
     // The table does not know whether their messages are still needed.
     for (const number of catalog.suspects.miscounted) drops.delete(number);
@@ -140,6 +161,7 @@ export class Reclaimer {
     this.#spared = round.held;
     const early = round.early();
     if (early.length > 0) onEarly?.(early);
+    if (!isByTopicOnly) onMeasured?.(round.rules);
   }
 
   /** Makes the trims durable before any message is hidden or removed. Returns the files that become needless. */

@@ -1,22 +1,37 @@
 /**
- * Decides one round of retention. `propose` applies each topic's limits and then the node's limit on bytes; `spare` takes
- * back the part that sessions and shares need. No message may be written while either runs.
+ * Decides one round of retention. `propose` applies each topic's limits, the budgets of rules and the node's limit on bytes; `spare`
+ * takes back the part that sessions and shares need. No message may be written while either runs.
  */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
+import type { RetentionRule } from "../../commands/command.js";
 import { levelFor } from "../../limits/limits.js";
-import type { EarlyRemoval, HoldAbove, RetentionOutcome, RetentionPolicy } from "../message-store.js";
+import type {
+  EarlyRemoval,
+  HoldAbove,
+  RetentionOutcome,
+  RetentionPolicy,
+  RuleFigures,
+} from "../message-store.js";
+import {
+  type Account,
+  accountOf,
+  ORDINARY,
+  ordinaryRoom,
+  TIERS,
+  type Tier,
+  tierOf,
+} from "../messages/account.js";
 import { diskBytesOf } from "../messages/block.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
+import type { SegmentIndex } from "../messages/segment-index.js";
 import type { TopicState, TopicTable } from "../messages/topic-table.js";
+import { cutsOfBudgets } from "./budget-cuts.js";
 import { cutsOfHeld, type HeldExcess } from "./held-cuts.js";
 import { isWasteful } from "./rewrite-choice.js";
-import { liveBytes, type SegmentUsage, type Usage, visitTopics } from "./segment-usage.js";
-import { TrimPlan } from "./trim-plan.js";
-
-/** Ordinary topics keep this part of `bytesMax` even if protected ones fill it all, so that their readers can resume. */
-const ORDINARY_SHARE_MIN = 1 / 10;
+import { bytesByAccount, liveBytes, type SegmentUsage, type Usage, visitTopics } from "./segment-usage.js";
+import { type Goes, TrimPlan } from "./trim-plan.js";
 
 export interface Segments {
   readonly catalog: SegmentCatalog;
@@ -29,7 +44,9 @@ export class RetentionRound implements RetentionOutcome {
   readonly lost = new Map<number, number>();
   lostMessages = 0;
   /** Bytes on disk that stay only for sessions and shares. */
-  readonly held = { ordinary: 0, protected: 0 };
+  readonly held = { ordinary: 0, protected: 0, budgeted: 0 };
+  /** See `Survey.rules`. */
+  readonly rules = new Map<string, RuleFigures>();
   readonly #segments: Segments;
   readonly #policy: RetentionPolicy;
   readonly #turns = new TurnCounter();
@@ -44,23 +61,23 @@ export class RetentionRound implements RetentionOutcome {
 
   /** Plans as if nothing were held. `forget` is called for each deleted topic. */
   async propose(forget: (topicId: number) => void): Promise<void> {
-    await this.#applyTopicLimits(forget);
-    const { catalog, table } = this.#segments;
-    const { bytesMax } = this.#policy;
-    if (catalog.bytes() <= bytesMax) return;
-    const usages = [...(await this.plan.usages())];
-    const protectedBytes = sum(usages.map(([, usage]) => usage.protected));
-    if (protectedBytes > bytesMax) {
-      const segments = usages.filter(([, usage]) => usage.protected > 0).map(([segment]) => segment);
-      await this.#levelProtected(segments, bytesMax / protectedBytes);
+    const hasRules = await this.#applyTopicLimits(forget);
+    if (this.#policy.isByTopicOnly) return;
+    if (hasRules) await this.#applyBudgets();
+    await this.#applyNodeLimit();
+    if (hasRules) await this.#measureRules();
+  }
+
+  /** Takes the topics out of the plan whose rules have changed since it was made. */
+  async leaveOutChanged(): Promise<void> {
+    const { ruleNow } = this.#policy;
+    if (ruleNow === undefined) return;
+    for (const [id, { state }] of this.plan.trims) {
+      if (this.#turns.isDue()) await nextTurn();
+      if (ruleNow(id) === state.account.rule) continue;
+      this.plan.trims.delete(id);
+      this.lost.delete(id);
     }
-    const ordinary = new Map(usages.map(([segment, usage]) => [segment, ordinaryCost(usage)]));
-    const roomBytes = Math.max(bytesMax - protectedBytes, bytesMax * ORDINARY_SHARE_MIN);
-    const cut = cutFor(ordinary, sum(ordinary.values()) - roomBytes);
-    const oldest = [...table.states()].filter(
-      ({ isProtected, messages, firstPosition }) => !isProtected && messages > 0 && firstPosition <= cut,
-    );
-    await this.plan.advance(oldest, ({ lastPosition }) => lastPosition <= cut);
   }
 
   /** Replaces the proposal with a plan that never goes beyond it, and keeps held messages up to `heldBytesMax`. */
@@ -101,10 +118,9 @@ export class RetentionRound implements RetentionOutcome {
     for (const [id, { state, messages, bytes }] of this.plan.trims) {
       const due = this.#due.get(id) ?? { messages: 0, bytes: 0 };
       if (messages <= due.messages) continue;
-      const { ref, isProtected } = state;
       removals.push({
-        topic: ref.name,
-        isProtected,
+        topic: state.ref.name,
+        ...state.account,
         messages: messages - due.messages,
         bytes: bytes - due.bytes,
       });
@@ -121,10 +137,15 @@ export class RetentionRound implements RetentionOutcome {
     return drops;
   }
 
-  /** A portion goes when it is wholly too old, or when the topic still reaches its byte limit without it. */
-  async #applyTopicLimits(forget: (topicId: number) => void): Promise<void> {
+  /**
+   * A portion goes when it is wholly too old, or when the topic still reaches its bytes or its count without it. Returns whether any
+   * topic has a rule.
+   */
+  async #applyTopicLimits(forget: (topicId: number) => void): Promise<boolean> {
     const { table, usage } = this.#segments;
-    const past: TopicState[] = [];
+    const [old, large]: [TopicState[], TopicState[]] = [[], []];
+    let hasRules = false;
+    let changedFrom = Number.POSITIVE_INFINITY;
     for (const state of [...table.states()]) {
       if (this.#turns.isDue()) await nextTurn();
       const limits = this.#policy.topic(state.ref.id);
@@ -132,37 +153,116 @@ export class RetentionRound implements RetentionOutcome {
         forget(state.ref.id);
         continue;
       }
-      const { bytes, ageMs, isProtected = false } = limits;
-      if (isProtected !== state.isProtected) usage.outdate(state, state.lastPosition);
-      state.isProtected = isProtected;
-      const cutoffMs = this.#policy.nowMs - ageMs;
-      const isDue = state.messages > 0 && (state.firstTimestampMs < cutoffMs || state.bytes > bytes);
-      if (isDue) past.push(state);
+      const { bytes, ageMs, last = Number.POSITIVE_INFINITY } = limits;
+      const account = accountOf(limits);
+      if (account !== state.account && state.messages > 0)
+        changedFrom = Math.min(changedFrom, state.firstPosition);
+      state.account = account;
+      hasRules ||= account.rule !== undefined;
+      if (state.bytes > bytes || state.messages > last) large.push(state);
+      else if (state.messages > 0 && state.firstTimestampMs < this.#policy.nowMs - ageMs) old.push(state);
     }
-    await this.plan.advance(past, (portion, { state, bytes }) => {
+    usage.outdateFrom(changedFrom);
+    const goes: Goes = (portion, { state, bytes, messages }) => {
       // Asked again instead of kept: a round may cover every topic, and must fit into the heap.
       const limits = this.#policy.topic(state.ref.id);
       if (limits === null) return false;
-      const cutoffMs = this.#policy.nowMs - limits.ageMs;
-      return portion.newestTimestampMs < cutoffMs || state.bytes - bytes - portion.bytes >= limits.bytes;
-    });
+      return (
+        portion.newestTimestampMs < this.#policy.nowMs - limits.ageMs ||
+        state.bytes - bytes - portion.bytes >= limits.bytes ||
+        state.messages - messages - portion.messages >= (limits.last ?? Number.POSITIVE_INFINITY)
+      );
+    };
+    // Apart, because the large topics usually begin in the newest segments, and need no look at the many older ones.
+    for (const states of [old, large]) await this.plan.advance(states, goes);
     // A later `advance` replaces a topic's trim, and leaves this one as it is.
     this.#due = new Map(this.plan.trims);
+    return hasRules;
+  }
+
+  async #applyBudgets(): Promise<void> {
+    const { plan } = this;
+    const floorOf = (state: TopicState): number => plan.floorOf(state);
+    await this.#cut(await cutsOfBudgets({ ...this.#segments, floorOf, usages: await plan.usages() }));
+  }
+
+  async #applyNodeLimit(): Promise<void> {
+    const { bytesMax } = this.#policy;
+    if (this.#segments.catalog.bytes() <= bytesMax) return;
+    const usages = [...(await this.plan.usages())];
+    const protectedBytes = sum(usages.map(([, usage]) => usage.protected));
+    if (protectedBytes > bytesMax) {
+      const segments = usages.filter(([, usage]) => usage.protected > 0).map(([segment]) => segment);
+      await this.#levelProtected(segments, bytesMax / protectedBytes);
+    }
+    const ordinary = new Map(usages.map(([segment, usage]) => [segment, ordinaryCost(usage)]));
+    const cut = cutFor(ordinary, sum(ordinary.values()) - ordinaryRoom(bytesMax, protectedBytes));
+    if (cut > 0) await this.#cut(new Map([[ORDINARY, cut]]));
+  }
+
+  /** Trims the topics of each account up to its position. */
+  async #cut(cuts: ReadonlyMap<Account, number>): Promise<void> {
+    if (cuts.size === 0) return;
+    const cutOf = ({ account }: TopicState): number => cuts.get(account) ?? 0;
+    const oldest: TopicState[] = [];
+    for (const state of this.#segments.table.states()) {
+      if (this.#turns.isDue()) await nextTurn();
+      if (state.messages > 0 && state.firstPosition <= cutOf(state)) oldest.push(state);
+    }
+    await this.plan.advance(oldest, ({ lastPosition }, { state }) => lastPosition <= cutOf(state));
+  }
+
+  async #measureRules(): Promise<void> {
+    const figuresOf = ({ filter }: RetentionRule): RuleFigures => {
+      let figures = this.rules.get(filter);
+      if (figures === undefined) {
+        figures = { topics: 0, messages: 0, diskBytes: 0, oldestMs: Number.POSITIVE_INFINITY, isCut: false };
+        this.rules.set(filter, figures);
+      }
+      return figures;
+    };
+    for (const [{ rule }, bytes] of bytesByAccount((await this.plan.usages()).values()))
+      if (rule !== undefined) figuresOf(rule).diskBytes += Math.round(bytes);
+    for (const state of this.#segments.table.states()) {
+      if (this.#turns.isDue()) await nextTurn();
+      if (state.account.rule === undefined) continue;
+      const figures = figuresOf(state.account.rule);
+      const trim = this.plan.trims.get(state.ref.id);
+      const trimmed = trim?.messages ?? 0;
+      figures.isCut ||= trimmed > (this.#due.get(state.ref.id)?.messages ?? 0);
+      if (state.messages === trimmed) continue;
+      figures.topics += 1;
+      figures.messages += state.messages - trimmed;
+      const { firstPosition, firstTimestampMs } = trim ?? state;
+      if (firstPosition > 0) figures.oldestMs = Math.min(figures.oldestMs, firstTimestampMs);
+    }
   }
 
   /** Cuts the largest protected topics to one size, so that `share` of their bytes stays and small ones lose nothing. */
   async #levelProtected(segments: readonly Segment[], share: number): Promise<void> {
     const { catalog, table } = this.#segments;
     const sizes = new Map<TopicState, number>();
-    const isProtected = (id: number): boolean => table.get(id)?.isProtected === true;
+    const add = (state: TopicState, bytes: number): void =>
+      void sizes.set(state, (sizes.get(state) ?? 0) + bytes);
+    const needsRows = (index: SegmentIndex, id: number): boolean => {
+      const state = table.get(id);
+      if (state === undefined || tierOf(state.account) !== "protected") return false;
+      const { diskBytes, firstPosition = 0 } = index.summary(id) ?? {};
+      if (diskBytes === undefined || this.plan.floorOf(state) >= firstPosition) return true;
+      add(state, diskBytes);
+      return false;
+    };
     for (const segment of segments) {
       await catalog.use(segment, ({ index }) =>
-        visitTopics(index, isProtected, (id, blocks) => {
-          const state = table.get(id);
-          if (state === undefined) return;
-          const floor = this.plan.floorOf(state);
-          sizes.set(state, (sizes.get(state) ?? 0) + sum(blocks.map((block) => diskBytesOf(block, floor))));
-        }),
+        visitTopics(
+          index,
+          (id) => needsRows(index, id),
+          (id, blocks) => {
+            const state = table.get(id);
+            if (state !== undefined)
+              add(state, sum(blocks.map((block) => diskBytesOf(block, this.plan.floorOf(state)))));
+          },
+        ),
       );
     }
     const level = levelFor(sizes.values(), sum(sizes.values()) * share);
@@ -181,14 +281,19 @@ export class RetentionRound implements RetentionOutcome {
     const proposed = await proposal.usages();
     const parts = [...(await this.plan.usages())].map(([segment, usage]) => {
       const without = proposed.get(segment) ?? usage;
-      const ordinary = Math.max(0, usage.ordinary - without.ordinary);
+      const more = (tier: Tier): number => Math.max(0, usage[tier] - without[tier]);
       const bytes = Math.max(0, stayingBytes(usage) - stayingBytes(without));
-      return { segment, bytes, ordinary, protected: Math.max(0, usage.protected - without.protected) };
+      return {
+        segment,
+        bytes,
+        ordinary: more("ordinary"),
+        protected: more("protected"),
+        budgeted: more("budgeted"),
+      };
     });
-    const unusedBytes = Math.max(0, bytesMax - sum([...proposed.values()].map(stayingBytes)));
-    this.held.ordinary = sum(parts.map((part) => part.ordinary));
-    this.held.protected = sum(parts.map((part) => part.protected));
-    const segments = parts.filter((part) => part.bytes + part.ordinary + part.protected > 0);
+    const unusedBytes = Math.max(0, bytesMax - sum([...proposed.values()].map(nodeCost)));
+    for (const tier of TIERS) this.held[tier] = sum(parts.map((part) => part[tier]));
+    const segments = parts.filter((part) => part.bytes + liveBytes(part) > 0);
     return { segments, excessBytes: sum(parts.map(({ bytes }) => bytes)) - heldBytesMax - unusedBytes };
   }
 
@@ -219,8 +324,13 @@ function stayingBytes(usage: Usage): number {
   return isWasteful(usage, true) ? liveBytes(usage) : usage.total;
 }
 
+/** What counts against the node's limit. Budgeted topics answer for their share of the dead bytes. */
+function nodeCost(usage: Usage): number {
+  return stayingBytes(usage) * (1 - usage.budgeted / Math.max(1, liveBytes(usage)));
+}
+
 function ordinaryCost(usage: Usage): number {
-  return usage.ordinary === 0 ? 0 : stayingBytes(usage) - usage.protected;
+  return usage.ordinary === 0 ? 0 : nodeCost(usage) - usage.protected;
 }
 
 function sum(values: Iterable<number>): number {

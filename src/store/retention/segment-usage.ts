@@ -3,6 +3,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
 import type { HeldBytes } from "../message-store.js";
+import { type Account, ORDINARY, TIERS, type Tier, tierOf } from "../messages/account.js";
 import { type BlockEntry, diskBytesOf, GROUP_HEADER_BYTES, ROW_BYTES } from "../messages/block.js";
 import { diskBytes, type Segment, type SegmentCatalog } from "../messages/segment-catalog.js";
 import { SEGMENT_HEADER_BYTES } from "../messages/segment-format.js";
@@ -14,19 +15,40 @@ import type { TopicState, TopicTable } from "../messages/topic-table.js";
 export const PRELOAD_TOPICS_MIN = 64;
 
 /** Bytes on disk, with the index. Live bytes include the headers that a copy needs at most. */
-export interface Usage {
+export interface Usage extends Readonly<Record<Tier, number>> {
   readonly total: number;
-  /** Live, in topics without and with a retention of their own. */
-  readonly ordinary: number;
-  readonly protected: number;
+  /** The live bytes, which the tiers sum up. */
+  readonly accounts: ReadonlyMap<Account, number>;
   /** The part of the dead bytes that belonged to deleted topics. */
   readonly deleted: number;
 }
 
-export type Spared = Pick<Usage, "ordinary" | "protected">;
+export type Spared = Pick<Usage, Tier>;
 
-export function liveBytes(usage: Usage): number {
-  return usage.ordinary + usage.protected;
+export function liveBytes(usage: Spared): number {
+  return usage.ordinary + usage.protected + usage.budgeted;
+}
+
+export function bytesByAccount(usages: Iterable<Usage>): Map<Account, number> {
+  const sums = new Map<Account, number>();
+  for (const { accounts } of usages) for (const [account, bytes] of accounts) addTo(sums, account, bytes);
+  return sums;
+}
+
+function addTo(sums: Map<Account, number>, account: Account, more: number): void {
+  if (more > 0) sums.set(account, (sums.get(account) ?? 0) + more);
+}
+
+/** Rounds up, because a segment without live bytes counts as empty. */
+function tiersOf(accounts: ReadonlyMap<Account, number>, bytesMax: number): Spared {
+  const tiers = { ordinary: 0, protected: 0, budgeted: 0 };
+  for (const [account, bytes] of accounts) tiers[tierOf(account)] += bytes;
+  let left = bytesMax;
+  for (const tier of TIERS) {
+    tiers[tier] = Math.min(left, Math.ceil(tiers[tier]));
+    left -= tiers[tier];
+  }
+  return tiers;
 }
 
 /** Calls `visit` with all blocks of each topic that `wants` selects. */
@@ -75,18 +97,25 @@ export class SegmentUsage {
 
   /** The totals of all segments. `spared` is the live part that stays only for sessions and shares. */
   async held(spared: Spared): Promise<HeldBytes> {
-    const sessions = spared.ordinary + spared.protected;
-    let [retention, topic, dead] = [-spared.ordinary, -spared.protected, 0];
+    const sessions = liveBytes(spared);
+    let [retention, topic, rule, dead] = [-spared.ordinary, -spared.protected, -spared.budgeted, 0];
     for (const segment of this.#catalog.filled()) {
       const usage = await this.of(segment);
       retention += usage.ordinary;
       topic += usage.protected;
+      rule += usage.budgeted;
       dead += usage.total - liveBytes(usage);
     }
-    return { retention: Math.max(0, retention), topic: Math.max(0, topic), sessions, dead };
+    return {
+      retention: Math.max(0, retention),
+      topic: Math.max(0, topic),
+      rule: Math.max(0, rule),
+      sessions,
+      dead,
+    };
   }
 
-  /** To be called before a topic's messages up to `through` die or change their protection. */
+  /** To be called before a topic's messages up to `through` die. */
   outdate({ ref, messages, firstPosition }: TopicState, through: number): void {
     if (messages === 0) return;
     for (const segment of this.#catalog.between(firstPosition - 1, through)) {
@@ -94,11 +123,17 @@ export class SegmentUsage {
     }
   }
 
+  /** To be called after topics with messages from `firstPosition` on have changed their accounts. */
+  outdateFrom(firstPosition: number): void {
+    for (const segment of this.#catalog.between(firstPosition - 1, Number.POSITIVE_INFINITY))
+      this.#known.delete(segment);
+  }
+
   outdateAll(): void {
     this.#known = new WeakMap();
   }
 
-  /** Reads no rows of ordinary topics that are wholly live: their bytes are the remainder. */
+  /** Reads no rows of wholly live topics in the most common account: their bytes are the remainder. */
   measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
     return this.#catalog.use(segment, async ({ index }) => {
       const { lastPosition, kind } = segment;
@@ -111,10 +146,12 @@ export class SegmentUsage {
         indexed * (SIDECAR_HEADER_BYTES + groups * GROUP_BYTES);
       const { groupCount } = index;
       let liveBlocks = index.blockCount;
-      const sums = { protected: 0, trimmed: 0, deleted: 0 };
+      const sums = { others: 0, trimmed: 0, deleted: 0 };
+      const accounts = new Map<Account, number>();
+      const common = await this.#mostCommon(index);
       const wants = (id: number): boolean => {
         const state = this.#table.get(id);
-        if (state === undefined || state.isProtected) return true;
+        if (state?.account !== common) return true;
         const floor = floorOf(state);
         return floor > segment.basePosition && floor >= (index.summary(id)?.firstPosition ?? 0);
       };
@@ -127,16 +164,30 @@ export class SegmentUsage {
           if (state === undefined || block.lastPosition <= floorOf(state)) {
             sums[state === undefined ? "deleted" : "trimmed"] += bytes;
             liveBlocks -= 1;
-          } else if (state.isProtected) sums.protected += bytes;
+          } else if (state.account !== common) {
+            sums.others += bytes;
+            addTo(accounts, state.account, bytes);
+          }
         }
       });
       const { trimmed, deleted } = sums;
-      if (liveBlocks === 0) return { total, ordinary: 0, protected: 0, deleted };
+      if (liveBlocks === 0) return { total, ordinary: 0, protected: 0, budgeted: 0, accounts, deleted };
       const ofBlocks = total - headerBytes(groupCount) - trimmed - deleted;
       const live = ofBlocks + headerBytes(Math.min(groupCount, liveBlocks));
-      const ofProtected = Math.floor(live * (sums.protected / ofBlocks));
-      return { total, ordinary: live - ofProtected, protected: ofProtected, deleted };
+      addTo(accounts, common, ofBlocks - sums.others);
+      for (const [account, bytes] of accounts) accounts.set(account, live * (bytes / ofBlocks));
+      return { total, ...tiersOf(accounts, live), accounts, deleted };
     });
+  }
+
+  async #mostCommon(index: SegmentIndex): Promise<Account> {
+    const turns = new TurnCounter();
+    const topics = new Map<Account, number>();
+    for (const id of index.topicIds()) {
+      if (turns.isDue()) await nextTurn();
+      addTo(topics, this.#table.get(id)?.account ?? ORDINARY, 1);
+    }
+    return [...topics].reduce((most, next) => (next[1] > most[1] ? next : most), [ORDINARY, 0])[0];
   }
 
   /** Reads only the rows of topics whose floors lie within the segment. */
@@ -145,14 +196,13 @@ export class SegmentUsage {
     total: number,
     floorOf: (state: TopicState) => number,
   ): Promise<Usage> {
-    const sums = { ordinary: 0, protected: 0, deleted: 0 };
-    const add = (state: TopicState, bytes: number): void => {
-      sums[state.isProtected ? "protected" : "ordinary"] += bytes;
-    };
+    const accounts = new Map<Account, number>();
+    let deleted = 0;
+    const add = ({ account }: TopicState, bytes: number): void => addTo(accounts, account, bytes);
     const isCut = (id: number): boolean => {
       const state = this.#table.get(id);
       const { diskBytes = 0, firstPosition = 0, lastPosition = 0 } = index.summary(id) ?? {};
-      if (state === undefined) sums.deleted += diskBytes;
+      if (state === undefined) deleted += diskBytes;
       else if (floorOf(state) < firstPosition) add(state, diskBytes);
       else return floorOf(state) < lastPosition;
       return false;
@@ -161,9 +211,6 @@ export class SegmentUsage {
       const state = this.#table.get(id);
       if (state !== undefined) for (const block of blocks) add(state, diskBytesOf(block, floorOf(state)));
     });
-    // Rounded up, because a segment without live bytes counts as empty.
-    const ofProtected = Math.min(total, Math.ceil(sums.protected));
-    const ordinary = Math.min(total - ofProtected, Math.ceil(sums.ordinary));
-    return { total, ordinary, protected: ofProtected, deleted: Math.floor(sums.deleted) };
+    return { total, ...tiersOf(accounts, total), accounts, deleted: Math.floor(deleted) };
   }
 }

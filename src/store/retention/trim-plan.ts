@@ -4,7 +4,12 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import { messagesAbove, partAbove } from "../messages/block-reader.js";
-import type { Segment, SegmentCatalog, SegmentHandle } from "../messages/segment-catalog.js";
+import {
+  diskBytes,
+  type Segment,
+  type SegmentCatalog,
+  type SegmentHandle,
+} from "../messages/segment-catalog.js";
 import type { TopicState } from "../messages/topic-table.js";
 import { PRELOAD_TOPICS_MIN, type SegmentUsage, type Usage } from "./segment-usage.js";
 
@@ -38,8 +43,8 @@ export class TrimPlan {
   readonly trims = new Map<number, TopicTrim>();
   readonly #catalog: SegmentCatalog;
   readonly #usage: SegmentUsage;
-  /** Numbers of the segments that lose messages. */
-  readonly #touched = new Set<number>();
+  /** By number, the segments that lose messages, with their usage if it was measured since. */
+  readonly #touched = new Map<number, Usage | null>();
   readonly #turns = new TurnCounter();
 
   constructor(catalog: SegmentCatalog, usage: SegmentUsage) {
@@ -62,20 +67,22 @@ export class TrimPlan {
   async usages(): Promise<Map<Segment, Usage>> {
     const usages = new Map<Segment, Usage>();
     for (const segment of this.#catalog.filled()) {
-      const usage = this.#touched.has(segment.number)
-        ? this.#usage.measure(segment, (state) => this.floorOf(state))
-        : this.#usage.of(segment);
-      usages.set(segment, await usage);
+      const known = this.#touched.get(segment.number);
+      // The active segment grows while a round waits for the holds.
+      if (known !== undefined && known?.total !== diskBytes(segment))
+        this.#touched.set(segment.number, await this.#usage.measure(segment, (state) => this.floorOf(state)));
+      usages.set(segment, this.#touched.get(segment.number) ?? (await this.#usage.of(segment)));
     }
     return usages;
   }
 
   /**
-   * Raises each topic's floor while `goes` says so. Opens only the segments with these topics' oldest messages. With `isExact`, and
-   * in a packed segment, the block that stays is read, and `goes` is asked message by message.
+   * Raises each topic's floor while `goes` says so. Opens only the segments with these topics' oldest messages. Under a rule with
+   * `last`, and in a packed segment, the block that stays is read, and `goes` is asked message by message.
    */
-  async advance(states: Iterable<TopicState>, goes: Goes, isExact = false): Promise<void> {
+  async advance(states: Iterable<TopicState>, goes: Goes): Promise<void> {
     const pending = new Set<TopicTrim>();
+    let oldest = Number.POSITIVE_INFINITY;
     for (const state of states) {
       if (this.#turns.isDue()) await nextTurn();
       const { floor, messages, bytes } = this.trims.get(state.ref.id) ?? {
@@ -86,8 +93,9 @@ export class TrimPlan {
       const trim = { state, floor, messages, bytes, firstPosition: 0, firstTimestampMs: 0 };
       this.trims.set(state.ref.id, trim);
       pending.add(trim);
+      oldest = Math.min(oldest, Math.max(floor, state.firstPosition - 1));
     }
-    for (const segment of this.#catalog.filled()) {
+    for (const segment of this.#catalog.between(oldest, Number.POSITIVE_INFINITY)) {
       const here: TopicTrim[] = [];
       for (const trim of pending) {
         if (this.#turns.isDue()) await nextTurn();
@@ -100,8 +108,9 @@ export class TrimPlan {
         for (const trim of here) {
           if (this.#turns.isDue()) await nextTurn();
           const { floor } = trim;
-          if (await takeBlocks(handle, trim, goes, isExact || handle.index.isPacked)) pending.delete(trim);
-          if (trim.floor > floor) this.#touched.add(segment.number);
+          const isExact = handle.index.isPacked || trim.state.account.rule?.last !== undefined;
+          if (await takeBlocks(handle, trim, goes, isExact)) pending.delete(trim);
+          if (trim.floor > floor) this.#touched.set(segment.number, null);
         }
         handle.index.unload();
       });

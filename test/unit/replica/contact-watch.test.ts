@@ -12,6 +12,7 @@ function setUp(isAlone = false) {
   const ticks: Done[] = [];
   lifecycle.leaderIs("2");
   new ContactWatch({
+    logMs: () => clock.nowMs(),
     barrier: () => Promise.reject(new Error("too slow")),
     submitter: {
       submit(command, done) {

@@ -1,6 +1,7 @@
 /** When retention has its rounds, and what they are told. */
 import { expect, it } from "vitest";
 import { Housekeeping, type SessionLoss } from "../../../src/replica/housekeeping.js";
+import { RuleKeeper } from "../../../src/replica/rule-keeper.js";
 import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
@@ -51,7 +52,17 @@ class Home {
       checkpointPeriodMs: 500,
       checkpointAt: { logBytes: 1_000, records: 3, ageMs: 30_000 },
       retentionPeriodMs: 10_000,
-      retention: { ageMs: 60_000, bytes: 1_000, heldBytes: 2_000 },
+      rules: new RuleKeeper({
+        machine: () => driver.machine,
+        store,
+        clock: this.clock,
+        currentAtMs: () => this.clock.nowMs(),
+        defaults: { ageMs: 60_000, bytes: 1_000 },
+        disks: () => new Map(),
+        isLeader: () => true,
+        submit: (command) => void driver.apply(command),
+      }),
+      heldBytesMax: 2_000,
       onSessionLoss: (loss) => this.losses.push(loss),
       onFailed: (error) => this.failures.push(error),
     });

@@ -1,0 +1,93 @@
+/** Judges a retention rule by its figures, and words the warnings about a change. Pure. */
+import { formatBytes, formatNumber, formatSpan, quoted } from "../../common/format.js";
+import type { RetentionControl, RuleView } from "../broker.js";
+import type { RetentionRule } from "../commands/command.js";
+import type { RuleFigures } from "../store/message-store.js";
+
+/** A forecast counts from this part of a budget on. Before that, the newest messages weigh too much, because they are not packed yet. */
+const FORECAST_FROM = 0.5;
+/** A rule without an age fills sooner or later, so it is reported only from this part on. */
+const NEARLY_FULL = 0.8;
+/** Messages of a shorter time say nothing about a rate. */
+const RATE_SPAN_MS_MIN = 60_000;
+
+export interface RuleFacts {
+  readonly figures: RuleFigures | undefined;
+  readonly nowMs: number;
+  readonly isRefusing: boolean;
+  readonly isCutShort: boolean;
+}
+
+/** A member whose disk cannot hold all budgets and the node's limit. */
+export interface Overbooked {
+  readonly node: string;
+  readonly neededBytes: number;
+  readonly roomBytes: number;
+}
+
+/** Counts of the present topics that the filter of a change matches. */
+export interface Matched {
+  /** The rule is their most specific one. */
+  ruled: number;
+  withOwn: number;
+  /** A more specific rule holds. */
+  overridden: number;
+  /** They leave a refusing rule for one that removes. */
+  exposed: number;
+  /** They are left with the node's retention. */
+  unruled: number;
+}
+
+/** A rule with only a dropping budget asks for nothing that a full budget would break. */
+export function asksForMore({ ageMs, last, whenFull }: RetentionRule): boolean {
+  return ageMs !== undefined || last !== undefined || whenFull === "refuse";
+}
+
+export function viewOf(rule: RetentionRule, { figures, nowMs, isRefusing, isCutShort }: RuleFacts): RuleView {
+  const { topics = 0, messages = 0, diskBytes: usedBytes = 0, oldestMs = nowMs } = figures ?? {};
+  const { ageMs = Number.POSITIVE_INFINITY, bytes = Number.POSITIVE_INFINITY, last } = rule;
+  const reachMs = messages === 0 ? null : Math.max(0, Math.round(nowMs - oldestMs));
+  const share = usedBytes / bytes;
+  const budgetReachMs =
+    reachMs === null || share === 0 ? null : Math.min(Math.round(reachMs / share), Number.MAX_SAFE_INTEGER);
+  const isHigh = share >= (Number.isFinite(ageMs) && last === undefined ? FORECAST_FROM : NEARLY_FULL);
+  const isFilling = asksForMore(rule) && isHigh && (budgetReachMs ?? ageMs) < ageMs;
+  const state = isRefusing ? "refusing" : isCutShort ? "cut_short" : isFilling ? "filling" : "ok";
+  return { rule, state, topics, messages, usedBytes, reachMs, budgetReachMs };
+}
+
+export function* limitWarnings(
+  { rule, state, usedBytes, reachMs, budgetReachMs }: RuleView,
+  { defaults, exceedsNode }: Pick<RetentionControl, "defaults"> & { readonly exceedsNode: boolean },
+): Iterable<string> {
+  const { ageMs = 0, bytes, last, whenFull } = rule;
+  const hasRate = state === "filling" || (last === undefined && (reachMs ?? 0) >= RATE_SPAN_MS_MIN);
+  if (bytes === undefined) {
+    if (ageMs > defaults.ageMs || exceedsNode)
+      yield `The rule has no bytes, so its topics share --retention-bytes (${formatBytes(defaults.bytes)}) with others and ${exceedsNode ? "already" : "may"} lose messages early. Give it bytes of its own.`;
+  } else if (whenFull === "refuse" && usedBytes >= bytes)
+    yield `Its topics already take ${formatBytes(usedBytes)}, so their new messages will be refused. Give the rule more bytes.`;
+  else if (ageMs === Number.POSITIVE_INFINITY) {
+    if (whenFull === "drop")
+      yield `The age is forever, but the oldest messages are removed once they take ${formatBytes(bytes)}. To keep them all, let the rule refuse when it is full.`;
+  } else if (hasRate && budgetReachMs !== null && budgetReachMs < ageMs)
+    yield `At the rate and the size on disk so far, ${formatBytes(bytes)} holds about ${formatSpan(budgetReachMs)} of the ${formatSpan(ageMs)}. Give ${quoted(rule.filter)} more bytes, or a shorter age.`;
+}
+
+export function* topicWarnings(
+  { withOwn, overridden, exposed, unruled }: Matched,
+  { ageMs, bytes }: RetentionControl["defaults"],
+): Iterable<string> {
+  const topics = (count: number): string => `${formatNumber(count)} ${count === 1 ? "topic" : "topics"}`;
+  const why = "`jangada retention why TOPIC` shows what holds.";
+  if (withOwn > 0) yield `For ${topics(withOwn)}, the topic's own retention comes before this rule. ${why}`;
+  if (overridden > 0) yield `For ${topics(overridden)}, a more specific rule holds instead. ${why}`;
+  if (exposed > 0)
+    yield `${topics(exposed)} will leave a rule that refuses when it is full, and can then lose messages. ${why}`;
+  if (unruled > 0)
+    yield `${topics(unruled)} will have the node's retention of ${formatSpan(ageMs)} and ${formatBytes(bytes)} in all. To keep more, set another rule first.`;
+}
+
+export function diskWarning({ node, neededBytes, roomBytes }: Overbooked): string {
+  return `All budgets and --retention-bytes add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has room for ${formatBytes(roomBytes)}, and a full disk refuses all publishes. Lower them, or enlarge the disk.`;
+}

@@ -1,0 +1,282 @@
+/**
+ * Joins the replicated retention rules to this member's store: it gives each round its limits, keeps the figures, answers operators,
+ * and on the leader tells the machine how full the refusing budgets are.
+ */
+import { TurnCounter } from "../../common/turn-counter.js";
+import type { RetentionControl, RetentionPreview, RuleView, TopicRetention } from "../broker.js";
+import type { BudgetUse, Command, Retention, RetentionChange, RetentionRule } from "../commands/command.js";
+import { JangadaError } from "../errors.js";
+import type { Clock } from "../runtime/clock.js";
+import type { Machine, Topic } from "../state-machine/machine.js";
+import { RuleSet } from "../state-machine/retention/rule-set.js";
+import { checkChange } from "../state-machine/retention/rules/rule-commands.js";
+import type {
+  EarlyRemoval,
+  MessageStore,
+  RetentionLimits,
+  RetentionPolicy,
+  Survey,
+  TopicLimits,
+} from "../store/message-store.js";
+import { filterMatches } from "../topic-names/topic-name.js";
+import {
+  diskWarning,
+  limitWarnings,
+  type Matched,
+  type Overbooked,
+  topicWarnings,
+  viewOf,
+} from "./rule-advice.js";
+
+export interface RuleKeeperOptions {
+  /** A getter because a snapshot replaces the machine. */
+  readonly machine: () => Machine;
+  readonly store: Pick<MessageStore, "survey" | "bytes">;
+  /** `nowMs` is the log's time, so all nodes agree on a message's age. */
+  readonly clock: Clock;
+  /**
+   * The log's time up to which this member is known to have all changes. Messages age only by this time, or a member that is cut
+   * off would go on removing what a newer rule keeps.
+   */
+  readonly currentAtMs: () => number;
+  readonly defaults: RetentionControl["defaults"];
+  /** Of all members. */
+  readonly disks: () => ReadonlyMap<string, { readonly freeBytes: number }>;
+  readonly isLeader: () => boolean;
+  readonly submit: (command: Command) => void;
+}
+
+type RuleOf = (topic: Topic) => RetentionRule | undefined;
+
+/** A round of retention or a survey is followed by a rest this many times as long, because it may scan very many topics and sessions. */
+export const REST_FACTOR = 10;
+/** A survey that takes less needs no rest. */
+const QUICK_MS = 50;
+const CUT_SHORT_MS = 3_600_000;
+const UNCOUNTED =
+  "What this removes could not be counted, because stored messages on this node are damaged or being replaced. Ask another member.";
+
+export class RuleKeeper implements RetentionControl {
+  readonly defaults: RetentionControl["defaults"];
+  readonly #options: RuleKeeperOptions;
+  #figures: Survey["rules"] = new Map();
+  /** The rules of the last whole round. */
+  #applied: RuleSet | null = null;
+  /** By filter, `BudgetUse.addedBytes` at the last whole round. */
+  #measuredAt: ReadonlyMap<string, number> = new Map();
+  readonly #cutAtMs = new WeakMap<RetentionRule, number>();
+  #survey: { readonly rules: RuleSet; readonly done: Promise<void>; restsUntilMs: number } | null = null;
+
+  constructor(options: RuleKeeperOptions) {
+    this.#options = options;
+    this.defaults = options.defaults;
+  }
+
+  /** A rule has changed, or a budget refuses by an estimate, which may be too high. */
+  get wantsRound(): boolean {
+    const { retention } = this.#options.machine();
+    if (retention.size === 0 && !this.#applied?.all.length) return false;
+    const isGuessed = ({ filter, usedBytes, addedBytes }: BudgetUse): boolean =>
+      usedBytes >= (retention.get(filter)?.bytes ?? 0) && addedBytes !== this.#measuredAt.get(filter);
+    return (
+      retention.current !== this.#applied || (this.#options.isLeader() && retention.uses().some(isGuessed))
+    );
+  }
+
+  /** The limits for a round that begins now. Budgets need a look at every file, which a start leaves to the next round. */
+  beginRound(isStart: boolean): RetentionPolicy {
+    const { machine } = this.#options;
+    const { current: rules, size } = machine().retention;
+    const uses = machine().retention.uses();
+    if (!isStart) {
+      this.#applied = rules;
+      this.#measuredAt = new Map(uses.map(({ filter, addedBytes }) => [filter, addedBytes]));
+    }
+    return {
+      ...this.#limits((topic) => rules.of(topic)),
+      isByTopicOnly: isStart && size > 0,
+      ruleNow: (id) => {
+        const topic = machine().topicById(id);
+        return topic && machine().retention.current.of(topic);
+      },
+      onMeasured: (figures) => {
+        this.#figures = figures;
+        this.#tellMachine(uses);
+      },
+    };
+  }
+
+  removedEarly(removals: readonly EarlyRemoval[]): void {
+    const nowMs = this.#options.clock.nowMs();
+    for (const { rule } of removals) if (rule !== undefined) this.#cutAtMs.set(rule, nowMs);
+  }
+
+  of(name: string): TopicRetention {
+    const machine = this.#options.machine();
+    const own = machine.topicByName(name)?.retention ?? {};
+    const [rule, ...overridden] = machine.retention.current.matching(name);
+    const { ageMs, last } = this.#limitsOf(own, rule);
+    const ageFrom = own.ageMs !== undefined ? "topic" : rule !== undefined ? "rule" : "node";
+    const isRefusing = rule !== undefined && machine.retention.isRefusing(rule);
+    return {
+      ageMs,
+      ageFrom,
+      bytes: own.bytes,
+      last,
+      rule,
+      overridden,
+      nodeBytes: this.defaults.bytes,
+      isRefusing,
+    };
+  }
+
+  async rules(): Promise<readonly RuleView[]> {
+    const { machine, clock, store } = this.#options;
+    const rules = machine().retention.current;
+    if (rules.all.length === 0) return [];
+    const startMs = clock.monotonicMs();
+    if (this.#survey?.rules !== rules || startMs >= this.#survey.restsUntilMs) {
+      const done = store
+        .survey([this.#limits((topic) => rules.of(topic))])
+        .then(([found]) => {
+          this.#figures = found?.rules ?? this.#figures;
+        })
+        .finally(() => {
+          const tookMs = clock.monotonicMs() - startMs;
+          survey.restsUntilMs = startMs + REST_FACTOR * (tookMs - QUICK_MS);
+        });
+      const survey = { rules, done, restsUntilMs: Number.POSITIVE_INFINITY };
+      this.#survey = survey;
+    }
+    await this.#survey.done;
+    return this.latest();
+  }
+
+  /** `rules`, with the figures of the last round or survey. */
+  latest(): readonly RuleView[] {
+    const { retention } = this.#options.machine();
+    const nowMs = this.#options.clock.nowMs();
+    return retention.current.all.map((rule) =>
+      viewOf(rule, {
+        figures: this.#figures.get(rule.filter),
+        nowMs,
+        isRefusing: retention.isRefusing(rule),
+        isCutShort: nowMs - (this.#cutAtMs.get(rule) ?? Number.NEGATIVE_INFINITY) < CUT_SHORT_MS,
+      }),
+    );
+  }
+
+  /** Takes the other members to store as much as this one. */
+  overbooked(rules: RuleSet = this.#options.machine().retention.current): Overbooked[] {
+    const { disks, store } = this.#options;
+    const budgets = rules.all.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
+    if (budgets === 0) return [];
+    const neededBytes = budgets + this.defaults.bytes;
+    return [...disks()]
+      .map(([node, { freeBytes }]) => ({ node, neededBytes, roomBytes: freeBytes + store.bytes() }))
+      .filter(({ roomBytes }) => roomBytes < neededBytes);
+  }
+
+  async preview(change: RetentionChange): Promise<RetentionPreview> {
+    const { machine, store, clock } = this.#options;
+    const result = checkChange(machine(), change);
+    if (result.kind === "failed") throw new JangadaError(result.code, result.detail);
+    const rule = change.kind === "set-retention" ? change.rule : undefined;
+    const { filter } = change.kind === "set-retention" ? change.rule : change;
+    const { current } = machine().retention;
+    const previous = machine().retention.get(filter);
+    const next = new RuleSet(current.all.filter((it) => it !== previous).concat(rule ?? []));
+    const before: RuleOf = (topic) => current.of(topic);
+    const after: RuleOf = (topic) =>
+      filterMatches(filter, topic.name) ? next.matching(topic.name)[0] : before(topic);
+    const matched = await this.#matched(filter, rule !== undefined, before, after);
+    const limits = this.#limits(before);
+    const isIdle = matched.ruled === 0;
+    const [changed, unchanged] = isIdle
+      ? []
+      : await store.survey([{ ...limits, topic: this.#limits(after).topic }, limits]);
+    const facts = {
+      figures: changed?.rules.get(filter),
+      nowMs: clock.nowMs(),
+      isRefusing: false,
+      isCutShort: false,
+    };
+    const node = { defaults: this.defaults, exceedsNode: facts.figures?.isCut === true };
+    const warnings = [
+      ...(changed === undefined && !isIdle ? [UNCOUNTED] : []),
+      ...(rule === undefined ? [] : limitWarnings(viewOf(rule, facts), node)),
+      ...topicWarnings(matched, this.defaults),
+      ...this.overbooked(next).map(diskWarning),
+    ];
+    return { previous, topics: matched.ruled, removes: removedBeyond(changed, unchanged), warnings };
+  }
+
+  async #matched(filter: string, isSet: boolean, before: RuleOf, after: RuleOf): Promise<Matched> {
+    const { machine, clock } = this.#options;
+    const matched: Matched = { ruled: 0, withOwn: 0, overridden: 0, exposed: 0, unruled: 0 };
+    const turns = new TurnCounter();
+    for (const topic of machine().allTopics()) {
+      if (turns.isDue()) await new Promise<void>((resolve) => clock.soon(resolve));
+      if (!filterMatches(filter, topic.name)) continue;
+      const [old, next] = [before(topic), after(topic)];
+      if ((isSet ? next : old)?.filter !== filter) {
+        if (isSet) matched.overridden += 1;
+        continue;
+      }
+      matched.ruled += 1;
+      if (isSet && isOwn(topic.retention)) matched.withOwn += 1;
+      if (next === undefined && topic.retention.ageMs === undefined) matched.unruled += 1;
+      else if (old?.whenFull === "refuse" && next?.whenFull !== "refuse") matched.exposed += 1;
+    }
+    return matched;
+  }
+
+  #limits(ruleOf: RuleOf): RetentionLimits {
+    const { machine, currentAtMs } = this.#options;
+    return {
+      nowMs: currentAtMs(),
+      bytesMax: this.defaults.bytes,
+      topic: (id) => {
+        const topic = machine().topicById(id);
+        return topic === undefined ? null : this.#limitsOf(topic.retention, ruleOf(topic));
+      },
+    };
+  }
+
+  /** A topic with its own retention stays in its rule's budget, or a longer age would move it under a smaller limit. */
+  #limitsOf(own: Retention, rule: RetentionRule | undefined): TopicLimits {
+    return {
+      ageMs: own.ageMs ?? (rule ?? this.defaults).ageMs ?? Number.POSITIVE_INFINITY,
+      bytes: own.bytes ?? Number.POSITIVE_INFINITY,
+      last: isOwn(own) ? undefined : rule?.last,
+      isProtected: isOwn(own) || (rule !== undefined && rule.bytes === undefined),
+      rule,
+    };
+  }
+
+  /** Leaves out what has not changed, so that a quiet cluster writes nothing. The next round repeats a report that is lost. */
+  #tellMachine(before: readonly BudgetUse[]): void {
+    const { isLeader, submit } = this.#options;
+    const uses = before.flatMap((use) => {
+      const usedBytes = this.#figures.get(use.filter)?.diskBytes ?? 0;
+      return usedBytes === use.usedBytes ? [] : [{ ...use, usedBytes }];
+    });
+    if (uses.length > 0 && isLeader()) submit({ kind: "measure-budgets", uses });
+  }
+}
+
+function isOwn({ ageMs, bytes }: Retention): boolean {
+  return ageMs !== undefined || bytes !== undefined;
+}
+
+function removedBeyond(changed?: Survey, unchanged?: Survey): RetentionPreview["removes"] {
+  const removes = { topics: 0, messages: 0, bytes: 0 };
+  for (const [id, { messages, bytes }] of changed?.trims ?? []) {
+    const due = unchanged?.trims.get(id) ?? { messages: 0, bytes: 0 };
+    if (messages <= due.messages) continue;
+    removes.topics += 1;
+    removes.messages += messages - due.messages;
+    removes.bytes += bytes - due.bytes;
+  }
+  return removes;
+}

@@ -1,0 +1,47 @@
+/** An account stands for the topics whose bytes count together. Equal accounts are one object, so that they can be keys. */
+import type { RetentionRule } from "../../commands/command.js";
+import type { TopicLimits } from "../message-store.js";
+
+/** See `TopicLimits`. */
+export interface Account {
+  readonly rule: RetentionRule | undefined;
+  readonly isProtected: boolean;
+}
+
+/** Ordinary and protected topics share the node's limit. Budgeted ones count against the bytes of their rule instead. */
+export const TIERS = ["protected", "budgeted", "ordinary"] as const;
+export type Tier = (typeof TIERS)[number];
+
+/** Ordinary topics keep this part of a limit even if protected ones fill it all, so that their readers can resume. */
+const ORDINARY_SHARE_MIN = 1 / 10;
+
+export const ORDINARY: Account = { rule: undefined, isProtected: false };
+const PROTECTED: Account = { rule: undefined, isProtected: true };
+const OF_RULES = new WeakMap<RetentionRule, readonly [Account, Account]>();
+
+export function accountOf({ rule, isProtected }: Pick<TopicLimits, "rule" | "isProtected">): Account {
+  if (rule === undefined) return isProtected ? PROTECTED : ORDINARY;
+  let pair = OF_RULES.get(rule);
+  if (pair === undefined) {
+    pair = [
+      { rule, isProtected: false },
+      { rule, isProtected: true },
+    ];
+    OF_RULES.set(rule, pair);
+  }
+  return pair[isProtected ? 1 : 0];
+}
+
+export function isBudgeted(
+  account: Account,
+): account is Account & { readonly rule: { readonly bytes: number } } {
+  return account.rule?.bytes !== undefined;
+}
+
+export function tierOf(account: Account): Tier {
+  return isBudgeted(account) ? "budgeted" : account.isProtected ? "protected" : "ordinary";
+}
+
+export function ordinaryRoom(bytesMax: number, protectedBytes: number): number {
+  return Math.max(bytesMax - protectedBytes, bytesMax * ORDINARY_SHARE_MIN);
+}
