@@ -45,6 +45,7 @@ const EDGES_SHARE = [
   "src/protocols/connection-log.ts",
   "src/protocols/delay-rules.ts",
   "src/protocols/edge.ts",
+  "src/protocols/past-rules.ts",
   "src/protocols/presence-rules.ts",
   "src/protocols/retained-queue.ts",
   "src/protocols/socket-budget.ts",
@@ -282,6 +283,7 @@ export const IMPORT_TABLE: readonly Row[] = [
     files: "src/protocols/delay-rules.ts",
     may: [...COMMON, "src/config/units.ts", "src/topic-names/topic-name.ts"],
   },
+  { files: "src/protocols/past-rules.ts", may: [...EDGE_VIEW, "src/config/units.ts"] },
   { files: "src/protocols/presence-rules.ts", may: [...EDGE_VIEW, "src/config/units.ts"] },
   { files: "src/protocols/socket-budget.ts", may: [] },
   { files: "src/protocols/retained-queue.ts", may: EDGE_VIEW },
@@ -291,6 +293,10 @@ export const IMPORT_TABLE: readonly Row[] = [
     may: [
       ...EDGE_VIEW,
       "src/config/peer-address.ts",
+      // Series and previews read payloads as the dashboard does.
+      "common/changing-fields.ts",
+      "common/raster.ts",
+      "common/fields.ts",
       // A misspelt parameter gets the same help as a misspelt flag.
       "src/config/nearest.ts",
       // A pull's wait is written as the times of the settings are, and loopback is what it is for --host.

@@ -14,8 +14,8 @@ const REST_SHARE = 0.25;
 const REST_MS_MIN = 5;
 const REST_MS_MAX = 100;
 
-function restAfter(tookMs: number): Promise<void> {
-  const restMs = Math.min(REST_SHARE * tookMs, REST_MS_MAX);
+function restAfter(tookMs: number, share: number): Promise<void> {
+  const restMs = Math.min(share * tookMs, REST_MS_MAX);
   return restMs < REST_MS_MIN ? nextTurn() : wait(restMs);
 }
 
@@ -26,27 +26,45 @@ function tooBusy(): JangadaError {
   );
 }
 
+interface TurnOptions {
+  /** The pause after a request, as a share of its time. */
+  readonly restShare?: number;
+  /** For work that may take long, where one user must not have all turns at once. */
+  readonly ofOneUser?: number;
+}
+
 export class Turns {
+  readonly #restShare: number;
+  readonly #ofOneUser: number;
+  /** The number of turns that each user has now. */
+  readonly #taken = new Map<string, number>();
   readonly #clock: Clock;
   /** By user, in the order of their next turns. */
   readonly #waiting = new Map<string, Set<() => void>>();
   #free: number;
 
-  constructor(clock: Clock, atOnce: number) {
+  constructor(
+    clock: Clock,
+    atOnce: number,
+    { restShare = REST_SHARE, ofOneUser = atOnce }: TurnOptions = {},
+  ) {
+    this.#restShare = restShare;
+    this.#ofOneUser = ofOneUser;
     this.#clock = clock;
     this.#free = atOnce;
   }
 
   /** Rejects with `overloaded`, without calling `work`, if the client leaves or its turn does not come in time. */
   async run<Result>(user: string, response: ServerResponse, work: () => Promise<Result>): Promise<Result> {
-    if (this.#free > 0) this.#free -= 1;
+    if (this.#mayEnter(user)) this.#count(user, 1);
     else await this.#turn(user, response);
     const startMs = this.#clock.monotonicMs();
     try {
       return await work();
     } finally {
-      if (this.#waiting.size === 0) this.#free += 1;
-      else void restAfter(this.#clock.monotonicMs() - startMs).then(() => this.#handOn());
+      if (this.#waiting.size === 0) this.#count(user, -1);
+      else
+        void restAfter(this.#clock.monotonicMs() - startMs, this.#restShare).then(() => this.#handOn(user));
     }
   }
 
@@ -77,16 +95,27 @@ export class Turns {
     });
   }
 
-  #handOn(): void {
-    const [next] = this.#waiting;
-    if (next === undefined) {
-      this.#free += 1;
+  #mayEnter(user: string): boolean {
+    return this.#free > 0 && (this.#taken.get(user) ?? 0) < this.#ofOneUser;
+  }
+
+  #count(user: string, change: 1 | -1): void {
+    const taken = (this.#taken.get(user) ?? 0) + change;
+    if (taken === 0) this.#taken.delete(user);
+    else this.#taken.set(user, taken);
+    this.#free -= change;
+  }
+
+  #handOn(from: string): void {
+    this.#count(from, -1);
+    for (const [user, line] of this.#waiting) {
+      if (!this.#mayEnter(user)) continue;
+      this.#count(user, 1);
+      this.#waiting.delete(user);
+      this.#waiting.set(user, line);
+      const [enter] = line;
+      enter?.();
       return;
     }
-    const [user, line] = next;
-    this.#waiting.delete(user);
-    this.#waiting.set(user, line);
-    const [enter] = line;
-    enter?.();
   }
 }

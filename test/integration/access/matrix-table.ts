@@ -94,6 +94,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /stream": ["subscribe", 200, "topic=TOPIC"],
   "GET /topics/{topic}/retained": ["retained", 200],
   "GET /topic/retained": ["retained", 200, "topic=TOPIC"],
+  "GET /topics/{topic}/series": ["history", 200],
+  "GET /topic/series": ["history", 200, "topic=TOPIC"],
   "GET /messages": ["history", 200, "topic=TOPIC&last=1"],
   "GET /retained": ["retained", 200, "topic=TOPIC"],
   "GET /topics/{topic}": ["list", 200],

@@ -4,8 +4,8 @@ import * as z from "zod";
 import type { PublishCommand } from "../../../commands/command.js";
 import { JangadaError } from "../../../errors.js";
 import { DELAY_RULE, delayMsOf, isDelayKey, KEY_RULE } from "../../delay-rules.js";
+import { TIME_RULE, timeOf } from "../../past-rules.js";
 import type { Query } from "./query.js";
-import { TIME_RULE, timeOf } from "./time.js";
 
 export interface Delay {
   /** One of these two is 0. */
@@ -45,7 +45,7 @@ export function delayOf(query: Query): Delay | null {
   if (key !== undefined && !isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);
   const delayMs = delay === undefined ? 0 : delayMsOf(delay);
   if (delayMs === undefined) throw invalid(`?delay= is ${DELAY_RULE}`);
-  return { delayMs, atMs: at === undefined ? 0 : timeOf("at", at), key };
+  return { delayMs, atMs: at === undefined ? 0 : timeOf("?at=", at), key };
 }
 
 /** A key for a request that gave none. A repeat with an Idempotency-Key gets the same one, as its answer must. */

@@ -12,7 +12,7 @@ import { UNKNOWN_PARAMETERS_HEADER } from "./unknown-parameters.js";
 /** Response headers that a page may read. */
 const EXPOSED = [
   ...["Accept-Encoding", "Allow", "ETag", "Idempotent-Replayed", "Jangada-Position"],
-  ...["Link", "Location", "Retry-After", UNKNOWN_PARAMETERS_HEADER],
+  ...["Jangada-Skipped", "Link", "Location", "Retry-After", UNKNOWN_PARAMETERS_HEADER],
   ...Object.values(PropertyHeader),
 ].join(", ");
 /** The request headers that this API uses; sent when a preflight has no valid list. */

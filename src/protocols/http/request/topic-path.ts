@@ -16,7 +16,13 @@ import { type Fields, Query, type ValuesOf } from "./query.js";
 
 export const TOPICS_PREFIX = "/topics/";
 /** The segments that may follow the topic in a path. */
-const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set(["messages", "records", "retained", "stream"]);
+const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set([
+  "messages",
+  "records",
+  "retained",
+  "series",
+  "stream",
+]);
 /** Only short paths of printable ASCII are echoed in an error. */
 const REPEATABLE = /^[\x21-\x7e]{1,200}$/;
 const ONLY_DEAD_LETTERS =
@@ -143,7 +149,7 @@ export function topicFilterOf(url: string): string {
 }
 
 /** The endings of a topic's paths. */
-const PARTS = ["", "/messages", "/records", "/retained", "/stream"] as const;
+const PARTS = ["", "/messages", "/records", "/retained", "/series", "/stream"] as const;
 /** Before `PARTS` when the topic is in the query. */
 const IN_QUERY = "/topic";
 

@@ -7,9 +7,9 @@ import { isStoredName } from "../../../topic-names/topic-name.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { readableFilters } from "../access/stream-rights.js";
 import { awaitConsistency, caughtUp, consistency, positionHeader } from "../consistency.js";
-import type { HttpContext } from "../context.js";
+import { type HttpContext, loginOf } from "../context.js";
 import { envelopeSchema } from "../message/envelope.js";
-import { startOfPast } from "../request/past.js";
+import { findPage, type Source } from "../past/find-page.js";
 import { cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.js";
 import { filtersOf } from "../stream/stream-plan.js";
 import {
@@ -22,7 +22,7 @@ import {
   pageBytes,
   pageText,
 } from "./history-page.js";
-import { type Call, type Route, route, UNLIMITED } from "./route.js";
+import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
 
 const topic = z
   .array(z.string())
@@ -56,23 +56,26 @@ async function withinRights<Result>(
 
 async function messages(
   call: Call<Record<never, never>, typeof messagesQuery>,
-  context: HttpContext,
+  context: RouteContext,
 ): Promise<string | Buffer> {
   const { broker } = context;
+  const { request, reply } = call;
   const filters = filtersOf(call.query.topic);
-  const asked = askedOf(call);
-  const { afterId, past, limit } = asked;
-  const after = afterId === undefined ? 0 : await caughtUp(context, () => broker.positionOf(afterId));
-  const { page, through } = await withinRights(context, call.request, filters, async (readable) => {
-    const through = broker.head;
-    const start = past === null ? after : await startOfPast(context, call.reply.raw, readable, past, through);
-    // Pages that are read at the same time are all in memory.
-    const page = await context.answers.make(call.reply.raw, pageBytes(context, limit), () =>
-      broker.messages(readable, start, limit, through),
-    );
-    return { page, through };
+  const { user } = await loginOf(context, request);
+  const asked = await caughtUp(context, () => askedOf(broker, call));
+  const sourceOf = (readable: FilterSet): Source => ({
+    filters: readable,
+    head: broker.head,
+    newest: broker.head,
+    pageBytes: pageBytes(context, asked.limit),
+    read: (...range) => broker.messages(readable, ...range),
   });
-  return answerWith(context, call.reply, asked, page, { place: placeOf(filters), newest: through, through });
+  return context.pastReads.run(user, reply.raw, async () => {
+    const page = await withinRights(context, request, filters, (readable) =>
+      findPage(context, reply.raw, sourceOf(readable), asked),
+    );
+    return answerWith(context, reply, asked, page, placeOf(filters));
+  });
 }
 
 async function retained(

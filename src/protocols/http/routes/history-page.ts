@@ -2,17 +2,22 @@
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply } from "fastify";
 import * as z from "zod";
+import type { Broker, TopicView } from "../../../broker.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
+import { FilterSet } from "../../../topics/filter-set.js";
+import type { Past } from "../../past-rules.js";
 import { AnswerText } from "../answer-text.js";
 import { isLost, POSITION_HEADER, positionHeaderSchema } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { envelopeJson, envelopeSchema, eventId } from "../message/envelope.js";
 import { gapLine } from "../message/ndjson.js";
+import { beforeParameter, endOf } from "../past/before.js";
+import type { FoundPage, PageQuery, Source } from "../past/find-page.js";
 import { preferredType } from "../request/accept.js";
-import { type Past, pastOf, pastQuery } from "../request/past.js";
+import { pastOf, pastQuery } from "../request/past.js";
 import { Query, type ValuesOf } from "../request/query.js";
 import { NDJSON_TYPE } from "../stream/stream-formats.js";
 
@@ -23,8 +28,10 @@ interface HistoryPage {
   readonly messages: readonly StoredMessage[];
   /** Where the next page begins; `null` when this one reaches the newest message. */
   readonly next: string | null;
-  /** The same, if the page has to end early with this message. */
-  readonly nextAfter: (last: StoredMessage) => string;
+  /** The same, if the page has to end early with this message; `null` for a page that must stay whole. */
+  readonly nextAfter: ((last: StoredMessage) => string) | null;
+  /** Only with `before`: where the page of older messages ends, and its link. */
+  readonly previous?: { readonly id: string; readonly link: string } | null;
   readonly linkTo: (next: string) => string;
   /** Messages after the given id that retention trimmed, or a restore lost: the same notice that a stream gives. */
   readonly gap: { readonly after: string; readonly resumedAt: string } | null;
@@ -35,6 +42,12 @@ const historyPageSchema = z
   .object({
     messages: z.array(envelopeSchema),
     next: eventId.nullable(),
+    previous: eventId
+      .nullable()
+      .optional()
+      .describe(
+        "Only with `before`: the `before` of the older page. Null on the oldest, and in a range that is read forwards.",
+      ),
     gap: z.object({ after: eventId, resumedAt: eventId }).optional(),
   })
   .meta({ id: "HistoryPage" });
@@ -46,7 +59,7 @@ export function pageText(
   type: string,
   page: HistoryPage,
 ): string | Buffer {
-  const { messages, gap } = page;
+  const { messages, gap, nextAfter, previous } = page;
   const isLines = type === NDJSON_TYPE;
   const text = new AnswerText();
   if (!isLines) text.add('{"messages":[');
@@ -56,13 +69,16 @@ export function pageText(
     if (!isLines && at > 0) text.add(",");
     text.add(envelopeJson(message, broker.eventId(message.position)));
     if (isLines) text.add("\n");
-    if (text.length < limits.historyTextBytesMax || at === messages.length - 1) continue;
-    next = page.nextAfter(message);
+    if (text.length < limits.historyTextBytesMax || at === messages.length - 1 || nextAfter === null)
+      continue;
+    next = nextAfter(message);
     break;
   }
-  if (!isLines)
-    text.add(`],"next":${JSON.stringify(next)}${gap === null ? "" : `,"gap":${JSON.stringify(gap)}`}}`);
-  if (next !== null) reply.header("Link", `<${page.linkTo(next)}>; rel="next"`);
+  const ids = { next, previous: previous === null ? null : previous?.id, gap: gap ?? undefined };
+  if (!isLines) text.add(`],${JSON.stringify(ids).slice(1)}`);
+  const links = next === null ? [] : [`<${page.linkTo(next)}>; rel="next"`];
+  if (previous) links.push(`<${previous.link}>; rel="prev"`);
+  if (links.length > 0) reply.header("Link", links.join(", "));
   reply.type(`${type}; charset=utf-8`);
   return text.whole();
 }
@@ -77,6 +93,20 @@ export function pageBytes(
   storedBytes = Number.POSITIVE_INFINITY,
 ): number {
   return JSON_GROWTH * Math.min(storedBytes, limits.historyBytesMax, limit * payloadBytesMax);
+}
+
+/** `topic` must be of this turn of the event loop, so that its newest position goes with the head. */
+export function topicSource(context: HttpContext, topic: TopicView, limit: number): Source {
+  const { broker } = context;
+  // An edge counts no messages, so it must expect a full page.
+  const storedBytes = topic.messages === 0 && topic.newestPosition > 0 ? undefined : topic.bytes;
+  return {
+    filters: new FilterSet([{ filter: topic.name, qos: 0 }]),
+    head: broker.head,
+    newest: topic.newestPosition,
+    pageBytes: pageBytes(context, limit, storedBytes),
+    read: (...range) => broker.history(topic, ...range),
+  };
 }
 
 export function acceptedType({ headers }: IncomingMessage): string {
@@ -94,65 +124,75 @@ export const historyQuery = {
     .default(limits.historyLimitDefault)
     .describe("Messages in a page. With `last`, the default is that number, up to the maximum."),
   ...pastQuery,
+  before: beforeParameter.describe(
+    `${beforeParameter.description} Without \`after\`, \`since\` and \`last\`, the page has the newest of them.`,
+  ),
 };
 
 export const historyAnswer = {
   status: 200,
-  description: "A page. A `Link` header with `rel=next` leads to the next one.",
+  description:
+    "A page. A `Link` header with `rel=next` leads to the next one, and with `rel=prev` to the older one.",
   body: { [JSON_TYPE]: historyPageSchema, [NDJSON_TYPE]: z.string().describe("One envelope a line.") },
   headers: { Link: z.string(), ...positionHeaderSchema },
 };
 
-export interface Asked {
+interface Asked extends PageQuery {
   readonly type: string;
-  readonly afterId: string | undefined;
-  /** `null` with `after`, so that a client may add `after` to the address of its first page. */
-  readonly past: Past | null;
-  readonly limit: number;
+  readonly query: ValuesOf<typeof historyQuery>;
 }
 
-export function askedOf(call: {
-  readonly request: IncomingMessage;
-  readonly query: ValuesOf<typeof historyQuery>;
-}): Asked {
-  const { after, last, limit } = call.query;
-  const query = new Query(call.request.url ?? "");
-  const past = pastOf(query);
-  const isByLast = last !== undefined && last > 0 && query.one("limit") === undefined;
+/** Throws `invalid_cursor` for an id that this node does not know, or not yet. */
+export function askedOf(
+  broker: Broker,
+  { request, query }: { readonly request: IncomingMessage; readonly query: Asked["query"] },
+): Asked {
+  const { after, before, last, limit } = query;
+  const written = new Query(request.url ?? "");
+  const given = pastOf(written);
+  const isByLast = last !== undefined && last > 0 && written.one("limit") === undefined;
+  const isBackward = before !== undefined && after === undefined && given === null;
+  const begin: Past | null = isBackward ? { last: limit, since: { atMs: 0 } } : given;
+  // `after` is stronger, so that a client may add it to the address of its first page.
+  const past = after === undefined ? begin : null;
   return {
-    type: acceptedType(call.request),
-    afterId: after,
-    past: after === undefined ? past : null,
+    type: acceptedType(request),
+    query,
+    after: after === undefined ? 0 : broker.positionOf(after),
+    past,
+    end: endOf(broker, before, past),
     limit: isByLast ? Math.min(last, limits.historyLimitMax) : limit,
+    isBackward,
   };
 }
 
-interface Range {
-  /** The link to the next page, up to its `after`. */
-  readonly place: string;
-  /** No message that was asked for lies above this position. */
-  readonly newest: number;
-  /** The position up to which was read. A stream from there repeats nothing of the last page, and misses nothing. */
-  readonly through: number;
-}
-
-/** Sets the headers and returns the body. */
+/** Sets the headers and returns the body. `place` is the link to another page, up to the parameters of its range. */
 export function answerWith(
   context: HttpContext,
   reply: FastifyReply,
-  { type, afterId, past, limit }: Asked,
-  page: ReadPage,
-  { place, newest, through }: Range,
+  asked: Asked,
+  page: FoundPage,
+  place: string,
 ): string | Buffer {
   const { broker } = context;
-  const isLast = page.next >= newest || page.messages.length === past?.last;
-  reply.header(POSITION_HEADER, broker.eventId(through));
+  const { type, query, end, limit, isBackward } = asked;
+  const linkWith = (range: Readonly<Record<string, string | number | undefined>>): string =>
+    place +
+    Object.entries({ ...range, limit })
+      .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))
+      .join("&");
+  const [first] = page.messages;
+  const id = page.hasOlder && first !== undefined ? broker.eventId(first.position) : null;
+  const previous =
+    id === null ? null : { id, link: linkWith({ before: id, since: query.since, last: query.last }) };
+  reply.header(POSITION_HEADER, broker.eventId(page.through));
   return pageText(context, reply, type, {
     messages: page.messages,
-    next: isLast ? null : broker.eventId(page.next),
-    nextAfter: ({ position }) => broker.eventId(position),
-    linkTo: (next) => `${place}after=${encodeURIComponent(next)}&limit=${limit}`,
-    gap: afterId === undefined ? null : gapOf(context, afterId, page),
+    next: page.isLast ? null : broker.eventId(page.next),
+    nextAfter: isBackward ? null : ({ position }) => broker.eventId(position),
+    linkTo: (after) => linkWith({ after, before: end?.text }),
+    ...(end === null ? {} : { previous }),
+    gap: query.after === undefined ? null : gapOf(context, query.after, page),
   });
 }
 

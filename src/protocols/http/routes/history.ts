@@ -10,10 +10,10 @@ import {
   positionHeader,
   positionHeaderSchema,
 } from "../consistency.js";
-import type { HttpContext } from "../context.js";
+import { loginOf } from "../context.js";
 import { envelopeJson, envelopeSchema } from "../message/envelope.js";
 import { propertyHeaderSchemas, propertyHeaders } from "../message/properties.js";
-import { startOfPast } from "../request/past.js";
+import { findPage } from "../past/find-page.js";
 import { Query } from "../request/query.js";
 import { pathOf, publicPath, topicParams } from "../request/topic-path.js";
 import {
@@ -23,9 +23,9 @@ import {
   historyAnswer,
   historyQuery,
   JSON_TYPE,
-  pageBytes,
+  topicSource,
 } from "./history-page.js";
-import { type Call, type Route, route, UNLIMITED } from "./route.js";
+import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
 import { topicNamed } from "./topics.js";
 
 /** With the topic in the query, the link is only a query, which resolves correctly behind any proxy (RFC 3986, 5.2.2). */
@@ -39,25 +39,19 @@ function placeOf(request: IncomingMessage): string {
 
 async function history(
   call: Call<typeof topicParams, typeof historyQuery>,
-  context: HttpContext,
+  context: RouteContext,
 ): Promise<string | Buffer> {
   const { broker } = context;
-  const asked = askedOf(call);
-  const { topic, after, through } = await caughtUp(context, () => ({
-    topic: topicNamed(broker, call.params.topic),
-    after: asked.afterId === undefined ? 0 : broker.positionOf(asked.afterId),
-    through: broker.head,
-  }));
-  const filters = new FilterSet([{ filter: topic.name, qos: 0 }]);
-  const start =
-    asked.past === null ? after : await startOfPast(context, call.reply.raw, filters, asked.past, through);
-  // Pages that are read at the same time are all in memory. An edge counts no messages, so it must expect a full page.
-  const storedBytes = topic.messages === 0 && topic.newestPosition > 0 ? undefined : topic.bytes;
-  return context.answers.make(call.reply.raw, pageBytes(context, asked.limit, storedBytes), async () => {
-    const page = await broker.history(topic, start, asked.limit, through);
-    const range = { place: placeOf(call.request), newest: topic.newestPosition, through };
-    return answerWith(context, call.reply, asked, page, range);
+  const { request, reply } = call;
+  const { user } = await loginOf(context, request);
+  const { asked, source } = await caughtUp(context, () => {
+    const topic = topicNamed(broker, call.params.topic);
+    const asked = askedOf(broker, call);
+    return { asked, source: topicSource(context, topic, asked.limit) };
   });
+  return context.pastReads.run(user, reply.raw, async () =>
+    answerWith(context, reply, asked, await findPage(context, reply.raw, source, asked), placeOf(request)),
+  );
 }
 
 export const historyRoutes: readonly Route[] = [

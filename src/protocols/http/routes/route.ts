@@ -29,6 +29,7 @@ import { AnswerText } from "../answer-text.js";
 import { awaitConsistency } from "../consistency.js";
 import type { OpenPulls } from "../consumers/open-pulls.js";
 import { type HttpContext, loginOf } from "../context.js";
+import type { PastReads } from "../past/past-reads.js";
 import { bodyOf, type EntryLimit, isLarge } from "../request/json-body.js";
 import { type Fields, queryOf, type ValuesOf } from "../request/query.js";
 import { paramsOf } from "../request/topic-path.js";
@@ -51,6 +52,9 @@ export interface RouteContext extends HttpContext {
   readonly turns: Turns | null;
   /** Large bodies are worked on one at a time. Acknowledgements must not wait behind an import until their leases end. */
   readonly largeBodies: Readonly<Record<"ofAdmins" | "ofOthers", Turns>>;
+  readonly pastReads: PastReads;
+  /** A series holds its points in memory for as long as it reads. */
+  readonly seriesTurns: Turns;
   /** The text of /openapi.json. */
   readonly openApi: () => string;
 }

@@ -13,6 +13,7 @@ import { limits } from "../../../limits/limits.js";
 import { AnswerText } from "../answer-text.js";
 import { type HttpContext, loginOf, originProblem } from "../context.js";
 import { refuseUnread } from "../linger.js";
+import { PastReads } from "../past/past-reads.js";
 import { type Problem, problemOf, problemOfError } from "../problem.js";
 import { PUBLISH, PUBLISH_RECORDS, PublishRoute } from "../publish/publish.js";
 import { ACCEPTED_CODINGS, sendContinue } from "../request/body.js";
@@ -42,6 +43,7 @@ import { presenceRoutes } from "../routes/presence.js";
 import { pullRoutes } from "../routes/pull.js";
 import { Ranking } from "../routes/ranking.js";
 import { type Operation, type Route, type RouteContext, UNLIMITED } from "../routes/route.js";
+import { seriesRoute } from "../routes/series.js";
 import { sessionRoutes } from "../routes/sessions.js";
 import { streamRoutes } from "../routes/subscribe.js";
 import { ticketRoute } from "../routes/tickets.js";
@@ -71,6 +73,7 @@ const ROUTES: readonly Route[] = [
   ...treeRoutes,
   deleteTopicsRoute,
   ...historyRoutes.map(atEdgesToo),
+  atEdgesToo(seriesRoute),
   ...filterRoutes.map(atEdgesToo),
   ...delayedRoutes,
   ...consumerRoutes,
@@ -330,6 +333,12 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
     largeBodies: { ofAdmins: new Turns(clock, 1), ofOthers: new Turns(clock, 1) },
+    // The time of an edge's page is mostly the way to its member and back.
+    pastReads: new PastReads(broker, clock, edge.member?.isWorker === false ? limits.httpReadsAtOnce : 1),
+    seriesTurns: new Turns(clock, 3 * limits.httpReadsAtOnce, {
+      restShare: 0,
+      ofOneUser: limits.httpReadsAtOnce,
+    }),
     // Built at the first request, so that a start does not wait for it.
     openApi: () => (openApi ??= openApiText([PUBLISH, PUBLISH_RECORDS, ...ROUTES])),
   };

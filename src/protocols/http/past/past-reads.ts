@@ -1,0 +1,73 @@
+/**
+ * Makes the readers of history and series yield to live traffic. While many messages are published, one page is read at a
+ * time, and a rest follows it. The rest delays the next page, never the answer that is ready.
+ */
+import type { ServerResponse } from "node:http";
+import type { Broker } from "../../../broker.js";
+import { JangadaError } from "../../../errors.js";
+import type { Clock } from "../../../runtime/clock.js";
+import { Turns } from "../turns.js";
+
+/** Messages a second. Below the first rate readers do not wait, and up to the second their rest grows to `REST_FACTOR`. */
+const QUIET_RATE = 50;
+const BUSY_RATE = 1_000;
+const RATE_WINDOW_MS = 100;
+/** Leaves the readers a quarter of the time, like the subscribers that catch up. */
+const REST_FACTOR = 3;
+/** A page that takes longer may wait for a repair or for a member, and must not hold up all the others. */
+const TURN_MS_MAX = 100;
+
+export class PastReads {
+  readonly #broker: Pick<Broker, "head">;
+  readonly #clock: Clock;
+  readonly #turns: Turns;
+  #sample: { readonly head: number; readonly atMs: number; readonly rate: number } | null = null;
+  /** Rests that were too short for a timer add up here. */
+  #owedMs = 0;
+
+  constructor(broker: Pick<Broker, "head">, clock: Clock, atOnce: number) {
+    this.#broker = broker;
+    this.#clock = clock;
+    this.#turns = new Turns(clock, atOnce, { restShare: 0 });
+  }
+
+  /** Rejects without calling `read` if the client has left, or if its turn does not come in time. */
+  async run<Page>(user: string, response: ServerResponse, read: () => Promise<Page>): Promise<Page> {
+    assertWanted(response);
+    if (this.#rate() < QUIET_RATE) return read();
+    return new Promise((resolve, reject) => {
+      const turn = async (): Promise<void> => {
+        const startMs = this.#clock.monotonicMs();
+        await this.#atMost(TURN_MS_MAX, read().then(resolve, reject));
+        await this.#restAfter(Math.min(TURN_MS_MAX, this.#clock.monotonicMs() - startMs));
+      };
+      this.#turns.run(user, response, turn).catch(reject);
+    });
+  }
+
+  #atMost(ms: number, work: Promise<void>): Promise<void> {
+    return new Promise((resolve) => void work.then(this.#clock.after(ms, resolve)).then(resolve));
+  }
+
+  async #restAfter(tookMs: number): Promise<void> {
+    this.#owedMs += tookMs * REST_FACTOR * Math.min(1, this.#rate() / BUSY_RATE);
+    const restMs = Math.floor(this.#owedMs);
+    this.#owedMs -= restMs;
+    if (restMs > 0) await new Promise<void>((resolve) => this.#clock.after(restMs, resolve));
+  }
+
+  /** Only readers take samples, so a node without them runs no timer for this. */
+  #rate(): number {
+    const [head, atMs] = [this.#broker.head, this.#clock.monotonicMs()];
+    this.#sample ??= { head, atMs, rate: 0 };
+    const spanMs = atMs - this.#sample.atMs;
+    if (spanMs >= RATE_WINDOW_MS)
+      this.#sample = { head, atMs, rate: (1_000 * Math.max(0, head - this.#sample.head)) / spanMs };
+    return this.#sample.rate;
+  }
+}
+
+/** Ends the work for a client that has left. */
+export function assertWanted(response: { readonly destroyed: boolean }): void {
+  if (response.destroyed) throw new JangadaError("invalid_request", "the client left before the answer");
+}
