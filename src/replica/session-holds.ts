@@ -6,7 +6,7 @@
 import { TurnCounter } from "../../common/turn-counter.js";
 import type { BacklogHold } from "../state-machine/holdings.js";
 import type { Machine } from "../state-machine/machine.js";
-import type { Session } from "../state-machine/sessions/session-view.js";
+import type { RetainedPass, Session } from "../state-machine/sessions/session-view.js";
 import type { HeldTable } from "../store/message-store.js";
 import { isWildcard } from "../topic-names/topic-name.js";
 import { TopicTrie } from "../topic-names/topic-trie.js";
@@ -163,7 +163,7 @@ export class SessionHolds {
       const page = this.#machine().sessions(after, LOOKED_AT_PER_TURN);
       for (const session of page) {
         after = session.number;
-        if (session.isKept && session.live.through < this.#through) add(session.login.user, session);
+        if (session.isKept && lowestCursor(session) < this.#through) add(session.login.user, session);
       }
       if (page.length < LOOKED_AT_PER_TURN) break;
     }
@@ -214,7 +214,7 @@ export class SessionHolds {
 
   /** Returns how many subscriptions were looked at. */
   #addSession(session: Session): number {
-    if (session.live.through >= this.#through) return 0;
+    if (lowestCursor(session) >= this.#through) return 0;
     eachFilter(session, (filter, above) => this.#add(session.number, filter, above));
     return session.subscriptions.length;
   }
@@ -253,9 +253,27 @@ export class SessionHolds {
 }
 
 /** Visits each filter by which a session holds messages, with the position after which it needs them. */
-function eachFilter({ live, subscriptions }: Session, visit: (filter: string, above: number) => void): void {
+function eachFilter(
+  { live, subscriptions, passes }: Session,
+  visit: (filter: string, above: number) => void,
+): void {
   for (const { filter, share, qos, since, within = [filter] } of subscriptions) {
     if (share !== "" || qos === 0) continue;
     for (const part of within) visit(part, Math.max(live.through, since));
   }
+  for (const pass of passes) {
+    if (pass.pastAfter === undefined) continue;
+    for (const { filter, qos, within = [filter] } of pass.subscriptions) {
+      if (qos > 0) for (const part of within) visit(part, cursorInPast(pass));
+    }
+  }
+}
+
+function lowestCursor({ live, passes }: Session): number {
+  return passes.reduce((lowest, pass) => Math.min(lowest, cursorInPast(pass)), live.through);
+}
+
+/** Infinity for a pass that needs no stored messages. */
+function cursorInPast({ pastAfter = Number.POSITIVE_INFINITY, through }: RetainedPass): number {
+  return Math.max(pastAfter, through);
 }

@@ -12,6 +12,7 @@
  *         is a topic; a share gives a member only as many messages as its node reports room for, and takes back those that were not sent
  *     7   a command does nothing after its deadline or its connection; the leader dates the entries; the user who takes most loses first;
  *         retention rules;
+ *         a subscription of a kept session can begin in the past;
  *         jobs that must wait are set aside, a message is blamed only for its own failures, and time without a leader ends no lease
  */
 import { FatalError } from "../errors.js";
@@ -34,6 +35,7 @@ export const TICKETS_SINCE = 6;
 export const EDGES_SINCE = 6;
 export const HOLES_SINCE = 7;
 export const RETENTION_RULES_SINCE = 7;
+export const PAST_SINCE = 7;
 export const DEADLINES_SINCE = 7;
 export const FAIR_SHARES_SINCE = 7;
 export const SET_ASIDE_SINCE = 7;

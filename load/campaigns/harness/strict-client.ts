@@ -89,6 +89,8 @@ export interface ClientOptions {
   readonly login?: Account | undefined;
   /** Of the CONNECT, in 5.0. */
   readonly userProperties?: Record<string, string>;
+  /** Receive Maximum, in 5.0. */
+  readonly receiveMax?: number;
   /** How long the client waits for its CONNACK. */
   readonly connectTimeoutMs?: number;
   /** Between a message and its acknowledgement; 0 acknowledges at once. */
@@ -190,9 +192,11 @@ export class StrictClient {
       will,
       login,
       userProperties,
+      receiveMax,
       expirySeconds = SESSION_SECONDS,
     } = this.#options;
     const properties = {
+      ...(receiveMax && { receiveMaximum: receiveMax }),
       ...(kept && { sessionExpiryInterval: expirySeconds }),
       ...(userProperties && { userProperties }),
     };
@@ -236,13 +240,22 @@ export class StrictClient {
   }
 
   /** Resolves with the granted QoS of each filter. */
-  subscribe(filters: readonly string[], qos: QoS): Promise<readonly number[]> {
+  subscribe(
+    filters: readonly string[],
+    qos: QoS,
+    userProperties?: Record<string, string>,
+  ): Promise<readonly number[]> {
     this.#lastSubscribeId += 1;
     const messageId = this.#lastSubscribeId;
     return new Promise((resolve) => {
       this.#subscribing.set(messageId, resolve);
       const subscriptions = filters.map((topic) => ({ topic, qos }));
-      this.#send({ cmd: "subscribe", messageId, subscriptions });
+      this.#send({
+        cmd: "subscribe",
+        messageId,
+        subscriptions,
+        ...(userProperties && { properties: { userProperties } }),
+      });
     });
   }
 

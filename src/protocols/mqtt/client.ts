@@ -28,13 +28,8 @@ import { Reason } from "./packets/reason-codes.js";
 import { PacketRefused, type Refusal, type RefusalCode } from "./packets/refusal.js";
 import { Publisher, type PublishingClient } from "./publisher.js";
 import { refusalDisconnect } from "./refusal-notices.js";
-import {
-  handleSubscribe,
-  handleUnsubscribe,
-  nameOf,
-  type SubscribingClient,
-  Subscriptions,
-} from "./subscriptions.js";
+import { handleSubscribe } from "./subscribing.js";
+import { handleUnsubscribe, nameOf, type SubscribingClient, Subscriptions } from "./subscriptions.js";
 
 /** The parts of a client see only the `EdgeContext`, and no other client. */
 export interface ClientContext extends EdgeContext {
@@ -66,7 +61,14 @@ const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]
 
 /** These holds suspend the keep-alive. `Hold.Replies` does not, because the client causes it. */
 const SERVER_HOLDS =
-  Hold.Publishes | Hold.Saturated | Hold.Subscriptions | Hold.Opening | Hold.Resting | Hold.Rate | Hold.Room;
+  Hold.Publishes |
+  Hold.Saturated |
+  Hold.Subscriptions |
+  Hold.Opening |
+  Hold.Resting |
+  Hold.Rate |
+  Hold.Room |
+  Hold.Search;
 
 export class Client
   implements PacketHandler, ConnectedClient, Watched, PublishingClient, SubscribingClient, PacedClient

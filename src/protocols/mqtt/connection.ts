@@ -47,6 +47,8 @@ export const Hold = {
   Rate: 128,
   /** The node's other processes are asked how many subscriptions the user has there, or a packet waits in `PendingFilters`. */
   Room: 256,
+  /** The store is searched for the start of the past that a SUBSCRIBE asks for. */
+  Search: 512,
 } as const;
 export type Hold = (typeof Hold)[keyof typeof Hold];
 

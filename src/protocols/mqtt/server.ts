@@ -21,6 +21,7 @@ import { Handshake, PendingConnects } from "./handshake.js";
 import { TopicCache } from "./packets/topic-cache.js";
 import { PendingFilters } from "./pending-filters.js";
 import { RefusedConnects } from "./refusal-notices.js";
+import { SearchLanes } from "./search-lanes.js";
 import { LostOpens, SessionCloser } from "./session-closer.js";
 import { SysBoard } from "./sys/sys-board.js";
 import { sysSourceOf } from "./sys/sys-source.js";
@@ -89,6 +90,7 @@ class MqttServer implements MqttEdge, SessionListener {
       clients,
       topics: new TopicCache(),
       pendingFilters: new PendingFilters(clock),
+      searchLanes: new SearchLanes(),
       madeKeys: new MadeKeys(options.random),
       flusher: new ReplyFlusher(),
       departures: new TurnBudget(clock),

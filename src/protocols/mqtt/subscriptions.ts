@@ -5,31 +5,22 @@
  * SUBSCRIBE and UNSUBSCRIBE (MQTT 3.1.1 and 5.0, 3.8 and 3.10) accept or refuse each filter separately. For replicated subscriptions the
  * answer waits for the commit; local ones take effect at the end of the received chunk.
  */
-import { isUnreadable, narrowedBytes, type Rights } from "../../access/rights.js";
+import type { Rights } from "../../access/rights.js";
 import type { SubscriptionOptions } from "../../commands/command.js";
-import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import type { Cancel } from "../../runtime/clock.js";
-import type { Account } from "../../security/usage.js";
-import { type CommandResult, LATE } from "../../state-machine/effects.js";
-import type { Departure } from "../connection-log.js";
+import { LATE } from "../../state-machine/effects.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
 import type { Delivery } from "./delivery/delivery.js";
+import type { WantedPast } from "./delivery/retained-source.js";
 import type { ClientAccess } from "./login.js";
 import type { ConnectFields } from "./packets/connect.js";
 import { LEVEL_3_1_1, type ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
 import { isUnanswerable, type RefusalCode, reasonFor } from "./packets/refusal.js";
-import {
-  decodeSubscribe,
-  decodeUnsubscribe,
-  encodeSuback,
-  encodeUnsuback,
-  type FilterName,
-} from "./packets/subscribe.js";
-import { logRefused } from "./refusal-notices.js";
+import { decodeUnsubscribe, encodeUnsuback, type FilterName } from "./packets/subscribe.js";
 import { isSysFilter } from "./sys/sys-board.js";
 
 /** The part of a `Client` that its subscriptions use. */
@@ -59,7 +50,7 @@ export function nameOf({ filter, share }: Pick<SubscriptionOptions, "filter" | "
 }
 
 /** Whether retained messages are asked for with a subscription (MQTT-3.3.1-9 to 3.3.1-11). */
-function wantsRetained(
+export function wantsRetained(
   { retainHandling }: Pick<SubscriptionOptions, "retainHandling">,
   existed: boolean,
 ): boolean {
@@ -110,11 +101,11 @@ export class Subscriptions {
     return this.#byFilter?.has(filter) === true;
   }
 
-  /** Adds a subscription, or replaces the one of that filter (MQTT-3.8.4-3). */
-  add(options: SubscriptionOptions): void {
+  /** Adds a subscription, or replaces the one of that filter (MQTT-3.8.4-3). One that `hasPast` gets its retained messages with that. */
+  add(options: SubscriptionOptions, hasPast: boolean): void {
     const { filter } = options;
     this.#byFilter ??= new Map();
-    const isWanted = wantsRetained(options, this.#byFilter.has(filter));
+    const isWanted = !hasPast && wantsRetained(options, this.#byFilter.has(filter));
     this.#byFilter.set(filter, options);
     this.#isChanged = true;
     if (!isWanted) return;
@@ -143,14 +134,14 @@ export class Subscriptions {
    * Gives the changed local filters to the delivery. That costs time for every filter, however few are new, so a client that adds thousands
    * one by one would starve the others: reading pauses after a slow change.
    */
-  applyChanges(): void {
+  applyChanges(past?: WantedPast): void {
     if (!this.#isChanged) return;
     this.#isChanged = false;
     const { connection, context, delivery } = this.#client;
     const startMs = context.clock.monotonicMs();
     const wanted = [...(this.#wanted?.values() ?? [])];
     this.#wanted = null;
-    delivery.setFilters(this.local(), wanted);
+    delivery.setFilters(this.local(), wanted, past);
     const tookMs = context.clock.monotonicMs() - startMs;
     if (tookMs < CHANGE_MS) return;
     connection.hold(Hold.Resting);
@@ -221,207 +212,6 @@ export class Subscriptions {
     const all = context.broker.session(session.number)?.subscriptions ?? [];
     return all.filter(({ until }) => until === Number.POSITIVE_INFINITY);
   }
-}
-
-const NO_ROOM = {
-  too_many_subscriptions:
-    "the client has as many filters as it may: use wildcards, or raise --max-subscriptions",
-  quota_exceeded: ERROR_CODES.quota_exceeded,
-  memory_full: NO_MEMORY_FOR_CLIENTS,
-} as const;
-
-const UNREPORTABLE: Departure = {
-  code: "subscription_refused",
-  detail: "a subscription was refused, which MQTT 3.1 cannot report",
-};
-
-/** A subscription that the group has to commit, and its place in SUBACK. */
-interface Replicated {
-  readonly at: number;
-  readonly options: SubscriptionOptions;
-}
-
-/** Answers with one code a filter, in their order (MQTT-3.8.4-6). Throws `PacketRefused` as `decodeSubscribe` does. */
-export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
-  client.subscriptions.inTurn(takeSubscribe, bytes, start, end);
-}
-
-function takeSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
-  const { packetId, subscriptions: asked } = decodeSubscribe(client.level, bytes, start, end);
-  const subscriptions = client.connect.isBridge ? asked.map(subscriptionOfBridge) : asked;
-  const { access, connection, context } = client;
-  const { usage } = context.gate;
-  if (!usage.mustAsk(access.rights.limits, "subscriptions")) {
-    subscribeTo(client, packetId, subscriptions);
-    return;
-  }
-  connection.hold(Hold.Room);
-  const wanted = { connections: 0, subscriptions: subscriptions.length };
-  context.pendingFilters.add(subscriptions.length);
-  void usage.withRoom(access.login.user, access.rights.limits, wanted, () => {
-    context.pendingFilters.remove(subscriptions.length);
-    if (!connection.isOpen) return;
-    connection.attempt(() => {
-      subscribeTo(client, packetId, subscriptions);
-      if (connection.isOpen) client.afterRead();
-    });
-    client.release(Hold.Room);
-  });
-}
-
-function subscribeTo(
-  client: SubscribingClient,
-  packetId: number,
-  subscriptions: readonly (SubscriptionOptions | null)[],
-): void {
-  const replicated: Replicated[] = [];
-  const quota = new Quota(client, subscriptions.length);
-  const sys = new SysPart();
-  const codes = subscriptions.map((wanted, at): Reason => {
-    if (wanted === null) return refused(client, "invalid_filter", "");
-    const options = client.access.rights.narrow(wanted);
-    const { filter, share, qos } = options;
-    if (isUnreadable(options) || client.context.denySubscribe.includes(filter))
-      return refused(client, "not_authorized", filter);
-    const isLocal = !client.session.isKept && share === "";
-    const existed = isLocal && client.subscriptions.has(filter);
-    const noMemory = isLocal ? client.context.broker.lackOfMemory(client.access.login.user, at) : null;
-    const lack = existed ? null : noMemory === null ? quota.take(options) : "memory_full";
-    if (lack !== null) return refused(client, lack, nameOf(options), noMemory ?? NO_ROOM[lack]);
-    if (isLocal) {
-      client.subscriptions.add(options);
-      sys.add(options, existed);
-    } else replicated.push({ at, options });
-    return qos;
-  });
-  if (replicated.length === 0) acknowledge(client, packetId, codes, subscriptions);
-  else subscribe(client, replicated, codes, () => acknowledge(client, packetId, codes, subscriptions));
-  client.subscriptions.count();
-  sys.watchAt(client);
-}
-
-/**
- * SUBACK of MQTT 3.1 has no code for a failure. A filter that is not allowed is acknowledged, as 3.1 prescribes. Any other refusal ends the
- * connection, or the client would wait in vain for messages that it may read.
- */
-function acknowledge(
-  client: SubscribingClient,
-  packetId: number,
-  codes: readonly Reason[],
-  asked: readonly (SubscriptionOptions | null)[],
-): void {
-  const said = client.connect.isMqtt31
-    ? codes.map((code, at) => (code === Reason.NotAuthorized ? (asked[at]?.qos ?? 0) : code))
-    : codes;
-  const failure = client.connect.isMqtt31 ? said.find((code) => code >= Reason.UnspecifiedError) : undefined;
-  if (failure === undefined) client.answer(encodeSuback(client.level, packetId, said));
-  else client.connection.close(UNREPORTABLE);
-}
-
-/** The accepted `$SYS` filters of one SUBSCRIBE, which this node serves by itself. */
-class SysPart {
-  readonly #wanted: SubscriptionOptions[] = [];
-  #isAny = false;
-
-  add(options: SubscriptionOptions, existed: boolean): void {
-    if (!isSysFilter(options)) return;
-    this.#isAny = true;
-    if (wantsRetained(options, existed)) this.#wanted.push(options);
-  }
-
-  /** To be called when SUBACK is written. */
-  watchAt(client: SubscribingClient): void {
-    if (this.#isAny && !client.isEnded) client.subscriptions.watchSys(this.#wanted);
-  }
-}
-
-/**
- * The room for further subscriptions; replacing a filter takes none. The replicated filters are indexed only if a limit may be reached, so
- * that a client that subscribes one filter at a time does not pay for all earlier ones.
- */
-class Quota {
-  readonly #replicated: Set<string> | null = null;
-  readonly #account: Account;
-  #left: number;
-  #taken = 0;
-  #narrowedBytes: number;
-
-  constructor({ context, session, subscriptions, access }: SubscribingClient, filters: number) {
-    this.#account = access.account;
-    this.#narrowedBytes = access.rights.isAdmin ? 0 : narrowedBytes(subscriptions.local());
-    const max = context.subscriptionsMax ?? limits.subscriptionsMax;
-    const records = context.broker.session(session.number)?.subscriptions ?? [];
-    this.#left = max - subscriptions.localCount - subscriptions.filtersAsked - records.length;
-    if (this.#left >= filters && access.rights.limits.subscriptions === 0) return;
-    const standing = records.filter(({ until }) => until === Number.POSITIVE_INFINITY);
-    this.#replicated = new Set(standing.map(nameOf));
-    this.#left += records.length - standing.length;
-  }
-
-  /** `null` when there was room. */
-  take(options: SubscriptionOptions): keyof typeof NO_ROOM | null {
-    if (this.#replicated?.has(nameOf(options)) === true) return null;
-    this.#narrowedBytes += narrowedBytes([options]);
-    if (this.#taken >= this.#left || this.#narrowedBytes > limits.narrowedBytesMax)
-      return "too_many_subscriptions";
-    if (!this.#account.hasRoom("subscriptions", this.#taken + 1)) return "quota_exceeded";
-    this.#taken += 1;
-    return null;
-  }
-}
-
-function subscribe(
-  client: SubscribingClient,
-  replicated: readonly Replicated[],
-  codes: Reason[],
-  answer: () => void,
-): void {
-  const { context, session, connection } = client;
-  const { number, epoch } = session;
-  const subscriptions = replicated.map(({ options }) => options);
-  client.beforeSubscribe();
-  client.subscriptions.awaitAnswer(replicated.length);
-  client.subscriptions.filtersAsked += replicated.length;
-  context.broker.submit({ kind: "subscribe", session: number, epoch, subscriptions }, (result) => {
-    client.subscriptions.filtersAsked -= replicated.length;
-    client.subscriptions.answered(replicated.length);
-    if (!connection.isOpen) return;
-    if (result.kind === "failed" && (result === LATE || isUnanswerable(result.code))) {
-      client.fail(result.code, "SUBSCRIBE could not be answered");
-      return;
-    }
-    const sys = new SysPart();
-    for (const [index, { at, options }] of replicated.entries()) {
-      const code = refusalOf(result, index);
-      if (code !== null) codes[at] = refused(client, code, nameOf(options));
-      else sys.add(options, result.kind === "subscribed" && result.subscriptions[index]?.existed === true);
-    }
-    answer();
-    if (!connection.isOpen) return;
-    if (result.kind === "subscribed") connection.attempt(() => client.delivery.subscriptionsChanged());
-    sys.watchAt(client);
-  });
-}
-
-/** Why the subscription at this place was not made; `null` when it was. */
-function refusalOf(result: CommandResult, index: number): RefusalCode | null {
-  if (result.kind === "failed") return result.code;
-  return result.kind === "subscribed" ? (result.subscriptions[index]?.refused ?? null) : "internal";
-}
-
-/** `filter` is as the client wrote it; "" for an invalid one. */
-function refused(client: SubscribingClient, code: RefusalCode, filter: string, detail?: string): Reason {
-  client.context.metrics.refused(code);
-  logRefused(client, code, { filter, detail }, "subscribe_refused");
-  return reasonFor("suback", code);
-}
-
-/**
- * A bridge of 3.1 or 3.1.1 gets No Local and Retain As Published (3.8.3.1), which it cannot ask for: its own messages must not loop back, and retained
- * ones must stay retained on the other broker. A share cannot have No Local (MQTT-3.8.3-4).
- */
-function subscriptionOfBridge(asked: SubscriptionOptions | null): SubscriptionOptions | null {
-  return asked === null ? null : { ...asked, noLocal: asked.share === "", retainAsPublished: true };
 }
 
 /** A filter that the group has to remove, and its place in UNSUBACK. */

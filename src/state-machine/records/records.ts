@@ -26,6 +26,8 @@ export const RECORD_VERSION_GONE = 3;
 export const RECORD_VERSION_INFLIGHT = 4;
 /** Version of a session with a login, and of progress with narrowed passes, since behaviour 4. */
 export const RECORD_VERSION_ACCESS = 5;
+/** Version of progress with a pass that has a past, since behaviour 7. */
+export const RECORD_VERSION_PAST = 7;
 /** Version of a member of a share that has a window, since behaviour 6. */
 export const RECORD_VERSION_WINDOW = 6;
 /** Version of the first record of a stream that had other tags. */

@@ -5,7 +5,7 @@
  *     will         flags topic [contentType] [expirySeconds] [properties] [delaySeconds] payload
  *     close        flags session epoch [expirySeconds] sentThrough
  *     displace     flags clientId
- *     subscribe    session epoch count (flags filter [share] [subscriptionId])...
+ *     subscribe    session epoch count (flags filter [share] [subscriptionId])... [pastAfter]
  *     unsubscribe  session epoch count (filter share)...
  *     release      session epoch packetId
  *     progress     count (flags session epoch [source] [through] [sentThrough] [count received...] [count done...] [inflight]
@@ -71,6 +71,9 @@ const CLOSE_BITS = 0x07;
 /** The flag of a displace. */
 const DISPLACE_FORGET = 0x01;
 
+/** The flag of a subscribe, in its code. */
+const SUBSCRIBE_PAST = 0x80;
+
 /** Flags of a subscription: its QoS in the low two bits, Retain Handling in two others. */
 const SUBSCRIPTION_QOS_MASK = 0x03;
 const SUBSCRIPTION_NO_LOCAL = 0x04;
@@ -124,11 +127,13 @@ export const DISPLACE_SESSION_CODEC: CommandCodec<DisplaceSessionCommand> = {
 
 export const SUBSCRIBE_CODEC: CommandCodec<SubscribeCommand> = {
   code: [0x26],
+  flagBits: SUBSCRIBE_PAST,
   write: encodeSubscribe,
-  read: (reader) => ({
+  read: (reader, first) => ({
     kind: "subscribe",
     ...readConnection(reader),
     subscriptions: readList(reader, SUBSCRIPTION_BYTES_MIN, decodeSubscription),
+    ...((first & SUBSCRIBE_PAST) !== 0 && { pastAfter: reader.varint() }),
   }),
 };
 
@@ -232,9 +237,12 @@ function encodeClose(writer: ByteWriter, command: CloseSessionCommand): void {
 }
 
 function encodeSubscribe(writer: ByteWriter, command: SubscribeCommand): void {
+  const { pastAfter } = command;
+  if (pastAfter !== undefined) writer.addFlags(SUBSCRIBE_PAST);
   writeConnection(writer, command);
   writer.varint(command.subscriptions.length);
   for (const subscription of command.subscriptions) encodeSubscription(writer, subscription);
+  if (pastAfter !== undefined) writer.varint(pastAfter);
 }
 
 function encodeSubscription(writer: ByteWriter, subscription: SubscriptionOptions): void {

@@ -94,6 +94,8 @@ export interface DisplaceSessionCommand {
 export interface SubscribeCommand extends OfSession {
   readonly kind: "subscribe";
   readonly subscriptions: readonly SubscriptionOptions[];
+  /** The unshared subscriptions that are new first get the stored messages after this position. Since behaviour 7. */
+  readonly pastAfter?: number;
 }
 
 export interface UnsubscribeCommand extends OfSession {

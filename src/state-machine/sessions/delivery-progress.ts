@@ -60,13 +60,20 @@ function thinned(positions: readonly number[], isKept: (position: number) => boo
 export class PassProgress extends DeliveryProgress implements RetainedPass {
   readonly source: number;
   readonly asOf: number;
-  readonly subscriptions: readonly SubscriptionOptions[];
+  readonly pastAfter: number | undefined;
+  subscriptions: readonly SubscriptionOptions[];
   gone: readonly number[] = NONE;
 
-  constructor(source: number, asOf: number, subscriptions: readonly SubscriptionOptions[]) {
+  constructor(
+    source: number,
+    asOf: number,
+    subscriptions: readonly SubscriptionOptions[],
+    pastAfter?: number,
+  ) {
     super(0);
     this.source = source;
     this.asOf = asOf;
+    this.pastAfter = pastAfter;
     this.subscriptions = subscriptions;
   }
 
@@ -79,6 +86,8 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
 
   /** Records that a message which the pass matches at QoS 2 is no longer retained. Returns whether the pass changed. */
   lose(position: number): boolean {
+    // The in-flight table has every open exchange of such a pass.
+    if (this.pastAfter !== undefined) return false;
     if (position <= this.floor || this.received.includes(position)) return false;
     const { done, gone } = this;
     const isNotBelow = (other: number): boolean => other >= position;

@@ -43,6 +43,18 @@ export class OpenPasses {
     this.#forget(pass);
   }
 
+  /** Takes removed filters out of the passes with a past, or a later subscription to one of them would get the rest of this past too. */
+  unsubscribe(session: SessionState, filters: ReadonlySet<string>): void {
+    for (const pass of session.passes) {
+      if (pass.pastAfter === undefined || !pass.subscriptions.some(({ filter }) => filters.has(filter)))
+        continue;
+      this.#charge(session, pass, -1);
+      pass.subscriptions = pass.subscriptions.filter(({ filter }) => !filters.has(filter));
+      this.#charge(session, pass, 1);
+      this.#sessions.touch(session, CHANGED_PROGRESS);
+    }
+  }
+
   /** Drops the passes of a session that has ended. */
   end(session: SessionState): void {
     for (const pass of session.passes) this.#forget(pass);
@@ -74,17 +86,20 @@ export class OpenPasses {
 
   #add(session: SessionState, pass: PassProgress): void {
     this.#oldestFirst.push({ session, pass });
-    this.#memoryBytes += passCost(pass);
-    this.#sessions.chargePass(session, pass, 1);
+    this.#charge(session, pass, 1);
+  }
+
+  #charge(session: SessionState, pass: PassProgress, sign: 1 | -1): void {
+    this.#memoryBytes += sign * passCost(pass);
+    this.#sessions.chargePass(session, pass, sign);
   }
 
   #forget(pass: PassProgress): void {
     const index = firstIndex(this.#oldestFirst, (open) => open.pass.source >= pass.source);
     const open = this.#oldestFirst[index];
     if (open?.pass !== pass) return;
-    this.#sessions.chargePass(open.session, pass, -1);
+    this.#charge(open.session, pass, -1);
     this.#oldestFirst.splice(index, 1);
-    this.#memoryBytes -= passCost(pass);
   }
 }
 

@@ -14,6 +14,7 @@
  *     n/<node>     flags incarnation mqtt
  *
  * Version 5 has a login before the subscriptions, `flag [count part...]` after each subscription and option, and a flag before `inflight`.
+ * Version 7 of progress adds `flag [pastAfter]` after the options of each pass.
  */
 import type { ByteReader } from "../../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../../commands/codec/byte-writer.js";
@@ -25,6 +26,7 @@ import {
   RECORD_VERSION_GONE,
   RECORD_VERSION_INFLIGHT,
   RECORD_VERSION_LATE,
+  RECORD_VERSION_PAST,
 } from "../records/records.js";
 import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
 import { DeliveryProgress, PassProgress } from "./delivery-progress.js";
@@ -198,7 +200,7 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
   const incoming = [...session.incoming].sort((a, b) => a - b);
   writer.varint(incoming.length);
   for (const packetId of incoming) writer.varint(packetId);
-  if (version === RECORD_VERSION_ACCESS) writer.byte(session.inflight === null ? 0 : 1);
+  if (version >= RECORD_VERSION_ACCESS) writer.byte(session.inflight === null ? 0 : 1);
   if (session.inflight === null) return;
   for (const { inflightThrough } of [session.live, ...session.passes]) writer.varint(inflightThrough);
   writer.varint(session.inflight.length);
@@ -210,20 +212,25 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
 
 /** The oldest version that can represent the progress. */
 function progressVersion({ inflight, passes }: SessionState): number {
+  if (passes.some(({ pastAfter }) => pastAfter !== undefined)) return RECORD_VERSION_PAST;
   if (passes.some(hasNarrowed)) return RECORD_VERSION_ACCESS;
   if (inflight !== null) return RECORD_VERSION_INFLIGHT;
   return passes.some(({ gone }) => gone.length > 0) ? RECORD_VERSION_GONE : RECORD_VERSION;
 }
 
 export function decodeProgress(value: Uint8Array): ProgressRecord {
-  const reader = openRecord(value, RECORD_VERSION_ACCESS);
+  const version = value[0] ?? 0;
+  // Progress has no version 6.
+  const reader = openRecord(
+    value,
+    version < RECORD_VERSION_PAST ? RECORD_VERSION_ACCESS : RECORD_VERSION_PAST,
+  );
   const sentThrough = reader.varint();
   const live = decodeState(reader, new DeliveryProgress(0));
-  const version = value[0] ?? 0;
   const passes = reader.list(() => decodePass(reader, version));
   const incoming = reader.list(() => reader.varint());
   const hasInflightTable =
-    version === RECORD_VERSION_ACCESS ? flagsOf(reader, 1) === 1 : version === RECORD_VERSION_INFLIGHT;
+    version >= RECORD_VERSION_ACCESS ? flagsOf(reader, 1) === 1 : version === RECORD_VERSION_INFLIGHT;
   const inflight = hasInflightTable ? decodeInflight(reader, [live, ...passes]) : null;
   reader.end();
   return { sentThrough, live, passes, incoming, inflight };
@@ -243,8 +250,11 @@ function encodePass(writer: ByteWriter, pass: PassProgress, version: number): vo
     writer.byte(optionFlags(options));
     writer.text(options.filter);
     if (options.subscriptionId !== 0) writer.varint(options.subscriptionId);
-    if (version === RECORD_VERSION_ACCESS) encodeWithin(writer, options);
+    if (version >= RECORD_VERSION_ACCESS) encodeWithin(writer, options);
   }
+  if (version < RECORD_VERSION_PAST) return;
+  writer.byte(pass.pastAfter === undefined ? 0 : 1);
+  if (pass.pastAfter !== undefined) writer.varint(pass.pastAfter);
 }
 
 function decodePass(reader: ByteReader, version: number): PassProgress {
@@ -261,7 +271,8 @@ function decodePass(reader: ByteReader, version: number): PassProgress {
       ...decodeWithin(reader, version),
     });
   });
-  const pass = new PassProgress(source, asOf, subscriptions);
+  const hasPast = version >= RECORD_VERSION_PAST && flagsOf(reader, 1) === 1;
+  const pass = new PassProgress(source, asOf, subscriptions, hasPast ? reader.varint() : undefined);
   pass.take(state);
   if (version >= RECORD_VERSION_GONE) pass.gone = decodeGone(reader, pass);
   return pass;
@@ -326,7 +337,7 @@ function encodeWithin(writer: ByteWriter, { within }: SubscriptionOptions): void
 }
 
 function decodeWithin(reader: ByteReader, version: number): Pick<SubscriptionOptions, "within"> {
-  return version === RECORD_VERSION_ACCESS && flagsOf(reader, 1) === 1 ? { within: reader.texts() } : {};
+  return version >= RECORD_VERSION_ACCESS && flagsOf(reader, 1) === 1 ? { within: reader.texts() } : {};
 }
 
 function hasNarrowed({ subscriptions }: Pick<PassProgress, "subscriptions">): boolean {

@@ -31,7 +31,10 @@ export interface DeliveryState {
 export interface RetainedPass extends DeliveryState {
   readonly source: number;
   readonly asOf: number;
+  /** A pass with a past loses a subscription at its UNSUBSCRIBE. Every change replaces the array. */
   readonly subscriptions: readonly SubscriptionOptions[];
+  /** Present if the pass has a past: it also delivers all stored messages after this position. */
+  readonly pastAfter: number | undefined;
   /**
    * Ascending positions above `through`, neither done nor received, of QoS 2 messages that are no longer retained. The client may
    * have one of them and wait for its PUBREL.

@@ -126,11 +126,15 @@ const sessionCommand: fc.Arbitrary<SessionCommand | TickCommand> = fc.oneof(
     reason: text,
   }),
   fc.record({ kind: fc.constant("displace-session"), clientId: text, forget: fc.boolean() }),
-  fc.record({
-    kind: fc.constant("subscribe"),
-    ...connection,
-    subscriptions: fc.array(subscription, { maxLength: 4 }),
-  }),
+  fc.record(
+    {
+      kind: fc.constant("subscribe"),
+      ...connection,
+      subscriptions: fc.array(subscription, { maxLength: 4 }),
+      pastAfter: safeNumber,
+    },
+    { requiredKeys: ["kind", "session", "epoch", "subscriptions"] },
+  ),
   fc.record({
     kind: fc.constant("unsubscribe"),
     ...connection,

@@ -2,9 +2,10 @@
 import { describe, expect, it } from "vitest";
 import type { Command, SubscriptionOptions } from "../../../src/commands/command.js";
 import { SessionHolds } from "../../../src/replica/session-holds.js";
+import { PAST_SINCE } from "../../../src/state-machine/behaviour.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";
-import { close, open, progress, subscribe, unsubscribe } from "../state-machine/session-script.js";
+import { close, open, optionsOf, progress, subscribe, unsubscribe } from "../state-machine/session-script.js";
 
 type Subscriptions = readonly (Partial<SubscriptionOptions> & { filter: string })[];
 
@@ -70,6 +71,20 @@ describe("a kept session holds back what it has not got", () => {
     story.offline("one", { filter: "a" }, { filter: "b/#" });
     story.publish("a", "b", "c", "b/x");
     expect(await story.above({ a: 4, b: 5, c: 6, "b/x": 7 })).toEqual({ a: 3, b: 3, "b/x": 3 });
+  });
+
+  it("also of the past that it asked for", async () => {
+    const story = new Story();
+    story.apply({ kind: "adopt-behaviour", behaviour: PAST_SINCE });
+    story.publish("a", "a", "b", "a");
+    const { session, epoch } = story.open("one");
+    const subscriptions = [optionsOf({ filter: "a" }), optionsOf({ filter: "b", qos: 0 })];
+    story.apply({ kind: "subscribe", session, epoch, subscriptions, pastAfter: 1 });
+    expect(await story.above({ a: 4, b: 3 })).toEqual({ a: 1 });
+    story.apply(progress(session, epoch, { source: 1, through: 2 }));
+    expect(await story.above({ a: 4 })).toEqual({ a: 2 });
+    story.apply(unsubscribe(session, epoch, "a"));
+    expect(await story.above({ a: 4 })).toEqual({});
   });
 
   it("but nothing of what would not go anyway", async () => {

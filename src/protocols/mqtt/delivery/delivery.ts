@@ -3,6 +3,7 @@
  *
  *     delivery.ts                              which source sends next
  *     live-, retained-, shared-source.ts       the three sources: each finds its next message and offers it
+ *     past-reader.ts, stamp.ts                 the stored messages that a SUBSCRIBE asks for, as a part of its retained pass
  *     sender.ts                                whether, when and how an offered message is sent
  *     outbox.ts                                packets to the socket, as far as the client's windows allow
  *     exchanges.ts, progress.ts                acknowledgements, and their way into the replicated state
@@ -25,7 +26,7 @@ import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
 import { Exchanges } from "./exchanges.js";
 import { type LiveOwner, LiveSource } from "./live-source.js";
 import { Outbox } from "./outbox.js";
-import { RetainedSource } from "./retained-source.js";
+import { type RetainedOwner, RetainedSource, type WantedPast } from "./retained-source.js";
 import { Sender } from "./sender.js";
 import { SharedSource } from "./shared-source.js";
 
@@ -34,7 +35,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 const NONE = -1;
 
 /** A session without subscriptions and open exchanges needs no delivery before it subscribes; unless it is kept, no `resume` either. */
-export class Delivery implements Pump, LiveOwner {
+export class Delivery implements Pump, LiveOwner, RetainedOwner {
   /** Takes the client's acknowledgements. `pump` is to be called when their chunk is read. */
   readonly exchanges: Exchanges;
   readonly #options: DeliveryOptions;
@@ -50,7 +51,7 @@ export class Delivery implements Pump, LiveOwner {
   #isPumpAsked = false;
   /** Another source can go on when the live cursor has come to this position. */
   #awaitedCursor: number | null = null;
-  /** Shares leave the free room to the live source, which sends in a later turn of the event loop. */
+  /** Shares leave the free room to the live source or the past, which send in a later turn of the event loop. */
   #awaitsLive = false;
 
   constructor(options: DeliveryOptions) {
@@ -70,7 +71,7 @@ export class Delivery implements Pump, LiveOwner {
 
   /** Served from memory or the store instead of live. */
   get isBehind(): boolean {
-    return this.#live.isBehind;
+    return this.#live.isBehind || this.#retained?.isPastNext === true;
   }
 
   /** Once, after CONNACK and before any SUBSCRIBE is submitted: goes on from the replicated state of the session. */
@@ -95,6 +96,8 @@ export class Delivery implements Pump, LiveOwner {
     if (!this.#keepsOrder) {
       this.#shared?.pumpBefore(this.#ownTurns);
       this.#retained?.pump(NEVER);
+      if (this.#retained?.isPastNext === true && this.#live.cursor < this.#nextPass)
+        this.#awaitedCursor = this.#nextPass;
     }
     this.#outbox.flush();
     this.#live.pump();
@@ -106,12 +109,17 @@ export class Delivery implements Pump, LiveOwner {
     if (!this.#isUpToDate()) return NONE;
     this.#relaxOrder();
     if (this.#keepsOrder) return Math.min(this.#nextPass, this.#nextItem);
+    if (this.#retained?.isPastNext === true) return this.#nextPass;
     // Retained messages do not wait for a backlog.
     return this.#live.isBehind && this.#nextPass !== NEVER ? NONE : this.#nextPass;
   }
 
   liveMoved(cursor: number): void {
     if (this.#awaitedCursor !== null && cursor >= this.#awaitedCursor) this.#pumpSoon();
+    this.sourceMoved();
+  }
+
+  sourceMoved(): void {
     if (this.#awaitsLive && this.#isRunning && this.#isUpToDate()) this.#pumpSharesAfterLive();
   }
 
@@ -124,10 +132,16 @@ export class Delivery implements Pump, LiveOwner {
     return !options.session.isKept || presentSession(options)?.subscriptions === this.#subscriptions;
   }
 
-  /** Replaces the local filters of a session that is not kept, from the present head on. Retained messages that match `wanted` are sent first. */
-  setFilters(filters: readonly SubscriptionOptions[], wanted: readonly SubscriptionOptions[]): void {
+  /** Replaces the local filters of a session that is not kept, from the present head on. Retained messages that match `wanted`, and the `past`, are sent first. */
+  setFilters(
+    filters: readonly SubscriptionOptions[],
+    wanted: readonly SubscriptionOptions[],
+    past?: WantedPast,
+  ): void {
     this.#live.set(filters);
+    this.#retained?.keepPastOf(filters);
     if (wanted.length > 0) this.#ensureRetained().want(wanted);
+    if (past !== undefined) this.#ensureRetained().wantPast(past);
     this.pump();
   }
 
@@ -222,7 +236,7 @@ export class Delivery implements Pump, LiveOwner {
   }
 
   #pumpSharesAfterLive(): void {
-    this.#awaitsLive = this.#live.isAboutToSend;
+    this.#awaitsLive = this.#live.isAboutToSend || this.#retained?.isAboutToSend === true;
     if (this.#awaitsLive) return;
     this.#shared?.pumpAll(this.#ownTurns);
     this.#outbox.flush();

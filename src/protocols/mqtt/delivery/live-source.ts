@@ -14,6 +14,7 @@ import type {
 } from "../../../topics/subscriber.js";
 import type { DeliveryOptions } from "./context.js";
 import { LIVE } from "./exchange-table.js";
+import { reportGap } from "./lost.js";
 import { Progress } from "./progress.js";
 import { boundaries, filtersAbove, removedThrough, type Stretch, stillOwed, wayOf } from "./schedule.js";
 import type { Offer, Sender } from "./sender.js";
@@ -129,13 +130,7 @@ export class LiveSource implements SubscriberSink {
   }
 
   gap(after: number, resumedAt: number): void {
-    const { context, clientId } = this.#options;
-    // Positions count all topics: this many at most were for the client.
-    context.metrics.dropped("trimmed", resumedAt - after);
-    context.logger.warn(
-      { clientId, after, resumedAt },
-      "a subscriber missed messages that retention dropped",
-    );
+    reportGap(this.#options, after, resumedAt);
     // Another node may still have these messages.
     if (this.#sender.exchanges.hasInflightTable)
       this.#gaveUpThrough = Math.max(this.#gaveUpThrough, resumedAt);

@@ -1,8 +1,13 @@
 /**
  * The retained messages that a client asked for (MQTT-3.3.1-9): one pass for each SUBSCRIBE, oldest message first. A pass looks each message up
  * just before it goes, so a slow client holds no payloads, and a message that was deleted or replaced does not come back.
+ *
+ * A pass may have a past. It then merges the stored messages into the retained ones by position, so a message that is both goes once. Nodes
+ * differ in the old messages that they store, so no delivery of such a pass is canonical: a kept session's state knows of each before it is sent.
  */
 
+import { firstIndex } from "../../../../common/search.js";
+import type { SubscriptionOptions } from "../../../commands/command.js";
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../errors.js";
 import { passBytesOf } from "../../../limits/limits.js";
 import { clientNumberOf, type StoredMessage } from "../../../state-machine/effects.js";
@@ -11,14 +16,30 @@ import { isWildcard } from "../../../topic-names/topic-name.js";
 import { type Filter, FilterSet, type Match } from "../../../topics/filter-set.js";
 import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
 import type { LiveSource } from "./live-source.js";
+import { PassPlan } from "./pass-plan.js";
+import { PastReader } from "./past-reader.js";
 import { Progress } from "./progress.js";
 import { qosOf } from "./publish-packet.js";
 import type { Offer, Sender } from "./sender.js";
+import { stamped } from "./stamp.js";
+
+/** The stored messages that one SUBSCRIBE asked for. */
+export interface WantedPast {
+  readonly after: number;
+  readonly subscriptions: readonly SubscriptionOptions[];
+}
+
+/** The part of `Delivery` that the retained source calls. */
+export interface RetainedOwner extends Pump {
+  sourceMoved(): void;
+}
 
 interface Pass {
   /** The head at SUBSCRIBE. */
   readonly asOf: number;
-  readonly filters: FilterSet;
+  /** Those that ask for retained messages. */
+  filters: FilterSet;
+  past: (WantedPast & { readonly filters: FilterSet }) | null;
   /** `null` at a session that is not kept. */
   readonly progress: Progress | null;
   /** Made when the pass begins. */
@@ -44,7 +65,7 @@ export class RetainedSource {
   readonly #options: DeliveryOptions;
   readonly #sender: Sender;
   readonly #live: LiveSource;
-  readonly #delivery: Pump;
+  readonly #delivery: RetainedOwner;
   /** Stands for the client in retained messages that it published. */
   readonly #clientNumber: number;
   /** Oldest first. */
@@ -56,8 +77,10 @@ export class RetainedSource {
   #isScheduled = false;
   /** Gives back the memory of the first pass's plan; no other pass has one. */
   #release: (() => void) | null = null;
+  /** Reads the past of the first pass. */
+  #reader: PastReader | null = null;
 
-  constructor(options: DeliveryOptions, sender: Sender, live: LiveSource, delivery: Pump) {
+  constructor(options: DeliveryOptions, sender: Sender, live: LiveSource, delivery: RetainedOwner) {
     this.#options = options;
     this.#sender = sender;
     this.#live = live;
@@ -68,6 +91,16 @@ export class RetainedSource {
   /** The head at which the next pass was asked for. */
   get nextAsOf(): number | undefined {
     return this.#passes[0]?.asOf;
+  }
+
+  /** The next pass has a past. It waits for the backlog of earlier subscriptions, which would otherwise bring old messages after newer ones. */
+  get isPastNext(): boolean {
+    return (this.#passes[0]?.past ?? null) !== null;
+  }
+
+  /** Stored messages are on their way from memory or the store. `sourceMoved` follows. */
+  get isAboutToSend(): boolean {
+    return this.#reader?.isBlocked === false;
   }
 
   /** A message waits that an earlier connection may have sent. */
@@ -81,20 +114,52 @@ export class RetainedSource {
       this.#options.onFailed(new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS));
       return;
     }
-    const joined = this.#passes.length >= PASSES_MAX ? this.#passes.pop() : undefined;
+    const newest =
+      this.#passes.length >= PASSES_MAX ? this.#passes.findLastIndex(({ past }) => past === null) : 0;
+    const [joined] = newest > 0 ? this.#passes.splice(newest, 1) : [];
     const filters = new FilterSet([...(joined?.filters.asked ?? []), ...wanted], this.#clientNumber);
     const asOf = this.#options.context.broker.head;
-    this.#passes.push({ asOf, filters, progress: null, plan: null, next: 0, cursor: 0 });
+    this.#passes.push({ asOf, filters, past: null, progress: null, plan: null, next: 0, cursor: 0 });
     this.#count(passBytesOf(filters) - (joined === undefined ? 0 : passBytesOf(joined.filters)));
   }
 
-  /** Adds the new passes of a kept session. An earlier connection may have sent all of a resumed pass. */
+  /** Adds a pass with a past for a session that is not kept. Each has a subscription of its own, which bounds their number. */
+  wantPast(past: WantedPast): void {
+    const asOf = this.#options.context.broker.head;
+    const pass: Pass = { asOf, ...this.#partsOf(past), progress: null, plan: null, next: 0, cursor: 0 };
+    this.#passes.push(pass);
+    this.#count(bytesOf(pass));
+  }
+
+  /** Ends the past of the filters that a session that is not kept has removed. */
+  keepPastOf(filters: readonly Filter[]): void {
+    if (this.#passes.every(({ past }) => past === null)) return;
+    const names = new Set(filters.map(({ filter }) => filter));
+    this.#passes = this.#passes.filter((pass, index) => {
+      this.#limitPast(
+        pass,
+        pass.past?.subscriptions.filter(({ filter }) => names.has(filter)),
+      );
+      // The first pass may be waiting for its plan, and ends in `pump`.
+      const stays = index === 0 || pass.past?.subscriptions.length !== 0;
+      if (!stays) this.#count(-bytesOf(pass));
+      return stays;
+    });
+  }
+
+  /** Follows the passes of a kept session. An earlier connection may have sent all of a resumed pass that has no past. */
   add(passes: readonly RetainedPass[], isResumed: boolean): void {
+    for (const pass of this.#passes) {
+      if (pass.past === null) continue;
+      const own = pass.progress?.source ?? 0;
+      const state = passes[firstIndex(passes, ({ source }) => source >= own)];
+      if (state?.source === own) this.#limitPast(pass, state.subscriptions);
+    }
     for (const state of passes) {
-      const { source, asOf, subscriptions, through } = state;
+      const { source, asOf, subscriptions, through, pastAfter } = state;
       if (source <= this.#newestSource) continue;
       this.#newestSource = source;
-      const resendsThrough = isResumed ? asOf : 0;
+      const resendsThrough = isResumed && pastAfter === undefined ? asOf : 0;
       const cursor = (): number => pass.cursor;
       const reading = {
         state,
@@ -105,10 +170,13 @@ export class RetainedSource {
         offlineAbove: asOf,
       };
       const progress = this.#sender.exchanges.reporter.track(new Progress(source, reading));
-      const filters = new FilterSet(subscriptions, this.#clientNumber);
-      const pass: Pass = { asOf, filters, progress, plan: null, next: 0, cursor: through };
+      const parts =
+        pastAfter === undefined
+          ? { filters: new FilterSet(subscriptions, this.#clientNumber), past: null }
+          : this.#partsOf({ after: pastAfter, subscriptions });
+      const pass: Pass = { asOf, ...parts, progress, plan: null, next: 0, cursor: through };
       this.#passes.push(pass);
-      this.#count(passBytesOf(filters));
+      this.#count(bytesOf(pass));
     }
   }
 
@@ -117,11 +185,10 @@ export class RetainedSource {
     const cost = 1 + Math.floor(this.#live.filters.filters.length / FILTERS_PER_LOOK_UP);
     for (let left = LOOKED_UP_PER_TURN; !this.#isScheduled && this.#sender.outbox.isWritable; left -= cost) {
       const pass = this.#passes[0];
-      if (pass === undefined) return;
+      if (pass === undefined || (pass.past !== null && this.#live.cursor < pass.asOf)) return;
       if (left <= 0) this.#goOnLater();
       else if (pass.plan === null) this.#makePlan(pass);
-      else if (pass.next === pass.plan.size) this.#finish(pass);
-      else if (!this.#offerNext(pass, pass.plan, asOfMax)) return;
+      else if (!this.#step(pass, pass.plan, asOfMax)) return;
     }
   }
 
@@ -142,6 +209,96 @@ export class RetainedSource {
   #releasePlan(): void {
     this.#release?.();
     this.#release = null;
+    this.#reader?.close();
+    this.#reader = null;
+  }
+
+  #partsOf({ after, subscriptions }: WantedPast): Pick<Pass, "filters" | "past"> {
+    const withRetained = subscriptions.filter(({ retainHandling }) => retainHandling !== 2);
+    return {
+      filters: new FilterSet(withRetained, this.#clientNumber),
+      past: { after, subscriptions, filters: new FilterSet(subscriptions, this.#options.session.number) },
+    };
+  }
+
+  /** The pass goes on from its cursor with the subscriptions that are left. */
+  #limitPast(pass: Pass, subscriptions: readonly SubscriptionOptions[] = []): void {
+    if (pass.past === null || subscriptions.length === pass.past.subscriptions.length) return;
+    if (pass.plan !== null) this.#releasePlan();
+    this.#count(-bytesOf(pass));
+    Object.assign(pass, this.#partsOf({ after: pass.past.after, subscriptions }), { plan: null, next: 0 });
+    this.#count(bytesOf(pass));
+  }
+
+  /** False when the pass has to wait. */
+  #step(pass: Pass, plan: PassPlan, asOfMax: number): boolean {
+    if (pass.past !== null && this.#isStoredNext(pass, plan)) {
+      this.#reader ??= this.#readerOf(pass, plan, pass.past.filters);
+      this.#reader.resume();
+      return false;
+    }
+    if (pass.next < plan.size) return this.#offerNext(pass, plan, asOfMax);
+    this.#finish(pass);
+    return true;
+  }
+
+  /** The position up to which the pass has no stored messages left. */
+  #storedThrough({ past, cursor, asOf }: Pass): number {
+    if (past === null || past.subscriptions.length === 0) return asOf;
+    return this.#reader?.cursor ?? Math.max(past.after, cursor);
+  }
+
+  #isStoredNext(pass: Pass, plan: PassPlan): boolean {
+    return this.#storedThrough(pass) < (pass.next < plan.size ? plan.positionAt(pass.next) : pass.asOf);
+  }
+
+  #readerOf(pass: Pass, plan: PassPlan, filters: FilterSet): PastReader {
+    const after = this.#storedThrough(pass);
+    return new PastReader(this.#options, this.#sender.outbox, {
+      filters,
+      after,
+      through: pass.asOf,
+      isBegun: Math.max(after, pass.progress?.committed ?? 0) !== pass.past?.after,
+      offer: (message) => this.#offerStored(pass, plan, message, filters),
+      moved: () => {
+        if (!this.#isScheduled && !this.#isStoredNext(pass, plan)) this.#goOnLater();
+        this.#delivery.sourceMoved();
+      },
+    });
+  }
+
+  #offerStored(pass: Pass, plan: PassPlan, message: StoredMessage, filters: FilterSet): boolean {
+    const { position, topic, publisher } = message;
+    const planned = pass.next < plan.size ? plan.positionAt(pass.next) : Number.POSITIVE_INFINITY;
+    // An older retained message has outlived its place in the store, and `pump` sends it first.
+    if (planned < position) return false;
+    // Ends the inherited exchanges of earlier messages that are gone, whose identifiers this one may be waiting for.
+    pass.cursor = position - 1;
+    const isRetained = planned === position;
+    const match = filters.knownMatchOf(topic.name, publisher);
+    if (match !== null && !this.#offerOfPast(pass, message, match, isRetained)) return false;
+    this.#advance(pass, position, isRetained);
+    return true;
+  }
+
+  #offerOfPast({ progress }: Pass, stored: StoredMessage, match: Match, isRetained: boolean): boolean {
+    const { position } = stored;
+    const message = stamped(this.#options, stored, match);
+    return this.#sender.offer({
+      progress,
+      position,
+      message,
+      match,
+      isRetained,
+      again: false,
+      order: "noncanonical",
+    });
+  }
+
+  #advance(pass: Pass, position: number, isPlanned: boolean): void {
+    pass.cursor = position;
+    if (isPlanned) pass.next += 1;
+    this.turns += 1;
   }
 
   #offerNext(pass: Pass, plan: PassPlan, asOfMax: number): boolean {
@@ -151,12 +308,12 @@ export class RetainedSource {
     const again = position <= (progress?.resendsThrough ?? 0);
     const ownOrder = this.#live.hasPassed(asOf) ? "canonical" : "noncanonical";
     const order = asOf > asOfMax ? "later" : ownOrder;
-    if (!this.#sender.offer({ progress, position, message, match, isRetained: true, again, order }))
-      return false;
-    pass.cursor = position;
-    pass.next += 1;
-    this.turns += 1;
-    return true;
+    const isTaken =
+      pass.past === null || message === null
+        ? this.#sender.offer({ progress, position, message, match, isRetained: true, again, order })
+        : this.#offerOfPast(pass, message, match, true);
+    if (isTaken) this.#advance(pass, position, true);
+    return isTaken;
   }
 
   #next({ next, filters }: Pass, plan: PassPlan): Pick<Offer, "message" | "match"> {
@@ -173,11 +330,15 @@ export class RetainedSource {
 
   #finish(pass: Pass): void {
     this.#releasePlan();
-    this.#count(-passBytesOf(pass.filters));
+    this.#count(-bytesOf(pass));
     pass.cursor = pass.asOf;
     // Unlike `shift`, this frees the spare capacity.
     this.#passes = this.#passes.slice(1);
-    if (pass.progress !== null) this.#sender.exchanges.reporter.later();
+    if (pass.progress === null) return;
+    const { exchanges } = this.#sender;
+    // Another node may store more of the past, and would send it under identifiers that later messages get here.
+    if (pass.past !== null && pass.progress.committed < pass.asOf) exchanges.persist(pass.progress);
+    else exchanges.reporter.later();
   }
 
   /** At once, or in a later turn when many clients subscribe. */
@@ -232,66 +393,10 @@ export class RetainedSource {
   }
 }
 
-function nothingAt(qos: Match["qos"]): Pick<Offer, "message" | "match"> {
-  return { message: null, match: { qos, retainAsPublished: false, subscriptionIds: [] } };
+function bytesOf({ filters, past }: Pass): number {
+  return passBytesOf(filters) + (past === null ? 0 : passBytesOf(past.filters));
 }
 
-/**
- * The retained messages of one pass, in position order. The plan holds no payloads: only topic, position and whether the QoS was 2, which
- * matters if a message is gone when its turn comes.
- */
-class PassPlan {
-  readonly #filters: FilterSet;
-  /** `null` for a message that was gone before the plan was made. */
-  readonly #topics: (string | null)[] = [];
-  readonly #positions: Float64Array;
-  /** 1 for a message that was published at QoS 2, unless No Local rules that QoS out. */
-  readonly #mayBeAtTwo: Uint8Array;
-
-  /** `gone` has the positions of removed QoS 2 messages. Both lists are in position order. */
-  constructor(filters: FilterSet, messages: readonly StoredMessage[], gone: readonly number[]) {
-    const size = messages.length + gone.length;
-    this.#filters = filters;
-    this.#positions = new Float64Array(size);
-    this.#mayBeAtTwo = new Uint8Array(size);
-    let nextGone = 0;
-    for (const message of messages) {
-      for (; (gone[nextGone] ?? Number.POSITIVE_INFINITY) < message.position; nextGone += 1) {
-        this.#add(null, gone[nextGone] ?? 0, true);
-      }
-      this.#add(message.topic.name, message.position, this.#mayGoAtTwo(message));
-    }
-    for (const position of gone.slice(nextGone)) this.#add(null, position, true);
-  }
-
-  get size(): number {
-    return this.#topics.length;
-  }
-
-  /** Topic of the message; `null` for one that was gone when the plan was made. */
-  topicAt(index: number): string | null {
-    return this.#topics[index] ?? null;
-  }
-
-  positionAt(index: number): number {
-    return this.#positions[index] ?? 0;
-  }
-
-  /** Whether the message would have been sent at QoS 2. Computed only for a message that is gone, because there may be many filters. */
-  wasForTwo(index: number): boolean {
-    if (this.#mayBeAtTwo[index] !== 1) return false;
-    const topic = this.topicAt(index);
-    return topic === null || this.#filters.knownMatchOf(topic, 0)?.qos === 2;
-  }
-
-  #mayGoAtTwo({ qos, topic, publisher }: StoredMessage): boolean {
-    if (qos < 2 || publisher === 0 || publisher !== this.#filters.excluding) return qos === 2;
-    return this.#filters.knownMatchOf(topic.name, publisher)?.qos === 2;
-  }
-
-  #add(topic: string | null, position: number, mayBeAtTwo: boolean): void {
-    const index = this.#topics.push(topic) - 1;
-    this.#positions[index] = position;
-    this.#mayBeAtTwo[index] = Number(mayBeAtTwo);
-  }
+function nothingAt(qos: Match["qos"]): Pick<Offer, "message" | "match"> {
+  return { message: null, match: { qos, retainAsPublished: false, subscriptionIds: [] } };
 }

@@ -20,6 +20,8 @@ export interface SubscribePacket {
   readonly packetId: number;
   /** In packet order; `null` for a filter that is well-formed but not accepted (0x8F). */
   readonly subscriptions: readonly (SubscriptionOptions | null)[];
+  /** Encoded; a view of the packet. */
+  readonly userProperties?: Uint8Array;
 }
 
 /** Subscription options (3.8.3.1). In 3.1.1 all but the QoS are reserved. */
@@ -59,7 +61,8 @@ export function decodeSubscribe(
     subscriptions.push(filter === null ? null : { subscriptionId, ...filter, ...options });
     checkCount(subscriptions.length);
   }
-  return { packetId, subscriptions };
+  const { forwarded } = properties;
+  return { packetId, subscriptions, ...(forwarded.length > 0 && { userProperties: forwarded }) };
 }
 
 type Options = Pick<SubscriptionOptions, "qos" | "noLocal" | "retainAsPublished" | "retainHandling">;
@@ -80,12 +83,38 @@ function upToTwo(value: number, what: string): 0 | 1 | 2 {
   return value;
 }
 
-/** One code for each filter, in order (MQTT-3.8.4-6): its QoS or a failure. 3.1.1 has a single failure code. */
-export function encodeSuback(level: ProtocolLevel, packetId: number, codes: readonly Reason[]): Buffer {
+export interface SubackDetails {
+  readonly reasonString?: string | undefined;
+  readonly userProperty?: readonly [name: string, value: string] | undefined;
+}
+
+/**
+ * One code for each filter, in order (MQTT-3.8.4-6): its QoS or a failure. 3.1.1 has a single failure code. Details are left out, the reason string
+ * first, while the packet is longer than the client takes (MQTT-3.9.2-1, 3.9.2-2).
+ */
+export function encodeSuback(
+  level: ProtocolLevel,
+  packetId: number,
+  codes: readonly Reason[],
+  { reasonString, userProperty }: SubackDetails = {},
+  packetBytesMax = Number.POSITIVE_INFINITY,
+): Buffer {
   const writer = new PacketWriter().uint16(packetId);
-  if (level !== LEVEL_3_1_1) writer.variableInteger(0);
+  const properties = new PacketWriter();
+  if (reasonString !== undefined) properties.uint8(Property.ReasonString).text(reasonString);
+  if (userProperty !== undefined)
+    properties.uint8(Property.UserProperty).text(userProperty[0]).text(userProperty[1]);
+  if (level !== LEVEL_3_1_1) writer.section(properties);
   const said = level === LEVEL_3_1_1 ? codes.map((code) => Math.min(code, FAILURE)) : codes;
-  return writer.bytes(Uint8Array.from(said)).packet(PacketType.Suback << 4);
+  const packet = writer.bytes(Uint8Array.from(said)).packet(PacketType.Suback << 4);
+  if (packet.length <= packetBytesMax || properties.isEmpty) return packet;
+  return encodeSuback(
+    level,
+    packetId,
+    codes,
+    reasonString === undefined ? {} : { userProperty },
+    packetBytesMax,
+  );
 }
 
 export interface UnsubscribePacket {

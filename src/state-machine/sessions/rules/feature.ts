@@ -5,6 +5,7 @@ import {
   EDGES_SINCE,
   FIRST_BEHAVIOUR,
   INFLIGHT_TABLE_SINCE,
+  PAST_SINCE,
   PRESENCE_SINCE,
   SHARE_WINDOWS_SINCE,
 } from "../../behaviour.js";
@@ -56,7 +57,7 @@ export const SESSIONS = {
       apply: applyDisplace,
     },
     subscribe: {
-      since: () => FIRST_BEHAVIOUR,
+      since: ({ pastAfter }) => (pastAfter === undefined ? FIRST_BEHAVIOUR : PAST_SINCE),
       codec: SUBSCRIBE_CODEC,
       right: isAdmin,
       growth: SUBSCRIBE_GROWTH,

@@ -81,7 +81,9 @@ function memoryOfSubscribe(state: State, command: SubscribeCommand): Growth | nu
   const shares = added.filter(({ filter, share }) => share !== "" && !state.shares.has(share, filter));
   return growthBy(
     session.isKept ? "lasting" : "session",
-    subscriptionsCost(added) + COSTS.share * shares.length,
+    subscriptionsCost(added) +
+      COSTS.share * shares.length +
+      (command.pastAfter === undefined ? 0 : passCost(command)),
   );
 }
 

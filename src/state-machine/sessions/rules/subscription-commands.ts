@@ -8,8 +8,8 @@ import { isUnreadable, narrowedBytes, type Rights } from "../../../access/rights
 import type { ErrorCode } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { isShareName, isTopicFilter, isWildcard } from "../../../topic-names/topic-name.js";
-import { ROOM_SINCE } from "../../behaviour.js";
-import { type CommandResult, DISPLACED, type EffectList } from "../../effects.js";
+import { PAST_SINCE, ROOM_SINCE } from "../../behaviour.js";
+import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { connectedSession, type State } from "../../state.js";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.js";
 import { PassProgress } from "../delivery-progress.js";
@@ -22,7 +22,11 @@ type Subscribed = Extract<CommandResult, { kind: "subscribed" }>["subscriptions"
 export function applySubscribe(state: State, command: SubscribeCommand): CommandResult {
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
-  const change = new SubscriptionChange(state, session);
+  const { pastAfter } = command;
+  // Stored messages are delivered through the in-flight table.
+  if (pastAfter !== undefined && (state.behaviour < PAST_SINCE || session.inflight === null))
+    return UPGRADE_PENDING;
+  const change = new SubscriptionChange(state, session, pastAfter);
   const rights = state.access.rightsOf(session.login, session.clientId);
   const subscriptions = command.subscriptions.map((options) => change.subscribe(rights.narrow(options)));
   change.finish();
@@ -43,6 +47,10 @@ export function applyUnsubscribe(
     return change.unsubscribe(filter, share);
   });
   change.finish();
+  state.passes.unsubscribe(
+    session,
+    new Set(command.filters.flatMap(({ filter, share }) => (share === "" ? filter : []))),
+  );
   return { kind: "unsubscribed", existed };
 }
 
@@ -86,6 +94,7 @@ class SubscriptionChange {
   readonly #state: State;
   readonly #session: SessionState;
   readonly #head: number;
+  readonly #pastAfter: number | undefined;
   readonly #records: StoredSubscription[];
   readonly #standing = new Map<string, StoredSubscription>();
   readonly #stoodBefore: number;
@@ -94,9 +103,9 @@ class SubscriptionChange {
   #isChanged = false;
   /** Bytes of narrowed filters in all records and passes. */
   #narrowedBytes: number;
-  /** This command's subscriptions that ask for retained messages, by filter. */
+  /** This command's subscriptions that ask for retained or stored messages, by filter. */
   readonly #asking = new Map<string, SubscriptionOptions>();
-  /** Subscriptions of earlier commands that still wait for retained messages. */
+  /** Subscriptions of earlier commands that still wait for their pass. A pass that has lost all of them counts as one. */
   readonly #waiting: number;
   /** Their filters; made when first needed. */
   #waitingFor: Set<string> | null = null;
@@ -104,7 +113,8 @@ class SubscriptionChange {
   /** The limit on current and ended subscriptions together; at the limit, ended ones with QoS 0 are dropped. */
   readonly #recordsMax: number;
 
-  constructor(state: State, session: SessionState) {
+  constructor(state: State, session: SessionState, pastAfter?: number) {
+    this.#pastAfter = pastAfter;
     this.#state = state;
     this.#session = session;
     const isFirst = state.behaviour < ROOM_SINCE;
@@ -119,7 +129,10 @@ class SubscriptionChange {
     this.#narrowedBytes =
       narrowedBytes(this.#records) + narrowedBytes(session.passes.flatMap((it) => it.subscriptions));
     this.#stoodBefore = this.#standing.size;
-    this.#waiting = session.passes.reduce((sum, { subscriptions }) => sum + subscriptions.length, 0);
+    this.#waiting = session.passes.reduce(
+      (sum, { subscriptions }) => sum + Math.max(1, subscriptions.length),
+      0,
+    );
   }
 
   subscribe(options: SubscriptionOptions): Subscribed {
@@ -130,7 +143,7 @@ class SubscriptionChange {
     if (options.share !== "") this.#share(options, present);
     else if (present === undefined) this.#add(options, 0);
     else this.#replace(present, options);
-    if (this.#asksForRetained(options, existed) && this.#mayAsk) this.#asking.set(options.filter, options);
+    if (this.#asksForPass(options, existed) && this.#mayAsk) this.#asking.set(options.filter, options);
     return { existed, refused: null };
   }
 
@@ -196,7 +209,7 @@ class SubscriptionChange {
     if (share === "" && !this.#session.isKept) return "invalid_request";
     // An unfinished pass for the same filter delivers its remaining messages anyway.
     const isServed = (): boolean => present !== undefined && this.#isWaitingFor(filter);
-    if (!this.#mayAsk && this.#asksForRetained(options, present !== undefined) && !isServed())
+    if (!this.#mayAsk && this.#asksForPass(options, present !== undefined) && !isServed())
       return "too_many_subscriptions";
     if (present === undefined) return this.#isFull() ? "too_many_subscriptions" : null;
     const grows = share === "" && !areSameTerms(present, options);
@@ -277,9 +290,14 @@ class SubscriptionChange {
     this.#isChanged = true;
   }
 
-  #asksForRetained(options: SubscriptionOptions, existed: boolean): boolean {
+  #asksForPass(options: SubscriptionOptions, existed: boolean): boolean {
     const { filter, share, retainHandling } = options;
     if (!this.#session.isKept || share !== "") return false;
+    if (this.#pastAfter !== undefined) {
+      // Libraries repeat their SUBSCRIBE after each reconnect, and the session has had these messages.
+      if (existed) return false;
+      if (this.#pastAfter < this.#head) return true;
+    }
     if (retainHandling === 2 || (retainHandling === 1 && existed)) return false;
     const { retained, topics, timeMs } = this.#state;
     if (isWildcard(filter)) return retained.count > 0;
@@ -288,7 +306,12 @@ class SubscriptionChange {
   }
 
   #addPass(): void {
-    const pass = new PassProgress(this.#state.takeSource(), this.#head, [...this.#asking.values()]);
+    const pass = new PassProgress(
+      this.#state.takeSource(),
+      this.#head,
+      [...this.#asking.values()],
+      this.#pastAfter,
+    );
     this.#state.passes.begin(this.#session, pass);
   }
 }

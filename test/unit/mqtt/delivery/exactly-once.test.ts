@@ -7,9 +7,10 @@
 import { expect, test, vi } from "vitest";
 import type { SubscriptionOptions } from "../../../../src/commands/command.js";
 import { limits } from "../../../../src/limits/limits.js";
+import { PAST_SINCE } from "../../../../src/state-machine/behaviour.js";
 import { filterMatches } from "../../../../src/topic-names/topic-name.js";
 import { sample } from "../../../support/effort.js";
-import { type Client, identifierOf, OWN, REPLACED, type Seen, World } from "./support/lives.js";
+import { type Client, identifierOf, OWN, type PastRun, REPLACED, type Seen, World } from "./support/lives.js";
 import { options } from "./support/session.js";
 
 vi.mock(import("../../../../src/limits/limits.js"), async (original) => {
@@ -52,6 +53,28 @@ const STEPS_BY_WEIGHT: readonly (readonly [number, (world: World, client: Client
   [1, (_, client) => client.connect()],
 ];
 
+const PAST_FILTERS = ["t/+", "q/3"];
+/** Retention takes the oldest messages of this topic at any time, and the next node may still have them. */
+const TRIMMED = "t/old";
+
+const STEPS_WITH_PAST: typeof STEPS_BY_WEIGHT = [
+  ...STEPS_BY_WEIGHT,
+  [8, (world) => world.publish(world.pick(["t/1", "q/3"]))],
+  [
+    10,
+    (world, client) =>
+      client.subscribeToPast(
+        PAST_FILTERS.slice(world.below(2)),
+        world.pick([1, 2, 2]),
+        world.below(world.node.head + 1),
+      ),
+  ],
+  [3, (world, client) => client.unsubscribe(world.pick(PAST_FILTERS))],
+  [3, ({ state, node, below }) => state.store.trimmed.set(node.topic(TRIMMED)!.id, below(node.head))],
+  [2, (world) => world.state.adopt(PAST_SINCE)],
+  [30, (world) => exchange(world)],
+];
+
 function own(filter: string, qos: 1 | 2): SubscriptionOptions {
   return options(filter, qos, { subscriptionId: identifierOf(filter) });
 }
@@ -60,23 +83,40 @@ function reconnect(client: Client): void {
   if (!client.isConnected) client.connect();
 }
 
-function chosen(dice: number): (typeof STEPS_BY_WEIGHT)[number][1] {
+function chosen(steps: typeof STEPS_BY_WEIGHT, dice: number): (typeof STEPS_BY_WEIGHT)[number][1] {
   let left = dice;
-  for (const [weight, step] of STEPS_BY_WEIGHT) {
+  for (const [weight, step] of steps) {
     left -= weight;
     if (left < 0) return step;
   }
   throw new Error("the dice show too much");
 }
 
-function live(seed: number, isNarrow: boolean): World {
+function live(seed: number, isNarrow: boolean, hasPast: boolean): World {
   const world = new World(seed, isNarrow);
-  const total = STEPS_BY_WEIGHT.reduce((sum, [weight]) => sum + weight, 0);
+  const steps = hasPast ? STEPS_WITH_PAST : STEPS_BY_WEIGHT;
+  if (hasPast) {
+    for (let round = 0; round < 6; round += 1)
+      for (const topic of [TRIMMED, "t/1", "q/3"]) world.publish(topic);
+    world.node.commit();
+    if (world.below(4) > 0) world.state.adopt(PAST_SINCE);
+  }
+  const total = steps.reduce((sum, [weight]) => sum + weight, 0);
   for (let step = 0; step < STEPS; step += 1) {
-    chosen(world.unit() * total)(world, world.pick(world.clients));
+    chosen(steps, world.unit() * total)(world, world.pick(world.clients));
   }
   calm(world);
   return world;
+}
+
+/** A round trip, so that faults also strike deep in a past. */
+function exchange(world: World): void {
+  world.state.clock.advance(1);
+  world.node.commit();
+  for (const client of world.clients) {
+    client.answer(world.below(6));
+    client.read(world.below(6));
+  }
 }
 
 /** Everything is committed, read and acknowledged, until nothing comes any more. */
@@ -103,6 +143,7 @@ function check(world: World): void {
     expect(state.inflight ?? []).toEqual([]);
     for (const subscriptionId of OWN) checkLive(world, client, subscriptionId);
     checkRetained(world, client);
+    for (const run of client.runs) checkPast(world, client, run);
   }
   checkShared(world);
 }
@@ -144,6 +185,27 @@ function checkLive(world: World, client: Client, id: number): void {
   expect([...new Set(inOrder.map(({ position }) => position))]).toEqual(wanted);
 }
 
+/** Retained, stored and live messages are one sequence without a gap or a repeat. */
+function checkPast({ published }: World, client: Client, { filter, ids, after, until }: PastRun): void {
+  const seen = client.seen.filter(
+    ({ subscriptionId, position }) =>
+      ids.includes(subscriptionId) && filterMatches(filter, published[position - 1]!.topic),
+  );
+  const counts = countsOf(seen);
+  for (const { position, qos, kind } of seen) {
+    if (qos !== 1) expect(counts.get(position), `${position} came more than once`).toBe(1);
+    expect(position > after || kind === "retained", `${position} is too old`).toBe(true);
+    expect(position).toBeLessThanOrEqual(until);
+  }
+  const owed = published.flatMap(({ topic, qos, isExcused }, index) =>
+    index >= after && qos > 0 && !isExcused && topic !== TRIMMED && filterMatches(filter, topic)
+      ? [index + 1]
+      : [],
+  );
+  const got = [...counts.keys()].filter((position) => owed.includes(position));
+  expect(got).toEqual(Number.isFinite(until) ? owed.filter((position) => counts.has(position)) : owed);
+}
+
 /** Each SUBSCRIBE to them asked for all; what was of QoS 0 on its way is lost with a connection, what is replaced or expires need not come. */
 function checkRetained(world: World, client: Client): void {
   for (const [index, { topic, qos, retain }] of world.published.entries()) {
@@ -182,24 +244,32 @@ function countsOf(seen: readonly Seen[]): Map<number, number> {
 }
 
 test.each([
-  ["as many unsettled messages as usual", false],
-  ["few unsettled messages, many that are replaced", true],
+  ["as many unsettled messages as usual", false, false],
+  ["few unsettled messages, many that are replaced", true, false],
+  ["subscriptions that begin in the past", false, true],
+  ["subscriptions that begin in the past, few unsettled messages", true, true],
 ])(
   `%s, ${SEEDS} lives: at least once in order, exactly once, no identifier for two messages`,
-  (_, isNarrow) => {
+  (_, isNarrow, hasPast) => {
     let deaths = 0;
     let copies = 0;
+    let stored = 0;
     for (let seed = 1; seed <= SEEDS; seed += 1) {
       try {
-        const world = live(seed, isNarrow);
+        const world = live(seed, isNarrow, hasPast);
         check(world);
         deaths += world.deaths;
         for (const client of world.clients) copies += client.seen.length;
+        for (const { seen, runs } of world.clients)
+          stored += seen.filter((it) =>
+            runs.some(({ ids, asOf }) => ids[0] === it.subscriptionId && it.position <= asOf),
+          ).length;
       } catch (error) {
         throw new Error(`seed ${seed}`, { cause: error });
       }
     }
     expect(deaths).toBeGreaterThan(SEEDS / 2);
     expect(copies).toBeGreaterThan(20 * SEEDS);
+    if (hasPast) expect(stored).toBeGreaterThan(10 * SEEDS);
   },
 );

@@ -7,6 +7,7 @@ import { expect } from "vitest";
 import type { SubscriptionOptions } from "../../../../../src/commands/command.js";
 import { PacketRefused } from "../../../../../src/protocols/mqtt/packets/refusal.js";
 import type { StoredMessage } from "../../../../../src/state-machine/effects.js";
+import type { SubscribeCommand } from "../../../../../src/state-machine/sessions/commands.js";
 import { filterMatches } from "../../../../../src/topic-names/topic-name.js";
 import { seededRandom } from "../../../../support/seeded-random.js";
 import { Replicated, TestNode } from "./node.js";
@@ -132,6 +133,11 @@ export class World {
         const client = this.clients.find(({ session }) => session === command.session);
         if (result.kind === "subscribed" && command.kind === "subscribe") {
           for (const each of command.subscriptions) client?.subscribed(each, head);
+          client?.askedForPast(
+            command,
+            result.subscriptions.map(({ existed }) => existed),
+            head,
+          );
         } else if (result.kind === "unsubscribed" && command.kind === "unsubscribe") {
           for (const { filter } of command.filters) client?.unsubscribed(filter, head);
         }
@@ -157,7 +163,19 @@ export interface Seen {
   readonly subscriptionId: number;
 }
 
+/** A subscription that began in the past, until its UNSUBSCRIBE. */
+export interface PastRun {
+  readonly filter: string;
+  readonly after: number;
+  /** The head at its SUBSCRIBE. */
+  readonly asOf: number;
+  /** Each SUBSCRIBE that repeats it has a subscription identifier of its own. */
+  readonly ids: number[];
+  until: number;
+}
+
 export class Client {
+  readonly runs: PastRun[] = [];
   readonly id: string;
   readonly world: World;
   /** What the application was given, in order. */
@@ -182,6 +200,7 @@ export class Client {
   /** On their way to the server. */
   #acks: Ack[] = [];
   #hasRepeated = false;
+  #lastPastId = 100;
 
   constructor(world: World, id: string) {
     this.world = world;
@@ -213,9 +232,33 @@ export class Client {
   }
 
   subscribe(...subscriptions: SubscriptionOptions[]): void {
+    this.#subscribe({ subscriptions });
+  }
+
+  subscribeToPast(filters: readonly string[], qos: 1 | 2, pastAfter: number): void {
+    const subscriptionId = ++this.#lastPastId;
+    this.#subscribe({
+      subscriptions: filters.map((filter) => options(filter, qos, { subscriptionId })),
+      pastAfter,
+    });
+  }
+
+  askedForPast(
+    { subscriptions, pastAfter: after }: SubscribeCommand,
+    existed: readonly boolean[],
+    asOf: number,
+  ): void {
+    if (after === undefined) return;
+    for (const [at, { filter, subscriptionId }] of subscriptions.entries()) {
+      if (!existed[at]) this.runs.push({ filter, after, asOf, ids: [], until: Number.POSITIVE_INFINITY });
+      this.runs.findLast((run) => run.filter === filter)!.ids.push(subscriptionId);
+    }
+  }
+
+  #subscribe(asked: Pick<SubscribeCommand, "subscriptions" | "pastAfter">): void {
     const peer = this.#peer;
     if (peer === null) return;
-    peer.node.submit({ kind: "subscribe", ...peer.speaker, subscriptions }, () =>
+    peer.node.submit({ kind: "subscribe", ...peer.speaker, ...asked }, () =>
       peer.delivery.subscriptionsChanged(),
     );
   }
@@ -245,6 +288,7 @@ export class Client {
   }
 
   unsubscribed(filter: string, head: number): void {
+    for (const run of this.runs) if (run.filter === filter) run.until = Math.min(run.until, head);
     this.#endSpan(filter, head);
     const live = this.seen.filter(
       ({ kind, subscriptionId }) => kind === "live" && subscriptionId === identifierOf(filter),

@@ -1,0 +1,107 @@
+/** The stored messages that a SUBSCRIBE asks for by the user properties `jangada-last` and `jangada-since`, and what its SUBACK says of them. */
+import type { SubscriptionOptions } from "../../commands/command.js";
+import { ERROR_CODES, type ErrorCode, JangadaError } from "../../errors.js";
+import { limits } from "../../limits/limits.js";
+import { FilterSet } from "../../topics/filter-set.js";
+import { type Past, sinceOf, startOfPast } from "../past-rules.js";
+import type { SubackDetails } from "./packets/subscribe.js";
+import type { SubscribingClient } from "./subscriptions.js";
+import { named, ownProperties } from "./user-properties.js";
+
+interface Failure {
+  readonly code: ErrorCode;
+  readonly message: string;
+}
+
+const NAMES = ["last", "since"] as const;
+const NO_SHARE: Failure = {
+  code: "invalid_request",
+  message:
+    "a shared subscription cannot begin in the past: leave out jangada-last and jangada-since, or use a consumer",
+};
+const REPEATED =
+  "a subscription that the session already has goes on where it is: unsubscribe first to get its past";
+
+export class PastRequest {
+  /** The position after which the past begins, once `search` has found it. */
+  after: number | undefined;
+  /** Refuses every filter of the packet. */
+  failure: Failure | null = null;
+  #past: Past | null = null;
+  #given: readonly string[] = [];
+  #refusal: string | undefined;
+  #hasNew = false;
+  #hasRepeated = false;
+
+  /** `null` when the packet has neither property. */
+  static in(userProperties: Uint8Array | undefined): PastRequest | null {
+    if (userProperties === undefined) return null;
+    const textOf = ownProperties(userProperties);
+    const request = new PastRequest();
+    try {
+      request.#given = NAMES.filter((name) => textOf(name) !== undefined);
+      if (request.#given.length === 0) return null;
+      request.#past = {
+        last: lastOf(textOf("last")),
+        since: sinceOf(textOf("since") ?? "0", named("since")),
+      };
+    } catch (error) {
+      if (!(error instanceof JangadaError)) throw error;
+      request.failure = error;
+    }
+    return request;
+  }
+
+  /** The filters must be narrowed to the client's rights. A message that is published meanwhile lies after the result, so none is missed. */
+  async search(
+    { context, connection, access }: SubscribingClient,
+    filters: readonly SubscriptionOptions[],
+  ): Promise<void> {
+    const past = this.#past;
+    if (past === null || filters.length === 0) return;
+    const caller = {
+      get destroyed(): boolean {
+        return !connection.isOpen;
+      },
+    };
+    this.after = await context.searchLanes.run(access.login.user, past.last, () =>
+      startOfPast(context, caller, new FilterSet(filters), past),
+    );
+  }
+
+  whyNot({ share }: SubscriptionOptions): Failure | null {
+    return this.failure ?? (share === "" ? null : NO_SHARE);
+  }
+
+  granted(existed: boolean): void {
+    if (existed) this.#hasRepeated = true;
+    else this.#hasNew = true;
+  }
+
+  /** A SUBACK has one Reason String, which is that of the first refusal. */
+  refused(code: ErrorCode, detail: string = ERROR_CODES[code]): void {
+    this.#refusal ??= detail;
+  }
+
+  /** An older node ignores the request without a sign. By `jangada-applied` a client knows that it was understood. */
+  get details(): SubackDetails {
+    return {
+      reasonString: this.#refusal ?? (this.#hasRepeated ? REPEATED : undefined),
+      userProperty: ["jangada-applied", this.#hasNew ? this.#given.join(", ") : "none"],
+    };
+  }
+}
+
+/** Libraries repeat their SUBSCRIBE after each reconnect. That brings no past again, and so it must not bring the retained part of it. */
+export function withRetainedOnce(asked: SubscriptionOptions | null): SubscriptionOptions | null {
+  return asked?.retainHandling === 0 ? { ...asked, retainHandling: 1 } : asked;
+}
+
+function lastOf(text: string | undefined): number {
+  if (text === undefined) return Number.POSITIVE_INFINITY;
+  if (/^\d+$/.test(text) && Number(text) <= limits.lastMax) return Number(text);
+  throw new JangadaError(
+    "invalid_request",
+    `${named("last")} is a whole number from 0 to ${limits.lastMax}; jangada-since has no limit`,
+  );
+}

@@ -1,0 +1,297 @@
+/** Handles SUBSCRIBE: finds its past, checks rights and room for each filter, and answers. */
+import { isUnreadable, narrowedBytes } from "../../access/rights.js";
+import type { SubscriptionOptions } from "../../commands/command.js";
+import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../errors.js";
+import { limits } from "../../limits/limits.js";
+import type { Account } from "../../security/usage.js";
+import { type CommandResult, LATE } from "../../state-machine/effects.js";
+import type { Departure } from "../connection-log.js";
+import { Hold } from "./connection.js";
+import { Reason } from "./packets/reason-codes.js";
+import { isTransient, isUnanswerable, reasonFor } from "./packets/refusal.js";
+import { decodeSubscribe, encodeSuback } from "./packets/subscribe.js";
+import { PastRequest, withRetainedOnce } from "./past-request.js";
+import { logRefused } from "./refusal-notices.js";
+import { nameOf, type SubscribingClient, wantsRetained } from "./subscriptions.js";
+import { isSysFilter } from "./sys/sys-board.js";
+
+const NO_ROOM = {
+  too_many_subscriptions:
+    "the client has as many filters as it may: use wildcards, or raise --max-subscriptions",
+  quota_exceeded: ERROR_CODES.quota_exceeded,
+  memory_full: NO_MEMORY_FOR_CLIENTS,
+} as const;
+
+const UNREPORTABLE: Departure = {
+  code: "subscription_refused",
+  detail: "a subscription was refused, which MQTT 3.1 cannot report",
+};
+
+/** A decoded SUBSCRIBE. */
+interface Request {
+  readonly packetId: number;
+  readonly subscriptions: readonly (SubscriptionOptions | null)[];
+  readonly past: PastRequest | null;
+}
+
+/** A subscription that the group has to commit, and its place in SUBACK. */
+interface Replicated {
+  readonly at: number;
+  readonly options: SubscriptionOptions;
+}
+
+/** Answers with one code a filter, in their order (MQTT-3.8.4-6). Throws `PacketRefused` as `decodeSubscribe` does. */
+export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
+  client.subscriptions.inTurn(takeSubscribe, bytes, start, end);
+}
+
+function takeSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
+  const { packetId, subscriptions: asked, userProperties } = decodeSubscribe(client.level, bytes, start, end);
+  const subscriptions = client.connect.isBridge ? asked.map(subscriptionOfBridge) : asked;
+  const past = PastRequest.in(userProperties);
+  if (past === null) subscribeWithRoom(client, { packetId, subscriptions, past });
+  else
+    void subscribeWithPast(
+      client,
+      { packetId, subscriptions: subscriptions.map(withRetainedOnce), past },
+      past,
+    );
+}
+
+/** Reading pauses during the search, so a client has one at a time, and its later packets keep their order. */
+async function subscribeWithPast(
+  client: SubscribingClient,
+  request: Request,
+  past: PastRequest,
+): Promise<void> {
+  const { connection, context } = client;
+  connection.hold(Hold.Search);
+  context.pendingFilters.add(request.subscriptions.length);
+  try {
+    await past.search(client, filtersToSearch(client, request));
+  } catch (error) {
+    if (!(error instanceof JangadaError))
+      context.logger.error({ clientId: client.id, err: error }, "a subscription failed");
+    past.failure =
+      error instanceof JangadaError ? error : { code: "internal", message: ERROR_CODES.internal };
+    const { code, message } = past.failure;
+    // Libraries subscribe again after a lost connection, but not after a refusal.
+    if (isTransient(code) || isUnanswerable(code)) client.fail(code, message);
+  }
+  context.pendingFilters.remove(request.subscriptions.length);
+  if (!connection.isOpen) return;
+  connection.attempt(() => {
+    subscribeWithRoom(client, request);
+    if (connection.isOpen) client.afterRead();
+  });
+  client.release(Hold.Search);
+}
+
+/** None if the session is known to have them all, as when a fleet reconnects. */
+function filtersToSearch(
+  { access, context, subscriptions }: SubscribingClient,
+  request: Request,
+): readonly SubscriptionOptions[] {
+  const filters = request.subscriptions.flatMap((it) =>
+    it?.share === "" && !context.denySubscribe.includes(it.filter) ? access.rights.narrow(it) : [],
+  );
+  const known = new Set(subscriptions.isIdle ? subscriptions.all().map(nameOf) : []);
+  return filters.every(({ filter }) => known.has(filter)) ? [] : filters;
+}
+
+function subscribeWithRoom(client: SubscribingClient, request: Request): void {
+  const { subscriptions } = request;
+  const { access, connection, context } = client;
+  const { usage } = context.gate;
+  if (!usage.mustAsk(access.rights.limits, "subscriptions")) {
+    subscribeTo(client, request);
+    return;
+  }
+  connection.hold(Hold.Room);
+  const wanted = { connections: 0, subscriptions: subscriptions.length };
+  context.pendingFilters.add(subscriptions.length);
+  void usage.withRoom(access.login.user, access.rights.limits, wanted, () => {
+    context.pendingFilters.remove(subscriptions.length);
+    if (!connection.isOpen) return;
+    connection.attempt(() => {
+      subscribeTo(client, request);
+      if (connection.isOpen) client.afterRead();
+    });
+    client.release(Hold.Room);
+  });
+}
+
+function subscribeTo(client: SubscribingClient, request: Request): void {
+  const { subscriptions, past } = request;
+  const replicated: Replicated[] = [];
+  const added: SubscriptionOptions[] = [];
+  const quota = new Quota(client, subscriptions.length);
+  const sys = new SysPart();
+  const codes = subscriptions.map((wanted, at): Reason => {
+    if (wanted === null) return refused(client, past, "invalid_filter", "");
+    const options = client.access.rights.narrow(wanted);
+    const { filter, share, qos } = options;
+    if (isUnreadable(options) || client.context.denySubscribe.includes(filter))
+      return refused(client, past, "not_authorized", filter);
+    const failure = past?.whyNot(options);
+    if (failure) return refused(client, past, failure.code, nameOf(options), failure.message);
+    const isLocal = !client.session.isKept && share === "";
+    const existed = isLocal && client.subscriptions.has(filter);
+    const noMemory = isLocal ? client.context.broker.lackOfMemory(client.access.login.user, at) : null;
+    const lack = existed ? null : noMemory === null ? quota.take(options) : "memory_full";
+    if (lack !== null) return refused(client, past, lack, nameOf(options), noMemory ?? NO_ROOM[lack]);
+    if (isLocal) {
+      client.subscriptions.add(options, past !== null);
+      past?.granted(existed);
+      if (!existed) added.push(options);
+      sys.add(options, existed);
+    } else replicated.push({ at, options });
+    return qos;
+  });
+  if (replicated.length === 0) acknowledge(client, request, codes);
+  else subscribe(client, request, replicated, codes);
+  if (past?.after !== undefined && added.length > 0)
+    client.subscriptions.applyChanges({ after: past.after, subscriptions: added });
+  client.subscriptions.count();
+  sys.watchAt(client);
+}
+
+/**
+ * SUBACK of MQTT 3.1 has no code for a failure. A filter that is not allowed is acknowledged, as 3.1 prescribes. Any other refusal ends the
+ * connection, or the client would wait in vain for messages that it may read.
+ */
+function acknowledge(
+  client: SubscribingClient,
+  { packetId, subscriptions: asked, past }: Request,
+  codes: readonly Reason[],
+): void {
+  const { wantsProblemInformation, packetBytesMax } = client.connect;
+  // MQTT-3.1.2-29
+  const details = wantsProblemInformation ? past?.details : undefined;
+  const said = client.connect.isMqtt31
+    ? codes.map((code, at) => (code === Reason.NotAuthorized ? (asked[at]?.qos ?? 0) : code))
+    : codes;
+  const failure = client.connect.isMqtt31 ? said.find((code) => code >= Reason.UnspecifiedError) : undefined;
+  if (failure === undefined)
+    client.answer(encodeSuback(client.level, packetId, said, details, packetBytesMax));
+  else client.connection.close(UNREPORTABLE);
+}
+
+/** The accepted `$SYS` filters of one SUBSCRIBE, which this node serves by itself. */
+class SysPart {
+  readonly #wanted: SubscriptionOptions[] = [];
+  #isAny = false;
+
+  add(options: SubscriptionOptions, existed: boolean): void {
+    if (!isSysFilter(options)) return;
+    this.#isAny = true;
+    if (wantsRetained(options, existed)) this.#wanted.push(options);
+  }
+
+  /** To be called when SUBACK is written. */
+  watchAt(client: SubscribingClient): void {
+    if (this.#isAny && !client.isEnded) client.subscriptions.watchSys(this.#wanted);
+  }
+}
+
+/**
+ * The room for further subscriptions; replacing a filter takes none. The replicated filters are indexed only if a limit may be reached, so
+ * that a client that subscribes one filter at a time does not pay for all earlier ones.
+ */
+class Quota {
+  readonly #replicated: Set<string> | null = null;
+  readonly #account: Account;
+  #left: number;
+  #taken = 0;
+  #narrowedBytes: number;
+
+  constructor({ context, session, subscriptions, access }: SubscribingClient, filters: number) {
+    this.#account = access.account;
+    this.#narrowedBytes = access.rights.isAdmin ? 0 : narrowedBytes(subscriptions.local());
+    const max = context.subscriptionsMax ?? limits.subscriptionsMax;
+    const records = context.broker.session(session.number)?.subscriptions ?? [];
+    this.#left = max - subscriptions.localCount - subscriptions.filtersAsked - records.length;
+    if (this.#left >= filters && access.rights.limits.subscriptions === 0) return;
+    const standing = records.filter(({ until }) => until === Number.POSITIVE_INFINITY);
+    this.#replicated = new Set(standing.map(nameOf));
+    this.#left += records.length - standing.length;
+  }
+
+  /** `null` when there was room. */
+  take(options: SubscriptionOptions): keyof typeof NO_ROOM | null {
+    if (this.#replicated?.has(nameOf(options)) === true) return null;
+    this.#narrowedBytes += narrowedBytes([options]);
+    if (this.#taken >= this.#left || this.#narrowedBytes > limits.narrowedBytesMax)
+      return "too_many_subscriptions";
+    if (!this.#account.hasRoom("subscriptions", this.#taken + 1)) return "quota_exceeded";
+    this.#taken += 1;
+    return null;
+  }
+}
+
+function subscribe(
+  client: SubscribingClient,
+  request: Request,
+  replicated: readonly Replicated[],
+  codes: Reason[],
+): void {
+  const { past } = request;
+  const { context, session, connection } = client;
+  const { number, epoch } = session;
+  const subscriptions = replicated.map(({ options }) => options);
+  client.beforeSubscribe();
+  client.subscriptions.awaitAnswer(replicated.length);
+  client.subscriptions.filtersAsked += replicated.length;
+  const start = past?.after === undefined ? {} : { pastAfter: past.after };
+  context.broker.submit({ kind: "subscribe", session: number, epoch, subscriptions, ...start }, (result) => {
+    client.subscriptions.filtersAsked -= replicated.length;
+    client.subscriptions.answered(replicated.length);
+    if (!connection.isOpen) return;
+    if (result.kind === "failed" && (result === LATE || isUnanswerable(result.code))) {
+      client.fail(result.code, "SUBSCRIBE could not be answered");
+      return;
+    }
+    const sys = new SysPart();
+    for (const [index, { at, options }] of replicated.entries()) {
+      const code = refusalOf(result, index);
+      if (code !== null) codes[at] = refused(client, past, code, nameOf(options));
+      else {
+        const existed = result.kind === "subscribed" && result.subscriptions[index]?.existed === true;
+        sys.add(options, existed);
+        past?.granted(existed);
+      }
+    }
+    acknowledge(client, request, codes);
+    if (!connection.isOpen) return;
+    if (result.kind === "subscribed") connection.attempt(() => client.delivery.subscriptionsChanged());
+    sys.watchAt(client);
+  });
+}
+
+/** Why the subscription at this place was not made; `null` when it was. */
+function refusalOf(result: CommandResult, index: number): ErrorCode | null {
+  if (result.kind === "failed") return result.code;
+  return result.kind === "subscribed" ? (result.subscriptions[index]?.refused ?? null) : "internal";
+}
+
+/** `filter` is as the client wrote it; "" for an invalid one. */
+function refused(
+  client: SubscribingClient,
+  past: PastRequest | null,
+  code: ErrorCode,
+  filter: string,
+  detail?: string,
+): Reason {
+  past?.refused(code, detail);
+  client.context.metrics.refused(code);
+  logRefused(client, code, { filter, detail }, "subscribe_refused");
+  return reasonFor("suback", code);
+}
+
+/**
+ * A bridge of 3.1 or 3.1.1 gets No Local and Retain As Published (3.8.3.1), which it cannot ask for: its own messages must not loop back, and retained
+ * ones must stay retained on the other broker. A share cannot have No Local (MQTT-3.8.3-4).
+ */
+function subscriptionOfBridge(asked: SubscriptionOptions | null): SubscriptionOptions | null {
+  return asked === null ? null : { ...asked, noLocal: asked.share === "", retainAsPublished: true };
+}

@@ -1,0 +1,87 @@
+/** Subscriptions of kept sessions that begin in the past: their passes, and the bytes of command and record. */
+import { expect, it } from "vitest";
+import type { Command } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { PAST_SINCE } from "../../../src/state-machine/behaviour.js";
+import { decodeProgress } from "../../../src/state-machine/sessions/session-records.js";
+import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
+import { readGolden } from "../golden/read-golden.js";
+import { Driver } from "./driver.js";
+import { open, optionsOf, progress, subscribe, unsubscribe } from "./session-script.js";
+
+function past(pastAfter: number, ...filters: string[]): Command {
+  return {
+    kind: "subscribe",
+    session: 1,
+    epoch: 1,
+    subscriptions: filters.map((filter) => optionsOf({ filter })),
+    pastAfter,
+  };
+}
+
+/** Three messages, of which that of "r" is retained. */
+function connected(behaviour = PAST_SINCE): Driver {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", behaviour });
+  driver.apply(
+    open("c"),
+    publishOf("a", "x"),
+    publishOf("r", "x", {}, { retain: true }),
+    publishOf("b", "x"),
+  );
+  return driver;
+}
+
+function passes(driver: Driver): string[] {
+  return driver.machine
+    .session(1)!
+    .passes.map(
+      ({ subscriptions, pastAfter, asOf }) =>
+        `${subscriptions.map(({ filter }) => filter)} (${pastAfter}, ${asOf}]`,
+    );
+}
+
+it("only new filters get a pass, and only if there can be a message", () => {
+  const driver = connected();
+  driver.apply(past(3, "a"), past(3, "r"), past(1, "a", "r", "b"), past(0, "b"));
+  expect(passes(driver)).toEqual(["r (3, 3]", "b (1, 3]"]);
+});
+
+it("UNSUBSCRIBE takes a filter out of its pass, which ends with its progress; a restart changes neither it nor the memory", () => {
+  const driver = connected();
+  driver.apply(past(0, "a", "b"));
+  driver.checkpoint();
+  driver.apply(unsubscribe(1, 1, "a"), subscribe(1, 1, { filter: "a" }));
+  const { memoryParts } = driver.machine;
+  driver.checkpoint();
+  driver.restart();
+  expect(passes(driver)).toEqual(["b (0, 3]"]);
+  expect(driver.machine.memoryParts).toEqual(memoryParts);
+  driver.apply(progress(1, 1, { source: 1, through: 3 }));
+  expect(passes(driver)).toEqual([]);
+});
+
+it("is refused before its behaviour, and until a session of an old release has an in-flight table", () => {
+  const refusal = { kind: "failed", code: "upgrade_pending" };
+  expect(connected(PAST_SINCE - 1).machine.supports(past(0, "a"))).toBe(false);
+  expect(connected(PAST_SINCE - 1).result(past(0, "a"))).toEqual(refusal);
+  const driver = connected(2);
+  driver.apply({ kind: "adopt-behaviour", behaviour: PAST_SINCE });
+  expect(driver.result(past(0, "a"))).toEqual(refusal);
+  driver.apply(progress(1, 1, { inflight: { through: 0, exchanges: [] } }), past(0, "a"));
+  expect(passes(driver)).toEqual(["a (0, 3]"]);
+});
+
+it("reads and writes the golden bytes", () => {
+  const golden = readGolden("past-v7.txt");
+  const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands: [past(300, "a")] };
+  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(golden.get("subscribe"));
+  expect(decodeEnvelope(golden.get("subscribe")!)).toEqual(envelope);
+  const driver = connected();
+  driver.apply(past(1, "a"), subscribe(1, 1, { filter: "r" }));
+  driver.checkpoint();
+  expect(Buffer.from(driver.records().find(({ key }) => key.startsWith("p/"))!.value)).toEqual(
+    golden.get("progress"),
+  );
+  expect(decodeProgress(golden.get("progress")!).passes).toEqual(driver.machine.session(1)!.passes);
+});
