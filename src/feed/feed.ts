@@ -330,7 +330,11 @@ export class Feed {
     });
     handle("past", async (params) => {
       const query = this.#queryOf<PastQuery>(params);
-      return { params: { start: await store.startOfPast({ ...query, isWanted: () => this.link.isOpen }) } };
+      // JSON has no infinity. With a finite number the search would read every message since the time.
+      const last = query.last < Number.MAX_SAFE_INTEGER ? query.last : Number.POSITIVE_INFINITY;
+      return {
+        params: { start: await store.startOfPast({ ...query, last, isWanted: () => this.link.isOpen }) },
+      };
     });
   }
 

@@ -132,7 +132,13 @@ export class MirrorStore {
       topics: sent(query.topics),
       through: Math.min(query.through, this.lastPosition),
     };
-    return this.#turns[method].take(() => this.#options.ask(method, params));
+    return this.#turns[method].take(async () => {
+      // A search whose reader has left while it waited may end with any position.
+      const isGivenUp = "isWanted" in query && query.isWanted?.() === false;
+      return isGivenUp
+        ? { params: { start: params.through }, bytes: new Uint8Array() }
+        : this.#options.ask(method, params);
+    });
   }
 }
 

@@ -6,6 +6,7 @@ import { limits } from "../../src/limits/limits.js";
 import { AccessEvents } from "../../src/replica/edge-events.js";
 import { EventIds } from "../../src/replica/event-id.js";
 import { LocalBroker } from "../../src/replica/local-broker.js";
+import { RuleKeeper } from "../../src/replica/rule-keeper.js";
 import type { Done } from "../../src/replica/submitter.js";
 import { topicsOf } from "../../src/replica/topic-directory.js";
 import type { Clock } from "../../src/runtime/clock.js";
@@ -51,7 +52,19 @@ export abstract class ArrayBroker extends LocalBroker {
       },
       limits: fanout,
     });
+    const rules = new RuleKeeper({
+      machine: () => machine,
+      // An array has no files to measure.
+      store: { survey: async () => [], bytes: () => 0 },
+      clock,
+      currentAtMs: () => this.nowMs(),
+      defaults: { ageMs: 86_400_000, bytes: 2 ** 30 },
+      disks: () => new Map(),
+      isLeader: () => false,
+      submit: () => undefined,
+    });
     super({
+      retention: () => rules,
       replica: { machine, accessEvents },
       store,
       brokers,

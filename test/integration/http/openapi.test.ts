@@ -62,6 +62,7 @@ it("has every route of the contract", () => {
   ).toEqual(
     [
       ...["GET /overview", "DELETE /topics"],
+      ...["GET /retention", "PUT /retention", "DELETE /retention", "GET /retention/why"],
       ...["GET /delayed", "DELETE /delayed", "DELETE /delayed/all"],
       ...["GET /presence/clients", "PUT /presence/clients"],
       "GET /consumers",
@@ -228,6 +229,8 @@ it("says which reads may be local", () => {
     "get /delayed",
     "get /presence/clients",
     "get /retained",
+    "get /retention",
+    "get /retention/why",
     "get /session",
     "get /sessions",
     "get /sessions/{id}",

@@ -39,6 +39,16 @@ describe("creating", () => {
       newestId: null,
       rates: { messagesIn: 0, bytesIn: 0 },
       createdAt: expect.any(Number),
+      retentionInForce: {
+        age: "1m",
+        ageMs: 60_000,
+        ageFrom: "topic",
+        bytes: null,
+        last: null,
+        rule: null,
+        nodeBytes: 2 ** 30,
+        refusing: false,
+      },
       retention: { ageMs: 60_000 },
     });
   });

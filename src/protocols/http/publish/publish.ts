@@ -461,6 +461,7 @@ export const PUBLISH: Operation = {
     "batch_too_large",
     "too_many_topics",
     "retained_full",
+    "retention_full",
     "delayed_full",
     "upgrade_pending",
     ...WRITE_ERRORS,

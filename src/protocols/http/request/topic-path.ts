@@ -93,7 +93,10 @@ export function paramsOf<Declared extends Fields>(
 export const topicParams = {
   topic: z
     .string()
-    .refine(isStoredName, { message: ERROR_CODES.invalid_topic, params: { code: "invalid_topic" } })
+    .refine(isStoredName, {
+      error: ({ input }) => whyNotStored(String(input)),
+      params: { code: "invalid_topic" },
+    })
     .describe(
       "An MQTT topic name, percent-encoded: `sensors/a` is `sensors%2Fa`. Behind proxies that change paths it stands in the query: see `/topic`.",
     ),
@@ -134,10 +137,20 @@ export function topicNameOf(url: string): string {
   return name;
 }
 
+/** Throws `invalid_topic` unless a topic of this name can have messages. */
+export function assertStored(name: string): void {
+  if (!isStoredName(name)) throw new JangadaError("invalid_topic", whyNotStored(name));
+}
+
+function whyNotStored(name: string): string {
+  const cause = /[+#]/.test(name) ? "; this route takes one topic, not a filter with wildcards" : "";
+  return ERROR_CODES.invalid_topic + cause;
+}
+
 /** The topic of a request target that reads. Throws `invalid_topic`. */
 export function storedNameOf(url: string): string {
   const name = topicSegment(url);
-  if (!isStoredName(name)) throw new JangadaError("invalid_topic");
+  assertStored(name);
   return name;
 }
 

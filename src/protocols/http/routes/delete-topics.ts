@@ -1,6 +1,5 @@
 /** DELETE /topics?prefix=. Topics go by ordinary commands in small steps, so other commands pass between them. */
 
-import type { IncomingMessage } from "node:http";
 import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
@@ -8,7 +7,7 @@ import type { Management, TopicView } from "../../../broker.js";
 import { JangadaError } from "../../../errors.js";
 import { assertMet } from "../access/requirement.js";
 import { type HttpContext, submitted } from "../context.js";
-import { flag, Query } from "../request/query.js";
+import { flag, refuseOthers } from "../request/query.js";
 import { count, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const LISTED_PER_TURN = 5_000;
@@ -47,7 +46,8 @@ export const deleteTopicsRoute: Route = route({
       .meta({ id: "DeletedTopics" }),
   },
   errors: WRITE_ERRORS,
-  before: refuseUnknownParameters,
+  // A misspelt `preview`, or an unescaped `&` in the prefix, would delete too much.
+  before: ({ url = "" }) => refuseOthers(url, ["prefix", "preview"], "?prefix= and ?preview=true"),
   async handle({ query: { prefix, preview }, request }, context) {
     const { audit, broker, cluster, gate, guard } = context;
     await cluster.readBarrier();
@@ -77,16 +77,6 @@ export const deleteTopicsRoute: Route = route({
     };
   },
 });
-
-/** A misspelt `preview`, or an unescaped `&` in the prefix, would delete too much. */
-function refuseUnknownParameters({ url = "" }: IncomingMessage): void {
-  const unknown = new Query(url).names().find((name) => name !== "prefix" && name !== "preview");
-  if (unknown !== undefined)
-    throw new JangadaError(
-      "invalid_request",
-      `?${unknown}= is unknown: this route takes ?prefix= and ?preview=true`,
-    );
-}
 
 async function topicsWith(broker: Management, prefix: string): Promise<readonly TopicView[]> {
   const topics: TopicView[] = [];

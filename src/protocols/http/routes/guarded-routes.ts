@@ -28,7 +28,7 @@ type Handler = RouteOptions["handler"];
 const JOINING_NODE: Actor = { user: "", issuer: "", by: "cluster-secret" };
 
 /** The acts that an open node writes to its audit log too. */
-const ALWAYS_AUDITED = /^\/(?:access|backup|consumers)/;
+const ALWAYS_AUDITED = /^\/(?:access|backup|consumers|retention)/;
 
 function isManagement(requirement: Requirement): boolean {
   return requirement === "admin" || requirement === "admin-or-node";

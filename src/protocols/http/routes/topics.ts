@@ -10,6 +10,7 @@ import { eventId, offset, timestamp } from "../message/envelope.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
 import { assertWritable, publicPath, topicParams } from "../request/topic-path.js";
 import { rate, sortBy } from "./ranking.js";
+import { inForceJson, inForceSchema } from "./retention-json.js";
 import { count, type Json, NO_CONTENT, positive, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const retentionSchema = z
@@ -26,6 +27,7 @@ const topicSchema = z
     newestId: eventId.nullable(),
     createdAt: timestamp,
     retention: retentionSchema,
+    retentionInForce: inForceSchema,
     rates: z.object({ messagesIn: rate, bytesIn: rate }),
   })
   .meta({ id: "Topic" });
@@ -34,7 +36,18 @@ function topicJson({ broker, meters }: HttpContext, topic: TopicView): Json<type
   const { name, messages, bytes, nextOffset, newestPosition, createdAtMs, retention } = topic;
   const newestId = newestPosition === 0 ? null : broker.eventId(newestPosition);
   const rates = meters.topicRates(topic.id);
-  return { name, messages, bytes, nextOffset, newestId, createdAt: createdAtMs, retention, rates };
+  const retentionInForce = inForceJson(broker.retention().of(name));
+  return {
+    name,
+    messages,
+    bytes,
+    nextOffset,
+    newestId,
+    createdAt: createdAtMs,
+    retention,
+    retentionInForce,
+    rates,
+  };
 }
 
 /** A topic by name. Throws `topic_not_found`. */
@@ -140,7 +153,7 @@ export const topicRoutes: readonly Route[] = [
     method: "PATCH",
     path: "/topics/:topic",
     tag: "topics",
-    summary: "Changes a topic's retention; null goes back to the node's default",
+    summary: "Changes a topic's retention; null goes back to its rule, or the node's default",
     requires: "admin",
     params: topicParams,
     body: z

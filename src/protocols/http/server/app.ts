@@ -42,6 +42,7 @@ import { addPageRoutes } from "../routes/pages.js";
 import { presenceRoutes } from "../routes/presence.js";
 import { pullRoutes } from "../routes/pull.js";
 import { Ranking } from "../routes/ranking.js";
+import { retentionRoutes } from "../routes/retention.js";
 import { type Operation, type Route, type RouteContext, UNLIMITED } from "../routes/route.js";
 import { seriesRoute } from "../routes/series.js";
 import { sessionRoutes } from "../routes/sessions.js";
@@ -72,6 +73,7 @@ const ROUTES: readonly Route[] = [
   ...topicRoutes,
   ...treeRoutes,
   deleteTopicsRoute,
+  ...retentionRoutes,
   ...historyRoutes.map(atEdgesToo),
   atEdgesToo(seriesRoute),
   ...filterRoutes.map(atEdgesToo),

@@ -1,0 +1,164 @@
+/** Retention rules: set, list, remove, and explain what holds for a topic. */
+import type { IncomingMessage } from "node:http";
+import * as z from "zod";
+import { RULE_STATES } from "../../../broker.js";
+import type { RetentionChange } from "../../../commands/command.js";
+import { awaitConsistency, consistency } from "../consistency.js";
+import { type HttpContext, managed } from "../context.js";
+import { flag, refuseOthers } from "../request/query.js";
+import { assertStored } from "../request/topic-path.js";
+import { inForceJson, inForceSchema, ruleBody, ruleJson, ruleOf, ruleSchema } from "./retention-json.js";
+import { type Call, count, type Json, positive, type Route, route, WRITE_ERRORS } from "./route.js";
+
+const changeQuery = {
+  filter: z
+    .string("?filter= is missing: /retention?filter=logs/%23")
+    .min(1, "?filter= is empty; the # of a filter is written %23")
+    .describe("A topic filter. Its `#` is written `%23`."),
+  dryRun: flag.describe("Only tells what the change would do."),
+};
+
+const changeSchema = z
+  .object({
+    dryRun: z.boolean(),
+    rule: ruleSchema.nullable().describe("Null after a removal."),
+    previous: ruleSchema.nullable().describe("The rule that is replaced or removed."),
+    topics: count.describe("The present topics for which the rule holds, or held until its removal."),
+    removes: z
+      .object({ topics: count, messages: count, bytes: count.describe("Of payloads.") })
+      .describe("The kept messages that go because of this change."),
+    warnings: z.array(z.string()),
+  })
+  .meta({ id: "RetentionChange" });
+
+const listedRule = ruleSchema
+  .extend({
+    state: z.enum(RULE_STATES),
+    topics: count.describe("Those with messages."),
+    messages: count,
+    usedBytes: count.describe("On this member's disk."),
+    reachMs: z.number().nullable().describe("The age of the oldest message; null without one."),
+    budgetReachMs: z
+      .number()
+      .nullable()
+      .describe("How far back a full budget would reach at the rate so far."),
+  })
+  .meta({ id: "ListedRetentionRule" });
+
+/** curl and browsers cut `logs/#` off at the `#`, and what is left is a valid filter too. */
+const ENDS_IN_SLASH =
+  "The filter ends in a slash, so it matches only topics that do. If a # was to follow, write it as %23 in the address.";
+
+async function carryOut(
+  { query: { filter, dryRun }, request }: Call<Record<never, never>, typeof changeQuery>,
+  context: HttpContext,
+  change: RetentionChange,
+): Promise<Json<typeof changeSchema>> {
+  const { audit, broker, cluster } = context;
+  const rule = change.kind === "set-retention" ? ruleJson(change.rule) : null;
+  const act = `${dryRun ? "dry run: " : ""}${rule ? "set" : "remove"} retention ${JSON.stringify(rule ?? filter)}`;
+  audit.note(request, [act]);
+  await cluster.readBarrier();
+  const { previous, topics, removes, warnings } = await broker.retention().preview(change);
+  audit.note(request, [act, `removes ${JSON.stringify(removes)}`]);
+  if (!dryRun) await managed(context, request, change);
+  return {
+    dryRun,
+    rule,
+    previous: previous ? ruleJson(previous) : null,
+    topics,
+    removes,
+    warnings: rule && topics === 0 && filter.endsWith("/") ? [ENDS_IN_SLASH, ...warnings] : warnings,
+  };
+}
+
+const BOTH_CHANGES = {
+  path: "/retention",
+  // Each request surveys all topics.
+  atOnce: 2,
+  tag: "topics",
+  requires: "admin",
+  query: changeQuery,
+  answer: { status: 200, description: "What the change does.", body: changeSchema },
+  // With a misspelt `dryRun`, messages would be removed.
+  before: ({ url = "" }: IncomingMessage) =>
+    refuseOthers(url, Object.keys(changeQuery), "?filter= and ?dryRun=true"),
+} as const;
+
+export const retentionRoutes: readonly Route[] = [
+  route({
+    operationId: "listRetention",
+    method: "GET",
+    path: "/retention",
+    tag: "topics",
+    summary: "Lists the retention rules, with what each keeps",
+    requires: "monitor",
+    query: { filter: z.string().optional().describe("Only the rule of exactly this filter."), consistency },
+    answer: {
+      status: 200,
+      description: "The rules by their filters, and this member's limits for other topics.",
+      body: z
+        .object({ rules: z.array(listedRule), defaults: z.object({ ageMs: positive, bytes: positive }) })
+        .meta({ id: "RetentionRules" }),
+    },
+    errors: ["no_leader"],
+    async handle({ query }, context) {
+      await awaitConsistency(context, query);
+      const retention = context.broker.retention();
+      const rules = (await retention.rules())
+        .filter(({ rule }) => query.filter === undefined || rule.filter === query.filter)
+        .map(({ rule, ...figures }) => ({ ...ruleJson(rule), ...figures }));
+      const { ageMs, bytes } = retention.defaults;
+      return { rules, defaults: { ageMs, bytes } };
+    },
+  }),
+
+  route({
+    ...BOTH_CHANGES,
+    operationId: "setRetention",
+    method: "PUT",
+    summary: "Adds the retention rule of a filter, or replaces it whole",
+    body: ruleBody,
+    errors: ["invalid_filter", "too_many_rules", "upgrade_pending", ...WRITE_ERRORS],
+    handle: (call, context) =>
+      carryOut(call, context, { kind: "set-retention", rule: ruleOf(call.query.filter, call.body) }),
+  }),
+
+  route({
+    ...BOTH_CHANGES,
+    operationId: "removeRetention",
+    method: "DELETE",
+    summary: "Removes a retention rule; its topics fall to the next rule, or to the node's limits",
+    errors: ["invalid_filter", "rule_not_found", "upgrade_pending", ...WRITE_ERRORS],
+    handle: (call, context) =>
+      carryOut(call, context, { kind: "remove-retention", filter: call.query.filter }),
+  }),
+
+  route({
+    operationId: "explainRetention",
+    method: "GET",
+    path: "/retention/why",
+    tag: "topics",
+    summary: "Tells which retention holds for a topic, and where it comes from",
+    requires: "monitor",
+    query: { topic: z.string().min(1).describe("It need not exist."), consistency },
+    answer: {
+      status: 200,
+      description: "The retention in force.",
+      body: inForceSchema
+        .extend({
+          topic: z.string(),
+          overridden: z.array(ruleSchema).describe("The other rules that match, the most specific first."),
+        })
+        .meta({ id: "RetentionReason" }),
+    },
+    errors: ["invalid_topic", "no_leader"],
+    async handle({ query }, context) {
+      const { topic } = query;
+      assertStored(topic);
+      await awaitConsistency(context, query);
+      const retention = context.broker.retention().of(topic);
+      return { topic, ...inForceJson(retention), overridden: retention.overridden.map(ruleJson) };
+    },
+  }),
+];
