@@ -42,7 +42,7 @@ const SLOW = [
   "test/unit/mqtt/packets/fuzz.test.ts",
   "test/unit/replica/reply-topics.test.ts",
   "test/unit/state-machine/{session,shared}-properties.test.ts",
-  "test/unit/store/{lmdb-state-store,repair,segment-store.crash,segment-store.fuzz,two-crashes}.test.ts",
+  "test/unit/store/{lmdb-state-store,packing-faults,repair,segment-store.crash,segment-store.fuzz,two-crashes}.test.ts",
   "test/unit/topics/shared-work.test.ts",
 ];
 /** Slow files that measure the memory or the sockets of their process, or replace its clock. */

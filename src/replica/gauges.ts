@@ -52,6 +52,16 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   );
   metrics.gauge("raft_log_bytes", "Bytes of the Raft log", () => log.bytes());
   metrics.gauge("store_bytes", "Bytes of the message segments", () => store.bytes());
+  metrics.gauge(
+    "store_packed_bytes",
+    "Bytes of the packed message segments",
+    () => store.figures?.packedBytes ?? 0,
+  );
+  metrics.gauge(
+    "store_cache_bytes",
+    "Memory of the indexes and unpacked messages that are kept for readers of the past",
+    () => store.figures?.cacheBytes ?? 0,
+  );
   registerDiskGauges(metrics, sources);
   registerRuleGauges(metrics, sources);
   registerServingGauges(metrics, sources);

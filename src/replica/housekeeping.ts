@@ -2,7 +2,7 @@
 import { asError } from "../../common/errors.js";
 import { RestingTimer } from "../../common/resting-timer.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
-import { SPARSE_FILES_SINCE } from "../state-machine/behaviour.js";
+import { PACKING_SINCE, SPARSE_FILES_SINCE } from "../state-machine/behaviour.js";
 import type {
   EarlyRemoval,
   HeldBytes,
@@ -65,6 +65,7 @@ export class Housekeeping {
   #cancelRounds: Cancel = () => undefined;
   #idlePeriods = 0;
   #checkpointAtMs = 0;
+  #isStopped = false;
   #running: Promise<void> = Promise.resolve();
 
   constructor(options: HousekeepingOptions) {
@@ -103,6 +104,7 @@ export class Housekeeping {
 
   /** Cancels the timers and waits for running rounds. */
   async stop(): Promise<void> {
+    this.#isStopped = true;
     this.#timer?.stop();
     this.#cancelRounds();
     await this.#running;
@@ -174,10 +176,13 @@ export class Housekeeping {
   }
 
   #rewrite(roomBytes: number, bytesMax: number): Promise<RewriteOutcome> {
-    const { store, replica, onDamaged } = this.#options;
+    const { store, replica, clock, onDamaged } = this.#options;
     return store.rewrite({
       roomBytes,
       bytesMax,
+      mayPack: replica.machine.behaviour >= PACKING_SINCE,
+      nextTurn: () => new Promise((resolve) => clock.soon(resolve)),
+      isWanted: () => !this.#isStopped,
       atCheckpoint: (work) => replica.atCheckpoint(work),
       onDamaged: (error) => onDamaged?.(error),
     });

@@ -36,6 +36,7 @@ export const EDGES_SINCE = 6;
 export const HOLES_SINCE = 7;
 export const RETENTION_RULES_SINCE = 7;
 export const PAST_SINCE = 7;
+export const PACKING_SINCE = 7;
 export const DEADLINES_SINCE = 7;
 export const FAIR_SHARES_SINCE = 7;
 export const SET_ASIDE_SINCE = 7;

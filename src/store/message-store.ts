@@ -166,6 +166,12 @@ export interface RewritePolicy {
   readonly bytesMax: number;
   /** Commits a mark from a new `sync`, then runs `work` with it. Neither `hold` nor `open` may be called during `work`. */
   readonly atCheckpoint: <T>(work: (mark: StoreMark) => Promise<T>) => Promise<T>;
+  /** All members can read packed segments, which may reach them in a snapshot. */
+  readonly mayPack?: boolean;
+  /** Packing calls this to let other work go first; by default it waits for the next turn of the event loop. */
+  readonly nextTurn?: () => Promise<void>;
+  /** Once this is false, the packing that is under way is given up. */
+  readonly isWanted?: () => boolean;
   /** A damaged segment stays as it is. Called once for each since the store was opened. */
   readonly onDamaged?: (error: Error) => void;
 }
@@ -187,6 +193,13 @@ export interface HeldBytes {
   readonly sessions: number;
   /** Trimmed or deleted, in files that are not rewritten yet. */
   readonly dead: number;
+}
+
+export interface StoreFigures {
+  /** The part of the bytes on disk that is packed. */
+  readonly packedBytes: number;
+  /** The memory of indexes and inflated messages that are kept for readers of the past. */
+  readonly cacheBytes: number;
 }
 
 export interface DamageListener {
@@ -246,7 +259,7 @@ export interface MessageStore {
   /** Tries each of the limits on the same messages, and removes none. Those in force come last. Gives nothing if it meets damage. */
   survey(limits: readonly RetentionLimits[]): Promise<readonly Survey[]>;
 
-  /** Frees the room of dead messages that share segments with live ones. One at a time; it ends early if `retain` drops segments. */
+  /** Packs segments, and frees the room of dead messages among live ones. One at a time; it ends early if `retain` drops segments. */
   rewrite(policy: RewritePolicy): Promise<RewriteOutcome>;
 
   /** A deletion or an unfinished rewrite left room to free, and no hold is in the way. */
@@ -260,6 +273,9 @@ export interface MessageStore {
 
   /** Bytes on disk. */
   bytes(): number;
+
+  /** A store without files has none. */
+  readonly figures?: StoreFigures;
 
   /** Files that hold everything up to a mark, for a snapshot: each an append-only file and how much of it counts. */
   files(mark: StoreMark): readonly { readonly name: string; readonly path: string; readonly bytes: number }[];

@@ -27,7 +27,7 @@ export interface BlockQuery {
 }
 
 export interface BlockPage {
-  /** Whole blocks as they are stored, with their checksums. They may reach beyond the positions of the query. */
+  /** Whole blocks or pieces as they are stored, with their checksums. They may reach beyond the query. */
   readonly bytes: Uint8Array;
   /** The next page's `after`. */
   readonly next: number;

@@ -24,6 +24,7 @@ import type {
   RetentionPolicy,
   RewriteOutcome,
   RewritePolicy,
+  StoreFigures,
   StoreMark,
   Survey,
   TopicSelection,
@@ -32,11 +33,12 @@ import type {
 import { messagesDamaged } from "./message-store.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
 import { holesIn, withGaps } from "./messages/holes.js";
+import { PackedScan } from "./messages/packed-scan.js";
 import { PastSearch } from "./messages/past-search.js";
 import { RecentMessages } from "./messages/recent-messages.js";
 import { Recovery } from "./messages/recovery.js";
 import { CURRENT, settleReplacement, stageReplacement } from "./messages/replacement.js";
-import { SegmentCatalog } from "./messages/segment-catalog.js";
+import { diskBytes, SegmentCatalog } from "./messages/segment-catalog.js";
 import { diskError, parseStoreFileName, storeFileName } from "./messages/segment-format.js";
 import { SegmentReader } from "./messages/segment-reader.js";
 import { SegmentWriter } from "./messages/segment-writer.js";
@@ -44,6 +46,7 @@ import { Suspects, TRIMS } from "./messages/suspects.js";
 import { TopicTable } from "./messages/topic-table.js";
 import { SegmentRepairs } from "./repair/segment-repairs.js";
 import type { Repairs } from "./repairs.js";
+import { PACK_SIZES, type PackSizes } from "./retention/packer.js";
 import { NO_BYTES, Reclaimer } from "./retention/reclaimer.js";
 
 export interface SegmentStoreOptions {
@@ -51,11 +54,14 @@ export interface SegmentStoreOptions {
   readonly dir: string;
   readonly segmentBytes?: number;
   readonly recentBytesMax?: number;
+  readonly packSizes?: PackSizes;
   readonly disk?: Disk;
 }
 
 /** Offsets in a segment are 32 bits on disk. */
 const SEGMENT_BYTES_MAX = 2 ** 31;
+/** The memory for reading packed segments in the order of positions. */
+const GROUPS_IN_CACHE = 4;
 
 interface Opened {
   readonly catalog: SegmentCatalog;
@@ -63,6 +69,7 @@ interface Opened {
   readonly recent: RecentMessages;
   readonly writer: SegmentWriter;
   readonly reader: SegmentReader;
+  readonly scan: PackedScan;
   readonly past: PastSearch;
   readonly reclaimer: Reclaimer;
   readonly repairs: Repairs;
@@ -89,6 +96,7 @@ export class SegmentStore implements MessageStore {
     this.#options = {
       segmentBytes: limits.messageSegmentBytes,
       recentBytesMax: limits.recentMessageBytesMax,
+      packSizes: PACK_SIZES,
       disk: nodeDisk,
       ...options,
     };
@@ -111,7 +119,7 @@ export class SegmentStore implements MessageStore {
   }
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
-    const { disk, recentBytesMax, segmentBytes, dir } = this.#options;
+    const { disk, recentBytesMax, segmentBytes, packSizes, dir } = this.#options;
     await this.#closeOpened();
     const suspects = new Suspects(this.#listener && (() => this.#listener?.onSuspect()));
     const catalog = new SegmentCatalog(this.#directory, disk, suspects);
@@ -129,16 +137,24 @@ export class SegmentStore implements MessageStore {
       await recovery.count(table);
       const recent = new RecentMessages(recentBytesMax, mark.position);
       const writer = new SegmentWriter({ catalog, table, recent, segmentBytes, mark });
-      const reader = new SegmentReader(catalog, table, recent);
+      const scan = new PackedScan(table, GROUPS_IN_CACHE * packSizes.groupBytesMax);
+      const reader = new SegmentReader(catalog, table, recent, scan);
       const isHeld = (): boolean => this.#holds > 0;
       const remove = (paths: readonly string[]): void => {
         this.#removals = this.#removals.concat(paths);
         this.#removeFiles();
       };
-      const parts = { catalog, table, recent, writer };
+      const parts = { catalog, table, recent, writer, packSizes };
       const reclaimer = new Reclaimer({ ...parts, segmentBytes, isHeld, remove }, kept);
       const repairs = new SegmentRepairs({ ...parts, reclaimer, isHeld, alone: (work) => this.#alone(work) });
-      this.#opened = { ...parts, reader, past: new PastSearch({ ...parts, reader }), reclaimer, repairs };
+      this.#opened = {
+        ...parts,
+        reader,
+        scan,
+        past: new PastSearch({ ...parts, reader }),
+        reclaimer,
+        repairs,
+      };
       if (!repairs.isSound) this.#listener?.onSuspect();
     } catch (error) {
       await catalog.close();
@@ -233,6 +249,9 @@ export class SegmentStore implements MessageStore {
   }
 
   retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
+    // These rounds are the store's only sense of time.
+    this.#opened?.catalog.sweep();
+    this.#opened?.scan.cache.sweep();
     return this.#round((reclaimer) => reclaimer.retain(policy));
   }
 
@@ -288,6 +307,13 @@ export class SegmentStore implements MessageStore {
 
   bytes(): number {
     return this.#state.catalog.bytes();
+  }
+
+  get figures(): StoreFigures {
+    if (this.#opened === null) return { packedBytes: 0, cacheBytes: 0 };
+    const { catalog, scan } = this.#opened;
+    const packedBytes = catalog.sealed.reduce((sum, it) => sum + (it.isPacked ? diskBytes(it) : 0), 0);
+    return { packedBytes, cacheBytes: catalog.cacheBytes + scan.cache.bytes };
   }
 
   files(

@@ -1,9 +1,10 @@
 /** Reads blocks and groups of a segment and verifies their checksums. */
 import { readFully } from "../../../common/disk.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 import {
   type BlockEntry,
   decodeBlock,
+  decodeBlockEntry,
   decodeGroupHeader,
   GROUP_HEADER_BYTES,
   type GroupHead,
@@ -11,6 +12,7 @@ import {
   type Scratch,
   scratch,
 } from "./block.js";
+import { isPiece, MESSAGE_PIECE, type OpenPiece, openPiece, PieceCursor, unpack } from "./piece.js";
 import type { SegmentHandle } from "./segment-catalog.js";
 import { corrupt } from "./segment-format.js";
 
@@ -22,36 +24,93 @@ export async function readBytes(handle: SegmentHandle, offset: number, end: numb
   return scratch(bytes);
 }
 
-/** Reads blocks (in order of offset), checks them and hands the bytes of each to `visit`. */
+/** Gives a block's messages above `after` and up to `through`, oldest first. */
+export type Decode = (
+  topic: TopicRef,
+  after: number,
+  through: number,
+  take: (message: StoredMessage) => void,
+) => void;
+
+/** Pieces that are inflated in one turn of the event loop. */
+const PIECES_AT_ONCE = 8;
+
+/** Reads blocks (in order of offset), checks them and hands each to `visit`. */
 export async function readBlocks(
   handle: SegmentHandle,
   blocks: readonly BlockEntry[],
-  visit: (from: Scratch, block: BlockEntry) => void,
+  visit: (decode: Decode, block: BlockEntry) => void,
 ): Promise<void> {
+  if (handle.index.isPacked) return readPackedBlocks(handle, blocks, visit);
   const bodies = await Promise.all(blocks.map(({ offset, length }) => handle.reads.read(offset, length)));
   for (const [place, block] of blocks.entries()) {
-    const bytes = bodies[place];
-    if (bytes === undefined || bytes.length < block.length)
-      throw endsEarly(handle, block.offset + (bytes?.length ?? 0));
-    const from = scratch(bytes);
-    checkBlock(handle, from, block);
-    visit(from, block);
+    const from = checked(handle, bodies[place], block);
+    visit((topic, after, through, take) => decodeBlock(from, 0, topic, after, through, take), block);
   }
+}
+
+async function readPackedBlocks(
+  handle: SegmentHandle,
+  blocks: readonly BlockEntry[],
+  visit: (decode: Decode, block: BlockEntry) => void,
+): Promise<void> {
+  for (let first = 0; first < blocks.length; first += PIECES_AT_ONCE) {
+    const some = blocks.slice(first, first + PIECES_AT_ONCE);
+    const pieces = await Promise.all(some.map((block) => readPiece(handle, block)));
+    for (const [place, block] of some.entries()) {
+      visit((topic, after, through, take) => {
+        let found = 0;
+        const cursor = new PieceCursor(pieces[place] as OpenPiece);
+        while (found < block.messages && cursor.next()) {
+          if (cursor.topicId !== block.topicId || cursor.position < block.firstPosition) continue;
+          found += 1;
+          if (cursor.position > after && cursor.position <= through) take(unpack(cursor, topic));
+        }
+        if (found < block.messages || cursor.position !== block.lastPosition)
+          throw doesNotCheck(handle, block);
+      }, block);
+    }
+  }
+}
+
+async function readPiece(handle: SegmentHandle, block: BlockEntry): Promise<OpenPiece> {
+  const { pieces, reads } = handle;
+  const cached = pieces?.get(block.offset);
+  if (cached !== undefined) return cached;
+  const bytes = await reads.read(block.offset, block.length);
+  // Another block of the same piece may have come first.
+  const piece = pieces?.get(block.offset) ?? openPiece(checked(handle, bytes, block), 0);
+  pieces?.set(block.offset, piece);
+  return piece;
 }
 
 function endsEarly(handle: SegmentHandle, end: number): Error {
   return corrupt(handle.path, `the segment ends at byte ${end}, its index goes on`);
 }
 
-function checkBlock(handle: SegmentHandle, from: Scratch, block: BlockEntry): void {
-  const { view } = from;
-  const isTheOne =
-    view.getUint32(0, true) === block.length &&
-    view.getUint32(8, true) === block.topicId &&
-    view.getFloat64(24, true) === block.firstPosition;
-  if (!isTheOne || !isSoundBlock(from, 0, block.length)) {
-    throw corrupt(handle.path, `the block at byte ${block.offset} does not check`);
-  }
+function doesNotCheck(handle: SegmentHandle, { offset }: BlockEntry): Error {
+  return corrupt(handle.path, `the block at byte ${offset} does not check`);
+}
+
+function checked(handle: SegmentHandle, bytes: Buffer | undefined, block: BlockEntry): Scratch {
+  if (bytes === undefined || bytes.length < block.length)
+    throw endsEarly(handle, block.offset + (bytes?.length ?? 0));
+  const from = scratch(bytes);
+  if (isSoundBlock(from, 0, block.length) && hasBlock(decodeBlockEntry(from, 0, block.offset), block))
+    return from;
+  throw doesNotCheck(handle, block);
+}
+
+/** Whether the block or piece with this header is the one that a row of the index means. */
+export function hasBlock(found: BlockEntry, row: BlockEntry): boolean {
+  if (found.length !== row.length) return false;
+  if (row.packed === undefined)
+    return found.topicId === row.topicId && found.firstPosition === row.firstPosition;
+  return (
+    found.topicId === MESSAGE_PIECE &&
+    found.firstPosition <= row.firstPosition &&
+    found.lastPosition >= row.lastPosition
+  );
 }
 
 /** The group at `at`, and where each of its blocks begins, all of them checked. `offset` is where `from` begins in the segment. */
@@ -66,7 +125,9 @@ export function openGroup(
   const blocks: number[] = [];
   let block = at + GROUP_HEADER_BYTES;
   for (let i = 0; i < head.blocks; i += 1) {
-    if (!isSoundBlock(from, block, Math.min(at + head.bytes, from.bytes.length))) {
+    const isSound = isSoundBlock(from, block, Math.min(at + head.bytes, from.bytes.length));
+    // A reader would pass over the other kind, which it can meet only with the index of a replaced file.
+    if (!isSound || isPiece(from.view.getUint32(block + 8, true)) !== handle.index.isPacked) {
       throw corrupt(handle.path, `the block at byte ${offset + block} does not check`);
     }
     blocks.push(block);
@@ -82,10 +143,8 @@ export async function messagesAbove(
   floor: number,
 ): Promise<StoredMessage[]> {
   const messages: StoredMessage[] = [];
-  await readBlocks(handle, [block], (from) =>
-    decodeBlock(from, 0, { id: block.topicId, name: "" }, floor, block.lastPosition, (it) =>
-      messages.push(it),
-    ),
+  await readBlocks(handle, [block], (decode) =>
+    decode({ id: block.topicId, name: "" }, floor, block.lastPosition, (it) => messages.push(it)),
   );
   return messages;
 }

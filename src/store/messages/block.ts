@@ -24,15 +24,18 @@ export const ROW_BYTES = 40;
 export const RECORD_BYTES_MAX = 40;
 /** The further bytes of a record with a publisher or properties, at most. */
 export const RECORD_EXTRA_BYTES_MAX = 16;
+export const VARINT_BYTES_MAX = 8;
+/** UTF-8 takes at most three bytes for each of JavaScript's units. */
+const UTF8_BYTES_PER_UNIT = 3;
 const GROUP_MAGIC = 0x5052_474a; // "JGRP"
 
 const FLAG_QOS = 0b11;
-const FLAG_RETAIN = 0b100;
-const FLAG_EXPIRY = 0b1000;
+export const FLAG_RETAIN = 0b100;
+export const FLAG_EXPIRY = 0b1000;
 const FLAG_TIME = 0b1_0000;
-const FLAG_CONTENT_TYPE = 0b10_0000;
-const FLAG_PUBLISHER = 0b100_0000;
-const FLAG_PROPERTIES = 0b1000_0000;
+export const FLAG_CONTENT_TYPE = 0b10_0000;
+export const FLAG_PUBLISHER = 0b100_0000;
+export const FLAG_PROPERTIES = 0b1000_0000;
 
 /** A buffer with its view: headers go through the view, records through the bytes. */
 export interface Scratch {
@@ -62,7 +65,7 @@ export interface BlockEntry {
   readonly lastPosition: number;
   readonly newestTimestampMs: number;
   /** Only in a packed segment, where `offset` and `length` are those of the piece that has the block. */
-  readonly packed?: PackedFacts;
+  readonly packed?: PackedFacts | undefined;
 }
 
 export interface PackedFacts {
@@ -79,8 +82,14 @@ export function diskBytesOf({ length, packed, firstPosition, lastPosition }: Blo
   return packed.diskBytes * Math.min(1, (lastPosition - floor) / (lastPosition - firstPosition + 1));
 }
 
+/** The bytes that a message's record takes at most. */
+export function roomOf({ payload, contentType, publisher, properties }: StoredMessage): number {
+  const extra = publisher !== 0 || properties.length > 0 ? properties.length + RECORD_EXTRA_BYTES_MAX : 0;
+  return payload.length + contentType.length * UTF8_BYTES_PER_UNIT + RECORD_BYTES_MAX + extra;
+}
+
 /** Writes a number of up to 53 bits, 7 bits a byte, lowest first; gives the end. */
-function writeVarint(bytes: Buffer, start: number, value: number): number {
+export function writeVarint(bytes: Buffer, start: number, value: number): number {
   let rest = value;
   let at = start;
   while (rest >= 0x1000_0000) {
@@ -96,7 +105,7 @@ function writeVarint(bytes: Buffer, start: number, value: number): number {
 }
 
 /** Reads varints and runs of bytes out of one block; never past its end. */
-class RecordReader {
+export class RecordReader {
   readonly bytes: Buffer;
   readonly end: number;
   at: number;
@@ -173,7 +182,7 @@ export function encodeBlock(
   first: number,
   next: Int32Array,
 ): number {
-  const { bytes, view } = to;
+  const { bytes } = to;
   const head = messageAt(first);
   let at = start + BLOCK_HEADER_BYTES;
   let count = 0;
@@ -221,17 +230,36 @@ export function encodeBlock(
     payloadBytes += payload.length;
     count += 1;
   }
-  view.setUint32(start, at - start, true);
-  view.setUint32(start + 8, head.topic.id, true);
-  view.setUint32(start + 12, count, true);
-  view.setUint32(start + 16, payloadBytes, true);
-  view.setUint32(start + 20, position - head.position, true);
-  view.setFloat64(start + 24, head.position, true);
-  view.setFloat64(start + 32, head.offset, true);
-  view.setFloat64(start + 40, head.timestampMs, true);
-  view.setFloat64(start + 48, timestampMs, true);
-  view.setUint32(start + 4, crc32(bytes.subarray(start + 8, at)), true);
+  sealBlock(to, start, at, {
+    topicId: head.topic.id,
+    messages: count,
+    bytes: payloadBytes,
+    firstPosition: head.position,
+    lastPosition: position,
+    firstOffset: head.offset,
+    firstTimestampMs: head.timestampMs,
+    newestTimestampMs: timestampMs,
+  });
   return at;
+}
+
+export interface BlockHead extends Omit<BlockEntry, "offset" | "length" | "packed"> {
+  readonly firstOffset: number;
+  readonly firstTimestampMs: number;
+}
+
+/** Writes the header and the checksum of a block whose records are in place. */
+export function sealBlock({ bytes, view }: Scratch, start: number, end: number, head: BlockHead): void {
+  view.setUint32(start, end - start, true);
+  view.setUint32(start + 8, head.topicId, true);
+  view.setUint32(start + 12, head.messages, true);
+  view.setUint32(start + 16, head.bytes, true);
+  view.setUint32(start + 20, head.lastPosition - head.firstPosition, true);
+  view.setFloat64(start + 24, head.firstPosition, true);
+  view.setFloat64(start + 32, head.firstOffset, true);
+  view.setFloat64(start + 40, head.firstTimestampMs, true);
+  view.setFloat64(start + 48, head.newestTimestampMs, true);
+  view.setUint32(start + 4, crc32(bytes.subarray(start + 8, end)), true);
 }
 
 /** The header of the block at `at`, as the index entry of a block that stands at `offset` of its segment. */
@@ -347,7 +375,7 @@ export function decodeBlock(
   }
 }
 
-function qosOf(flags: number): 0 | 1 | 2 {
+export function qosOf(flags: number): 0 | 1 | 2 {
   const qos = flags & FLAG_QOS;
   return qos === 0 ? 0 : qos === 1 ? 1 : 2;
 }

@@ -13,6 +13,7 @@ import {
   writeAside,
 } from "../../../common/disk.js";
 import { unlessDamaged } from "../../../common/errors.js";
+import { lowerBound } from "../../../common/search.js";
 import { FatalError } from "../../errors.js";
 import type { StoreMark } from "../message-store.js";
 import { UNKNOWN_TOPIC } from "../repairs.js";
@@ -22,6 +23,7 @@ import { Salvage } from "./salvage.js";
 import { SealedIndex } from "./sealed-index.js";
 import {
   type SealedSegment,
+  type Segment,
   type SegmentCatalog,
   type SegmentHandle,
   sealedSegment,
@@ -30,11 +32,12 @@ import {
   corrupt,
   parseStoreFileName,
   SEGMENT_HEADER_BYTES,
+  type SegmentHeader,
   type StoreFileKind,
   storeFileName,
 } from "./segment-format.js";
 import { GrowingIndex } from "./segment-index.js";
-import { readBasePosition, scanSegment } from "./segment-walk.js";
+import { readBasePosition, readHeader, scanSegment } from "./segment-walk.js";
 import { newActiveSegment } from "./segment-writer.js";
 import { encodeSidecar } from "./sidecar.js";
 import type { TopicTable } from "./topic-table.js";
@@ -60,6 +63,8 @@ export class Recovery {
   readonly #disk: Disk;
   readonly #mark: StoreMark;
   readonly #names: Record<StoreFileKind, Set<number>> = { seg: new Set(), idx: new Set(), trims: new Set() };
+  /** Of all topics, rising. */
+  #floors: Float64Array = NO_TRIMS.floors;
 
   constructor(catalog: SegmentCatalog, mark: StoreMark) {
     this.#catalog = catalog;
@@ -76,6 +81,7 @@ export class Recovery {
         await unlessMissing(this.#disk.unlink(`${this.#catalog.directory}/${name}`));
     }
     const kept = await this.#trims();
+    this.#floors = kept.trims.floors.filter((_, i) => i % 2 === 1).sort();
     await this.#cutAway(kept.trims);
     const { segment } = this.#mark;
     const covered: number[] = [];
@@ -181,13 +187,13 @@ export class Recovery {
   async #opened<T>(
     number: number,
     mode: "read" | "update",
-    work: (file: DiskFile, basePosition: number) => Promise<T>,
+    work: (file: DiskFile, header: SegmentHeader) => Promise<T>,
   ): Promise<T> {
     const path = this.#catalog.path(number, "seg");
     if (!this.#names.seg.has(number)) throw corrupt(path, "the segment is missing");
     const file = await this.#disk.open(path, mode);
     try {
-      return await work(file, await readBasePosition(file, path, number));
+      return await work(file, await readHeader(file, path, number));
     } catch (error) {
       await file.close();
       throw error;
@@ -195,12 +201,15 @@ export class Recovery {
   }
 
   async #sealed(number: number): Promise<SealedSegment> {
-    return this.#opened(number, "read", async (file, basePosition) => {
+    return this.#opened(number, "read", async (file, { basePosition, isPacked }) => {
       const bytes = await file.size();
       const index = await this.#soundIndex(number);
       const header = index?.header;
       const fits =
-        header?.number === number && header.segmentBytes === bytes && header.basePosition === basePosition;
+        header?.number === number &&
+        header.segmentBytes === bytes &&
+        header.basePosition === basePosition &&
+        header.isPacked === isPacked;
       const sealed: SealedSegment =
         index !== null && header !== undefined && fits
           ? sealedSegment(header, bytes, index.fileBytes, index)
@@ -220,7 +229,7 @@ export class Recovery {
   async #soundIndex(number: number): Promise<SealedIndex | null> {
     const index = await SealedIndex.open(this.#disk, this.#catalog.path(number, "idx"));
     try {
-      await index?.verify();
+      if (index !== null && this.#needsRows(index)) await index.verify();
       return index;
     } catch (error) {
       if (error instanceof FatalError && error.code === "store_corrupt") return null;
@@ -228,6 +237,17 @@ export class Recovery {
     } finally {
       await index?.close();
     }
+  }
+
+  /** The rows of packed segments are most of a long past. A start reads those that it counts by, and leaves the others to the scrub. */
+  #needsRows(index: SealedIndex): boolean {
+    if (!index.isPacked || index.summary(UNKNOWN_TOPIC) !== undefined) return true;
+    const { basePosition, lastPosition } = index.header;
+    const floors = this.#floors;
+    return (
+      (floors[lowerBound(floors.length, (i) => (floors[i] ?? 0) > basePosition)] ?? lastPosition) <
+      lastPosition
+    );
   }
 
   /** Reads the whole segment and writes its index again. */
@@ -331,7 +351,7 @@ export class Recovery {
   async #active(): Promise<void> {
     const { segment: number, bytes, position } = this.#mark;
     const path = this.#catalog.path(number, "seg");
-    await this.#opened(number, "update", async (file, basePosition) => {
+    await this.#opened(number, "update", async (file, { basePosition }) => {
       this.#checkOrder(number, basePosition);
       const size = await file.size();
       if (size < bytes || bytes < SEGMENT_HEADER_BYTES) {
@@ -355,7 +375,7 @@ export async function countMessages(catalog: SegmentCatalog, table: TopicTable):
   const { active, sealed, suspects } = catalog;
   for (const segment of active === null ? sealed : [...sealed, active]) {
     await catalog.use(segment, (handle) =>
-      countSegment(handle, table, (block, floor) =>
+      countSegment(segment, handle, table, (block, floor) =>
         partAbove(handle, block, floor).catch((error: unknown) => {
           if (!suspects.note(segment.number, error)) throw error;
           suspects.miscounted.add(segment.number);
@@ -363,10 +383,13 @@ export async function countMessages(catalog: SegmentCatalog, table: TopicTable):
         }),
       ),
     );
+    // The indexes of the past would otherwise fill the cache at each start.
+    catalog.reopen(segment.number);
   }
 }
 
 async function countSegment(
+  segment: Segment,
   handle: SegmentHandle,
   table: TopicTable,
   above: (block: BlockEntry, floor: number) => Promise<BlockEntry>,
@@ -379,6 +402,7 @@ async function countSegment(
     if (state === undefined || summary === undefined) continue;
     state.lastPosition = Math.max(state.lastPosition, summary.lastPosition);
     if (summary.lastPosition <= state.floor) continue;
+    if (segment.kind === "sealed") segment.witness ??= { topicId, lastPosition: summary.lastPosition };
     if (summary.firstPosition > state.floor) {
       table.countBlock(state, summary, summary.firstTimestampMs);
       continue;
@@ -386,7 +410,9 @@ async function countSegment(
     if (!isPreloaded) await index.preload();
     isPreloaded = true;
     for (const block of await index.blocks(topicId, state.floor, Number.POSITIVE_INFINITY)) {
-      table.countBlock(state, await above(block, state.floor), block.newestTimestampMs);
+      // A packed block may span weeks, so the next round of retention has to look up the age of its oldest message.
+      const timestampMs = index.isPacked ? summary.firstTimestampMs : block.newestTimestampMs;
+      table.countBlock(state, await above(block, state.floor), timestampMs);
     }
   }
   index.unload();

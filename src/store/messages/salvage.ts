@@ -18,8 +18,11 @@ import {
   isSoundBlock,
   scratch,
 } from "./block.js";
+import { hasBlock } from "./block-reader.js";
+import { isPiece, MESSAGE_PIECE, TIME_PIECE } from "./piece.js";
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "./segment-format.js";
 import { GrowingIndex, type SegmentIndex } from "./segment-index.js";
+import { indexBlock } from "./segment-walk.js";
 import type { SealedFacts } from "./sidecar.js";
 
 /** Checked in one turn of the event loop. */
@@ -28,6 +31,9 @@ const READ_BYTES = 256 * 1024;
 const SECTOR_BYTES = 4_096;
 /** The rows of an index are loaded for this much of its segment at a time. */
 const LISTED_BYTES = 4 * 1024 * 1024;
+
+/** Inflating them takes a few milliseconds. */
+const PIECES_PER_TURN = 32;
 
 /** The first byte of a group, and the position before its first message. */
 export interface Place {
@@ -95,12 +101,17 @@ export class Salvage {
   /** An index that lists the missing blocks too, so that no reader passes them unawares. */
   async index(onDamaged?: (extent: Extent) => void): Promise<GrowingIndex> {
     const index = new GrowingIndex();
+    const turns = new TurnCounter(PIECES_PER_TURN);
     for await (const extent of this.extents()) {
       const { offset, after, through, blocks, missing } = extent;
-      const entries = blocks.map(({ entry }) => entry).concat(missing);
+      const entries = [...blocks, ...missing.map((entry) => ({ entry, bytes: null }))];
       const positions = { firstPosition: after + 1, lastPosition: through };
       index.addGroup({ ...positions, bytes: extent.end - offset, blocks: entries.length }, offset);
-      for (const entry of entries.sort((a, b) => a.offset - b.offset)) index.addBlock(entry);
+      for (const { entry, bytes } of entries.sort((a, b) => a.entry.offset - b.entry.offset)) {
+        if (bytes === null) index.addBlock(entry);
+        else indexBlock(scratch(bytes), 0, entry.offset, index);
+        if (entry.topicId === MESSAGE_PIECE && turns.isDue()) await nextTurn();
+      }
       if (!extent.isSound) onDamaged?.(extent);
     }
     return index;
@@ -115,10 +126,14 @@ export class Salvage {
     const through = isLast ? this.#facts.lastPosition : index.groupFirst(group + 1) - 1;
     const blocks: SoundBlock[] = [];
     const missing: BlockEntry[] = [];
+    let [block, blockAt]: [SoundBlock | null, number] = [null, -1];
     for (const entry of await this.#rowsOf(index, group, offset, end)) {
-      const block = soundBlock(await this.#read(entry.offset, entry.length), entry.offset);
-      if (block?.entry.firstPosition === entry.firstPosition) blocks.push(block);
-      else missing.push(entry);
+      // A piece has many rows.
+      if (entry.offset !== blockAt)
+        block = soundBlock(await this.#read(entry.offset, entry.length), entry.offset);
+      blockAt = entry.offset;
+      if (block === null || !hasBlock(block.entry, entry)) missing.push(entry);
+      else if (blocks.at(-1) !== block) blocks.push(block);
     }
     return { offset, after, end, through, isSound: false, blocks, missing };
   }
@@ -152,9 +167,7 @@ export class Salvage {
     while (at + BLOCK_HEADER_BYTES <= bytes.length && bytes.readUInt32LE(at) >= BLOCK_HEADER_BYTES) {
       const length = bytes.readUInt32LE(at);
       const block = soundBlock(bytes.subarray(at, at + length), offset + at);
-      found.push(
-        block && block.entry.firstPosition > after && block.entry.lastPosition <= through ? block : null,
-      );
+      found.push(block !== null && this.#belongs(block.entry, after, through) ? block : null);
       at += length;
     }
     const isFilled = at === bytes.length && found.length > 0;
@@ -165,10 +178,17 @@ export class Salvage {
     );
     const extent = { offset, after, end, through, blocks };
     if (hasHeader && isFilled && firstBad === -1) return { ...extent, isSound: true, missing: [] };
-    const messages = blocks.reduce((left, { entry }) => left - entry.messages, through - after);
+    const messages = blocks
+      .filter(({ entry }) => entry.topicId !== TIME_PIECE)
+      .reduce((left, { entry }) => left - entry.messages, through - after);
     const unknown = { topicId: UNKNOWN_TOPIC, offset, length: 0, messages, bytes: 0, newestTimestampMs: 0 };
     const missing = messages > 0 ? [{ ...unknown, firstPosition: after + 1, lastPosition: through }] : [];
     return { ...extent, isSound: false, missing };
+  }
+
+  #belongs({ topicId, firstPosition, lastPosition }: BlockEntry, after: number, through: number): boolean {
+    const { isPacked = isPiece(topicId) } = this.#facts;
+    return firstPosition > after && lastPosition <= through && isPiece(topicId) === isPacked;
   }
 
   /** The group after one without a header, or else the end of the segment. */

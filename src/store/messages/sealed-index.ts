@@ -2,9 +2,12 @@
  * The index of a sealed segment, read from its sidecar: topics and groups in memory, the rows of blocks fetched when a reader
  * wants them.
  */
+
+import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, type Pace, readFully, unlessMissing } from "../../../common/disk.js";
 import { lowerBound } from "../../../common/search.js";
-import { type BlockEntry, ROW_BYTES } from "./block.js";
+import { type BlockEntry, ROW_BYTES, scratch } from "./block.js";
+import { PACKED_ROW_BYTES, ROWS_PER_PAGE, RowPage } from "./packed-rows.js";
 import { corrupt } from "./segment-format.js";
 import type { SegmentIndex, TopicSummary } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";
@@ -13,6 +16,8 @@ import {
   decodeSidecarHeader,
   GROUP_BYTES,
   isSoundSidecar,
+  PAGE_BYTES,
+  pageListOffset,
   rowsOffset,
   SIDECAR_HEADER_BYTES,
   type SidecarHeader,
@@ -22,20 +27,36 @@ import {
 
 /** Rows of a topic are fetched this many at a time. */
 const ROWS_PER_READ = 512;
+const PAGES_PER_READ = 64;
 
 interface Topic extends TopicSummary {
   readonly firstRow: number;
   readonly rows: number;
 }
 
+interface Rows {
+  readonly count: number;
+  /** Throws `FatalError` `store_corrupt`. */
+  readonly entryAt: (row: number) => BlockEntry;
+}
+
+/** Shares of pieces, with what lists them in the index. */
+function listedBytes(share: number, rows: number, topics: number): number {
+  return share + rows * PACKED_ROW_BYTES + topics * TOPIC_BYTES;
+}
+
 export class SealedIndex implements SegmentIndex {
-  readonly isPacked = false;
   readonly header: SidecarHeader;
   readonly #file: DiskFile;
   readonly #reads: SharedReads;
   readonly #path: string;
   readonly #view: DataView;
-  #rows: DataView | null = null;
+  #rows: Buffer | null = null;
+  /** A pass over the topics finds the next one in the same page, and at the next place. */
+  #page: { readonly number: number; readonly rows: RowPage } | null = null;
+  #place = 0;
+  /** Spreads the headers and times of a packed segment over its blocks. */
+  readonly #scale: number;
 
   private constructor(file: DiskFile, path: string, header: SidecarHeader, table: Buffer) {
     this.#file = file;
@@ -43,6 +64,8 @@ export class SealedIndex implements SegmentIndex {
     this.#path = path;
     this.header = header;
     this.#view = new DataView(table.buffer, table.byteOffset, table.byteLength);
+    const listed = header.isPacked ? listedBytes(this.#sum(28), header.blocks, header.topics) : 0;
+    this.#scale = (header.segmentBytes + this.fileBytes) / Math.max(1, listed);
   }
 
   /** Opens a sidecar; `null` when it is missing, cut short or does not check: it is then made again. */
@@ -89,6 +112,14 @@ export class SealedIndex implements SegmentIndex {
     return sidecarBytes(this.header);
   }
 
+  get isPacked(): boolean {
+    return this.header.isPacked;
+  }
+
+  totals(): Pick<TopicSummary, "messages" | "bytes"> {
+    return { messages: this.#sum(4), bytes: this.#sum(24) };
+  }
+
   get topicCount(): number {
     return this.header.topics;
   }
@@ -102,7 +133,10 @@ export class SealedIndex implements SegmentIndex {
   }
 
   *topicIds(): Iterable<number> {
-    for (let i = 0; i < this.header.topics; i += 1) yield this.#topicId(i);
+    for (let i = 0; i < this.header.topics; i += 1) {
+      this.#place = i;
+      yield this.#topicId(i);
+    }
   }
 
   summary(topicId: number): TopicSummary | undefined {
@@ -116,10 +150,10 @@ export class SealedIndex implements SegmentIndex {
     let row = topic.firstPosition > after ? 0 : await this.#firstRowAbove(topic, after);
     let messages = 0;
     while (row < topic.rows && messages < messagesMax) {
-      const count = Math.min(ROWS_PER_READ, topic.rows - row);
-      const rows = await this.#read(topic.firstRow + row, count);
+      const { count, entryAt } = await this.#read(topic.firstRow + row, topic.rows - row, topic.rows);
       for (let i = 0; i < count && messages < messagesMax; i += 1) {
-        const entry = this.#entry(rows, i, topicId);
+        const entry = entryAt(i);
+        if (entry.topicId !== topicId) throw this.#damaged();
         if (entry.lastPosition <= after) continue;
         found.push(entry);
         messages += entry.messages;
@@ -144,7 +178,7 @@ export class SealedIndex implements SegmentIndex {
   }
 
   async preload(): Promise<void> {
-    this.#rows ??= await this.#read(0, this.header.blocks);
+    this.#rows ??= await this.#bytesAt(0, this.header.rowsBytes);
   }
 
   unload(): void {
@@ -155,11 +189,11 @@ export class SealedIndex implements SegmentIndex {
   async verify(pace?: Pace): Promise<void> {
     const { blocks } = this.header;
     await pace?.(this.bytes);
+    if (this.isPacked) return this.#verifyPages(pace);
     for (let row = 0; row < blocks; row += ROWS_PER_READ) {
-      const count = Math.min(ROWS_PER_READ, blocks - row);
-      const rows = await this.#read(row, count);
-      for (let i = 0; i < count; i += 1) this.#entry(rows, i, null);
-      await pace?.(rows.byteLength);
+      const { count, entryAt } = await this.#read(row, blocks - row);
+      for (let i = 0; i < count; i += 1) entryAt(i);
+      await pace?.(count * ROW_BYTES);
     }
   }
 
@@ -174,26 +208,68 @@ export class SealedIndex implements SegmentIndex {
     while (high - low > ROWS_PER_READ) {
       const middle = (low + high) >>> 1;
       const row = await this.#read(topic.firstRow + middle, 1);
-      if (this.#entry(row, 0, null).lastPosition > after) high = middle;
+      if (row.entryAt(0).lastPosition > after) high = middle;
       else low = middle + 1;
     }
     return low;
   }
 
-  async #read(row: number, count: number): Promise<DataView> {
-    if (row + count > this.header.blocks) throw this.#damaged();
-    const loaded = this.#rows;
-    if (loaded !== null)
-      return new DataView(loaded.buffer, loaded.byteOffset + row * ROW_BYTES, count * ROW_BYTES);
-    const bytes = await this.#reads.read(rowsOffset(this.header) + row * ROW_BYTES, count * ROW_BYTES);
-    if (bytes.length !== count * ROW_BYTES) throw this.#damaged();
-    return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  /** The first of `wanted` rows, and as many more as one read gives. They belong to a topic that has `topicRows`. */
+  async #read(row: number, wanted: number, topicRows = 1): Promise<Rows> {
+    if (row + wanted > this.header.blocks) throw this.#damaged();
+    if (this.isPacked) {
+      const page = await this.#pageOf(Math.floor(row / ROWS_PER_PAGE));
+      const first = row % ROWS_PER_PAGE;
+      const diskBytesOf = (share: number): number => this.#scale * listedBytes(share, 1, 1 / topicRows);
+      return {
+        count: Math.min(wanted, ROWS_PER_PAGE - first),
+        entryAt: (i) => page.entry(first + i, diskBytesOf),
+      };
+    }
+    const count = Math.min(wanted, ROWS_PER_READ);
+    const { view } = scratch(await this.#bytesAt(row * ROW_BYTES, count * ROW_BYTES));
+    const entryAt = (i: number): BlockEntry => {
+      const entry = decodeRow(view, i * ROW_BYTES, this.header.basePosition);
+      if (entry === null) throw this.#damaged();
+      return entry;
+    };
+    return { count, entryAt };
   }
 
-  #entry(rows: DataView, row: number, topicId: number | null): BlockEntry {
-    const entry = decodeRow(rows, row * ROW_BYTES, this.header.basePosition);
-    if (entry === null || (topicId !== null && entry.topicId !== topicId)) throw this.#damaged();
-    return entry;
+  async #pageOf(number: number): Promise<RowPage> {
+    if (this.#page?.number === number) return this.#page.rows;
+    const count = Math.min(ROWS_PER_PAGE, this.header.blocks - number * ROWS_PER_PAGE);
+    const rows = RowPage.decode(await this.#checkedPage(number), count);
+    if (rows === null) throw this.#damaged();
+    this.#page = { number, rows };
+    return rows;
+  }
+
+  async #checkedPage(number: number): Promise<Buffer> {
+    const at = pageListOffset(this.header) + number * PAGE_BYTES;
+    const start = number === 0 ? 0 : this.#view.getUint32(at - PAGE_BYTES, true);
+    const bytes = await this.#bytesAt(start, this.#view.getUint32(at, true) - start);
+    if (crc32(bytes) !== this.#view.getUint32(at + 4, true)) throw this.#damaged();
+    return bytes;
+  }
+
+  async #verifyPages(pace?: Pace): Promise<void> {
+    const count = Math.ceil(this.header.blocks / ROWS_PER_PAGE);
+    for (let first = 0; first < count; first += PAGES_PER_READ) {
+      const length = Math.min(PAGES_PER_READ, count - first);
+      const pages = await Promise.all(Array.from({ length }, (_, i) => this.#checkedPage(first + i)));
+      await pace?.(pages.reduce((sum, page) => sum + page.length, 0));
+    }
+  }
+
+  /** `offset` counts from the first row. */
+  async #bytesAt(offset: number, length: number): Promise<Buffer> {
+    if (length < 0 || offset + length > this.header.rowsBytes) throw this.#damaged();
+    const bytes =
+      this.#rows?.subarray(offset, offset + length) ??
+      (await this.#reads.read(rowsOffset(this.header) + offset, length));
+    if (bytes.length !== length) throw this.#damaged();
+    return bytes;
   }
 
   #damaged(): Error {
@@ -208,7 +284,8 @@ export class SealedIndex implements SegmentIndex {
   }
 
   #topic(topicId: number): Topic | undefined {
-    const place = lowerBound(this.header.topics, (i) => this.#topicId(i) >= topicId);
+    const isNext = this.#place < this.header.topics && this.#topicId(this.#place) === topicId;
+    const place = isNext ? this.#place : lowerBound(this.header.topics, (i) => this.#topicId(i) >= topicId);
     if (place >= this.header.topics || this.#topicId(place) !== topicId) return undefined;
     const at = SIDECAR_HEADER_BYTES + place * TOPIC_BYTES;
     const view = this.#view;
@@ -221,7 +298,18 @@ export class SealedIndex implements SegmentIndex {
       bytes: view.getUint32(at + 24, true),
       firstTimestampMs: view.getFloat64(at + 32, true),
       newestTimestampMs: view.getFloat64(at + 40, true),
+      diskBytes: this.isPacked
+        ? this.#scale * listedBytes(view.getUint32(at + 28, true), view.getUint32(at + 12, true), 1)
+        : undefined,
     };
+  }
+
+  /** The sum of one field over all topics. */
+  #sum(field: number): number {
+    let sum = 0;
+    for (let i = 0; i < this.header.topics; i += 1)
+      sum += this.#view.getUint32(SIDECAR_HEADER_BYTES + i * TOPIC_BYTES + field, true);
+    return sum;
   }
 
   #group(group: number, field: 0 | 4): number {

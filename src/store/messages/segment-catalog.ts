@@ -7,6 +7,9 @@ import type { Disk, DiskFile } from "../../../common/disk.js";
 import { lowerBound } from "../../../common/search.js";
 import { JangadaError } from "../../errors.js";
 import { UNKNOWN_TOPIC } from "../repairs.js";
+import type { OpenPiece } from "./piece.js";
+import { ReadCache } from "./read-cache.js";
+import { TABLE_ROW_BYTES } from "./record-table.js";
 import { SealedIndex } from "./sealed-index.js";
 import { corrupt, storeFileName } from "./segment-format.js";
 import type { GrowingIndex, SegmentIndex } from "./segment-index.js";
@@ -22,6 +25,12 @@ export interface SealedSegment {
   readonly lastPosition: number;
   readonly bytes: number;
   readonly indexBytes: number;
+  readonly isPacked: boolean;
+  /** The rows of its index, and the memory that its messages would take: both bound a merge of packed segments. */
+  readonly blocks: number;
+  readonly unpackedBytes: number;
+  /** Unknown until a rewrite has taken samples. */
+  isWorthPacking?: boolean;
   readonly marks: TopicMarks;
   /** A topic last seen with visible messages here. Retention checks it first, to keep the segment without opening it. */
   witness: { readonly topicId: number; readonly lastPosition: number } | null;
@@ -50,6 +59,7 @@ export function sealedSegment(
 ): SealedSegment {
   const { number, basePosition, lastPosition } = facts;
   const marks = new TopicMarks(index.topicIds(), index.topicCount);
+  const totals = index.totals();
   const isDamaged = index.summary(UNKNOWN_TOPIC) !== undefined;
   return {
     kind: "sealed",
@@ -58,6 +68,9 @@ export function sealedSegment(
     lastPosition,
     bytes,
     indexBytes,
+    isPacked: index.isPacked,
+    blocks: index.blockCount,
+    unpackedBytes: totals.bytes + totals.messages * TABLE_ROW_BYTES,
     marks,
     witness: null,
     isDamaged,
@@ -79,7 +92,15 @@ export function storeClosed(): JangadaError {
 
 /** Open segments kept, and the bytes of their indexes: a table of 100,000 topics takes about 5 MiB. */
 const OPEN_SEGMENTS_MAX = 48;
-const OPEN_INDEX_BYTES_MAX = 64 * 1024 * 1024;
+const OPEN_INDEX_BYTES_MAX = 32 * 1024 * 1024;
+/** Enough for the search of a history and the read that follows it, for a few readers. */
+const PIECE_CACHE_BYTES = 8 * 1024 * 1024;
+
+/** A packed segment's part of the store's cache of inflated pieces, by their offsets. */
+export interface PieceCache {
+  get(offset: number): OpenPiece | undefined;
+  set(offset: number, piece: OpenPiece): void;
+}
 
 /** A segment's open file and index, with a count of their readers. */
 export class SegmentHandle {
@@ -90,6 +111,7 @@ export class SegmentHandle {
   readonly index: SegmentIndex;
   /** Bytes of memory that its index takes. */
   readonly indexBytes: number;
+  readonly pieces: PieceCache | undefined;
   readonly #close: () => Promise<unknown>;
   #users = 0;
   #retired = false;
@@ -101,7 +123,9 @@ export class SegmentHandle {
     index: SegmentIndex,
     indexBytes: number,
     close: () => Promise<unknown>,
+    pieces?: PieceCache,
   ) {
+    this.pieces = pieces;
     this.path = path;
     this.file = file;
     this.reads = new SharedReads(file);
@@ -156,6 +180,10 @@ export class SegmentCatalog {
   readonly #opening = new Set<Promise<SegmentHandle>>();
   /** Segments whose names may stand for other files, each with the end of its replacement. */
   readonly #replaced = new WeakMap<SealedSegment, Promise<void>>();
+  /** Numbers of the segments that were read since the last `sweep`. */
+  readonly #used = new Set<number>();
+  readonly #pieces = new ReadCache<string, OpenPiece>(PIECE_CACHE_BYTES);
+  #openings = 0;
   #openIndexBytes = 0;
   #isClosed = false;
 
@@ -231,6 +259,7 @@ export class SegmentCatalog {
       const opened = this.#open.get(segment.number) ?? this.#openSealed(segment);
       this.#open.delete(segment.number);
       this.#open.set(segment.number, opened);
+      this.#used.add(segment.number);
       const handle = await opened;
       // The handle may have been evicted while this reader waited.
       if (!handle.usable) continue;
@@ -272,6 +301,18 @@ export class SegmentCatalog {
     if (opened !== undefined) this.#retire(number, opened);
   }
 
+  /** The memory of open indexes and inflated pieces. */
+  get cacheBytes(): number {
+    return this.#openIndexBytes + this.#pieces.bytes;
+  }
+
+  /** Closes the segments, and drops the pieces, that have not been read since the last call. */
+  sweep(): void {
+    for (const [number, opened] of this.#open) if (!this.#used.has(number)) this.#retire(number, opened);
+    this.#used.clear();
+    this.#pieces.sweep();
+  }
+
   /** Empties the catalog. Each file is closed after its last reader has finished. */
   async close(): Promise<void> {
     this.#isClosed = true;
@@ -299,9 +340,14 @@ export class SegmentCatalog {
       await index.close();
       throw error;
     });
-    const handle = new SegmentHandle(path, file, index, index.bytes, () =>
-      Promise.all([file.close(), index.close()]),
-    );
+    // A rewrite gives a number to another file, so pieces are kept by the opening.
+    const opening = this.#openings++;
+    const close = (): Promise<unknown> => Promise.all([file.close(), index.close()]);
+    const handle = new SegmentHandle(path, file, index, index.bytes, close, {
+      get: (offset) => this.#pieces.get(`${opening} ${offset}`),
+      set: (offset, piece) =>
+        this.#pieces.set(`${opening} ${offset}`, piece, piece.content.buffer.byteLength),
+    });
     if (this.#isClosed) {
       // Another store's files may have these names by now.
       handle.retire();
@@ -329,17 +375,25 @@ export class SegmentCatalog {
   }
 }
 
-/** At most one bit in eight is set, and consecutive ids never collide. Costs one to two bytes a topic. */
+/** For scattered ids: at most one bit in eight is set, at one to two bytes a topic. */
 const BITS_PER_TOPIC = 8;
 
 /** A bitmap of the topics in a sealed segment, so that readers can skip it unopened. It has false positives but no false negatives. */
 export class TopicMarks {
   readonly #bits: Uint8Array;
+  readonly #lowest: number = Number.POSITIVE_INFINITY;
+  readonly #highest: number = 0;
 
   constructor(topicIds: Iterable<number>, count: number) {
-    const bits = 2 ** Math.ceil(Math.log2(Math.max(1, count) * BITS_PER_TOPIC));
-    this.#bits = new Uint8Array(bits / 8);
-    for (const id of topicIds) this.#bits[this.#byteOf(id)] = this.#byte(id) | (1 << (id & 7));
+    const ids = [...topicIds];
+    for (const id of ids) {
+      this.#lowest = Math.min(this.#lowest, id);
+      this.#highest = Math.max(this.#highest, id);
+    }
+    // A fleet's ids are close together, and then one bit for each is exact.
+    const bits = Math.min(count * BITS_PER_TOPIC, this.#highest - this.#lowest + 1);
+    this.#bits = new Uint8Array(2 ** Math.ceil(Math.log2(Math.max(8, bits))) / 8);
+    for (const id of ids) this.#bits[this.#byteOf(id)] = this.#byte(id) | (1 << (id & 7));
   }
 
   /** Bytes in memory. */
@@ -348,6 +402,7 @@ export class TopicMarks {
   }
 
   mayHave(topicId: number): boolean {
+    if (topicId < this.#lowest || topicId > this.#highest) return false;
     return (this.#byte(topicId) & (1 << (topicId & 7))) !== 0;
   }
 

@@ -13,7 +13,8 @@ import { FatalError } from "../../errors.js";
 
 export const SEGMENT_HEADER_BYTES = 40;
 const MAGIC = 0x4753_474a; // "JGSG"
-const VERSION = 1;
+const PLAIN_VERSION = 1;
+const PACKED_VERSION = 2;
 /** The Raft group that the segment belongs to; there is one today. */
 const GROUP = 0;
 
@@ -21,6 +22,8 @@ const GROUP = 0;
 export interface SegmentHeader {
   readonly number: number;
   readonly basePosition: number;
+  /** Its groups have pieces (piece.ts) in place of blocks. */
+  readonly isPacked?: boolean;
 }
 
 export type StoreFileKind = "seg" | "idx" | "trims";
@@ -56,7 +59,7 @@ export function diskError(error: unknown, doing: string): FatalError {
 export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   const bytes = Buffer.alloc(SEGMENT_HEADER_BYTES);
   bytes.writeUInt32LE(MAGIC, 0);
-  bytes.writeUInt32LE(VERSION, 8);
+  bytes.writeUInt32LE(header.isPacked ? PACKED_VERSION : PLAIN_VERSION, 8);
   bytes.writeUInt32LE(GROUP, 12);
   bytes.writeDoubleLE(header.number, 16);
   bytes.writeDoubleLE(header.basePosition, 24);
@@ -72,7 +75,7 @@ export function decodeSegmentHeader(bytes: Buffer, path: string, number: number)
   // A newer program's header has its checksum in the same place: without it a flipped bit could pass for a newer format.
   const whole = crc32(bytes.subarray(8, SEGMENT_HEADER_BYTES)) === bytes.readUInt32LE(4);
   const version = bytes.readUInt32LE(8);
-  if (whole && version > VERSION) {
+  if (whole && version > PACKED_VERSION) {
     throw new FatalError(
       "store_version",
       `${path}: written by a newer version of Jangada (format ${version})`,
@@ -81,5 +84,5 @@ export function decodeSegmentHeader(bytes: Buffer, path: string, number: number)
   if (!whole || bytes.readUInt32LE(12) !== GROUP || bytes.readDoubleLE(16) !== number) {
     throw corrupt(path, "the segment's header does not check");
   }
-  return { number, basePosition: bytes.readDoubleLE(24) };
+  return { number, basePosition: bytes.readDoubleLE(24), isPacked: version === PACKED_VERSION };
 }

@@ -12,11 +12,11 @@ export interface TopicSummary {
   readonly bytes: number;
   readonly firstPosition: number;
   readonly lastPosition: number;
-  /** Newest timestamp of the topic's first block in the segment. */
+  /** Newest timestamp of the topic's first block in the segment; the oldest, if the segment is packed. */
   readonly firstTimestampMs: number;
   readonly newestTimestampMs: number;
   /** Only in a packed segment: the sum of `diskBytesOf`. Those of all topics add up to the segment and its index. */
-  readonly diskBytes?: number;
+  readonly diskBytes?: number | undefined;
 }
 
 export interface SegmentIndex {
@@ -24,6 +24,8 @@ export interface SegmentIndex {
   readonly isPacked: boolean;
   readonly topicCount: number;
   readonly blockCount: number;
+  /** Of all topics. */
+  totals(): Pick<TopicSummary, "messages" | "bytes">;
   summary(topicId: number): TopicSummary | undefined;
   /** The topic's blocks with messages above `after`, oldest first, until they hold `messagesMax` messages or there are no more. */
   blocks(topicId: number, after: number, messagesMax: number): Promise<readonly BlockEntry[]>;
@@ -67,14 +69,17 @@ class Column {
 
 export class GrowingIndex implements SegmentIndex {
   isPacked = false;
-  /** By topic, its place among the topics' rows: first block, last block, messages, bytes. */
+  /** By topic, its place among the topics' rows: first block, last block, messages, bytes, first timestamp. */
   readonly #places = new Map<number, number>();
   readonly #topics = new Column();
   readonly #rows = new Column();
   /** For each block, the previous block of its topic; -1 for none. */
   readonly #previous = new Column();
+  /** For each block of a packed segment, its `PackedFacts`. */
+  readonly #packed = new Column();
   readonly #groupFirst = new Column();
   readonly #groupOffset = new Column();
+  readonly #totals = { messages: 0, bytes: 0 };
   #lastPosition = 0;
 
   get topicCount(): number {
@@ -89,13 +94,17 @@ export class GrowingIndex implements SegmentIndex {
     return this.#groupFirst.length;
   }
 
+  totals(): Pick<TopicSummary, "messages" | "bytes"> {
+    return this.#totals;
+  }
+
   addGroup(group: GroupHead, offset: number): void {
     this.#groupFirst.push(group.firstPosition);
     this.#groupOffset.push(offset);
     this.#lastPosition = group.lastPosition;
   }
 
-  addBlock(block: BlockEntry): void {
+  addBlock(block: BlockEntry, firstTimestampMs = block.newestTimestampMs): void {
     const rows = this.#rows;
     const topics = this.#topics;
     const number = this.blockCount;
@@ -106,6 +115,15 @@ export class GrowingIndex implements SegmentIndex {
     rows.push(block.firstPosition);
     rows.push(block.lastPosition);
     rows.push(block.newestTimestampMs);
+    if (block.packed !== undefined) {
+      this.isPacked = true;
+      // The rows of unknown topics have no such facts.
+      while (this.#packed.length < 2 * number) this.#packed.push(0);
+      this.#packed.push(block.packed.recordBytes);
+      this.#packed.push(block.packed.diskBytes);
+    }
+    this.#totals.messages += block.messages;
+    this.#totals.bytes += block.bytes;
     const place = this.#places.get(block.topicId);
     if (place === undefined) {
       this.#places.set(block.topicId, topics.length);
@@ -114,6 +132,7 @@ export class GrowingIndex implements SegmentIndex {
       topics.push(number);
       topics.push(block.messages);
       topics.push(block.bytes);
+      topics.push(firstTimestampMs);
       return;
     }
     this.#previous.push(topics.at(place + 1));
@@ -136,7 +155,7 @@ export class GrowingIndex implements SegmentIndex {
       bytes: this.#topics.at(place + 3),
       firstPosition: this.#rows.at(first + 4),
       lastPosition: this.#rows.at(last + 5),
-      firstTimestampMs: this.#rows.at(first + 6),
+      firstTimestampMs: this.#topics.at(place + 4),
       newestTimestampMs: this.#rows.at(last + 6),
     };
   }
@@ -195,6 +214,9 @@ export class GrowingIndex implements SegmentIndex {
       firstPosition: rows.at(at + 4),
       lastPosition: rows.at(at + 5),
       newestTimestampMs: rows.at(at + 6),
+      packed: this.isPacked
+        ? { recordBytes: this.#packed.at(2 * block), diskBytes: this.#packed.at(2 * block + 1) }
+        : undefined,
     };
   }
 }

@@ -7,6 +7,7 @@ import type { StoredMessage } from "../../state-machine/effects.js";
 import type { ReadPage, ReadQuery } from "../message-store.js";
 import { type BlockEntry, decodeBlock, decodeBlockEntry, type Scratch } from "./block.js";
 import { openGroup, readBlocks, readBytes } from "./block-reader.js";
+import type { PackedScan } from "./packed-scan.js";
 import { MESSAGE_OVERHEAD_BYTES, type RecentMessages } from "./recent-messages.js";
 import { NOTHING_VISIBLE, type Reading, RecentReader, waitingTopics } from "./recent-reader.js";
 import { type Segment, type SegmentCatalog, type SegmentHandle, SegmentReplaced } from "./segment-catalog.js";
@@ -29,8 +30,10 @@ export class SegmentReader {
   readonly #table: TopicTable;
   readonly #recent: RecentMessages;
   readonly #inMemory: RecentReader;
+  readonly #scan: PackedScan;
 
-  constructor(catalog: SegmentCatalog, table: TopicTable, recent: RecentMessages) {
+  constructor(catalog: SegmentCatalog, table: TopicTable, recent: RecentMessages, scan: PackedScan) {
+    this.#scan = scan;
     this.#catalog = catalog;
     this.#table = table;
     this.#recent = recent;
@@ -134,8 +137,9 @@ export class SegmentReader {
     through: number,
   ): Promise<number> {
     const ids = topicsByIndex(reading, handle.index, after, through);
-    if (ids === null) return this.#takeGroups(reading, segment, handle, after, through);
-    return this.#takeTopics(reading, handle, ids, after, through);
+    if (ids !== null) return this.#takeTopics(reading, handle, ids, after, through);
+    if (handle.index.isPacked) return this.#scan.take(reading, segment, handle, after, through);
+    return this.#takeGroups(reading, segment, handle, after, through);
   }
 
   /** A few topics: their blocks by index, as many as the page can need. */
@@ -152,9 +156,10 @@ export class SegmentReader {
       const { blocks, horizon } = await pick(reading, handle.index, ids, next, through);
       const messages: StoredMessage[] = [];
       const from = next;
-      await readBlocks(handle, blocks, (bytes, block) => {
-        const above = Math.max(from, reading.visibleAbove(block.topicId));
-        this.#decode(bytes, 0, block.topicId, above, horizon, (message) => messages.push(message));
+      await readBlocks(handle, blocks, (decode, { topicId }) => {
+        const state = this.#table.get(topicId);
+        const above = Math.max(from, reading.visibleAbove(topicId));
+        if (state !== undefined) decode(state.ref, above, horizon, (message) => messages.push(message));
       });
       if (ids.length > 1) messages.sort((a, b) => a.position - b.position);
       next = horizon;
@@ -219,7 +224,9 @@ export class SegmentReader {
     for (const at of blocks) {
       const { topicId } = decodeBlockEntry(bytes, at, 0);
       const above = Math.max(after, reading.visibleAbove(topicId));
-      this.#decode(bytes, at, topicId, above, through, (message) => {
+      const state = above < through ? this.#table.get(topicId) : undefined;
+      if (state === undefined) continue;
+      decodeBlock(bytes, at, state.ref, above, through, (message) => {
         slots[isSparse ? slots.length : message.position - firstPosition] = message;
       });
     }
@@ -228,19 +235,6 @@ export class SegmentReader {
       if (message !== undefined && !reading.page.add(message)) return message.position;
     }
     return through;
-  }
-
-  #decode(
-    bytes: Scratch,
-    at: number,
-    topicId: number,
-    above: number,
-    through: number,
-    take: (message: StoredMessage) => void,
-  ): void {
-    const state = this.#table.get(topicId);
-    if (state === undefined || above >= through) return;
-    decodeBlock(bytes, at, state.ref, above, through, take);
   }
 }
 
@@ -327,7 +321,7 @@ async function pick(
     if (block.firstPosition <= after) continue;
     messages += block.messages;
     // The whole length, because properties count too and `block.bytes` covers only payloads.
-    bytes += block.length;
+    bytes += block.packed?.recordBytes ?? block.length;
   }
   const blocks = found.slice(0, count).sort((a, b) => a.offset - b.offset);
   return { blocks, horizon };

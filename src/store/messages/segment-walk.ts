@@ -11,7 +11,8 @@ import {
   type Scratch,
   scratch,
 } from "./block.js";
-import { corrupt, decodeSegmentHeader, SEGMENT_HEADER_BYTES } from "./segment-format.js";
+import { eachPackedBlock, isPiece, MESSAGE_PIECE, type OpenPiece, openPiece } from "./piece.js";
+import { corrupt, decodeSegmentHeader, SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment-format.js";
 import type { GrowingIndex } from "./segment-index.js";
 
 /** A segment is read this much at a time. */
@@ -19,9 +20,13 @@ const READ_BYTES = 4 * 1024 * 1024;
 
 /** Checks a segment's header and returns the position before its first message. Throws as `decodeSegmentHeader` does. */
 export async function readBasePosition(file: DiskFile, path: string, number: number): Promise<number> {
+  return (await readHeader(file, path, number)).basePosition;
+}
+
+export async function readHeader(file: DiskFile, path: string, number: number): Promise<SegmentHeader> {
   const head = Buffer.alloc(SEGMENT_HEADER_BYTES);
   const got = await readFully(file, head, 0);
-  return decodeSegmentHeader(head.subarray(0, got), path, number).basePosition;
+  return decodeSegmentHeader(head.subarray(0, got), path, number);
 }
 
 /** Adds a sound group, whose first byte is at `at` and stands at `offset` of its segment, to the index. */
@@ -34,11 +39,25 @@ export function indexGroup(
 ): void {
   index.addGroup(head, offset);
   let block = at + GROUP_HEADER_BYTES;
-  for (let i = 0; i < head.blocks; i += 1) {
-    const entry = decodeBlockEntry(from, block, offset + block - at);
-    index.addBlock(entry);
-    block += entry.length;
-  }
+  for (let i = 0; i < head.blocks; i += 1) block += indexBlock(from, block, offset + block - at, index);
+}
+
+/** Adds a sound block, or the blocks of a sound piece, and gives its length. */
+export function indexBlock(
+  from: Scratch,
+  at: number,
+  offset: number,
+  index: GrowingIndex,
+  opened?: OpenPiece,
+): number {
+  const entry = decodeBlockEntry(from, at, offset);
+  if (isPiece(entry.topicId)) index.isPacked = true;
+  else index.addBlock(entry);
+  if (entry.topicId === MESSAGE_PIECE)
+    eachPackedBlock(entry, opened ?? openPiece(from, at), (block, oldestMs) =>
+      index.addBlock(block, oldestMs),
+    );
+  return entry.length;
 }
 
 /** Whether the group's blocks fill it exactly and their checksums hold. */

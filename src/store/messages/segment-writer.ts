@@ -12,11 +12,11 @@ import {
   encodeBlock,
   encodeGroupHeader,
   GROUP_HEADER_BYTES,
-  RECORD_BYTES_MAX,
-  RECORD_EXTRA_BYTES_MAX,
+  roomOf,
   type Scratch,
   scratch,
 } from "./block.js";
+import { TIME_PIECE } from "./piece.js";
 import type { RecentMessages } from "./recent-messages.js";
 import {
   type ActiveSegment,
@@ -49,6 +49,8 @@ export interface WriterOptions {
 }
 
 export class SegmentWriter {
+  /** An estimate, since the store was opened. */
+  appendedBytes = 0;
   readonly #catalog: SegmentCatalog;
   readonly #table: TopicTable;
   readonly #recent: RecentMessages;
@@ -92,6 +94,7 @@ export class SegmentWriter {
 
   /** Messages were added to the recent ones. */
   appended(messages: number, bytes: number): void {
+    this.appendedBytes += bytes + messages * MESSAGE_BYTES;
     this.#unwrittenBytes += bytes + messages * MESSAGE_BYTES;
     if (this.#unwrittenBytes < WRITE_BYTES_MIN || this.#writeQueued || this.#failure !== null) return;
     this.#writeQueued = true;
@@ -292,9 +295,6 @@ export function newActiveSegment(
   };
 }
 
-/** UTF-8 takes at most three bytes for each of JavaScript's units. */
-const UTF8_BYTES_PER_UNIT = 3;
-
 /**
  * Turns a run of recent messages into one group: sorts them by topic with a linked list of indexes (no object per message or
  * topic), then writes a block per topic. First `plan`, which says how much room is needed, then `encode`.
@@ -340,11 +340,7 @@ class GroupEncoder {
     let position = first;
     for (; position <= last && (recordBytes < this.#bytesMax || position === first); position += 1) {
       const message = this.#messageAt(position);
-      recordBytes +=
-        message.payload.length + message.contentType.length * UTF8_BYTES_PER_UNIT + RECORD_BYTES_MAX;
-      if (message.publisher !== 0 || message.properties.length > 0) {
-        recordBytes += message.properties.length + RECORD_EXTRA_BYTES_MAX;
-      }
+      recordBytes += roomOf(message);
       if (message.topic.id !== topicId) {
         topicId = message.topic.id;
         place = this.#places.get(topicId) ?? -1;
@@ -364,7 +360,7 @@ class GroupEncoder {
     }
     this.#next[index] = -1;
     if (place === -1) {
-      assertInvariant(topicId <= 0xffff_ffff, "topic ids have 32 bits on disk");
+      assertInvariant(topicId < TIME_PIECE, "topic ids have 32 bits on disk");
       this.#places.set(topicId, this.#heads.length);
       this.#heads.push(index);
       return this.#tails.push(index) - 1;

@@ -8,21 +8,30 @@
  *     topic   id | messages | first row | rows | first position | last position (less base) | bytes | 0 | first, newest timestamp (f64)
  *     group   first position (less base) | offset
  *     row     topic id | offset | length | messages | bytes | first, last position (less base) | check | newest timestamp (f64)
+ *
+ * Version 2 is the index of a packed segment. Its rows are in pages (packed-rows.ts), which are listed after the groups. The header
+ * has the bytes of all pages in place of its 0, and a topic has its blocks' shares of their pieces there.
+ *
+ *     page    end, counted from the first page | crc
  */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import { TurnCounter } from "../../../common/turn-counter.js";
-import { type BlockEntry, ROW_BYTES } from "./block.js";
-import type { GrowingIndex } from "./segment-index.js";
+import { type BlockEntry, ROW_BYTES, scratch } from "./block.js";
+import { encodePage, ROWS_PER_PAGE } from "./packed-rows.js";
+import type { GrowingIndex, TopicSummary } from "./segment-index.js";
 
 export const SIDECAR_HEADER_BYTES = 56;
 export const TOPIC_BYTES = 48;
 export const GROUP_BYTES = 8;
+export const PAGE_BYTES = 8;
 const MAGIC = 0x5849_474a; // "JGIX"
-const VERSION = 1;
+const PLAIN_VERSION = 1;
+const PACKED_VERSION = 2;
 /** Rows written before other work gets a turn: a few milliseconds. */
 const ROWS_PER_TURN = 10_000;
+const PACKED_ROWS_PER_TURN = 2_000;
 
 export interface SidecarHeader {
   readonly number: number;
@@ -32,21 +41,33 @@ export interface SidecarHeader {
   readonly topics: number;
   readonly groups: number;
   readonly blocks: number;
+  readonly isPacked: boolean;
+  readonly rowsBytes: number;
+}
+
+type Counts = Pick<SidecarHeader, "topics" | "groups" | "blocks" | "isPacked">;
+
+export function pageListOffset({ topics, groups }: Counts): number {
+  return SIDECAR_HEADER_BYTES + topics * TOPIC_BYTES + groups * GROUP_BYTES;
 }
 
 /** Where the rows of blocks begin; the part before is loaded whole. */
-export function rowsOffset(header: SidecarHeader): number {
-  return SIDECAR_HEADER_BYTES + header.topics * TOPIC_BYTES + header.groups * GROUP_BYTES;
+export function rowsOffset(counts: Counts): number {
+  return (
+    pageListOffset(counts) + (counts.isPacked ? Math.ceil(counts.blocks / ROWS_PER_PAGE) * PAGE_BYTES : 0)
+  );
 }
 
 export function sidecarBytes(header: SidecarHeader): number {
-  return rowsOffset(header) + header.blocks * ROW_BYTES;
+  return rowsOffset(header) + header.rowsBytes;
 }
 
 /** `null` when the bytes are not a sidecar of this format. The CRC is checked by `isSoundSidecar`, on the whole of the first part. */
 export function decodeSidecarHeader(bytes: Buffer): SidecarHeader | null {
   if (bytes.length < SIDECAR_HEADER_BYTES) return null;
-  if (bytes.readUInt32LE(0) !== MAGIC || bytes.readUInt32LE(4) !== VERSION) return null;
+  const version = bytes.readUInt32LE(4);
+  const isPacked = version === PACKED_VERSION;
+  if (bytes.readUInt32LE(0) !== MAGIC || (version !== PLAIN_VERSION && !isPacked)) return null;
   const [number, basePosition, lastPosition] = [32, 40, 48].map((at) => bytes.readDoubleLE(at));
   if (!isCount(number) || !isCount(basePosition) || !isCount(lastPosition)) return null;
   return {
@@ -54,7 +75,8 @@ export function decodeSidecarHeader(bytes: Buffer): SidecarHeader | null {
     groups: bytes.readUInt32LE(16),
     blocks: bytes.readUInt32LE(20),
     segmentBytes: bytes.readUInt32LE(24),
-    ...{ number, basePosition, lastPosition },
+    rowsBytes: isPacked ? bytes.readUInt32LE(28) : bytes.readUInt32LE(20) * ROW_BYTES,
+    ...{ number, basePosition, lastPosition, isPacked },
   };
 }
 
@@ -109,69 +131,71 @@ export interface SealedFacts {
   readonly bytes: number;
   readonly basePosition: number;
   readonly lastPosition: number;
+  readonly isPacked?: boolean;
 }
 
-/** Encodes the index of a finished segment, yielding to the event loop every `ROWS_PER_TURN` rows. */
+/** Encodes the index of a finished segment, over several turns of the event loop. */
 export async function encodeSidecar(index: GrowingIndex, facts: SealedFacts): Promise<Buffer> {
-  const header: SidecarHeader = {
-    number: facts.number,
-    segmentBytes: facts.bytes,
-    basePosition: facts.basePosition,
-    lastPosition: facts.lastPosition,
-    topics: index.topicCount,
-    groups: index.groupCount,
-    blocks: index.blockCount,
-  };
-  const rowsAt = rowsOffset(header);
-  const bytes = Buffer.alloc(sidecarBytes(header));
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  [MAGIC, VERSION, 0, header.topics, header.groups, header.blocks, header.segmentBytes].forEach(
-    (value, i) => {
-      view.setUint32(i * 4, value, true);
-    },
-  );
-  view.setFloat64(32, header.number, true);
-  view.setFloat64(40, header.basePosition, true);
-  view.setFloat64(48, header.lastPosition, true);
-  let row = 0;
-  const turns = new TurnCounter(ROWS_PER_TURN);
-  let at = SIDECAR_HEADER_BYTES;
+  const { topicCount: topics, groupCount: groups, blockCount: blocks, isPacked } = index;
+  const { basePosition } = facts;
+  const rowsAt = rowsOffset({ topics, groups, blocks, isPacked });
+  const { bytes, view } = scratch(Buffer.alloc(rowsAt + (isPacked ? 0 : blocks * ROW_BYTES)));
+  const turns = new TurnCounter(isPacked ? PACKED_ROWS_PER_TURN : ROWS_PER_TURN);
+  const pages: Buffer[] = [];
+  const page: BlockEntry[] = [];
+  let [at, row] = [SIDECAR_HEADER_BYTES, 0];
   for (const topicId of Float64Array.from(index.topicIds()).sort()) {
-    const blocks = index.blocksAbove(topicId, facts.basePosition);
-    writeTopic(view, at, blocks, row, facts.basePosition);
-    for (const block of blocks) {
-      writeRow(view, rowsAt + row * ROW_BYTES, block, facts.basePosition);
+    const own = index.blocksAbove(topicId, basePosition);
+    const summary = index.summary(topicId);
+    if (summary !== undefined) writeTopic(view, at, summary, own, row, basePosition);
+    for (const block of own) {
+      if (!isPacked) writeRow(view, rowsAt + row * ROW_BYTES, block, basePosition);
+      else if (page.push(block) === ROWS_PER_PAGE) pages.push(encodePage(page.splice(0)));
       row += 1;
+      if (turns.isDue()) await nextTurn();
     }
     at += TOPIC_BYTES;
-    if (turns.isDue(blocks.length)) await nextTurn();
   }
-  for (let group = 0; group < header.groups; group += 1) {
-    view.setUint32(at, index.groupFirst(group) - facts.basePosition, true);
+  if (page.length > 0) pages.push(encodePage(page));
+  for (let group = 0; group < groups; group += 1) {
+    view.setUint32(at, index.groupFirst(group) - basePosition, true);
     view.setUint32(at + 4, index.groupOffset(group), true);
     at += GROUP_BYTES;
   }
+  let pagesBytes = 0;
+  for (const deflated of pages) {
+    pagesBytes += deflated.length;
+    view.setUint32(at, pagesBytes, true);
+    view.setUint32(at + 4, crc32(deflated), true);
+    at += PAGE_BYTES;
+  }
+  const version = isPacked ? PACKED_VERSION : PLAIN_VERSION;
+  for (const [i, value] of [MAGIC, version, 0, topics, groups, blocks, facts.bytes, pagesBytes].entries())
+    view.setUint32(i * 4, value, true);
+  view.setFloat64(32, facts.number, true);
+  view.setFloat64(40, basePosition, true);
+  view.setFloat64(48, facts.lastPosition, true);
   view.setUint32(8, crc32(bytes.subarray(12, rowsAt)), true);
-  return bytes;
+  return isPacked ? Buffer.concat([bytes, ...pages]) : bytes;
 }
 
-function writeTopic(view: DataView, at: number, blocks: BlockEntry[], firstRow: number, base: number): void {
-  const first = blocks[0];
-  const last = blocks.at(-1);
-  if (first === undefined || last === undefined) return;
-  let messages = 0;
-  let bytes = 0;
-  for (const block of blocks) {
-    messages += block.messages;
-    bytes += block.bytes;
-  }
-  view.setUint32(at, first.topicId, true);
-  view.setUint32(at + 4, messages, true);
+function writeTopic(
+  view: DataView,
+  at: number,
+  summary: TopicSummary,
+  blocks: readonly BlockEntry[],
+  firstRow: number,
+  base: number,
+): void {
+  const share = blocks.reduce((sum, { packed }) => sum + (packed?.diskBytes ?? 0), 0);
+  view.setUint32(at, blocks[0]?.topicId ?? 0, true);
+  view.setUint32(at + 4, summary.messages, true);
   view.setUint32(at + 8, firstRow, true);
   view.setUint32(at + 12, blocks.length, true);
-  view.setUint32(at + 16, first.firstPosition - base, true);
-  view.setUint32(at + 20, last.lastPosition - base, true);
-  view.setUint32(at + 24, bytes, true);
-  view.setFloat64(at + 32, first.newestTimestampMs, true);
-  view.setFloat64(at + 40, last.newestTimestampMs, true);
+  view.setUint32(at + 16, summary.firstPosition - base, true);
+  view.setUint32(at + 20, summary.lastPosition - base, true);
+  view.setUint32(at + 24, summary.bytes, true);
+  view.setUint32(at + 28, share, true);
+  view.setFloat64(at + 32, summary.firstTimestampMs, true);
+  view.setFloat64(at + 40, summary.newestTimestampMs, true);
 }

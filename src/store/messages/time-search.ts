@@ -4,8 +4,15 @@
  */
 import { lowerBound } from "../../../common/search.js";
 import { JangadaError } from "../../errors.js";
-import { BLOCK_HEADER_BYTES, decodeBlock, decodeBlockStart, GROUP_HEADER_BYTES } from "./block.js";
+import {
+  BLOCK_HEADER_BYTES,
+  decodeBlock,
+  decodeBlockEntry,
+  decodeBlockStart,
+  GROUP_HEADER_BYTES,
+} from "./block.js";
 import { openGroup, readBytes } from "./block-reader.js";
+import { MESSAGE_PIECE, openPiece, positionSince, TIME_PIECE } from "./piece.js";
 import type { RecentMessages } from "./recent-messages.js";
 import { type Segment, type SegmentCatalog, type SegmentHandle, SegmentReplaced } from "./segment-catalog.js";
 import { corrupt, diskError } from "./segment-format.js";
@@ -88,6 +95,9 @@ async function firstSince(segment: Segment, handle: SegmentHandle, timeMs: numbe
     const bytes = await readBytes(handle, offset, group + 1 < count ? index.groupOffset(group + 1) : end);
     let found = Number.POSITIVE_INFINITY;
     for (const at of openGroup(handle, bytes, 0, offset).blocks) {
+      const { topicId, newestTimestampMs } = decodeBlockEntry(bytes, at, at);
+      if (topicId === MESSAGE_PIECE || newestTimestampMs < timeMs) continue;
+      if (topicId === TIME_PIECE) return positionSince(openPiece(bytes, at), timeMs);
       decodeBlock(bytes, at, ANY_TOPIC, 0, found, ({ position, timestampMs }) => {
         if (timestampMs >= timeMs) found = Math.min(found, position);
       });

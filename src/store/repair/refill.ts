@@ -3,7 +3,9 @@
  * into files and blocks differently, so a copy is put together message by message, and is complete when the count is right.
  */
 
-import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { TurnCounter } from "../../../common/turn-counter.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
 import {
   BLOCK_HEADER_BYTES,
   type BlockEntry,
@@ -11,15 +13,20 @@ import {
   decodeBlockEntry,
   encodeBlock,
   isSoundBlock,
-  RECORD_BYTES_MAX,
-  RECORD_EXTRA_BYTES_MAX,
+  roomOf,
   scratch,
 } from "../messages/block.js";
 import { isLive } from "../messages/holes.js";
+import { isPiece, MESSAGE_PIECE, openPiece, PieceCursor, unpack } from "../messages/piece.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import type { Extent } from "../messages/salvage.js";
 import type { TopicTable } from "../messages/topic-table.js";
 import { type BlockSource, type Hole, type Shortfall, UNKNOWN_TOPIC } from "../repairs.js";
+
+/** Messages that are objects at one time. A packed group may have thirty times as many. */
+const MESSAGES_AT_ONCE = 8_192;
+/** The reason that least allows giving up comes first. */
+const SHORTFALLS: readonly Shortfall[] = ["unanswered", "damaged", "removed"];
 
 /** A group for the repaired segment. */
 export interface Refilled {
@@ -51,15 +58,56 @@ export class Refill {
 
   async *groups(extent: Extent): AsyncGenerator<Refilled> {
     const holes = extent.missing.map(holeOf).filter((hole) => isLive(this.#table, hole));
-    for (let { after } = extent; after < extent.through; ) {
-      const found = new Found(after, extent.through, holes);
-      for (const { bytes } of extent.blocks) found.addBlocks(bytes);
-      found.addRecent(this.#recent);
-      const shortfall = await this.#ask(found);
-      const left = found.holes().filter((hole) => isLive(this.#table, hole));
-      yield { after, through: found.through, blocks: found.blocks(), holes: left, shortfall };
-      after = found.through;
+    const isListed = holes.every(({ topicId }) => topicId !== UNKNOWN_TOPIC);
+    const isPacked =
+      extent.missing.some(({ packed }) => packed !== undefined) ||
+      extent.blocks.some(({ entry }) => isPiece(entry.topicId));
+    if (isPacked && isListed) {
+      yield await this.#packedGroup(extent, holes);
+      return;
     }
+    let width = isListed ? Number.POSITIVE_INFINITY : MESSAGES_AT_ONCE;
+    for (let { after } = extent; after < extent.through; ) {
+      const found = new Found(after, Math.min(extent.through, after + width), holes);
+      for (const { bytes } of extent.blocks) await found.addBlocks(bytes);
+      yield await this.#complete(found);
+      after = found.through;
+      // A rewritten file may have billions of positions without a message.
+      width = 2 * found.size < MESSAGES_AT_ONCE ? 2 * width : MESSAGES_AT_ONCE;
+    }
+  }
+
+  /** The sound pieces stay as they are, and the missing blocks are fetched a few topics at a time. */
+  async #packedGroup({ after, through, blocks }: Extent, holes: readonly Hole[]): Promise<Refilled> {
+    const parts: Refilled[] = [];
+    let [first, messages, lowest, highest] = [0, 0, through, after];
+    for (const [i, hole] of holes.entries()) {
+      messages += hole.messages;
+      [lowest, highest] = [Math.min(lowest, hole.after), Math.max(highest, hole.through)];
+      if (messages < MESSAGES_AT_ONCE && i + 1 < holes.length) continue;
+      parts.push(await this.#complete(new Found(lowest, highest, holes.slice(first, i + 1))));
+      [first, messages, lowest, highest] = [i + 1, 0, through, after];
+    }
+    const short = parts.filter((part) => part.holes.length > 0);
+    return {
+      after,
+      through,
+      blocks: blocks.map(({ bytes }) => bytes).concat(parts.flatMap((part) => part.blocks)),
+      holes: short.flatMap((part) => part.holes),
+      shortfall: SHORTFALLS.find((kind) => short.some(({ shortfall }) => shortfall === kind)) ?? "removed",
+    };
+  }
+
+  async #complete(found: Found): Promise<Refilled> {
+    found.addRecent(this.#recent);
+    const shortfall = await this.#ask(found);
+    const holes = found.holes().filter((hole) => this.#isNeeded(hole));
+    return { after: found.after, through: found.through, blocks: found.blocks(), holes, shortfall };
+  }
+
+  /** A floor may lie within a block, and then a peer lacks the block's first messages for the same reason. */
+  #isNeeded(hole: Hole): boolean {
+    return isLive(this.#table, hole) && hole.through >= (this.#table.get(hole.topicId)?.firstPosition ?? 0);
   }
 
   async #ask(found: Found): Promise<Shortfall> {
@@ -70,7 +118,7 @@ export class Refill {
         for (let { after } = found; after < found.through && !this.#silent.has(source); ) {
           const page = await source({ after, through: found.through, topicIds: found.topicIds });
           if (!(page.next > after)) throw new Error("the page does not go on");
-          found.addBlocks(page.bytes);
+          await found.addBlocks(page.bytes);
           isDamaged ||= page.isDamaged;
           after = page.next;
           // Without an index the extent may be a whole file, so each page becomes a group.
@@ -91,6 +139,8 @@ class Found {
   through: number;
   /** The topics that lack messages; `null` if they are unknown, and every position needs a message. */
   readonly topicIds: readonly number[] | null;
+  readonly #topics: ReadonlySet<number> | null;
+  readonly #turns = new TurnCounter(MESSAGES_AT_ONCE);
   readonly #wanted: readonly Hole[];
   readonly #messages = new Map<number, StoredMessage>();
 
@@ -99,27 +149,44 @@ class Found {
     this.after = after;
     this.through = through;
     this.topicIds = topicIds.includes(UNKNOWN_TOPIC) ? null : topicIds;
+    this.#topics = this.topicIds && new Set(this.topicIds);
     this.#wanted = wanted;
   }
 
   /** Throws for a block that does not check. */
-  addBlocks({ buffer, byteOffset, length }: Uint8Array): void {
+  async addBlocks({ buffer, byteOffset, length }: Uint8Array): Promise<void> {
     const from = scratch(Buffer.from(buffer, byteOffset, length));
     for (let at = 0; at < length; ) {
       if (!isSoundBlock(from, at, length)) throw new Error("a block does not check");
       const entry = decodeBlockEntry(from, at, at);
-      decodeBlock(from, at, { id: entry.topicId, name: "" }, this.after, this.through, (message) =>
-        this.#messages.set(message.position, message),
-      );
+      if (!isPiece(entry.topicId)) {
+        decodeBlock(from, at, { id: entry.topicId, name: "" }, this.after, this.through, (message) =>
+          this.#messages.set(message.position, message),
+        );
+      } else if (entry.topicId === MESSAGE_PIECE) {
+        this.#addPiece(new PieceCursor(openPiece(from, at)));
+        if (this.#turns.isDue(entry.messages)) await nextTurn();
+      }
       at += entry.length;
     }
   }
 
+  #addPiece(cursor: PieceCursor): void {
+    while (cursor.next()) {
+      const { position, topicId } = cursor;
+      if (position > this.after && position <= this.through && this.#topics?.has(topicId) !== false)
+        this.#messages.set(position, unpack(cursor, { id: topicId, name: "" }));
+    }
+  }
+
+  get size(): number {
+    return this.#messages.size;
+  }
+
   addRecent(recent: RecentMessages): void {
-    const topicIds = this.topicIds && new Set(this.topicIds);
     for (let at = Math.max(this.after + 1, recent.firstPosition); at <= this.through; at += 1) {
       const message = recent.at(at);
-      if (topicIds?.has(message.topic.id) !== false) this.#messages.set(at, message);
+      if (this.#topics?.has(message.topic.id) !== false) this.#messages.set(at, message);
     }
   }
 
@@ -175,8 +242,7 @@ class Found {
 }
 
 function blockOf(messages: readonly StoredMessage[]): Buffer {
-  let room = BLOCK_HEADER_BYTES + messages.length * (RECORD_BYTES_MAX + RECORD_EXTRA_BYTES_MAX);
-  for (const message of messages) room += bodyBytes(message) + Buffer.byteLength(message.contentType);
+  const room = messages.reduce((sum, message) => sum + roomOf(message), BLOCK_HEADER_BYTES);
   const to = scratch(Buffer.alloc(room));
   const next = Int32Array.from(messages, (_, i) => (i + 1 < messages.length ? i + 1 : -1));
   return to.bytes.subarray(

@@ -2,11 +2,17 @@
  * Finds and repairs the damage of an open segment store. A repair is a rewrite (rewrite.ts) whose copy gets the missing messages
  * from elsewhere. The damaged file stays until the copy is durable and has been read back, so a crash only repeats the repair.
  */
-import { type Pace, readWhole, unlessMissing } from "../../../common/disk.js";
+
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { type Pace, readWhole } from "../../../common/disk.js";
 import { isDamage, unlessDamaged } from "../../../common/errors.js";
+import { firstIndex } from "../../../common/search.js";
+import { TurnCounter } from "../../../common/turn-counter.js";
 import { JangadaError } from "../../errors.js";
+import { scratch } from "../messages/block.js";
 import { checkStoreFile } from "../messages/file-check.js";
 import { HoleList, isLive } from "../messages/holes.js";
+import { topicRangeOf } from "../messages/piece.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import { countMessages } from "../messages/recovery.js";
 import { type Place, Salvage } from "../messages/salvage.js";
@@ -33,13 +39,13 @@ import type {
   Repairs,
   Shortfall,
 } from "../repairs.js";
+import { type Copy, removeCopy, writeCopy } from "../retention/copy.js";
+import { type Pacing, Packer, type PackSizes } from "../retention/packer.js";
 import type { Reclaimer } from "../retention/reclaimer.js";
-import { type Copy, writeCopy } from "../retention/rewrite.js";
 import { holeOf, Refill } from "./refill.js";
 
 /** A page of blocks covers about this much of a segment. */
 const PAGE_BYTES = 256 * 1024;
-const WRITE_BYTES = 1024 * 1024;
 
 export interface RepairParts {
   readonly catalog: SegmentCatalog;
@@ -47,6 +53,7 @@ export interface RepairParts {
   readonly recent: RecentMessages;
   readonly writer: SegmentWriter;
   readonly reclaimer: Reclaimer;
+  readonly packSizes: PackSizes;
   readonly isHeld: () => boolean;
   /** Runs `work` while no round of retention or rewriting does. */
   readonly alone: <T>(work: () => Promise<T>) => Promise<T>;
@@ -140,7 +147,7 @@ export class SegmentRepairs implements Repairs {
       const lost = new HoleList();
       try {
         const copy = await this.#verifiedCopy(segment, (salvage, to) =>
-          this.#fill(salvage, to, { damage, refill, policy, lost }),
+          this.#fill(salvage, to, { damage, refill, policy, lost, isPacked: segment.isPacked }),
         );
         if (!(await this.#swap(segment, copy, lost.holes, policy))) return { kind: "busy" };
         this.#damage.delete(number);
@@ -151,10 +158,7 @@ export class SegmentRepairs implements Repairs {
         await this.#examine(number);
         return { kind: error.kind };
       } finally {
-        await writer.beside(async () => {
-          for (const kind of ["seg", "idx"] as const)
-            await unlessMissing(catalog.disk.unlink(catalog.temporaryPath(number, kind)));
-        });
+        await writer.beside(() => removeCopy(catalog, number));
       }
     });
   }
@@ -166,15 +170,18 @@ export class SegmentRepairs implements Repairs {
     const segment = catalog.firstAbove(after);
     if (segment === null || segment.basePosition >= through)
       return { bytes: new Uint8Array(0), next: through, isDamaged: false };
-    const wanted = topicIds && new Set(topicIds);
+    const wanted = topicIds && [...topicIds].sort((a, b) => a - b);
+    const isWanted = (block: Buffer): boolean => {
+      const [lowest, highest] = topicRangeOf(block);
+      return wanted === null || (wanted[firstIndex(wanted, (id) => id >= lowest)] ?? highest + 1) <= highest;
+    };
     return catalog.use(segment, async ({ file, index }) => {
       const group = index.groupAt(after + 1);
       const from = { offset: index.groupOffset(group), after: index.groupFirst(group) - 1 };
       const found: Buffer[] = [];
       let [next, isDamaged] = [after, false];
       for await (const extent of new Salvage(file, segment, index).extents(from)) {
-        for (const { entry, bytes } of extent.blocks)
-          if (wanted?.has(entry.topicId) !== false) found.push(bytes);
+        for (const { bytes } of extent.blocks) if (isWanted(bytes)) found.push(bytes);
         isDamaged ||= !extent.isSound;
         next = Math.min(through, extent.through);
         if (next === through || extent.end - from.offset >= PAGE_BYTES) break;
@@ -342,19 +349,26 @@ export class SegmentRepairs implements Repairs {
       refill,
       policy,
       lost,
-    }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList },
+      isPacked,
+    }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList; isPacked: boolean },
   ): Promise<void> {
-    const add = (after: number, blocks: readonly Buffer[]): Promise<void> => {
-      if (this.#parts.writer.isClosed) throw storeClosed();
-      if (blocks.length > 0) copy.beginGroup(after + 1, blocks);
-      return copy.flush(WRITE_BYTES);
+    const { writer, packSizes } = this.#parts;
+    const turns = new TurnCounter(PAGE_BYTES);
+    const pacing: Pacing = { isDue: (bytes) => turns.isDue(bytes), pause: nextTurn };
+    // Dead messages stay: while a segment is damaged, the table may not know all of its topics.
+    const packer = isPacked ? new Packer(copy, packSizes, pacing, () => 0) : null;
+    const add = (after: number, bodies: readonly Buffer[], isWhole = false): Promise<void> => {
+      if (writer.isClosed) throw storeClosed();
+      if (packer === null) return copy.addGroup(after + 1, bodies);
+      const from = scratch(Buffer.concat(bodies));
+      const blocks: number[] = [];
+      for (let at = 0; at < from.bytes.length; at += from.view.getUint32(at, true)) blocks.push(at);
+      return packer.add({ firstPosition: after + 1, from, blocks, isWhole });
     };
     for await (const extent of salvage.extents()) {
       if (extent.isSound) {
-        await add(
-          extent.after,
-          extent.blocks.map(({ bytes }) => bytes),
-        );
+        const bodies = extent.blocks.map(({ bytes }) => bytes);
+        await add(extent.after, bodies, true);
         continue;
       }
       // An operator gives up what was listed, and nothing that has been damaged since.
@@ -367,6 +381,7 @@ export class SegmentRepairs implements Repairs {
         await add(group.after, group.blocks);
       }
     }
+    await packer?.finish();
   }
 
   /** `copy` is `null` if no message is left. The checkpoint makes the deletions durable that the copy relies on. */

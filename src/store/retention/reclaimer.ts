@@ -37,6 +37,7 @@ export class Reclaimer {
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
   #isSparseKnown = false;
+  #lastRewrite: RewriteRound | null = null;
   #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
   constructor(parts: ReclaimerParts, kept: KeptTrims) {
@@ -100,7 +101,8 @@ export class Reclaimer {
 
   async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
     const { usage } = this.#parts;
-    const round = new RewriteRound(this.#parts, policy);
+    const round = new RewriteRound(this.#parts, policy, this.#lastRewrite);
+    this.#lastRewrite = round;
     this.hasWork = false;
     try {
       await round.run();

@@ -9,6 +9,9 @@ const DEAD_SHARE_PRESSED = 1 / 8;
 const MERGE_RATIO = 2;
 /** Bounds the reading for one run. */
 const RUN_SEGMENTS_MAX = 32;
+/** Packed segments can be tiny for what they have. These bound the memory and the time of a merge. */
+const RUN_BLOCKS_MAX = 450_000;
+const RUN_UNPACKED_BYTES_MAX = 256 * 1024 * 1024;
 
 export interface Run {
   readonly segments: readonly SealedSegment[];
@@ -16,12 +19,20 @@ export interface Run {
   readonly lastPosition: number;
   readonly totalBytes: number;
   readonly liveBytes: number;
+  /** Estimates for the live part. */
+  readonly blocks: number;
+  readonly unpackedBytes: number;
   readonly isDue: boolean;
+  /** It is due because of its dead bytes. */
+  readonly isWasteful: boolean;
+  /** Its copy is packed. */
+  readonly isPacked: boolean;
 }
 
 export interface RunLimits {
   /** Room is short, or the files exceed the node's limit. */
   readonly isPressed: boolean;
+  readonly mayPack: boolean;
   /** The live bytes and the positions of a run of several segments. */
   readonly bytesMax: number;
   readonly spanMax: number;
@@ -37,13 +48,21 @@ export function isWasteful(usage: Usage, isPressed: boolean): boolean {
 export function chooseRuns(usages: ReadonlyMap<SealedSegment, Usage>, limits: RunLimits): Run[] {
   const runs: Run[] = [];
   for (const [segment, usage] of usages) {
+    const isToPack = limits.mayPack && segment.isWorthPacking === true;
+    const hasWaste = isWasteful(usage, limits.isPressed);
+    const liveShare = liveBytes(usage) / usage.total;
     let run: Run = {
       segments: [segment],
       basePosition: segment.basePosition,
       lastPosition: segment.lastPosition,
       totalBytes: usage.total,
       liveBytes: liveBytes(usage),
-      isDue: isWasteful(usage, limits.isPressed),
+      blocks: segment.blocks * liveShare,
+      // The dead part of a packed segment may be what did not compress.
+      unpackedBytes: segment.unpackedBytes * (segment.isPacked ? 1 : liveShare),
+      isDue: hasWaste || isToPack,
+      isWasteful: hasWaste,
+      isPacked: segment.isPacked || isToPack,
     };
     for (let older = runs.at(-1); older !== undefined && mayJoin(older, run, limits); older = runs.at(-1)) {
       runs.pop();
@@ -53,14 +72,23 @@ export function chooseRuns(usages: ReadonlyMap<SealedSegment, Usage>, limits: Ru
         lastPosition: run.lastPosition,
         totalBytes: older.totalBytes + run.totalBytes,
         liveBytes: older.liveBytes + run.liveBytes,
+        blocks: older.blocks + run.blocks,
+        unpackedBytes: older.unpackedBytes + run.unpackedBytes,
         isDue: true,
+        isWasteful: older.isWasteful || run.isWasteful,
+        isPacked: older.isPacked || run.isPacked,
       };
     }
     runs.push(run);
   }
-  return runs
-    .filter((run) => run.isDue && isSound(run))
-    .sort((a, b) => a.liveBytes / a.totalBytes - b.liveBytes / b.totalBytes);
+  return runs.filter((run) => run.isDue && isSound(run)).sort((a, b) => costOf(a) - costOf(b));
+}
+
+/** Dead bytes go first, since a disk may be waiting for their room. Packing comes next, and merging packed segments frees least. */
+function costOf(run: Run): number {
+  const share = run.liveBytes / run.totalBytes;
+  if (run.isWasteful) return share;
+  return share + (run.segments.every(({ isPacked }) => isPacked) ? 2 : 1);
 }
 
 export function isSound({ segments }: Run): boolean {
@@ -68,7 +96,11 @@ export function isSound({ segments }: Run): boolean {
 }
 
 function mayJoin(older: Run, newer: Run, { bytesMax, spanMax }: RunLimits): boolean {
+  const isSmallEnough =
+    older.blocks + newer.blocks <= RUN_BLOCKS_MAX &&
+    older.unpackedBytes + newer.unpackedBytes <= RUN_UNPACKED_BYTES_MAX;
   return (
+    (isSmallEnough || !(older.isPacked || newer.isPacked)) &&
     isSound(older) &&
     isSound(newer) &&
     (older.isDue || older.liveBytes <= newer.liveBytes * MERGE_RATIO) &&

@@ -1,41 +1,34 @@
 /**
- * One round of rewriting segments without their dead blocks. A run is copied beside the writer and the readers, and the copy is
+ * One round of packing segments and freeing their dead bytes. A run is copied beside the writer and the readers, and the copy is
  * renamed over the run's last segment. That rename decides: after a crash, recovery rebuilds an index that does not fit and
  * drops the segments that the copy covers.
  */
-import { type DiskFile, unlessMissing, writeFully } from "../../../common/disk.js";
-import { asError, isDiskFull, systemCode } from "../../../common/errors.js";
+import { setImmediate } from "node:timers/promises";
+import { asError, isDiskFull, unlessDamaged } from "../../../common/errors.js";
 import type { RewriteOutcome, RewritePolicy } from "../message-store.js";
-import {
-  type BlockEntry,
-  decodeBlockEntry,
-  encodeGroupHeader,
-  GROUP_HEADER_BYTES,
-  scratch,
-} from "../messages/block.js";
-import { openGroup, readBytes } from "../messages/block-reader.js";
-import {
-  diskBytes,
-  type SealedSegment,
-  type SegmentCatalog,
-  type SegmentHandle,
-  sealedSegment,
-  storeClosed,
-} from "../messages/segment-catalog.js";
-import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../messages/segment-format.js";
-import { GrowingIndex } from "../messages/segment-index.js";
-import { indexGroup } from "../messages/segment-walk.js";
+import { diskBytes, type SealedSegment, storeClosed } from "../messages/segment-catalog.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
-import { encodeSidecar } from "../messages/sidecar.js";
-import type { TopicTable } from "../messages/topic-table.js";
+import { removeCopy } from "./copy.js";
+import { copyRun } from "./copy-run.js";
+import { isWorthPacking, type Pacing, type PackSizes } from "./packer.js";
 import type { Segments } from "./retention.js";
 import { chooseRuns, isSound, isWasteful, type Run } from "./rewrite-choice.js";
-import { liveBytes, type Usage, visitTopics } from "./segment-usage.js";
+import { liveBytes, type Usage } from "./segment-usage.js";
 
 /** The active segment is sealed early only to free at least this part of a full one. */
 const SEAL_SHARE_MIN = 1 / 16;
-/** A round ends after this many runs, so that retention gets its turn. */
+/** A round ends after this many runs, or when it has packed this much, so that retention gets its turn. */
 const RUNS_MAX = 16;
+const PACKED_BYTES_MAX = 256 * 1024 * 1024;
+/**
+ * Packing handles this much in a turn of the event loop: half a millisecond, and up to four while it has to keep up with the
+ * publishers. It handles each byte twice, and once more in a merge.
+ */
+const TURN_BYTES_MIN = 32 * 1024;
+const TURN_BYTES_MAX = 256 * 1024;
+const HANDLED_PER_APPENDED = 3;
+/** While so much arrives from one round to the next, packing could not keep up, and waits. */
+const FLOOD_BYTES = 256 * 1024 * 1024;
 /** An index counts positions in 32 bits. */
 const SPAN_MAX = 2 ** 32 - 1;
 /** A release before behaviour 5 takes time for each position of a group, also for those without a message. */
@@ -44,12 +37,16 @@ const OLD_SPAN_MAX = 2 ** 22;
 export interface RewriteParts extends Segments {
   readonly writer: SegmentWriter;
   readonly segmentBytes: number;
+  readonly packSizes: PackSizes;
   readonly isSparseKnown: () => boolean;
   /** Whether a snapshot or a backup reads the files by their names. */
   readonly isHeld: () => boolean;
   /** Records segments as dropped and removes their files. */
   readonly drop: (numbers: ReadonlySet<number>) => Promise<void>;
 }
+
+/** Ends a copy that is not wanted any more. */
+class GivenUp extends Error {}
 
 export class RewriteRound implements RewriteOutcome {
   freedBytes = 0;
@@ -59,8 +56,12 @@ export class RewriteRound implements RewriteOutcome {
   readonly #parts: RewriteParts;
   readonly #policy: RewritePolicy;
   readonly #version: number;
+  readonly #appendedBytes: number;
+  readonly #isFlooded: boolean;
 
-  constructor(parts: RewriteParts, policy: RewritePolicy) {
+  constructor(parts: RewriteParts, policy: RewritePolicy, previous: RewriteRound | null) {
+    this.#appendedBytes = parts.writer.appendedBytes;
+    this.#isFlooded = previous?.isOutrun === true;
     this.#parts = parts;
     this.#policy = policy;
     this.#version = parts.catalog.version;
@@ -70,6 +71,11 @@ export class RewriteRound implements RewriteOutcome {
   get isOvertaken(): boolean {
     const { catalog, writer } = this.#parts;
     return writer.isClosed || catalog.version !== this.#version;
+  }
+
+  /** A flood has arrived since the round began. */
+  get isOutrun(): boolean {
+    return this.#parts.writer.appendedBytes - this.#appendedBytes > FLOOD_BYTES;
   }
 
   async run(): Promise<void> {
@@ -83,19 +89,56 @@ export class RewriteRound implements RewriteOutcome {
     const usages = new Map<SealedSegment, Usage>();
     for (const segment of [...catalog.sealed]) usages.set(segment, await usage.of(segment));
     const spanMax = isSparseKnown() ? SPAN_MAX : OLD_SPAN_MAX;
-    const runs = chooseRuns(usages, { isPressed, bytesMax: Math.min(segmentBytes / 2, roomBytes), spanMax });
-    let done = 0;
+    const mayPack = this.#policy.mayPack === true && !this.#isFlooded;
+    if (mayPack) await this.#sample();
+    const runs = chooseRuns(usages, {
+      isPressed,
+      mayPack,
+      bytesMax: Math.min(segmentBytes / 2, roomBytes),
+      spanMax,
+    });
+    let [done, packedBytes] = [0, 0];
     for (const run of runs) {
+      if (this.#isFlooded && run.isPacked && !run.isWasteful) continue;
       // The next round of retention drops a run that a deletion has just emptied.
       this.isUnfinished ||= run.liveBytes === 0;
       // The room that this round frees lets the next one go on.
       this.isUnfinished ||= done > 0 && this.writtenBytes + run.liveBytes > roomBytes;
       if (run.liveBytes === 0 || this.writtenBytes + run.liveBytes > roomBytes) continue;
-      const mustWait = done === RUNS_MAX || isHeld();
+      const mustWait = done === RUNS_MAX || packedBytes >= PACKED_BYTES_MAX || isHeld();
       this.isUnfinished ||= mustWait;
       if (mustWait || !(await this.#rewrite(run))) return;
       done += 1;
+      if (run.isPacked) packedBytes += run.unpackedBytes;
     }
+  }
+
+  async #sample(): Promise<void> {
+    const { catalog } = this.#parts;
+    for (const segment of catalog.sealed.filter((it) => !it.isPacked && !it.isDamaged)) {
+      segment.isWorthPacking ??=
+        (await unlessDamaged(catalog.use(segment, (handle) => isWorthPacking(segment, handle)))) ?? true;
+    }
+  }
+
+  #pacing(run: Run): Pacing {
+    const { writer } = this.#parts;
+    const { nextTurn = setImmediate, isWanted } = this.#policy;
+    let [leftBytes, appendedBytes] = [TURN_BYTES_MIN, writer.appendedBytes];
+    return {
+      isDue(bytes) {
+        leftBytes -= bytes;
+        return leftBytes <= 0;
+      },
+      pause: async () => {
+        await nextTurn();
+        if (this.isOvertaken || isWanted?.() === false || (this.isOutrun && !run.isWasteful))
+          throw new GivenUp();
+        const owedBytes = HANDLED_PER_APPENDED * (writer.appendedBytes - appendedBytes);
+        leftBytes = Math.min(TURN_BYTES_MAX, TURN_BYTES_MIN + owedBytes);
+        appendedBytes = writer.appendedBytes;
+      },
+    };
   }
 
   async #sealIfWasteful(isPressed: boolean): Promise<void> {
@@ -116,9 +159,9 @@ export class RewriteRound implements RewriteOutcome {
     const { catalog, writer } = this.#parts;
     const number = run.segments.at(-1)?.number ?? 0;
     const copy = await writer
-      .beside(() => copyRun(this.#parts, run, number))
+      .beside(() => copyRun(this.#parts, run, number, this.#pacing(run)))
       .catch((error: unknown) => {
-        if (isDiskFull(error) || this.isOvertaken) return null;
+        if (error instanceof GivenUp || isDiskFull(error) || this.isOvertaken) return null;
         if (isSound(run)) throw error;
         // A node that stopped here would stop again after each start.
         this.#policy.onDamaged?.(asError(error));
@@ -130,10 +173,7 @@ export class RewriteRound implements RewriteOutcome {
       this.freedBytes += run.totalBytes - diskBytes(copy);
       return true;
     }
-    await writer.beside(async () => {
-      for (const kind of ["seg", "idx"] as const)
-        await unlessMissing(catalog.disk.unlink(catalog.temporaryPath(number, kind)));
-    });
+    await writer.beside(() => removeCopy(catalog, number));
     return false;
   }
 
@@ -154,139 +194,5 @@ export class RewriteRound implements RewriteOutcome {
         return true;
       });
     });
-  }
-}
-
-/** Bytes read and checked in one turn, and gathered for one write. */
-const STEP_BYTES = 1024 * 1024;
-/** The copy is synced in steps, because one long sync would stall the log's appends. */
-const SYNC_BYTES = 4 * STEP_BYTES;
-
-/**
- * Copies the live blocks of a run, byte for byte, into a temporary segment with its index. Each group is stretched over the
- * positions of the dead groups after it, so the copy is an ordinary segment whose groups follow each other without a hole.
- */
-function copyRun({ catalog, table }: Segments, run: Run, number: number): Promise<SealedSegment | null> {
-  return writeCopy(catalog, { ...run, number }, async (copy) => {
-    for (const segment of run.segments)
-      await catalog
-        .use(segment, (from) => copyLive(from, segment, table, copy))
-        .catch((error: unknown) => {
-          if (systemCode(error) === "store_corrupt") segment.isDamaged = true;
-          throw error;
-        });
-  });
-}
-
-/** Writes the temporary files of a segment durably. `null` when `fill` gives it no block. */
-export async function writeCopy(
-  catalog: SegmentCatalog,
-  { number, basePosition, lastPosition }: Pick<SealedSegment, "number" | "basePosition" | "lastPosition">,
-  fill: (copy: Copy) => Promise<void>,
-): Promise<SealedSegment | null> {
-  const writing = async <T>(kind: "seg" | "idx", write: (file: DiskFile) => Promise<T>): Promise<T> => {
-    const file = await catalog.disk.open(catalog.temporaryPath(number, kind), "replace");
-    try {
-      const result = await write(file);
-      await file.sync();
-      return result;
-    } finally {
-      await file.close();
-    }
-  };
-  const { index, bytes } = await writing("seg", async (file) => {
-    const copy = new Copy(file, number, basePosition);
-    await fill(copy);
-    copy.endGroup(lastPosition);
-    await copy.flush(0);
-    return copy;
-  });
-  if (index.groupCount === 0) return null;
-  const facts = { number, basePosition, lastPosition, bytes };
-  const sidecar = await encodeSidecar(index, facts);
-  await writing("idx", (file) => writeFully(file, [sidecar], 0));
-  return sealedSegment(facts, bytes, sidecar.length, index);
-}
-
-/** Reads only the groups in which the index shows a live block. */
-async function copyLive(
-  from: SegmentHandle,
-  segment: SealedSegment,
-  table: TopicTable,
-  copy: Copy,
-): Promise<void> {
-  const { index } = from;
-  const floorOf = (id: number): number => table.get(id)?.floor ?? Number.POSITIVE_INFINITY;
-  const isLive = (block: BlockEntry): boolean => block.lastPosition > floorOf(block.topicId);
-  const wanted = new Uint8Array(index.groupCount);
-  await visitTopics(
-    index,
-    (id) => floorOf(id) < segment.lastPosition,
-    (_, blocks) => {
-      for (const block of blocks.filter(isLive)) wanted[index.groupAt(block.firstPosition)] = 1;
-    },
-  );
-  const offsetOf = (group: number): number =>
-    group < wanted.length ? index.groupOffset(group) : segment.bytes;
-  for (let group = wanted.indexOf(1); group !== -1; group = wanted.indexOf(1, group)) {
-    const start = offsetOf(group);
-    let end = group + 1;
-    for (let next = end; next < wanted.length && offsetOf(next + 1) - start <= STEP_BYTES; next += 1) {
-      if (wanted[next] === 1) end = next + 1;
-    }
-    const chunk = await readBytes(from, start, offsetOf(end));
-    for (; group < end; group += 1) {
-      if (wanted[group] !== 1) continue;
-      const { head, blocks } = openGroup(from, chunk, offsetOf(group) - start, start);
-      const live = blocks.map((at) => decodeBlockEntry(chunk, at, at)).filter(isLive);
-      const bodies = live.map(({ offset, length }) => chunk.bytes.subarray(offset, offset + length));
-      if (bodies.length > 0) copy.beginGroup(head.firstPosition, bodies);
-    }
-    await copy.flush(STEP_BYTES);
-  }
-}
-
-/** The new segment. A group's end is known only when the next one begins. */
-export class Copy {
-  readonly index = new GrowingIndex();
-  bytes = SEGMENT_HEADER_BYTES;
-  readonly #file: DiskFile;
-  readonly #unwritten: Buffer[];
-  #writtenBytes = 0;
-  #syncedBytes = 0;
-  #through: number;
-  #blocks: readonly Buffer[] = [];
-
-  constructor(file: DiskFile, number: number, basePosition: number) {
-    this.#file = file;
-    this.#through = basePosition;
-    this.#unwritten = [encodeSegmentHeader({ number, basePosition })];
-  }
-
-  beginGroup(firstPosition: number, blocks: readonly Buffer[]): void {
-    this.endGroup(firstPosition - 1);
-    this.#blocks = blocks;
-  }
-
-  endGroup(lastPosition: number): void {
-    if (this.#blocks.length === 0) return;
-    const group = scratch(Buffer.concat([Buffer.alloc(GROUP_HEADER_BYTES), ...this.#blocks]));
-    const firstPosition = this.#through + 1;
-    const head = { bytes: group.bytes.length, blocks: this.#blocks.length, firstPosition, lastPosition };
-    encodeGroupHeader(group, 0, head);
-    indexGroup(group, 0, this.bytes, head, this.index);
-    this.#unwritten.push(group.bytes);
-    this.bytes += head.bytes;
-    this.#through = lastPosition;
-  }
-
-  /** Writes the ended groups if they have more than `bytesMin`. */
-  async flush(bytesMin: number): Promise<void> {
-    if (this.bytes - this.#writtenBytes <= bytesMin) return;
-    await writeFully(this.#file, [Buffer.concat(this.#unwritten.splice(0))], this.#writtenBytes);
-    this.#writtenBytes = this.bytes;
-    if (this.bytes - this.#syncedBytes < SYNC_BYTES) return;
-    await this.#file.sync();
-    this.#syncedBytes = this.bytes;
   }
 }

@@ -124,7 +124,7 @@ describe("damage", () => {
       /newer version/,
       (disk) => {
         const { bytes } = disk.file(path(1, "seg"));
-        bytes.writeUInt32LE(2, 8);
+        bytes.writeUInt32LE(3, 8);
         bytes.writeUInt32LE(crc32(bytes.subarray(8, 40)), 4);
       },
     ],

@@ -1,4 +1,4 @@
-/** A rewrite that seals, merges and drops segments meets a fault at each of its disk calls. */
+/** A rewrite that seals, packs, merges and drops segments meets a fault at each of its disk calls. */
 import { expect, it } from "vitest";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { Chance } from "../../sim/chance.js";
@@ -27,7 +27,10 @@ class Home {
   callsLeft = Number.POSITIVE_INFINITY;
   code: "EIO" | "ENOSPC" = "EIO";
 
-  constructor(seed: number) {
+  readonly mayPack: boolean;
+
+  constructor(seed: number, mayPack: boolean) {
+    this.mayPack = mayPack;
     this.chance = new Chance(seed);
     this.files.makeDirectory("/d", true);
   }
@@ -62,9 +65,13 @@ class Home {
 
   async rewrite(store: SegmentStore): Promise<void> {
     await store.retain(policy({}));
-    await rewriteAll(store, (mark) => {
-      this.mark = mark;
-    });
+    await rewriteAll(
+      store,
+      (mark) => {
+        this.mark = mark;
+      },
+      { mayPack: this.mayPack },
+    );
   }
 
   /** The next start has every message, and its round leaves one segment with them and an empty one. */
@@ -79,35 +86,43 @@ class Home {
     for (const file of listed) await store.check({ ...file, from: 0 });
     expect([...this.files.list("/d/messages")].sort()).toEqual(listed.map(({ name }) => name).sort());
     expect(listed.filter(({ name }) => name.endsWith(".seg"))).toHaveLength(2);
+    expect(store.figures.packedBytes > 0).toBe(this.mayPack);
   }
 }
 
 const isDiskError = (error: unknown): void =>
   expect(error).toMatchObject({ code: expect.stringMatching(/^disk_/) });
 
-it.each(["a power loss", "a crash, then a power loss during the start", "a full disk"])(
-  "loses nothing to %s",
-  async (fault) => {
-    let [calls, survived] = [0, 0];
-    for (let isMet = true; isMet; calls += 1) {
-      const home = new Home(calls);
-      const store = await home.fill();
-      home.callsLeft = calls;
-      if (fault === "a full disk") home.code = "ENOSPC";
-      await home.rewrite(store).then(() => {
-        survived += 1;
-      }, isDiskError);
-      isMet = home.callsLeft < 0;
-      if (fault.startsWith("a crash")) {
-        home.files.crash(home.chance, false);
-        home.callsLeft = home.chance.whole(0, 60);
-        await home.open().catch(isDiskError);
-      }
-      home.files.crash(home.chance, true);
-      await home.check();
+const FAULTS = ["a power loss", "a crash, then a power loss during the start", "a full disk"];
+
+it.each(
+  FAULTS.flatMap(
+    (fault) =>
+      [
+        [fault, "copies"],
+        [fault, "packs"],
+      ] as const,
+  ),
+)("loses nothing to %s while it %s", async (fault, work) => {
+  let [calls, survived] = [0, 0];
+  for (let isMet = true; isMet; calls += 1) {
+    const home = new Home(calls, work === "packs");
+    const store = await home.fill();
+    home.callsLeft = calls;
+    if (fault === "a full disk") home.code = "ENOSPC";
+    await home.rewrite(store).then(() => {
+      survived += 1;
+    }, isDiskError);
+    isMet = home.callsLeft < 0;
+    if (fault.startsWith("a crash")) {
+      home.files.crash(home.chance, false);
+      home.callsLeft = home.chance.whole(0, 60);
+      await home.open().catch(isDiskError);
     }
-    expect(calls).toBeGreaterThan(40);
-    // A copy that finds no room is given up without an error.
-    if (fault === "a full disk") expect(survived).toBeGreaterThan(12);
-  },
-);
+    home.files.crash(home.chance, true);
+    await home.check();
+  }
+  expect(calls).toBeGreaterThan(40);
+  // A copy that finds no room is given up without an error.
+  if (fault === "a full disk") expect(survived).toBeGreaterThan(12);
+});

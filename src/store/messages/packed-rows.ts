@@ -1,0 +1,88 @@
+/**
+ * The rows of a packed segment's index, in deflated pages. A page has one column after the other, and each number is a signed varint
+ * that gives the step from the row before. Neighbouring topics lie in the same pieces, so most steps repeat.
+ *
+ *     topic id | piece's offset | piece's length | messages | payload bytes | first position | span of positions | newest timestamp |
+ *     other bytes of the records | share of the piece
+ */
+import { type BlockEntry, RecordReader, VARINT_BYTES_MAX, writeVarint } from "./block.js";
+import { deflate, inflate } from "./piece.js";
+
+export const ROWS_PER_PAGE = 256;
+/** About what a row takes in its page. */
+export const PACKED_ROW_BYTES = 8;
+
+const COLUMNS: readonly ((block: BlockEntry) => number)[] = [
+  (block) => block.topicId,
+  (block) => block.offset,
+  (block) => block.length,
+  (block) => block.messages,
+  (block) => block.bytes,
+  (block) => block.firstPosition,
+  (block) => block.lastPosition - block.firstPosition,
+  (block) => block.newestTimestampMs,
+  (block) => (block.packed?.recordBytes ?? 0) - block.bytes,
+  (block) => block.packed?.diskBytes ?? 0,
+];
+
+export function encodePage(blocks: readonly BlockEntry[]): Buffer {
+  const bytes = Buffer.allocUnsafe(blocks.length * COLUMNS.length * VARINT_BYTES_MAX);
+  let at = 0;
+  for (const column of COLUMNS) {
+    let previous = 0;
+    for (const block of blocks) {
+      const step = column(block) - previous;
+      at = writeVarint(bytes, at, step < 0 ? -2 * step - 1 : 2 * step);
+      previous += step;
+    }
+  }
+  // A copy, because zlib's result is a view of a far larger buffer.
+  return Buffer.from(deflate(bytes.subarray(0, at)));
+}
+
+export class RowPage {
+  readonly #numbers: Float64Array;
+  readonly #rows: number;
+
+  private constructor(numbers: Float64Array, rows: number) {
+    this.#numbers = numbers;
+    this.#rows = rows;
+  }
+
+  /** `null` when the bytes are not a page of so many rows. */
+  static decode(deflated: Buffer, rows: number): RowPage | null {
+    const numbers = new Float64Array(rows * COLUMNS.length);
+    const bytes = inflate(deflated, numbers.length * VARINT_BYTES_MAX);
+    if (bytes === null || (bytes.at(-1) ?? 0) >= 0x80) return null;
+    const reader = new RecordReader(bytes, 0, bytes.length);
+    for (let at = 0; at < numbers.length; ) {
+      for (let [value, end] = [0, at + rows]; at < end; at += 1) {
+        if (reader.at === reader.end) return null;
+        const isNegative = ((bytes[reader.at] ?? 0) & 1) === 1;
+        value += isNegative ? -(reader.varint() + 1) / 2 : reader.varint() / 2;
+        numbers[at] = value;
+      }
+    }
+    return new RowPage(numbers, rows);
+  }
+
+  /** `diskBytesOf` turns the block's share of its piece into its share of both files. */
+  entry(row: number, diskBytesOf: (share: number) => number): BlockEntry {
+    const [bytes, firstPosition] = [this.#at(4, row), this.#at(5, row)];
+    return {
+      topicId: this.#at(0, row),
+      offset: this.#at(1, row),
+      length: this.#at(2, row),
+      messages: this.#at(3, row),
+      bytes,
+      firstPosition,
+      lastPosition: firstPosition + this.#at(6, row),
+      newestTimestampMs: this.#at(7, row),
+      packed: { recordBytes: bytes + this.#at(8, row), diskBytes: diskBytesOf(this.#at(9, row)) },
+    };
+  }
+
+  #at(column: number, row: number): number {
+    return this.#numbers[column * this.#rows + row] ?? 0;
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Reads packed segments in the order of positions. That takes every piece of a group, so a range of the group is inflated and sorted
+ * once, and kept for the next pages. Readers at many places get shorter ranges, so that they do not push each other's out.
+ */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { lowerBound } from "../../../common/search.js";
+import { TurnCounter } from "../../../common/turn-counter.js";
+import { decodeBlockEntry } from "./block.js";
+import { openGroup, readBytes } from "./block-reader.js";
+import { contentBytesOf, MESSAGE_PIECE, openPiece, PieceCursor, unpack } from "./piece.js";
+import { ReadCache } from "./read-cache.js";
+import type { Reading } from "./recent-reader.js";
+import { RecordTable, TABLE_ROW_BYTES } from "./record-table.js";
+import type { Segment, SegmentHandle } from "./segment-catalog.js";
+import { corrupt } from "./segment-format.js";
+import type { TopicTable } from "./topic-table.js";
+
+/** Bounds the number of ranges, which are searched one by one. */
+const RANGES_MAX = 256;
+/** About a millisecond each. */
+const INFLATED_BYTES_PER_TURN = 192 * 1024;
+const MESSAGES_PER_TURN = 8_192;
+
+interface Range {
+  readonly segment: Segment;
+  readonly after: number;
+  readonly through: number;
+  readonly records: RecordTable;
+  readonly rows: Uint32Array;
+  /** Its last reader has reached its end. */
+  isFinished: boolean;
+}
+
+export class PackedScan {
+  readonly cache: ReadCache<Range, Range>;
+  readonly #table: TopicTable;
+  readonly #bytesMax: number;
+  /** Ranges are inflated one at a time, because each has a whole group in memory meanwhile. */
+  #queue: Promise<unknown> = Promise.resolve();
+  /** The groups for which readers wait. */
+  readonly #awaited = new Set<string>();
+
+  constructor(table: TopicTable, bytesMax: number) {
+    this.#table = table;
+    this.#bytesMax = bytesMax;
+    this.cache = new ReadCache(bytesMax);
+  }
+
+  /** Adds the messages of one range to the page, and gives the position that it has reached. */
+  async take(
+    { page, visibleAbove }: Reading,
+    segment: Segment,
+    handle: SegmentHandle,
+    after: number,
+    through: number,
+  ): Promise<number> {
+    const range = this.#cached(segment, after) ?? (await this.#inTurn(segment, handle, after));
+    const { records, rows } = range;
+    const turns = new TurnCounter(MESSAGES_PER_TURN);
+    range.isFinished = false;
+    for (
+      let i = lowerBound(rows.length, (at) => records.position(rows[at] ?? 0) > after);
+      i < rows.length;
+      i += 1
+    ) {
+      const row = rows[i] ?? 0;
+      const [topicId, position] = [records.topicId(row), records.position(row)];
+      if (position > through) return through;
+      const state = position > visibleAbove(topicId) ? this.#table.get(topicId) : undefined;
+      range.isFinished = i + 1 === rows.length;
+      if (state !== undefined && !page.add(unpack(records.at(row), state.ref))) return position;
+      if (turns.isDue()) await nextTurn();
+    }
+    range.isFinished = true;
+    return Math.min(through, range.through);
+  }
+
+  #cached(segment: Segment, after: number): Range | undefined {
+    const range = this.cache
+      .keys()
+      .findLast((it) => it.segment === segment && it.after <= after && after < it.through);
+    return range && this.cache.get(range);
+  }
+
+  #inTurn(segment: Segment, handle: SegmentHandle, after: number): Promise<Range> {
+    const place = `${segment.number} ${handle.index.groupAt(after + 1)}`;
+    this.#awaited.add(place);
+    const range = this.#queue.then(() => {
+      this.#awaited.delete(place);
+      return this.#cached(segment, after) ?? this.#inflate(segment, handle, after);
+    });
+    const done = (): void => undefined;
+    this.#queue = range.then(done, done);
+    return range;
+  }
+
+  async #inflate(segment: Segment, handle: SegmentHandle, wanted: number): Promise<Range> {
+    const { index } = handle;
+    const group = index.groupAt(wanted + 1);
+    const offset = index.groupOffset(group);
+    const from = await readBytes(
+      handle,
+      offset,
+      group + 1 < index.groupCount ? index.groupOffset(group + 1) : segment.bytes,
+    );
+    const { head, blocks } = openGroup(handle, from, 0, offset);
+    if (wanted + 1 < head.firstPosition || wanted >= head.lastPosition)
+      throw corrupt(handle.path, `the group at byte ${offset} is not the one in the index`);
+    const pieces = blocks
+      .map((at) => decodeBlockEntry(from, at, at))
+      .filter(({ topicId }) => topicId === MESSAGE_PIECE);
+    const messages = pieces.reduce((sum, piece) => sum + piece.messages, 0);
+    const bytes = pieces.reduce((sum, piece) => sum + contentBytesOf(from, piece.offset), 0);
+    const parts = Math.ceil((bytes + messages * TABLE_ROW_BYTES) / this.#shareBytes());
+    const width = Math.ceil((head.lastPosition - head.firstPosition + 1) / Math.max(1, parts));
+    // The range does not begin at the reader, so that it serves a search that goes backwards too.
+    const after = wanted - ((wanted + 1 - head.firstPosition) % width);
+    const through = Math.min(after + width, head.lastPosition);
+    const records = new RecordTable(after, Math.ceil(messages / parts), Math.ceil(bytes / parts));
+    const turns = new TurnCounter(INFLATED_BYTES_PER_TURN);
+    for (const piece of pieces) {
+      if (piece.lastPosition <= after || piece.firstPosition > through) continue;
+      const cursor = new PieceCursor(openPiece(from, piece.offset));
+      while (cursor.next())
+        if (cursor.position > after && cursor.position <= through) records.addPacked(cursor);
+      if (turns.isDue(cursor.bytes.length)) await nextTurn();
+    }
+    const range = { segment, after, through, records, rows: records.byPosition(), isFinished: false };
+    const finished = this.cache.keys().filter(({ isFinished }) => isFinished);
+    this.cache.set(range, range, Math.max(records.memoryBytes, this.#bytesMax / RANGES_MAX), finished);
+    return range;
+  }
+
+  /** Leaves room for one more place than are being read, so that the ranges shrink until every place has one. */
+  #shareBytes(): number {
+    const others = this.cache.keys().filter(({ isFinished }) => !isFinished).length + this.#awaited.size;
+    return this.#bytesMax / Math.min(RANGES_MAX, others + 2);
+  }
+}

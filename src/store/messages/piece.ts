@@ -1,0 +1,284 @@
+/**
+ * The format of packed messages. A packed group has a long run of positions, sorted by topic and cut into pieces that are compressed
+ * one by one. A piece has the header and the checksum of a block (block.ts), so whatever verifies, copies or salvages blocks serves
+ * pieces too. Its topic id is `MESSAGE_PIECE` or `TIME_PIECE`, and the size of its content stands in place of the first offset.
+ *
+ *     piece     block header | first topic id u32 | last topic id u32 | content, deflated unless that would not be shorter
+ *     messages  bytes of the heads u32 | heads | records
+ *     head      topic id step | messages | first offset | for each message: position step | time step | bytes of its record
+ *     record    flags u8 | [expiry] | [content type] | [publisher] | [properties] | payload
+ *     times     position step | time step ...      one pair for each millisecond with a message, in the order of positions
+ *
+ * Heads and times are varints. Each head stands for a block, and its steps begin at the piece's first position and time. The pieces
+ * of times come first in their group: with them, a search for a time inflates no message.
+ */
+import { deflateRawSync, inflateRawSync } from "node:zlib";
+import { NO_PROPERTIES } from "../../commands/command.js";
+import { assertInvariant } from "../../errors.js";
+import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
+import {
+  BLOCK_HEADER_BYTES,
+  type BlockEntry,
+  type BlockHead,
+  decodeBlockStart,
+  FLAG_CONTENT_TYPE,
+  FLAG_EXPIRY,
+  FLAG_PROPERTIES,
+  FLAG_PUBLISHER,
+  FLAG_RETAIN,
+  qosOf,
+  RecordReader,
+  type Scratch,
+  scratch,
+  sealBlock,
+  writeVarint,
+} from "./block.js";
+import { corrupt } from "./segment-format.js";
+
+export const MESSAGE_PIECE = 0xffff_fffe;
+export const TIME_PIECE = 0xffff_fffd;
+export const HEADS_AT = 4;
+const CONTENT_AT = BLOCK_HEADER_BYTES + 8;
+/** Above any message with its properties. */
+const CONTENT_BYTES_MAX = 64 * 1024 * 1024;
+/** Higher levels gain a few percent of readings, and take twice the time. */
+const LEVEL = 4;
+/** A longer content is one message, which is compressed within one turn: at the fastest level, and only if a sample shrinks. */
+const LONG_BYTES = 64 * 1024;
+export const SAMPLE_BYTES = 8 * 1024;
+/** A smaller gain is not worth inflating at each read. */
+export const DEFLATED_SHARE_MAX = 7 / 8;
+
+export function isPiece(topicId: number): boolean {
+  return topicId === MESSAGE_PIECE || topicId === TIME_PIECE;
+}
+
+export function deflate(content: Buffer): Buffer {
+  return deflateRawSync(content, { level: content.length > LONG_BYTES ? 1 : LEVEL });
+}
+
+/** `null` unless the bytes inflate to `bytesMax` or less. */
+export function inflate(deflated: Buffer, bytesMax: number): Buffer | null {
+  try {
+    // With room to spare, zlib needs no second buffer to find the end.
+    return inflateRawSync(deflated, { chunkSize: bytesMax + 64, maxOutputLength: bytesMax });
+  } catch {
+    return null;
+  }
+}
+
+function shortened(content: Buffer): Buffer {
+  if (content.length > LONG_BYTES) {
+    const sample = content.subarray(content.length >>> 1).subarray(0, SAMPLE_BYTES);
+    if (shortened(sample) === sample) return content;
+  }
+  const deflated = deflate(content);
+  return deflated.length < content.length * DEFLATED_SHARE_MAX ? deflated : content;
+}
+
+export function encodePiece(
+  head: Omit<BlockHead, "bytes" | "firstOffset">,
+  content: Buffer,
+  [firstTopicId, lastTopicId]: readonly [number, number] = [0, 0],
+): Buffer {
+  const stored = shortened(content);
+  const to = scratch(Buffer.allocUnsafe(CONTENT_AT + stored.length));
+  to.view.setUint32(BLOCK_HEADER_BYTES, firstTopicId, true);
+  to.view.setUint32(BLOCK_HEADER_BYTES + 4, lastTopicId, true);
+  to.bytes.set(stored, CONTENT_AT);
+  sealBlock(to, 0, to.bytes.length, { ...head, bytes: 0, firstOffset: content.length });
+  return to.bytes;
+}
+
+/** The lowest and the highest topic id in a block or a piece; 0 for times. */
+export function topicRangeOf(block: Buffer): readonly [number, number] {
+  const topicId = block.readUInt32LE(8);
+  if (!isPiece(topicId)) return [topicId, topicId];
+  return [block.readUInt32LE(BLOCK_HEADER_BYTES), block.readUInt32LE(BLOCK_HEADER_BYTES + 4)];
+}
+
+export function contentBytesOf({ view }: Scratch, at: number): number {
+  return view.getFloat64(at + 32, true);
+}
+
+export interface OpenPiece {
+  readonly position: number;
+  readonly timestampMs: number;
+  readonly content: Buffer;
+}
+
+/** Inflates a piece whose checksum holds. Throws `FatalError` `store_corrupt`. */
+export function openPiece(from: Scratch, at: number): OpenPiece {
+  const { position, timestampMs } = decodeBlockStart(from, at);
+  const stored = from.bytes.subarray(at + CONTENT_AT, at + from.view.getUint32(at, true));
+  const bytes = contentBytesOf(from, at);
+  const content = stored.length === bytes ? stored : inflate(stored, Math.min(bytes, CONTENT_BYTES_MAX));
+  if (content?.length !== bytes)
+    throw corrupt(`the messages from position ${position}`, "they do not inflate");
+  return { position, timestampMs, content };
+}
+
+/** A message whose record lies between `start` and `end` of `bytes`. */
+export interface PackedMessage {
+  readonly topicId: number;
+  readonly position: number;
+  readonly offset: number;
+  readonly timestampMs: number;
+  readonly bytes: Buffer;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** Steps through the messages of a piece, without an object for each. */
+export class PieceCursor implements PackedMessage {
+  topicId = 0;
+  position = 0;
+  offset = 0;
+  timestampMs = 0;
+  readonly bytes: Buffer;
+  start = 0;
+  end: number;
+  /** The further messages of this block. */
+  left = 0;
+  readonly #piece: OpenPiece;
+  readonly #heads: RecordReader;
+
+  constructor(piece: OpenPiece) {
+    this.#piece = piece;
+    this.bytes = piece.content;
+    this.end = HEADS_AT + this.bytes.readUInt32LE(0);
+    this.#heads = new RecordReader(this.bytes, HEADS_AT, this.end);
+  }
+
+  next(): boolean {
+    const heads = this.#heads;
+    if (this.left === 0) {
+      if (heads.at === heads.end) return false;
+      this.topicId += heads.varint();
+      this.left = heads.varint();
+      this.offset = heads.varint() - 1;
+      this.position = this.#piece.position;
+      this.timestampMs = this.#piece.timestampMs;
+    }
+    this.left -= 1;
+    this.offset += 1;
+    this.position += heads.varint();
+    this.timestampMs += heads.varint();
+    this.start = this.end;
+    this.end += heads.varint();
+    assertInvariant(this.end <= this.bytes.length, "a record runs past its piece though the checksum holds");
+    return true;
+  }
+}
+
+/** Gives the record's end. The caller has made `roomOf` the message. */
+export function writeRecord(bytes: Buffer, start: number, message: StoredMessage): number {
+  const { expiresAtMs, contentType, publisher, properties, payload } = message;
+  let flags = message.qos | (message.retain ? FLAG_RETAIN : 0);
+  let at = start + 1;
+  if (expiresAtMs !== 0) {
+    flags |= FLAG_EXPIRY;
+    at = writeVarint(bytes, at, expiresAtMs);
+  }
+  if (contentType !== "") {
+    flags |= FLAG_CONTENT_TYPE;
+    at = writeVarint(bytes, at, Buffer.byteLength(contentType));
+    at += bytes.write(contentType, at, "utf8");
+  }
+  if (publisher !== 0) {
+    flags |= FLAG_PUBLISHER;
+    at = writeVarint(bytes, at, publisher);
+  }
+  if (properties.length > 0) {
+    flags |= FLAG_PROPERTIES;
+    at = writeVarint(bytes, at, properties.length);
+    bytes.set(properties, at);
+    at += properties.length;
+  }
+  bytes[start] = flags;
+  bytes.set(payload, at);
+  return at + payload.length;
+}
+
+/** Payload and properties are copies: views would let one waiting message keep megabytes of others in memory. */
+export function unpack(packed: PackedMessage, topic: TopicRef): StoredMessage {
+  const { position, offset, timestampMs, bytes, start, end } = packed;
+  const reader = new RecordReader(bytes, start, end);
+  const flags = reader.byte();
+  const expiresAtMs = (flags & FLAG_EXPIRY) === 0 ? 0 : reader.varint();
+  const contentType =
+    (flags & FLAG_CONTENT_TYPE) === 0 ? "" : bytes.toString("utf8", reader.skip(reader.varint()), reader.at);
+  const publisher = (flags & FLAG_PUBLISHER) === 0 ? 0 : reader.varint();
+  const properties =
+    (flags & FLAG_PROPERTIES) === 0 ? NO_PROPERTIES : copyOf(bytes, reader.skip(reader.varint()), reader.at);
+  return {
+    position,
+    offset,
+    topic,
+    timestampMs,
+    payload: copyOf(bytes, reader.at, end),
+    contentType,
+    qos: qosOf(flags),
+    retain: (flags & FLAG_RETAIN) !== 0,
+    expiresAtMs,
+    properties,
+    publisher,
+  };
+}
+
+function copyOf(bytes: Buffer, start: number, end: number): Uint8Array {
+  const copy = Buffer.allocUnsafe(end - start);
+  bytes.copy(copy, 0, start, end);
+  return copy;
+}
+
+function payloadBytesOf({ bytes, start, end }: PackedMessage): number {
+  const reader = new RecordReader(bytes, start, end);
+  const flags = reader.byte();
+  if ((flags & FLAG_EXPIRY) !== 0) reader.varint();
+  if ((flags & FLAG_CONTENT_TYPE) !== 0) reader.skip(reader.varint());
+  if ((flags & FLAG_PUBLISHER) !== 0) reader.varint();
+  if ((flags & FLAG_PROPERTIES) !== 0) reader.skip(reader.varint());
+  return end - reader.at;
+}
+
+/** Gives the index entry of each block in a piece. */
+export function eachPackedBlock(
+  { offset, length }: BlockEntry,
+  piece: OpenPiece,
+  take: (block: BlockEntry, oldestTimestampMs: number) => void,
+): void {
+  const cursor = new PieceCursor(piece);
+  const ratio = length / (piece.content.length - cursor.end);
+  while (cursor.next()) {
+    const { topicId, position: firstPosition, timestampMs, start, left } = cursor;
+    let bytes = payloadBytesOf(cursor);
+    while (cursor.left > 0 && cursor.next()) bytes += payloadBytesOf(cursor);
+    const recordBytes = cursor.end - start;
+    take(
+      {
+        topicId,
+        offset,
+        length,
+        messages: left + 1,
+        bytes,
+        firstPosition,
+        lastPosition: cursor.position,
+        newestTimestampMs: cursor.timestampMs,
+        packed: { recordBytes, diskBytes: Math.round(recordBytes * ratio) },
+      },
+      timestampMs,
+    );
+  }
+}
+
+/** The first position in a piece of times that is from `timeMs` or later; Infinity for none. */
+export function positionSince({ position, timestampMs, content }: OpenPiece, timeMs: number): number {
+  const reader = new RecordReader(content, 0, content.length);
+  for (let [at, atMs] = [position, timestampMs]; reader.at < reader.end; ) {
+    at += reader.varint();
+    atMs += reader.varint();
+    if (atMs >= timeMs) return at;
+  }
+  return Number.POSITIVE_INFINITY;
+}

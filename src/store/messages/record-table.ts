@@ -1,0 +1,159 @@
+/** The messages of a packed group in memory, to be put in another order. They are columns outside the heap, and no objects. */
+import type { StoredMessage } from "../../state-machine/effects.js";
+import { roomOf } from "./block.js";
+import { type PackedMessage, writeRecord } from "./piece.js";
+
+/** Offset and time as doubles; topic id, position and the record's end in 32 bits; and a place in an order. */
+export const TABLE_ROW_BYTES = 32;
+const DIGIT_BITS = 11;
+
+export class RecordTable {
+  count = 0;
+  recordBytes = 0;
+  readonly #basePosition: number;
+  #bytes: Buffer;
+  #doubles: Float64Array;
+  #words: Uint32Array;
+
+  /** Positions lie within 32 bits above `basePosition`. The table grows beyond the expected sizes. */
+  constructor(basePosition: number, messages: number, bytes: number) {
+    this.#basePosition = basePosition;
+    this.#bytes = Buffer.allocUnsafeSlow(bytes);
+    this.#doubles = new Float64Array(2 * messages);
+    this.#words = new Uint32Array(3 * messages);
+  }
+
+  get memoryBytes(): number {
+    return this.#bytes.length + (this.#doubles.length / 2) * TABLE_ROW_BYTES;
+  }
+
+  add(message: StoredMessage): void {
+    this.#reserve(roomOf(message));
+    this.recordBytes = writeRecord(this.#bytes, this.recordBytes, message);
+    this.#addRow(message.topic.id, message.position, message.offset, message.timestampMs);
+  }
+
+  addPacked({ topicId, position, offset, timestampMs, bytes, start, end }: PackedMessage): void {
+    this.#reserve(end - start);
+    this.recordBytes += bytes.copy(this.#bytes, this.recordBytes, start, end);
+    this.#addRow(topicId, position, offset, timestampMs);
+  }
+
+  clear(): void {
+    this.count = 0;
+    this.recordBytes = 0;
+  }
+
+  topicId(row: number): number {
+    return this.#words[3 * row] ?? 0;
+  }
+
+  position(row: number): number {
+    return this.#basePosition + (this.#words[3 * row + 1] ?? 0);
+  }
+
+  offset(row: number): number {
+    return this.#doubles[2 * row] ?? 0;
+  }
+
+  timestampMs(row: number): number {
+    return this.#doubles[2 * row + 1] ?? 0;
+  }
+
+  length(row: number): number {
+    return this.#start(row + 1) - this.#start(row);
+  }
+
+  /** Gives the end of the copy. */
+  copyRecord(row: number, to: Buffer, at: number): number {
+    return at + this.#bytes.copy(to, at, this.#start(row), this.#start(row + 1));
+  }
+
+  at(row: number): PackedMessage {
+    return {
+      topicId: this.topicId(row),
+      position: this.position(row),
+      offset: this.offset(row),
+      timestampMs: this.timestampMs(row),
+      bytes: this.#bytes,
+      start: this.#start(row),
+      end: this.#start(row + 1),
+    };
+  }
+
+  /** The rows by position, each position once: a repair may get a message from two sources. */
+  byPosition(): Uint32Array {
+    const all = new Uint32Array(this.count);
+    for (let row = 0; row < all.length; row += 1) all[row] = row;
+    const rows = this.#sorted(all, 1);
+    let [count, previous] = [0, 0];
+    for (let i = 0; i < rows.length; i += 1) {
+      const row = rows[i] ?? 0;
+      if (this.position(row) !== previous) rows[count++] = row;
+      previous = this.position(row);
+    }
+    return rows.subarray(0, count);
+  }
+
+  /** Rows of one topic keep their order. `rows` is overwritten. */
+  byTopic(rows: Uint32Array): Uint32Array {
+    return this.#sorted(rows, 0);
+  }
+
+  /** A radix sort, because a sort by comparisons would hold the event loop for tens of milliseconds. */
+  #sorted(rows: Uint32Array, word: 0 | 1): Uint32Array {
+    const words = this.#words;
+    let highest = 0;
+    for (let row = 0; row < this.count; row += 1) highest = Math.max(highest, words[3 * row + word] ?? 0);
+    let [from, to]: [Uint32Array, Uint32Array] = [rows, new Uint32Array(rows.length)];
+    const starts = new Uint32Array(2 ** DIGIT_BITS);
+    const mask = starts.length - 1;
+    for (let shift = 0; 2 ** shift <= highest; shift += DIGIT_BITS) {
+      starts.fill(0);
+      for (let i = 0; i < from.length; i += 1) {
+        const digit = ((words[3 * (from[i] ?? 0) + word] ?? 0) >>> shift) & mask;
+        starts[digit] = (starts[digit] ?? 0) + 1;
+      }
+      for (let digit = 1; digit <= mask; digit += 1)
+        starts[digit] = (starts[digit] ?? 0) + (starts[digit - 1] ?? 0);
+      for (let i = from.length - 1; i >= 0; i -= 1) {
+        const row = from[i] ?? 0;
+        const digit = ((words[3 * row + word] ?? 0) >>> shift) & mask;
+        const place = (starts[digit] ?? 0) - 1;
+        starts[digit] = place;
+        to[place] = row;
+      }
+      [from, to] = [to, from];
+    }
+    return from;
+  }
+
+  #start(row: number): number {
+    return row === 0 ? 0 : (this.#words[3 * row - 1] ?? 0);
+  }
+
+  #addRow(topicId: number, position: number, offset: number, timestampMs: number): void {
+    const row = this.count;
+    this.#words[3 * row] = topicId;
+    this.#words[3 * row + 1] = position - this.#basePosition;
+    this.#words[3 * row + 2] = this.recordBytes;
+    this.#doubles[2 * row] = offset;
+    this.#doubles[2 * row + 1] = timestampMs;
+    this.count += 1;
+  }
+
+  #reserve(bytes: number): void {
+    if (this.recordBytes + bytes > this.#bytes.length) {
+      const grown = Buffer.allocUnsafeSlow(Math.ceil(1.5 * (this.recordBytes + bytes)));
+      this.#bytes.copy(grown, 0, 0, this.recordBytes);
+      this.#bytes = grown;
+    }
+    if (2 * this.count < this.#doubles.length) return;
+    const rows = Math.ceil(1.5 * this.count) + 64;
+    const [doubles, words] = [new Float64Array(2 * rows), new Uint32Array(3 * rows)];
+    doubles.set(this.#doubles);
+    words.set(this.#words);
+    this.#doubles = doubles;
+    this.#words = words;
+  }
+}

@@ -1,0 +1,107 @@
+/** Copies the live messages of neighbouring segments into one temporary segment: block by block as they are, or packed. */
+import { systemCode } from "../../../common/errors.js";
+import { decodeBlockEntry } from "../messages/block.js";
+import { openGroup, readBytes } from "../messages/block-reader.js";
+import type { SealedSegment, SegmentHandle } from "../messages/segment-catalog.js";
+import type { SegmentIndex } from "../messages/segment-index.js";
+import { type Copy, writeCopy } from "./copy.js";
+import { type Pacing, Packer, type SourceGroup } from "./packer.js";
+import type { RewriteParts } from "./rewrite.js";
+import type { Run } from "./rewrite-choice.js";
+import { visitTopics } from "./segment-usage.js";
+
+/** Bytes read at a time. */
+const STEP_BYTES = 1024 * 1024;
+const HAS_LIVE = 1;
+const HAS_DEAD = 2;
+
+type FloorOf = (topicId: number) => number;
+
+/** `null` when nothing is left of the run. */
+export function copyRun(
+  { catalog, table, packSizes }: RewriteParts,
+  run: Run,
+  number: number,
+  pacing: Pacing,
+): Promise<SealedSegment | null> {
+  const floorOf: FloorOf = (id) => table.get(id)?.floor ?? Number.POSITIVE_INFINITY;
+  return writeCopy(catalog, { ...run, number }, async (copy) => {
+    const packer = run.isPacked ? new Packer(copy, packSizes, pacing, floorOf) : null;
+    for (const segment of run.segments) {
+      await catalog
+        .use(segment, async (handle) => {
+          for await (const group of liveGroups(handle, segment, floorOf))
+            await (packer?.add(group) ?? copyLiveBlocks(group, copy, floorOf));
+        })
+        .catch((error: unknown) => {
+          if (systemCode(error) === "store_corrupt") segment.isDamaged = true;
+          throw error;
+        });
+    }
+    await packer?.finish();
+  });
+}
+
+function copyLiveBlocks(
+  { firstPosition, from, blocks }: SourceGroup,
+  copy: Copy,
+  floorOf: FloorOf,
+): Promise<void> {
+  const live = blocks
+    .map((at) => decodeBlockEntry(from, at, at))
+    .filter(({ topicId, lastPosition }) => lastPosition > floorOf(topicId))
+    .map(({ offset, length }) => from.bytes.subarray(offset, offset + length));
+  return copy.addGroup(firstPosition, live);
+}
+
+/** Reads only the groups in which the index shows a live message. */
+async function* liveGroups(
+  handle: SegmentHandle,
+  segment: SealedSegment,
+  floorOf: FloorOf,
+): AsyncGenerator<SourceGroup> {
+  const { index } = handle;
+  const kinds = await groupKinds(index, floorOf);
+  const wanted = kinds.map((kind) => kind & HAS_LIVE);
+  const offsetOf = (group: number): number =>
+    group < wanted.length ? index.groupOffset(group) : segment.bytes;
+  for (let group = wanted.indexOf(HAS_LIVE); group !== -1; group = wanted.indexOf(HAS_LIVE, group)) {
+    const start = offsetOf(group);
+    let end = group + 1;
+    for (let next = end; next < wanted.length && offsetOf(next + 1) - start <= STEP_BYTES; next += 1) {
+      if (wanted[next] === HAS_LIVE) end = next + 1;
+    }
+    const from = await readBytes(handle, start, offsetOf(end));
+    for (; group < end; group += 1) {
+      if (wanted[group] !== HAS_LIVE) continue;
+      const { head, blocks } = openGroup(handle, from, offsetOf(group) - start, start);
+      yield { firstPosition: head.firstPosition, from, blocks, isWhole: kinds[group] === HAS_LIVE };
+    }
+  }
+}
+
+/** For each group, whether it has live and dead messages. A segment without dead ones needs no look at its rows. */
+async function groupKinds(index: SegmentIndex, floorOf: FloorOf): Promise<Uint8Array> {
+  const kinds = new Uint8Array(index.groupCount);
+  let hasDead = false;
+  const look = (id: number): boolean => {
+    hasDead ||= floorOf(id) >= (index.summary(id)?.firstPosition ?? 0);
+    return false;
+  };
+  await visitTopics(index, look, () => undefined);
+  if (!hasDead) return kinds.fill(HAS_LIVE);
+  await visitTopics(
+    index,
+    // Only a packed group is ever copied whole, so dead blocks of others need not be found.
+    (id) => index.isPacked || floorOf(id) < (index.summary(id)?.lastPosition ?? 0),
+    (id, blocks) => {
+      const floor = floorOf(id);
+      for (const { firstPosition, lastPosition } of blocks) {
+        const group = index.groupAt(firstPosition);
+        const kind = (lastPosition > floor ? HAS_LIVE : 0) | (firstPosition > floor ? 0 : HAS_DEAD);
+        kinds[group] = (kinds[group] ?? 0) | kind;
+      }
+    },
+  );
+  return kinds;
+}

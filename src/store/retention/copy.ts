@@ -1,0 +1,113 @@
+/** The temporary files that a rewrite or a repair puts in place of a segment. */
+import { type DiskFile, unlessMissing, writeFully } from "../../../common/disk.js";
+import { encodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../messages/block.js";
+import type { OpenPiece } from "../messages/piece.js";
+import { type SealedSegment, type SegmentCatalog, sealedSegment } from "../messages/segment-catalog.js";
+import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, type SegmentHeader } from "../messages/segment-format.js";
+import { GrowingIndex } from "../messages/segment-index.js";
+import { indexBlock } from "../messages/segment-walk.js";
+import { encodeSidecar } from "../messages/sidecar.js";
+
+/** Bytes gathered for one write. */
+const WRITE_BYTES = 1024 * 1024;
+/** The copy is synced in steps, because one long sync would stall the log's appends. */
+const SYNC_BYTES = 4 * WRITE_BYTES;
+
+/** Writes the temporary files of a segment durably. `null` when `fill` gives it no block. */
+export async function writeCopy(
+  catalog: SegmentCatalog,
+  header: SegmentHeader & { readonly lastPosition: number },
+  fill: (copy: Copy) => Promise<void>,
+): Promise<SealedSegment | null> {
+  const { number, basePosition, lastPosition } = header;
+  const writing = async <T>(kind: "seg" | "idx", write: (file: DiskFile) => Promise<T>): Promise<T> => {
+    const file = await catalog.disk.open(catalog.temporaryPath(number, kind), "replace");
+    try {
+      const result = await write(file);
+      await file.sync();
+      return result;
+    } finally {
+      await file.close();
+    }
+  };
+  const { index, bytes } = await writing("seg", async (file) => {
+    const copy = new Copy(file, header);
+    await fill(copy);
+    copy.endGroup(lastPosition);
+    await copy.flush(0);
+    return copy;
+  });
+  if (index.groupCount === 0) return null;
+  const facts = { number, basePosition, lastPosition, bytes };
+  const sidecar = await encodeSidecar(index, facts);
+  await writing("idx", (file) => writeFully(file, [sidecar], 0));
+  return sealedSegment(facts, bytes, sidecar.length, index);
+}
+
+export async function removeCopy(catalog: SegmentCatalog, number: number): Promise<void> {
+  for (const kind of ["seg", "idx"] as const)
+    await unlessMissing(catalog.disk.unlink(catalog.temporaryPath(number, kind)));
+}
+
+/**
+ * The new segment. Each group is stretched over the dead positions after it, so that the groups follow each other without a hole. A
+ * group's end is therefore known only when the next one begins.
+ */
+export class Copy {
+  readonly index = new GrowingIndex();
+  readonly basePosition: number;
+  /** Up to the open group. */
+  bytes = SEGMENT_HEADER_BYTES;
+  readonly #file: DiskFile;
+  readonly #unwritten: Buffer[];
+  #writtenBytes = 0;
+  #syncedBytes = 0;
+  #through: number;
+  #blocks: Buffer[] = [];
+  #groupBytes = GROUP_HEADER_BYTES;
+
+  constructor(file: DiskFile, header: SegmentHeader) {
+    this.#file = file;
+    this.basePosition = header.basePosition;
+    this.#through = header.basePosition;
+    this.#unwritten = [encodeSegmentHeader(header)];
+  }
+
+  /** Adds a block or a piece to the open group. With `opened`, a piece is not inflated for the index. */
+  add(block: Buffer, opened?: OpenPiece): void {
+    indexBlock(scratch(block), 0, this.bytes + this.#groupBytes, this.index, opened);
+    this.#blocks.push(block);
+    this.#groupBytes += block.length;
+  }
+
+  /** Begins a group with these blocks, unless there are none. */
+  async addGroup(firstPosition: number, blocks: readonly Buffer[]): Promise<void> {
+    if (blocks.length > 0) this.endGroup(firstPosition - 1);
+    for (const block of blocks) this.add(block);
+    await this.flush();
+  }
+
+  endGroup(lastPosition: number): void {
+    if (this.#blocks.length === 0) return;
+    const group = scratch(Buffer.concat([Buffer.alloc(GROUP_HEADER_BYTES), ...this.#blocks]));
+    const firstPosition = this.#through + 1;
+    const head = { bytes: this.#groupBytes, blocks: this.#blocks.length, firstPosition, lastPosition };
+    encodeGroupHeader(group, 0, head);
+    this.index.addGroup(head, this.bytes);
+    this.#unwritten.push(group.bytes);
+    this.bytes += head.bytes;
+    this.#through = lastPosition;
+    this.#blocks = [];
+    this.#groupBytes = GROUP_HEADER_BYTES;
+  }
+
+  /** Writes the ended groups if they have more than `bytesMin`. */
+  async flush(bytesMin = WRITE_BYTES): Promise<void> {
+    if (this.bytes - this.#writtenBytes <= bytesMin) return;
+    await writeFully(this.#file, [Buffer.concat(this.#unwritten.splice(0))], this.#writtenBytes);
+    this.#writtenBytes = this.bytes;
+    if (this.bytes - this.#syncedBytes < SYNC_BYTES) return;
+    await this.#file.sync();
+    this.#syncedBytes = this.bytes;
+  }
+}
