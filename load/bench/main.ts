@@ -30,5 +30,6 @@ await launch("bench", {
   bridge: here("bridge", "a backlog drained by a bridge, beside the bridge of mosquitto"),
   dashboard: here("dashboard/main", "the tree of 200,000 topics in Chromium, and what it costs a busy node"),
   past: here("past", "the last ten messages of a store, and of one ten times as large"),
+  history: here("history/main", "the size of 20 million readings, reading them, and a fleet beside that"),
   stalled: here("stalled/main", "2,000 subscribers, where stalled ones must not slow the others"),
 });

@@ -121,3 +121,14 @@ export async function readHistory(
     after = page.next;
   }
 }
+
+/** A metric without labels, by its name after `jangada_`; NaN if the node has none such. */
+export async function metricOf(address: Address, name: string): Promise<number> {
+  const connection = new HttpConnection(address);
+  try {
+    const { body } = await connection.ask("GET", "/metrics");
+    return Number(new RegExp(`^jangada_${name} (\\S+)`, "m").exec(body)?.[1]);
+  } finally {
+    connection.close();
+  }
+}

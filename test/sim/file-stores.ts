@@ -1,6 +1,7 @@
 /** The stores of production as a life of a node opens them, on its simulated disk. */
 import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
 import { SegmentLog } from "../../cluster/log/segment-log.js";
+import type { RewriteOutcome, RewritePolicy } from "../../src/store/message-store.js";
 import { SegmentStore } from "../../src/store/segment-store.js";
 import type { FilesProfile } from "./profile.js";
 import { type Mount, MountedDisk } from "./sim-file-ports.js";
@@ -17,6 +18,7 @@ const GROUP = 0;
 export interface FileBase {
   readonly mount: Mount;
   readonly sizes: FilesProfile;
+  readonly onPacked?: () => void;
 }
 
 export function fileLog({ mount, sizes }: FileBase): SegmentLog {
@@ -34,11 +36,26 @@ export function fileSnapshots({ mount }: FileBase): FileSnapshotStore {
   return new FileSnapshotStore({ dir: SNAPSHOT_DIRECTORY, group: GROUP, disk: new MountedDisk(mount) });
 }
 
-export function fileMessages({ mount, sizes }: FileBase): SegmentStore {
-  return new SegmentStore({
-    dir: GROUP_DIRECTORY,
-    segmentBytes: sizes.messageSegmentBytes,
-    recentBytesMax: sizes.recentBytesMax,
-    disk: new MountedDisk(mount),
-  });
+export class FileMessages extends SegmentStore {
+  readonly #onPacked: FileBase["onPacked"];
+
+  constructor({ mount, sizes, onPacked }: FileBase) {
+    const segmentBytes = sizes.messageSegmentBytes;
+    super({
+      dir: GROUP_DIRECTORY,
+      segmentBytes,
+      // So that a packed segment has several groups, and a group several pieces.
+      packSizes: { groupBytesMax: segmentBytes / 4, pieceBytes: segmentBytes / 20 },
+      recentBytesMax: sizes.recentBytesMax,
+      disk: new MountedDisk(mount),
+    });
+    this.#onPacked = onPacked;
+  }
+
+  override async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
+    const before = this.figures.packedBytes;
+    const outcome = await super.rewrite(policy);
+    if (outcome.writtenBytes > 0 && this.figures.packedBytes > before) this.#onPacked?.();
+    return outcome;
+  }
 }

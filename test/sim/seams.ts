@@ -4,7 +4,7 @@ import type { LogStore } from "../../cluster/log/log-store.js";
 import type { SnapshotStore } from "../../cluster/log/snapshot-store.js";
 import type { MessageStore } from "../../src/store/message-store.js";
 import type { StateStore } from "../../src/store/state/state-store.js";
-import { fileLog, fileMessages, fileSnapshots } from "./file-stores.js";
+import { FileMessages, fileLog, fileSnapshots } from "./file-stores.js";
 import type { SimDisk } from "./sim-disk.js";
 import { SimLog, SimMessageStore, SimSnapshotStore, SimStateStore } from "./sim-stores.js";
 
@@ -22,6 +22,6 @@ export const SOUND: Seams = {
   stores: "either",
   log: (disk) => (disk.base === null ? new SimLog(disk) : fileLog(disk.base)),
   stateStore: (disk) => new SimStateStore(disk),
-  messageStore: (disk) => (disk.base === null ? new SimMessageStore(disk) : fileMessages(disk.base)),
+  messageStore: (disk) => (disk.base === null ? new SimMessageStore(disk) : new FileMessages(disk.base)),
   snapshots: (disk) => (disk.base === null ? new SimSnapshotStore(disk) : fileSnapshots(disk.base)),
 };

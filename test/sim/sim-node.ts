@@ -366,7 +366,14 @@ export class SimNode {
       if (faults.waitMs > 0) await sleep(faults.waitMs);
       return usualWait();
     };
-    return { mount: { files, faults, scope, wait, sleep, unit: this.#chance.unit }, sizes: profile.files };
+    const onPacked = (): void => {
+      world.counts["rounds of packing"] += 1;
+    };
+    return {
+      mount: { files, faults, scope, wait, sleep, unit: this.#chance.unit },
+      sizes: profile.files,
+      onPacked,
+    };
   }
 
   /** Of node.json, only the tag and the ticket matter here. */

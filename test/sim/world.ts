@@ -112,6 +112,7 @@ export interface Counts {
   "connections given up": number;
   "writes given up": number;
   "late batches": number;
+  "rounds of packing": number;
   "durations timed": number;
   "quiet seconds": number;
   "waiting clients served": number;
@@ -184,6 +185,7 @@ export const NO_COUNTS: Readonly<Counts> = {
   "connections given up": 0,
   "writes given up": 0,
   "late batches": 0,
+  "rounds of packing": 0,
   "durations timed": 0,
   "quiet seconds": 0,
   "waiting clients served": 0,

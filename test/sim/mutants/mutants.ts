@@ -205,10 +205,18 @@ const DISKS: readonly Mutant[] = [
   },
   {
     name: "disks: a rewrite renames a copy that is not synced",
-    rule: "src/store/retention/rewrite.ts: a copy is durable before it replaces a segment",
+    rule: "src/store/retention/copy.ts: a copy is durable before it replaces a segment",
     nodes: 1,
     conditions: REWRITTEN,
-    edits: edit(`${STORE}/retention/rewrite.js`, "await file.sync();", ""),
+    edits: edit(`${STORE}/retention/copy.js`, "await file.sync();", ""),
+    shows: MISSING,
+  },
+  {
+    name: "disks: packing forgets the messages of its last group",
+    rule: "src/store/retention/copy-run.ts: a packed segment has every live message",
+    nodes: 1,
+    conditions: REWRITTEN,
+    edits: edit(`${STORE}/retention/copy-run.js`, "await packer?.finish();", ""),
     shows: MISSING,
   },
   {
