@@ -1,7 +1,7 @@
 /** One member or edge of a cluster under test: a real process in its place, started, killed, paused and asked from outside. */
 import { appendFileSync } from "node:fs";
 import type { Child } from "./children.js";
-import { askOnce, HttpConnection } from "./http-client.js";
+import { HttpConnection, metricOf } from "./http-client.js";
 import { type Address, type Server, type ServerOptions, spawnServer, startServer } from "./server.js";
 import type { Place } from "./terrain.js";
 
@@ -159,11 +159,8 @@ export class ClusterNode {
     this.child.signal("SIGCONT");
   }
 
-  /** The value of one series of `GET /metrics`, named with its labels; NaN when the node has no such series. */
-  async metric(series: string): Promise<number> {
-    const { body } = await askOnce(this.http, "GET", "/metrics");
-    const line = body.split("\n").find((each) => each.startsWith(`${series} `));
-    return Number(line?.slice(series.length));
+  metric(series: string): Promise<number> {
+    return metricOf(this.http, series);
   }
 
   /** The node's local view; null when it does not answer in time. */

@@ -122,13 +122,9 @@ export async function readHistory(
   }
 }
 
-/** A metric without labels, by its name after `jangada_`; NaN if the node has none such. */
-export async function metricOf(address: Address, name: string): Promise<number> {
-  const connection = new HttpConnection(address);
-  try {
-    const { body } = await connection.ask("GET", "/metrics");
-    return Number(new RegExp(`^jangada_${name} (\\S+)`, "m").exec(body)?.[1]);
-  } finally {
-    connection.close();
-  }
+/** The value of one series of `GET /metrics`, named with its labels; NaN when the node has no such series. */
+export async function metricOf(address: Address, series: string): Promise<number> {
+  const { body } = await askOnce(address, "GET", "/metrics");
+  const line = body.split("\n").find((each) => each.startsWith(`${series} `));
+  return Number(line?.slice(series.length));
 }

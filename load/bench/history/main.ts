@@ -4,7 +4,7 @@
  * them while it serves a fleet. `--dir` keeps the stored readings for the next run.
  */
 import { cpSync, existsSync } from "node:fs";
-import { HttpConnection, metricOf } from "../../lib/http-client.js";
+import { askOnce, HttpConnection, metricOf } from "../../lib/http-client.js";
 import { describeMachine, residentMib } from "../../lib/machine.js";
 import { Options } from "../../lib/options.js";
 import { type Server, startServer } from "../../lib/server.js";
@@ -57,9 +57,9 @@ async function withNode(
 }
 
 async function settle({ http }: Server): Promise<void> {
-  for (let [before, bytes] = [-1, await metricOf(http, "store_bytes")]; bytes !== before; ) {
+  for (let [before, bytes] = [-1, await metricOf(http, "jangada_store_bytes")]; bytes !== before; ) {
     await delay(SETTLE_MS);
-    [before, bytes] = [bytes, await metricOf(http, "store_bytes")];
+    [before, bytes] = [bytes, await metricOf(http, "jangada_store_bytes")];
   }
 }
 
@@ -83,9 +83,7 @@ async function readHistories({ http }: Server, goesOn: (done: number) => boolean
 
 /** Streams of `#` begin at so many places. Gives the thousands of messages that they get in a second. */
 async function readAll({ http }: Server, places: number): Promise<number> {
-  const connection = new HttpConnection(http);
-  const { body } = await connection.ask("GET", `/topic/messages?topic=${topicOf(0)}&last=1000`);
-  connection.close();
+  const { body } = await askOnce(http, "GET", `/topic/messages?topic=${topicOf(0)}&last=1000`);
   const { messages } = JSON.parse(body) as { messages: { id: string }[] };
   const each = Math.floor((devices * messages.length) / 20 / places);
   const read = (place: number): Promise<void> =>
@@ -127,7 +125,10 @@ async function measureStart(node: Server, size: string, note: Note): Promise<voi
 }
 
 async function measureReads(node: Server, note: Note): Promise<void> {
-  note("bytes on disk for a reading", (await metricOf(node.http, "store_bytes")) / devices / readings);
+  note(
+    "bytes on disk for a reading",
+    (await metricOf(node.http, "jangada_store_bytes")) / devices / readings,
+  );
   note("one device's history, the first 20 (ms)", await readHistories(node, (done) => done < HISTORIES));
   note("one device's history, the next 20 (ms)", await readHistories(node, (done) => done < HISTORIES));
   note("all by #, one reader (1,000 a second)", await readAll(node, 1));
@@ -148,10 +149,10 @@ async function measureFleet(node: Server, note: Note): Promise<void> {
 
 async function measurePacking(node: Server, note: Note): Promise<void> {
   const p99 = await fleetP99(node);
-  const before = await metricOf(node.http, "store_packed_bytes");
+  const before = await metricOf(node.http, "jangada_store_packed_bytes");
   await settle(node);
   // The figure counts only if the packing has outlasted the fleet.
-  if (before > 0 && (await metricOf(node.http, "store_packed_bytes")) > before)
+  if (before > 0 && (await metricOf(node.http, "jangada_store_packed_bytes")) > before)
     note("a fleet's p99 while packing (ms)", p99);
 }
 
