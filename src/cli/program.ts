@@ -22,8 +22,11 @@ import { delayed } from "./consumers/delayed.js";
 import { damage } from "./damage.js";
 import { doctor } from "./doctor/doctor.js";
 import { importCommand } from "./import/import.js";
+import { history } from "./past/history.js";
+import { series } from "./past/series.js";
 import { presence } from "./presence.js";
 import { pub } from "./pub/pub.js";
+import { retention } from "./retention.js";
 import { serve } from "./serve/serve.js";
 import { sessions } from "./sessions.js";
 import { sub } from "./sub/sub.js";
@@ -74,7 +77,10 @@ const COMMANDS: readonly CliCommand[] = [
   serve,
   pub,
   sub,
+  history,
+  series,
   topics,
+  retention,
   consumer,
   delayed,
   sessions,

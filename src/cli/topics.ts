@@ -1,5 +1,6 @@
 /** `jangada topics`: list, make, show, delete and copy out topics over HTTP. */
 
+import type { RetentionInForce } from "../../clients/js/src/retention.js";
 import { bytes, duration, oneOf, text, toggle } from "../config/kinds.js";
 import { approximateBytes } from "../config/units.js";
 import { ConfigError } from "../errors.js";
@@ -10,6 +11,7 @@ import { recordLine, recordsOf } from "./pub/records.js";
 import { described, rowsOf } from "./remote/answers.js";
 import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./remote/http.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
+import { inForceLines } from "./retention.js";
 
 const options = {
   prefix: { kind: text("PREFIX"), help: "ls, delete: only the topics whose names begin with this" },
@@ -121,7 +123,11 @@ async function create(base: URL, [name = ""]: readonly string[], given: TopicOpt
 
 async function show(base: URL, [name = ""]: readonly string[], given: TopicOptions): Promise<void> {
   const topic = fieldsOf(jsonOf(await request(address(base, topicPath(name), consistencyOf(given)))));
-  await print(given.json === true ? `${JSON.stringify(topic)}\n` : described(topic, ""));
+  if (given.json === true) return print(`${JSON.stringify(topic)}\n`);
+  const { retentionInForce, ...fields } = topic;
+  // An older node leaves it out.
+  const lines = retentionInForce ? inForceLines(retentionInForce as RetentionInForce) : [];
+  await print(described(fields, "") + lines.map((line) => `retentionInForce.${oneLine(line)}\n`).join(""));
 }
 
 async function removeByPrefix(base: URL, { prefix, yes = false, json }: TopicOptions): Promise<void> {

@@ -15,7 +15,7 @@ import {
 } from "./delays.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import { type HistoryOptions, history, retainedMessages } from "./history.js";
+import { type HistoryOptions, historyRecords, retainedMessages } from "./history.js";
 import { type Identity, identityAt, logIn, logOut } from "./login.js";
 import { checkedRecord, TopicMessage } from "./message.js";
 import { Nodes } from "./nodes.js";
@@ -28,7 +28,10 @@ import {
   publishLines,
   publishOne,
 } from "./publishing.js";
+import { RetentionRules } from "./retention.js";
+import { type Series, type SeriesOptions, seriesIn, seriesRequest } from "./series.js";
 import { shaped } from "./shape.js";
+import { orUnsupported } from "./stream-options.js";
 import {
   type PresencesOptions,
   type Subscribed,
@@ -63,6 +66,8 @@ export interface PublishedBatch {
 export class Jangada {
   /** The topics themselves: list, create, change, delete. */
   readonly topics: Topics;
+  /** The retention rules: set, list, delete, why. */
+  readonly retention: RetentionRules;
   readonly #nodes: Nodes;
   readonly #credentials: Credentials;
   readonly #hasAddresses: boolean;
@@ -76,6 +81,7 @@ export class Jangada {
     this.#nodes = new Nodes([nodes ?? page.location?.origin ?? "http://127.0.0.1:8080"].flat());
     this.#hasAddresses = nodes !== undefined;
     this.#credentials = checkedCredentials(options);
+    this.retention = new RetentionRules((request) => this.#ask(request));
     this.topics = new Topics(this.#nodes, this.#credentials);
   }
 
@@ -215,11 +221,17 @@ export class Jangada {
    * The stored messages of topics or filters, oldest first. Throws `invalid_cursor`, and `topic_not_found` for a single
    * topic without `last` and `since`.
    */
-  history(
+  async *history(
     filters: string | readonly string[],
     options: HistoryOptions = {},
   ): AsyncGenerator<TopicMessage, void, void> {
-    return history((path, query) => this.#get(path, query, options.signal), filters, options);
+    const records = historyRecords((path, query) => this.#get(path, query, options.signal), filters, options);
+    for await (const record of records) yield new TopicMessage(record);
+  }
+
+  /** A topic's numbers by steps of time, for a chart. Throws `topic_not_found` and `invalid_request`. */
+  async series(topic: string, options: SeriesOptions = {}): Promise<Series> {
+    return seriesIn(await this.#ask(seriesRequest(topic, options)).catch(orUnsupported("series")));
   }
 
   /** The retained messages of topics or filters. */
@@ -270,7 +282,11 @@ export class Jangada {
   }
 
   #get(path: string, query: Query, signal: AbortSignal | undefined): Promise<unknown> {
-    return ask(this.#nodes, { method: "GET", path, query, signal, credentials: this.#credentials });
+    return this.#ask({ method: "GET", path, query, signal });
+  }
+
+  #ask(request: Request): Promise<unknown> {
+    return ask(this.#nodes, { ...request, credentials: this.#credentials });
   }
 
   #subscription(subscribed: Subscribed, options: SubscribeOptions): Subscription {

@@ -8,7 +8,7 @@ import { JangadaError, NEVER_ARRIVED, problemIn, retryAfterMsIn } from "./errors
 
 /** One request, to whichever node. */
 export interface Request {
-  readonly method: "GET" | "POST" | "PATCH" | "DELETE";
+  readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   /** Below the node's address, encoded. */
   readonly path: string;
   readonly query?: Query;

@@ -1,13 +1,29 @@
 /** Reads stored and retained messages, page after page. */
-import { topicPath } from "./address.js";
+import { type Query, topicPath } from "./address.js";
 import type { Request } from "./exchange.js";
-import { checkedRecord, TopicMessage } from "./message.js";
+import { checkedRecord, type MessageRecord, TopicMessage } from "./message.js";
 import { shaped } from "./shape.js";
 import type { Gap } from "./stream-item.js";
-import { isPast, orUnsupported, type PastOptions, pastQuery } from "./stream-options.js";
+import {
+  isPast,
+  orUnsupported,
+  type PastOptions,
+  pastQuery,
+  timeInQuery,
+  unsupported,
+} from "./stream-options.js";
 import type { Cancellable } from "./topics.js";
 
-export interface HistoryOptions extends PastOptions, Cancellable {
+export interface RangeOptions extends PastOptions {
+  /** Ends before this event id, or before a time as in `since`. With `last` and an id, it pages backwards. */
+  readonly before?: Date | number | string | undefined;
+}
+
+export function rangeQuery(range: RangeOptions): Query {
+  return { ...pastQuery(range), before: timeInQuery(range.before) };
+}
+
+export interface HistoryOptions extends RangeOptions, Cancellable {
   /** An event id. */
   readonly after?: string;
   /** Messages were trimmed before they could be read. */
@@ -26,18 +42,21 @@ interface Page {
 
 const pageIn = (answer: unknown): Page => shaped<Page>(answer, { messages: "object", next: "any" });
 
-export async function* history(
+export async function* historyRecords(
   get: Get,
   filters: string | readonly string[],
   options: HistoryOptions,
-): AsyncGenerator<TopicMessage, void, void> {
+): AsyncGenerator<MessageRecord, void, void> {
   let { after } = options;
+  const before = timeInQuery(options.before);
+  // With `before` alone, a node would give only the newest page.
+  const first = before === undefined || isPast(options) ? pastQuery(options) : { since: 0 };
   // A topic's own route at an older node would ignore `last` and `since`. That node does not have the other route.
   const isOneTopic = typeof filters === "string" && !/[+#]/.test(filters) && !isPast(options);
   // What is published while the pages are read must not make the last ten eleven.
   let left = (after === undefined ? options.last : undefined) ?? Number.POSITIVE_INFINITY;
   do {
-    const query = { ...(after === undefined && pastQuery(options)), after, limit: PAGE_MESSAGES };
+    const query = { ...(after === undefined && first), after, before, limit: PAGE_MESSAGES };
     const page = pageIn(
       await (isOneTopic
         ? get(topicPath(filters, "/messages"), query)
@@ -45,8 +64,10 @@ export async function* history(
             orUnsupported('filters, "last" and "since" in history'),
           )),
     );
+    // An older node ignores `before`. Each page is checked, since each may come from another node.
+    if (before !== undefined && !("previous" in page)) throw unsupported('"before"');
     if (page.gap !== undefined) options.onGap?.(page.gap);
-    for (const record of page.messages.slice(0, left)) yield new TopicMessage(checkedRecord(record));
+    for (const record of page.messages.slice(0, left)) yield checkedRecord(record);
     left -= page.messages.length;
     after = page.next ?? undefined;
   } while (after !== undefined && left > 0);

@@ -16,6 +16,18 @@ export { onLoginChange } from "./login-changes.js";
 export { TopicMessage } from "./message.js";
 export type { Presence } from "./presences.js";
 export type { Payload, PublishOptions } from "./publishing.js";
+export type {
+  ListedRule,
+  RetentionInForce,
+  RetentionLimits,
+  RetentionReason,
+  RetentionRule,
+  RetentionRules,
+  RuleChange,
+  RuleChangeOptions,
+  RuleList,
+} from "./retention.js";
+export type { Series, SeriesOptions, SeriesPoint } from "./series.js";
 export type { Gap } from "./stream-item.js";
 export type { PresencesOptions, SubscribeOptions } from "./subscribing.js";
 export type { Ticket, TicketOptions, TicketSource } from "./tickets.js";

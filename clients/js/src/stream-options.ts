@@ -32,7 +32,11 @@ export function isPast({ last, since }: PastOptions): boolean {
 }
 
 export function pastQuery({ last, since }: PastOptions): Query {
-  return { last, since: typeof since === "string" || since === undefined ? since : Math.floor(+since) };
+  return { last, since: timeInQuery(since) };
+}
+
+export function timeInQuery(time: PastOptions["since"]): string | number | undefined {
+  return typeof time === "string" || time === undefined ? time : Math.floor(+time);
 }
 
 export function presenceFields({

@@ -5,15 +5,16 @@ import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
 import type { Nodes } from "./nodes.js";
+import type { RetentionInForce } from "./retention.js";
 import { type Shape, shaped } from "./shape.js";
 
-/** How long a topic's messages are kept: for so many milliseconds, and up to so many bytes. Left out: as the nodes are set. */
+/** How long a topic's messages are kept: for so many milliseconds, and up to so many bytes. Left out: as its rule or the nodes say. */
 export interface Retention {
   readonly ageMs?: number;
   readonly bytes?: number;
 }
 
-/** `null` restores the nodes' default; an omitted field stays unchanged. */
+/** `null` restores the rule or the nodes' default; an omitted field stays unchanged. */
 export type RetentionChange = { readonly [Limit in keyof Retention]: number | null };
 
 export interface Topic {
@@ -28,6 +29,8 @@ export interface Topic {
   /** Milliseconds since 1970. */
   readonly createdAt: number;
   readonly retention: Retention;
+  /** With the rule or the node's limits. Older nodes leave it out. */
+  readonly retentionInForce?: RetentionInForce;
   /** Published per second, lately. Older nodes leave it out. */
   readonly rates?: { readonly messagesIn: number; readonly bytesIn: number };
 }
@@ -43,7 +46,7 @@ export interface DeletedTopics {
 /** A figure sorts highest first. */
 export type TopicSort = "name" | "messagesIn" | "bytesIn" | "messages" | "bytes";
 
-const TOPIC: Shape<Omit<Topic, "rates">> = {
+const TOPIC: Shape<Omit<Topic, "rates" | "retentionInForce">> = {
   name: "string",
   messages: "number",
   bytes: "number",

@@ -116,3 +116,12 @@ function written(stream: NodeJS.WriteStream): Promise<void> {
     else stream.write("", () => resolve());
   });
 }
+
+/** Ends with an empty line. The last column is unpadded, so that a long name there moves no column. */
+export function table(titles: readonly string[], rows: readonly (readonly string[])[]): string {
+  if (rows.length === 0) return "";
+  const all = [titles, ...rows];
+  const widths = titles.slice(0, -1).map((_, at) => Math.max(...all.map((row) => row[at]?.length ?? 0)));
+  const lines = all.map((row) => row.map((cell, at) => oneLine(cell).padStart(widths[at] ?? 0)).join("  "));
+  return `${lines.join("\n")}\n\n`;
+}

@@ -135,6 +135,7 @@ const LISTINGS: Readonly<Record<string, Listing>> = {
   NAME: TOPICS,
   "CLIENT-ID": { path: "sessions", rows: "sessions", field: "clientId", takes: ["consistency", "limit"] },
   ID: { path: "cluster", rows: "members", field: "id", takes: ["consistency"] },
+  RULE: { path: "retention", rows: "rules", field: "filter", takes: ["consistency"] },
   CONSUMER: CONSUMERS,
   USER: USERS,
   WHO: USERS,

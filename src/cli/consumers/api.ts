@@ -1,4 +1,4 @@
-/** Requests to the routes of consumers, delays, presence and tickets, which an older node does not have. */
+/** Requests to routes that an older node does not have. */
 import { JangadaError } from "../../../clients/js/src/errors.js";
 import { ClientFailure } from "../base/failure.js";
 import type { RequestParts } from "../remote/http.js";
@@ -8,11 +8,7 @@ export function withJson(method: string, body: object): RequestParts {
 }
 
 /** Gives a missing route its remedy, and turns a failure of the client library into one of a command. */
-export function explained(
-  failure: unknown,
-  base: URL,
-  feature: "consumers" | "delays" | "`delayed clear`" | "presence" | "tickets" | "routes for single jobs",
-): unknown {
+export function explained(failure: unknown, base: URL, feature: string): unknown {
   if (!(failure instanceof JangadaError)) return failure;
   if (failure.code === "not_found") {
     const advice = `the node at ${base.origin} has no ${feature}: upgrade it, or check --url`;

@@ -1,6 +1,11 @@
 /** HTTP for the client commands: the node's address, requests with timeouts, and parsing of answers. */
 
-import { ESCAPED_SLASH_ERRORS, topicPath as pathOfTopic } from "../../../clients/js/src/address.js";
+import {
+  addressAt,
+  ESCAPED_SLASH_ERRORS,
+  topicPath as pathOfTopic,
+} from "../../../clients/js/src/address.js";
+import type { Request } from "../../../clients/js/src/exchange.js";
 import { retrying } from "../../../clients/js/src/retry.js";
 import { checkValue, httpUrl } from "../../config/kinds.js";
 import { type HttpAnswer, type HttpRequest, sendRequest, textOf } from "../../runtime/http-request.js";
@@ -51,6 +56,13 @@ export function request(url: URL, parts: RequestParts = {}, silenceMsMax?: numbe
   return silenceMsMax === undefined
     ? withRetryAfter(() => requestOnce(url, parts))
     : requestOnce(url, parts, silenceMsMax);
+}
+
+/** Sends a request of `@jangada/client` with this run's login and TLS, and gives the JSON of its answer. */
+export async function askAt(base: URL, asked: Request): Promise<unknown> {
+  const { method, path, query, headers = {}, body, answerMsMax } = asked;
+  const parts: RequestParts = { method, headers, ...(body !== undefined && { body }) };
+  return jsonOf(await withRetryAfter(() => requestOnce(addressAt(base, path, query), parts, answerMsMax)));
 }
 
 /** Runs any request, and again after the wait that the node asks for. Throws the last failure. */

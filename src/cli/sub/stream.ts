@@ -81,7 +81,7 @@ export async function followStream(
   for await (const item of items) {
     lossless ||= item.id !== undefined;
     if (item.kind === "message" && (await onMessage(item.record)) === "end") return;
-    if (item.kind === "gap") note(`gap: ${gapCause(item.gap)}: ${oneLine(JSON.stringify(item.gap))}`);
+    if (item.kind === "gap") noteGap(item.gap);
     if (item.kind === "deleted") note("the topic was deleted");
   }
 }
@@ -129,6 +129,10 @@ async function* connection(
     signal.removeEventListener("abort", end);
     end();
   }
+}
+
+export function noteGap(gap: Gap): void {
+  note(`gap: ${gapCause(gap)}: ${oneLine(JSON.stringify(gap))}`);
 }
 
 /** Only a restore or a recovery makes a stream resume before the reader's position. */

@@ -70,6 +70,7 @@ const ADVICE: Advice = [
   [["v", "verbose"], "--format '%t %p' shows the topics"],
   [["from-beginning", "all", "earliest"], "did you mean --from earliest?"],
   [["until", "end"], "did you mean --until-end?"],
+  [["before"], "jangada history prints a range that ends in the past"],
   [["n", "tail"], "did you mean --last?"],
   [["json"], "did you mean --format json?"],
   [["q", "qos"], "sub needs no QoS: it resumes where it stopped after a lost connection"],

@@ -1,7 +1,7 @@
 /** GET /overview as text for `jangada top`, and lag as text. */
 import { formatBytes, formatNumber } from "../../../common/format.js";
 import type { ClientRow, OverviewReport, Problem } from "../../overview/report.js";
-import { oneLine } from "../base/output.js";
+import { oneLine, table } from "../base/output.js";
 import type { Fields } from "../remote/http.js";
 
 /** Such as `~1200 (+30/s)`, for an estimate that grows. */
@@ -59,13 +59,4 @@ export function consumerTable(consumers: OverviewReport["consumers"] = []): stri
       name,
     ]),
   );
-}
-
-/** The name comes last and unpadded, so that a long one moves no column. */
-function table(titles: readonly string[], rows: readonly (readonly string[])[]): string {
-  if (rows.length === 0) return "";
-  const all = [titles, ...rows];
-  const widths = titles.slice(0, -1).map((_, at) => Math.max(...all.map((row) => row[at]?.length ?? 0)));
-  const lines = all.map((row) => row.map((cell, at) => oneLine(cell).padStart(widths[at] ?? 0)).join("  "));
-  return `${lines.join("\n")}\n\n`;
 }

@@ -2,6 +2,7 @@
 import {
   ANALYSED_CHARACTERS_MAX,
   isJson,
+  JSON_TOKEN,
   numberOf,
   numericFieldsOf,
   WHOLE,
@@ -43,9 +44,9 @@ export function fieldPathOf(text: string | undefined): FieldPath {
 /** `null` if the payload has no number there. A large payload is not parsed, because that would hold up the node. */
 export function numberAt(payload: Uint8Array, path: FieldPath): number | null {
   if (payload.length > ANALYSED_CHARACTERS_MAX) return null;
-  const text = asBuffer(payload).toString();
+  const text = textOf(payload);
   if (path.length === 0) return numberOf(text);
-  let value = containerOf(text.trim());
+  let value = containerOf(text);
   for (const key of path) {
     // Neither `constructor` nor an array's `length` is a field.
     if (typeof value !== "object" || value === null || !{}.propertyIsEnumerable.call(value, key)) return null;
@@ -55,8 +56,20 @@ export function numberAt(payload: Uint8Array, path: FieldPath): number | null {
   return typeof value === "string" || typeof value === "boolean" ? numberOf(String(value)) : null;
 }
 
+/**
+ * Devices in C often send the NUL that ends a string. Python and many firmwares write a failed reading as NaN, which is
+ * no JSON, and must not cost the other fields their values.
+ */
+function textOf(payload: Uint8Array): string {
+  const text = asBuffer(payload)
+    .toString("utf8", 0, payload.length - (payload.at(-1) === 0 ? 1 : 0))
+    .trim();
+  if (!/[:,[] ?-?(?:nan|inf)/i.test(text)) return text;
+  return text.replace(JSON_TOKEN, (token) => (/^-?(?:nan|inf|infinity)$/i.test(token) ? "null" : token));
+}
+
 function containerOf(text: string): unknown {
-  // An exception costs ten times as much as parsing a reading.
+  // An exception costs far more than parsing a reading.
   if (!text.startsWith("{") && !text.startsWith("[")) return null;
   try {
     return JSON.parse(text);
@@ -69,7 +82,7 @@ function containerOf(text: string): unknown {
 export function hintOf(payload: Uint8Array): string {
   if (payload.length > ANALYSED_CHARACTERS_MAX)
     return `the newest payload is larger than the ${formatBytes(ANALYSED_CHARACTERS_MAX)} that a series reads`;
-  const fields = numericFieldsOf(asBuffer(payload).toString());
+  const fields = numericFieldsOf(textOf(payload));
   if (fields.has(WHOLE)) return "the newest payload is a plain number: leave the field out";
   const paths = [...fields.keys()].filter(({ length }) => length <= PATH_LENGTH_MAX);
   if (paths.length === 0) return "the newest payload is neither a number nor JSON with a number";

@@ -1,5 +1,5 @@
 /** The points of a series: values summed up by steps of time, which are counted from 1970. Pure. */
-import { DAY_MS, formatDurationMs, parseDurationMs } from "../../../config/units.js";
+import { DAY_MS, doubtOfDuration, formatDurationMs, parseDurationMs } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
 
 /** A week by the minute fits. */
@@ -29,6 +29,8 @@ export function stepMsOf(text: string): number {
   if (stepMs === undefined) throw invalid(`is ${STEP_RULE}`);
   if (stepMs === 0) throw invalid("is at least 1ms");
   if (!/[a-z]/i.test(text)) throw invalid(`needs a unit, such as ${Number(text)}s or ${Number(text)}m`);
+  const doubt = doubtOfDuration(text, 1_000, Number.POSITIVE_INFINITY);
+  if (doubt !== undefined) throw invalid(doubt);
   return stepMs;
 }
 

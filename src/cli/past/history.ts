@@ -1,0 +1,68 @@
+/** `jangada history`: prints stored messages and ends. */
+import { historyRecords } from "../../../clients/js/src/history.js";
+import { printable, text, toggle } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
+import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
+import { print } from "../base/output.js";
+import { checkCount } from "../base/verbs.js";
+import { explained } from "../consumers/api.js";
+import { askAt } from "../remote/http.js";
+import { logIn, nodeOptions } from "../remote/log-in.js";
+import { noteGap } from "../sub/stream.js";
+import { LETTERS_HELP, linesAs } from "../sub/sub-lines.js";
+import { rangeFlags } from "./range-flags.js";
+
+const options = {
+  ...rangeFlags,
+  after: { kind: printable("EVENT-ID"), help: "only the messages after this event id" },
+  format: {
+    kind: text("payload|json|TEXT"),
+    help: "print each message's payload (the default), its JSON record, or a template with the placeholders below",
+  },
+  json: { kind: toggle(), help: "the same as --format json" },
+  ...nodeOptions,
+};
+
+const takes: readonly string[] = ["FILTER..."];
+
+export const history: CliCommand = {
+  name: "history",
+  usage: "history FILTER... [flags]",
+  summary: "print stored messages, oldest first",
+  options,
+  takes,
+  details:
+    () => `Unlike sub, the command ends after the stored messages. To page backwards, give --last N, and
+then add --before with the event id of the first message that was printed.
+
+${optionsHelp(options)}
+
+${LETTERS_HELP}`,
+  async run(argv) {
+    const { options: given, positionals: filters } = readArguments(argv, options, [
+      [["until", "to", "end"], "did you mean --before?"],
+      [["n", "tail", "limit", "count"], "did you mean --last?"],
+    ]);
+    checkCount("history", takes, filters);
+    for (const [flag, other] of [
+      ["since", "after"],
+      ["last", "after"],
+      ["json", "format"],
+    ] as const)
+      if (flag in given && other in given)
+        throw new ConfigError(`flag --${flag}: not together with --${other}`);
+    const lineOf = linesAs(given.format ?? (given.json ? "json" : "payload"), process.stdout.isTTY);
+    const base = await logIn(given);
+    const records = historyRecords(
+      (path, query) => askAt(base, { method: "GET", path, query }),
+      filters.length === 1 ? String(filters[0]) : filters,
+      { ...given, onGap: noteGap },
+    );
+    try {
+      for await (const record of records) await print(lineOf(record));
+    } catch (failure) {
+      throw explained(failure, base, "history");
+    }
+    return 0;
+  },
+};

@@ -1,0 +1,12 @@
+/** The flags with which `history` and `series` choose their messages. */
+import { count, printable } from "../../config/kinds.js";
+import { limits } from "../../limits/limits.js";
+
+export const rangeFlags = {
+  since: {
+    kind: printable("TIME"),
+    help: "only the messages since this time, such as 30d (ago) or 2030-01-31T18:00:00Z",
+  },
+  before: { kind: printable("TIME"), help: "only the messages before this time, or before this event id" },
+  last: { kind: count(0, limits.lastMax), help: "only the last N of them" },
+};
