@@ -178,6 +178,14 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual(expected);
   });
 
+  it.each([0, 1] as const)("gets a past of several pages at QoS %i", async (qos) => {
+    const all = Array.from({ length: 2_500 }, (_, index) => index + 1);
+    await Promise.all(all.map((position) => publish("a", { qos, payload: Buffer.from(String(position)) })));
+    const reader = await connect();
+    await reader.subscribe("a", ALL);
+    expect(positions(await reader.rest("a"))).toEqual(all);
+  });
+
   it("goes live on an empty node", async () => {
     const reader = await connect();
     await reader.subscribe("a", last(5));
@@ -416,6 +424,17 @@ describe("a kept session that is cut off midway", () => {
     await (await begun()).leave();
     trim("a", 2);
     expect(positions(await (await Reader.connect(KEPT)).rest("a"))).toEqual([3]);
+  });
+
+  it("by a takeover does not keep its shares waiting for the whole past", async () => {
+    await publish(Array(50).fill("a").join(" "));
+    await begun();
+    await publish("a");
+    const reader = await Reader.connect({ ...KEPT, receiveMaximum: 1 });
+    await reader.subscribe("$share/g/s");
+    await publish("s");
+    const got = positions(await reader.rest("a"));
+    expect(got.slice(0, got.indexOf(50))).toContain(52);
   });
 
   it("is told what retention has taken since", async () => {

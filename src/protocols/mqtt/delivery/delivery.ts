@@ -226,6 +226,8 @@ export class Delivery implements Pump, LiveOwner, RetainedOwner {
   #relaxOrder(): void {
     if (!this.#keepsOrder) return;
     const { exchanges } = this;
+    // Shares would otherwise wait for the whole past.
+    if (this.#retained?.isInOpenPast === true) exchanges.isResuming = false;
     exchanges.isResuming &&=
       this.#live.resendsThrough > this.#live.cursor ||
       this.#retained?.isResuming === true ||

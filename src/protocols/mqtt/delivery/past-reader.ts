@@ -23,6 +23,8 @@ export interface PastRange {
 }
 
 const NO_FILTERS = new FilterSet([]);
+/** Each message is encoded for this client alone, so a whole page at once would make a long turn of the event loop. */
+const MESSAGES_PER_STEP = 256;
 
 export class PastReader implements SubscriberSink {
   /** The reader does nothing until `resume`. */
@@ -58,8 +60,11 @@ export class PastReader implements SubscriberSink {
   }
 
   deliver({ messages, through }: DeliveryBatch): number {
-    const waiting = messages.find((message) => !this.#range.offer(message));
-    this.isBlocked = waiting !== undefined;
+    const waiting = messages.find(
+      (message, index) => index === MESSAGES_PER_STEP || !this.#range.offer(message),
+    );
+    if (waiting !== undefined && waiting === messages[MESSAGES_PER_STEP]) this.#running.resume();
+    else this.isBlocked = waiting !== undefined;
     this.#awaitsWindow = this.isBlocked && this.#outbox.room <= 0;
     this.#outbox.flush();
     return waiting === undefined ? through : waiting.position - 1;

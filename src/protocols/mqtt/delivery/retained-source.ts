@@ -98,6 +98,13 @@ export class RetainedSource {
     return (this.#passes[0]?.past ?? null) !== null;
   }
 
+  /** A kept session has come to a past whose end is not committed. No connection can have sent a message that follows it. */
+  get isInOpenPast(): boolean {
+    const pass = this.#passes[0];
+    if (pass === undefined || pass.past === null || pass.progress === null) return false;
+    return pass.progress.committed < pass.asOf && this.#live.cursor >= pass.asOf;
+  }
+
   /** Stored messages are on their way from memory or the store. `sourceMoved` follows. */
   get isAboutToSend(): boolean {
     return this.#reader?.isBlocked === false;
