@@ -18,6 +18,7 @@ import { Proposals } from "./order/proposals.js";
 import { ClientBook } from "./presence/client-book.js";
 import { PresenceBook } from "./presence/presence-book.js";
 import { mayTrim, type Profile } from "./profile.js";
+import { RuleBook } from "./retention/rule-book.js";
 import { SessionBook } from "./session-book.js";
 import { tagOf } from "./sim-disk.js";
 import { TimeBook } from "./time/time-book.js";
@@ -35,6 +36,7 @@ export class History {
   readonly consumers: ConsumerBook;
   readonly delays: DelayBook;
   readonly presences: PresenceBook;
+  readonly rules: RuleBook;
   readonly edges: EdgeBook;
   readonly voters: Set<NodeId>;
   readonly learners = new Set<NodeId>();
@@ -64,6 +66,7 @@ export class History {
     this.consumers = new ConsumerBook(world, this.time, this.machine, this.book.access, mayTrim(profile));
     this.delays = new DelayBook(world, this.time, this.book.access, ceilings.delayedMessagesMax);
     this.presences = new PresenceBook(world, this.time);
+    this.rules = new RuleBook(world, profile);
     this.#clients = new ClientBook(world, this.machine, this.book);
     // A group of one knows its own from the beginning.
     if (voters.length === 1) for (const id of voters) this.tags.set(id, tagOf(id, 0));
@@ -129,6 +132,7 @@ export class History {
     this.consumers.applied(envelope, applied, index);
     this.presences.applied(envelope, applied);
     this.#clients.applied(envelope, applied);
+    this.rules.applied(envelope, applied);
     this.edges.applied(envelope, applied);
   }
 

@@ -79,6 +79,7 @@ export class MemberLife implements Life {
     this.consumers = serving.consumers.pulls;
     this.presences = serving.presences;
     this.#watchEntries();
+    if (profile.hasRules) this.#watchRetention();
     if (profile.hasEdges) this.#watchGaps();
     host.setting.history.proposals.watch(serving, this.raft);
     watchEffects(host.setting, this, serving);
@@ -148,6 +149,15 @@ export class MemberLife implements Life {
     if (error instanceof ClusterError && EXPELLING.has(error.code)) host.onExpelled(error.code);
     else if (host.explains(error)) host.onDiskFailed(error);
     else host.setting.world.fail(`node ${host.id} stopped by itself: ${error.message}`);
+  }
+
+  #watchRetention(): void {
+    const { rules } = this.#host.setting.history;
+    intercept(this.#core.serving.clock, "nowMs", (nowMs) => () => rules.clockShows(nowMs()));
+    intercept(this.feeds, "retained", (retained) => () => {
+      if (this.scope.alive) rules.retained(this.id, this.store);
+      retained();
+    });
   }
 
   #watchGaps(): void {

@@ -76,6 +76,8 @@ export interface Profile {
   readonly retentionAgeMs: number;
   /** Whether topics are given a retention of their own while they are used. */
   readonly topicRetention: boolean;
+  /** Whether retention rules are set and removed. Short runs have them only where a test or a hunt asks. */
+  readonly hasRules: boolean;
   /** How long a topic has to be empty before it ends. */
   readonly topicEmptyMs: number;
   readonly snapshotLogBytes: number;
@@ -260,8 +262,8 @@ export function isAlone({ voters, membershipChance }: Profile): boolean {
 }
 
 /** Whether retention may drop something of a topic that there is. */
-export function mayTrim({ retentionBytes, topicRetention, retentionAgeMs }: Profile): boolean {
-  return retentionBytes < PLENTY || topicRetention || retentionAgeMs < DAY_MS;
+export function mayTrim({ retentionBytes, topicRetention, hasRules, retentionAgeMs }: Profile): boolean {
+  return retentionBytes < PLENTY || topicRetention || hasRules || retentionAgeMs < DAY_MS;
 }
 
 export function profileOf(
@@ -295,6 +297,7 @@ export function profileOf(
     packetIds: chance.stream("packet identifiers").pick([31, 65_535]),
     retentionBytes: chance.of(0.25) ? chance.whole(300, 3_000) : PLENTY,
     topicRetention: chance.stream("topic retention").of(0.15),
+    hasRules: length === "long" && chance.stream("retention rules").of(0.3),
     retentionAgeMs: retentionAgeOf(chance.stream("retention age")),
     topicEmptyMs: chance.stream("topic ends").pick([20, 200, 2_000]),
     applyBytesMax: chance.pick([50, 1_000, 1 << 24]),

@@ -25,6 +25,7 @@ import { SimTabs } from "./presence/sim-tabs.js";
 import { type Length, mqttFilterOf, type Profile, profileOf, type Size } from "./profile.js";
 import { Publisher } from "./publisher.js";
 import { Reader } from "./reader.js";
+import { RuleOperator } from "./retention/rule-operator.js";
 import { Roamer } from "./roamer.js";
 import { type Seams, SOUND } from "./seams.js";
 import { SessionClient } from "./session-client.js";
@@ -163,6 +164,7 @@ class Simulation {
     const edges = (): Life[] => admitting().filter(({ id }) => isEdge(id));
     if (profile.hasUsers) new SimAdministrator(setting, serving).start();
     if (profile.workers > 0) new SimOperator(setting, members).start();
+    if (profile.hasRules) new RuleOperator(setting, serving).start();
     if (profile.hasBridge)
       for (const part of [new BridgeOperator(setting, members), setting.otherBroker]) part.start();
     this.#delayer = profile.hasDelays ? new SimDelayer(setting, serving) : null;

@@ -97,6 +97,10 @@ export interface Counts {
   "held again by a node taken for dead": number;
   "tabs ended by a revocation": number;
   "clients announced": number;
+  "removed by a rule's age": number;
+  "removed by a rule's last": number;
+  "removed by a rule's budget": number;
+  "refused by a rule": number;
   "edges admitted": number;
   "edges admitted anew": number;
   "edges forgotten": number;
@@ -170,6 +174,10 @@ export const NO_COUNTS: Readonly<Counts> = {
   "held again by a node taken for dead": 0,
   "tabs ended by a revocation": 0,
   "clients announced": 0,
+  "removed by a rule's age": 0,
+  "removed by a rule's last": 0,
+  "removed by a rule's budget": 0,
+  "refused by a rule": 0,
   "edges admitted": 0,
   "edges admitted anew": 0,
   "edges forgotten": 0,

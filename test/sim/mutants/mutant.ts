@@ -3,7 +3,7 @@
  * is not found exactly once is an error, so that no mutant stops being one when the code changes.
  */
 import { MISHAPS } from "../lull/mishaps.js";
-import type { EdgesProfile, Profile, Size } from "../profile.js";
+import { DAY_MS, type EdgesProfile, PLENTY, type Profile, type Size } from "../profile.js";
 import type { RunOptions } from "../simulation.js";
 
 export interface Edit {
@@ -106,6 +106,23 @@ export function bridging(more: Partial<Profile> = {}): Conditions {
       ...more,
     },
   };
+}
+
+/** Retention rules on the production stores, and no other reason to remove a message. */
+export function withRules(more: Partial<Profile>): Conditions {
+  return publishersAlone({
+    hasRules: true,
+    hasOldBuilds: false,
+    topicRetention: false,
+    retentionAgeMs: DAY_MS,
+    retentionBytes: PLENTY,
+    retentionPeriodMs: 50,
+    hostileMs: 2_000,
+    strokeMs: 400,
+    thinkMs: 40,
+    files: { ...SMALL_FILES, faultMs: 0, corruptionMs: 0 },
+    ...more,
+  });
 }
 
 /** Tabs that hold presences. */

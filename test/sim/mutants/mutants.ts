@@ -19,6 +19,7 @@ import {
 } from "./mutant.js";
 import { PRESENCE } from "./presence-mutants.js";
 import { PROMISES } from "./promise-mutants.js";
+import { RETENTION } from "./retention-mutants.js";
 import { WORK } from "./work-mutants.js";
 
 const ENGINE = "node_modules/@coaty/consensus.raft/ported";
@@ -578,6 +579,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...WORK,
   ...BRIDGES,
   ...PRESENCE,
+  ...RETENTION,
   ...FEED,
   ...PROMISES,
 ];

@@ -1,0 +1,57 @@
+/** The bugs that are planted in retention rules. */
+import { edit, type Mutant, withRules } from "./mutant.js";
+
+const FEATURE = "dist/src/state-machine/retention";
+const STORE = "dist/src/store";
+const REMOVED = /which its rule keeps/;
+
+export const RETENTION: readonly Mutant[] = [
+  {
+    name: "rules: a member that is cut off goes on ageing its messages",
+    rule: "a member removes nothing that a newer rule keeps",
+    nodes: 3,
+    conditions: withRules({ files: null, strokeMs: 1_000, hostileMs: 5_000 }),
+    edits: edit("dist/src/node/upkeep.js", "contact.currentAtMs", "clock.nowMs()"),
+    shows: REMOVED,
+  },
+  {
+    name: "rules: a refusing rule drops its oldest messages too",
+    rule: "a refusing rule removes nothing early",
+    nodes: 1,
+    conditions: withRules({}),
+    edits: edit(`${STORE}/retention/budget-cuts.js`, 'account.rule.whenFull === "refuse"', "false"),
+    shows: REMOVED,
+  },
+  {
+    name: "rules: the node's limit takes from a budget",
+    rule: "no other topic can take the bytes of a rule",
+    nodes: 1,
+    conditions: withRules({ retentionBytes: 1_000 }),
+    edits: edit(
+      `${STORE}/retention/retention.js`,
+      "cuts.get(account) ?? 0",
+      "cuts.get(account) ?? cuts.get(ORDINARY) ?? 0",
+    ),
+    shows: REMOVED,
+  },
+  {
+    name: "rules: a topic keeps the rule that it matched first",
+    rule: "the most specific rule holds",
+    nodes: 1,
+    conditions: withRules({}),
+    edits: edit(`${FEATURE}/rule-set.js`, "topic.ruleMatch?.set !== this.#none.set", "!topic.ruleMatch"),
+    shows: /retention:|another state/,
+  },
+  {
+    name: "rules: only the node that takes a publish checks the budget",
+    rule: "a burst does not pass a budget",
+    nodes: 1,
+    conditions: withRules({ retentionPeriodMs: 1_000 }),
+    edits: edit(
+      "dist/src/state-machine/apply-command.js",
+      "refusalOfBudget(state, command, isRepeat)",
+      "null",
+    ),
+    shows: /beyond its budget/,
+  },
+];

@@ -1,0 +1,94 @@
+/** Previews, sets and removes retention rules, and writes an audit under a rule that refuses. */
+import type { RetentionChange } from "../../../src/commands/command.js";
+import { JangadaError } from "../../../src/errors.js";
+import { isEdge } from "../../../src/state-machine/effects.js";
+import type { Chance } from "../chance.js";
+import { contentTypeOf, payloadOf } from "../ledger.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+import { RULE_FILTERS } from "./rule-book.js";
+
+/** Actions in the hostile time, on average. */
+const ACTIONS = 150;
+
+export class RuleOperator {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #serving: () => readonly Life[];
+  #written = 0;
+
+  constructor(setting: Setting, serving: () => readonly Life[]) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream("retention rules");
+    this.#serving = serving;
+  }
+
+  start(): void {
+    const { world, profile } = this.#setting;
+    world.after(this.#chance.around(profile.hostileMs / ACTIONS), () => {
+      if (world.nowMs >= profile.hostileMs) return;
+      const lives = this.#serving();
+      if (lives.length > 0) this.#act(this.#chance.pick(lives));
+      this.start();
+    });
+  }
+
+  #act(life: Life): void {
+    const what = this.#chance.unit();
+    if (what < 0.3) {
+      const change = this.#change();
+      this.#setting.world.tell("rules", JSON.stringify(change));
+      life.submit(change, () => undefined);
+    } else if (what < 0.4 && !isEdge(life.id)) this.#preview(life);
+    else for (let left = this.#chance.whole(1, 3); left > 0 && life.scope.alive; left -= 1) this.#audit(life);
+  }
+
+  /** Only the audit refuses, because the other clients expect their messages to be taken. */
+  #change(): RetentionChange {
+    const chance = this.#chance;
+    const filter = chance.pick(RULE_FILTERS);
+    if (chance.of(0.15)) return { kind: "remove-retention", filter };
+    const ageMs = chance.pick([Number.POSITIVE_INFINITY, chance.whole(50, 3_000)]);
+    const bytes = chance.pick([500, 4_000, 1 << 20]);
+    if (filter === "audit/#")
+      return { kind: "set-retention", rule: { filter, ageMs, bytes, whenFull: "refuse" } };
+    const limits = {
+      ageMs,
+      ...(chance.of(0.7) && { bytes }),
+      ...(chance.of(0.3) && { last: chance.whole(1, 9) }),
+    };
+    return { kind: "set-retention", rule: { filter, ...limits, whenFull: "drop" } };
+  }
+
+  /** The book notices if a preview removes anything. */
+  #preview(life: Life): void {
+    life.broker
+      .retention()
+      .preview(this.#change())
+      .catch((error: unknown) => {
+        if (life.scope.alive && life.isServing && !(error instanceof JangadaError) && !life.explains(error))
+          this.#setting.world.fail(`retention: a preview at node ${life.id} fails: ${error}`);
+      });
+  }
+
+  #audit(life: Life): void {
+    const { world, ledger } = this.#setting;
+    this.#written += 1;
+    const id = `audit-${this.#written}`;
+    const body = { payload: payloadOf(id, this.#chance.whole(20, 400)), contentType: contentTypeOf(id) };
+    const messages = [
+      { ...body, qos: 1, retain: false, expiresAtMs: 0, properties: new Uint8Array(0) } as const,
+    ];
+    const topic = this.#chance.pick(["audit/a", "audit/b"]);
+    life.submit(
+      { kind: "publish", topic, messages, autoCreate: true, idempotency: null, publisher: 0, receipt: null },
+      (result) => {
+        if (result.kind === "published") ledger.acknowledged([id], result);
+        else if (result.kind === "failed" && result.code === "retention_full") {
+          ledger.refused([id]);
+          world.counts["refused by a rule"] += 1;
+        }
+      },
+    );
+  }
+}
