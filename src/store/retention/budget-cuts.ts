@@ -2,36 +2,42 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
 import { type Account, accountOf, isBudgeted, ordinaryRoom } from "../messages/account.js";
-import { diskBytesOf } from "../messages/block.js";
-import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
-import type { TopicState, TopicTable } from "../messages/topic-table.js";
-import { bytesByAccount, type Usage, visitTopics } from "./segment-usage.js";
+import { type BlockEntry, diskBytesOf } from "../messages/block.js";
+import { messagesAbove } from "../messages/block-reader.js";
+import type { Segment, SegmentCatalog, SegmentHandle } from "../messages/segment-catalog.js";
+import type { TopicTable } from "../messages/topic-table.js";
+import { bytesByAccount, diskBytesOfPart, type Usage, visitTopics } from "./segment-usage.js";
+import type { TrimPlan } from "./trim-plan.js";
 
 interface Planned {
   readonly catalog: SegmentCatalog;
   readonly table: TopicTable;
-  readonly floorOf: (state: TopicState) => number;
+  readonly plan: Pick<TrimPlan, "floorOf" | "firstOf">;
   /** Oldest first. */
   readonly usages: ReadonlyMap<Segment, Usage>;
 }
 
 const ADDITIONS_PER_TURN = 200_000;
+/** A search first looks a little further than it would have to under even traffic. */
+const SPARE_FACTOR = 1.25;
+const SHARE_MIN = 1 / 1024;
+const WIDEN_FACTOR = 4;
 
-/** A budget may be far smaller than a segment, so the cut lies within one. It leaves the budget full, and at most a block more. */
+/** A budget may be far smaller than a segment, so the cut lies within one. It leaves the budget full, and less than a message more. */
 export async function cutsOfBudgets(planned: Planned): Promise<Map<Account, number>> {
   const excesses = excessesOf(bytesByAccount(planned.usages.values()));
   const cuts = new Map<Account, number>();
   for (const [segment, { accounts }] of planned.usages) {
-    const within = new Map<Account, Spread>();
+    const within = new Map<Account, Search>();
     for (const [account, excess] of excesses) {
       const bytes = accounts.get(account) ?? 0;
       if (bytes <= excess) excesses.set(account, excess - bytes);
-      else within.set(account, new Spread(excess / bytes));
+      else within.set(account, new Search(segment, excess, bytes));
     }
-    if (within.size > 0) await gather(planned, segment, within);
-    for (const [account, spread] of within) {
+    if (within.size === 0) continue;
+    for (const [account, cut] of await cutsWithin(planned, segment, within)) {
       excesses.delete(account);
-      cuts.set(account, await spread.cut(segment));
+      cuts.set(account, cut);
     }
   }
   return cuts;
@@ -50,56 +56,98 @@ function excessesOf(used: ReadonlyMap<Account, number>): Map<Account, number> {
   return excesses;
 }
 
-function gather(
-  { catalog, table, floorOf }: Planned,
+/**
+ * Rows do not say where in a block its messages lie, so the blocks are read. That begins with the oldest positions and goes only as
+ * far as it must, because a full budget is cut a little in every round.
+ */
+async function cutsWithin(
+  planned: Planned,
   segment: Segment,
-  spreads: ReadonlyMap<Account, Spread>,
-): Promise<void> {
+  searches: Map<Account, Search>,
+): Promise<Map<Account, number>> {
+  const { catalog, table, plan } = planned;
+  const cuts = new Map<Account, number>();
+  const turns = new TurnCounter();
   const wants = (id: number): boolean => {
     const state = table.get(id);
-    return state !== undefined && spreads.has(state.account);
+    return state !== undefined && plan.firstOf(state) <= (searches.get(state.account)?.through ?? -1);
   };
-  return catalog.use(segment, ({ index }) =>
-    visitTopics(index, wants, (id, blocks) => {
+  await catalog.use(segment, async (handle) => {
+    for (const id of handle.index.topicIds()) {
+      if (turns.isDue()) await nextTurn();
       const state = table.get(id);
-      if (state === undefined) return;
-      const floor = floorOf(state);
-      for (const block of blocks) {
-        // Only a packed block is cut inside.
-        const first = index.isPacked ? Math.max(block.firstPosition, floor + 1) : block.lastPosition;
-        if (block.lastPosition > floor)
-          spreads.get(state.account)?.add(first, block.lastPosition, diskBytesOf(block, floor));
+      if (state !== undefined) searches.get(state.account)?.beginsBy(plan.firstOf(state));
+    }
+    while (searches.size > 0) {
+      await visitTopics(handle.index, wants, async (id, blocks) => {
+        const state = table.get(id);
+        if (state !== undefined) await searches.get(state.account)?.add(handle, blocks, plan.floorOf(state));
+      });
+      for (const [account, search] of searches) {
+        const cut = await search.cutOrWiden();
+        if (cut !== null && searches.delete(account)) cuts.set(account, cut);
       }
-    }),
-  );
+    }
+  });
+  return cuts;
 }
 
-/** How an account's bytes lie over the positions of a segment. It keeps columns, because a fleet has a block for each message. */
-class Spread {
-  readonly #share: number;
-  readonly #firsts: number[] = [];
-  readonly #lasts: number[] = [];
-  readonly #bytes: number[] = [];
+/** Collects an account's oldest messages in a segment. */
+class Search {
+  readonly #segment: Segment;
+  readonly #excessBytes: number;
+  readonly #turns = new TurnCounter();
+  /** It looks at this share of the positions from `#first` on. */
+  #share: number;
+  #first: number;
+  #positions: number[] = [];
+  #bytes: number[] = [];
 
-  /** `share` is the part of the bytes that has to go. */
-  constructor(share: number) {
-    this.#share = share;
+  constructor(segment: Segment, excessBytes: number, bytes: number) {
+    this.#segment = segment;
+    this.#excessBytes = excessBytes;
+    this.#share = Math.max(SHARE_MIN, (SPARE_FACTOR * excessBytes) / bytes);
+    this.#first = segment.lastPosition;
   }
 
-  add(firstPosition: number, lastPosition: number, bytes: number): void {
-    this.#firsts.push(firstPosition);
-    this.#lasts.push(lastPosition);
-    this.#bytes.push(bytes);
+  get through(): number {
+    return this.#first + Math.ceil(Math.min(1, this.#share) * (this.#segment.lastPosition - this.#first));
   }
 
-  /** The highest position that frees no more than the share. */
-  async cut({ basePosition, lastPosition }: Segment): Promise<number> {
+  /** 0 stands for a topic without messages. */
+  beginsBy(position: number): void {
+    if (position > 0) this.#first = Math.min(this.#first, Math.max(position, this.#segment.basePosition));
+  }
+
+  async add(handle: SegmentHandle, blocks: readonly BlockEntry[], floor: number): Promise<void> {
+    const { through } = this;
+    const note = (position: number, bytes: number): void => {
+      if (position > through) return;
+      this.#positions.push(position);
+      this.#bytes.push(bytes);
+    };
+    for (const block of blocks) {
+      if (block.lastPosition <= floor || block.firstPosition > through) continue;
+      if (block.messages === 1) note(block.lastPosition, diskBytesOf(block));
+      else
+        for (const { position, payload } of await messagesAbove(handle, block, floor))
+          note(position, diskBytesOfPart(block, { messages: 1, bytes: payload.length }));
+      if (this.#turns.isDue(block.messages)) await nextTurn();
+    }
+  }
+
+  /** The highest position that frees no more than the excess. `null` if that lies further on: the search then begins anew. */
+  async cutOrWiden(): Promise<number | null> {
+    let [low, high] = [this.#segment.basePosition, this.through];
+    if (this.#share < 1 && this.#bytesThrough(high) <= this.#excessBytes) {
+      this.#share *= WIDEN_FACTOR;
+      [this.#positions, this.#bytes] = [[], []];
+      return null;
+    }
     const turns = new TurnCounter(ADDITIONS_PER_TURN);
-    const wanted = this.#share * this.#bytesThrough(lastPosition);
-    let [low, high] = [basePosition, lastPosition];
     while (low < high) {
       const middle = low + Math.ceil((high - low) / 2);
-      if (this.#bytesThrough(middle) <= wanted) low = middle;
+      if (this.#bytesThrough(middle) <= this.#excessBytes) low = middle;
       else high = middle - 1;
       if (turns.isDue(this.#bytes.length)) await nextTurn();
     }
@@ -108,11 +156,8 @@ class Spread {
 
   #bytesThrough(position: number): number {
     let sum = 0;
-    for (let at = 0; at < this.#bytes.length; at += 1) {
-      const before = (this.#firsts[at] ?? 0) - 1;
-      if (position > before)
-        sum += (this.#bytes[at] ?? 0) * Math.min(1, (position - before) / ((this.#lasts[at] ?? 0) - before));
-    }
+    for (let at = 0; at < this.#bytes.length; at += 1)
+      if ((this.#positions[at] ?? 0) <= position) sum += this.#bytes[at] ?? 0;
     return sum;
   }
 }

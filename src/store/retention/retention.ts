@@ -182,8 +182,7 @@ export class RetentionRound implements RetentionOutcome {
 
   async #applyBudgets(): Promise<void> {
     const { plan } = this;
-    const floorOf = (state: TopicState): number => plan.floorOf(state);
-    await this.#cut(await cutsOfBudgets({ ...this.#segments, floorOf, usages: await plan.usages() }));
+    await this.#cut(await cutsOfBudgets({ ...this.#segments, plan, usages: await plan.usages() }));
   }
 
   async #applyNodeLimit(): Promise<void> {

@@ -3,9 +3,15 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
 import type { HeldBytes } from "../message-store.js";
-import { type Account, ORDINARY, TIERS, type Tier, tierOf } from "../messages/account.js";
+import { type Account, isBudgeted, ORDINARY, TIERS, type Tier, tierOf } from "../messages/account.js";
 import { type BlockEntry, diskBytesOf, GROUP_HEADER_BYTES, ROW_BYTES } from "../messages/block.js";
-import { diskBytes, type Segment, type SegmentCatalog } from "../messages/segment-catalog.js";
+import { partAbove } from "../messages/block-reader.js";
+import {
+  diskBytes,
+  type Segment,
+  type SegmentCatalog,
+  type SegmentHandle,
+} from "../messages/segment-catalog.js";
 import { SEGMENT_HEADER_BYTES } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
 import { GROUP_BYTES, SIDECAR_HEADER_BYTES, TOPIC_BYTES } from "../messages/sidecar.js";
@@ -13,15 +19,19 @@ import type { TopicState, TopicTable } from "../messages/topic-table.js";
 
 /** With this many topics to look into, a segment's rows are read at once instead of topic by topic. */
 export const PRELOAD_TOPICS_MIN = 64;
+/** About what a message takes in a block beside its payload. */
+const RECORD_WEIGHT = 8;
 
 /** Bytes on disk, with the index. Live bytes include the headers that a copy needs at most. */
 export interface Usage extends Readonly<Record<Tier, number>> {
   readonly total: number;
-  /** The live bytes, which the tiers sum up. */
+  /** The live messages with their rows. Only the tiers include the headers that all topics share. */
   readonly accounts: ReadonlyMap<Account, number>;
   /** The part of the dead bytes that belonged to deleted topics. */
   readonly deleted: number;
 }
+
+type Part = Pick<BlockEntry, "messages" | "bytes">;
 
 export type Spared = Pick<Usage, Tier>;
 
@@ -39,23 +49,34 @@ function addTo(sums: Map<Account, number>, account: Account, more: number): void
   if (more > 0) sums.set(account, (sums.get(account) ?? 0) + more);
 }
 
-/** Rounds up, because a segment without live bytes counts as empty. */
-function tiersOf(accounts: ReadonlyMap<Account, number>, bytesMax: number): Spared {
+/** The share of a block's bytes on disk that some of its messages take. */
+export function diskBytesOfPart(block: BlockEntry, part: Part): number {
+  const weightOf = ({ messages, bytes }: Part): number => bytes + RECORD_WEIGHT * messages;
+  return (diskBytesOf(block) * weightOf(part)) / weightOf(block);
+}
+
+function totalOf(accounts: ReadonlyMap<Account, number>): number {
+  return [...accounts.values()].reduce((sum, bytes) => sum + bytes, 0);
+}
+
+/** Divides the live bytes among the tiers, in proportion to their accounts. */
+function tiersOf(accounts: ReadonlyMap<Account, number>, live: number): Spared {
   const tiers = { ordinary: 0, protected: 0, budgeted: 0 };
-  for (const [account, bytes] of accounts) tiers[tierOf(account)] += bytes;
-  let left = bytesMax;
+  const total = totalOf(accounts);
+  for (const [account, bytes] of accounts) tiers[tierOf(account)] += live * (bytes / total);
+  let left = live;
   for (const tier of TIERS) {
     tiers[tier] = Math.min(left, Math.ceil(tiers[tier]));
     left -= tiers[tier];
   }
-  return tiers;
+  return { ...tiers, ordinary: tiers.ordinary + left };
 }
 
 /** Calls `visit` with all blocks of each topic that `wants` selects. */
 export async function visitTopics(
   index: SegmentIndex,
   wants: (topicId: number) => boolean,
-  visit: (topicId: number, blocks: readonly BlockEntry[]) => void,
+  visit: (topicId: number, blocks: readonly BlockEntry[]) => Promise<void> | void,
 ): Promise<void> {
   const turns = new TurnCounter();
   let visited = 0;
@@ -66,7 +87,7 @@ export async function visitTopics(
       visited += 1;
       if (visited === PRELOAD_TOPICS_MIN) await index.preload();
       const blocks = await index.blocks(id, 0, Number.POSITIVE_INFINITY);
-      visit(id, blocks);
+      await visit(id, blocks);
       if (turns.isDue(blocks.length)) await nextTurn();
     }
   } finally {
@@ -78,6 +99,11 @@ export class SegmentUsage {
   readonly #catalog: SegmentCatalog;
   readonly #table: TopicTable;
   #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<Usage> }>();
+  /** What is left of a budgeted topic's oldest block. */
+  readonly #parts = new WeakMap<
+    TopicState,
+    Part & { readonly floor: number; readonly lastPosition: number }
+  >();
 
   constructor(catalog: SegmentCatalog, table: TopicTable) {
     this.#catalog = catalog;
@@ -135,18 +161,22 @@ export class SegmentUsage {
 
   /** Reads no rows of wholly live topics in the most common account: their bytes are the remainder. */
   measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
-    return this.#catalog.use(segment, async ({ index }) => {
+    return this.#catalog.use(segment, async (handle) => {
+      const { index } = handle;
       const { lastPosition, kind } = segment;
       const total = diskBytes(segment);
-      if (index.isPacked) return this.#measurePacked(index, total, floorOf);
+      if (index.isPacked) return this.#measurePacked(handle, total, floorOf);
       const indexed = kind === "sealed" ? 1 : 0;
       const headerBytes = (groups: number): number =>
         SEGMENT_HEADER_BYTES +
         groups * GROUP_HEADER_BYTES +
         indexed * (SIDECAR_HEADER_BYTES + groups * GROUP_BYTES);
-      const { groupCount } = index;
-      let liveBlocks = index.blockCount;
-      const sums = { others: 0, trimmed: 0, deleted: 0 };
+      const { groupCount, blockCount, topicCount } = index;
+      const ofBlocks = total - headerBytes(groupCount);
+      let liveBlocks = blockCount;
+      // The sum of `diskBytesOf` over the blocks that are not visited.
+      let remainder = ofBlocks + (indexed ? -topicCount * TOPIC_BYTES : blockCount * ROW_BYTES);
+      const sums = { trimmed: 0, deleted: 0 };
       const accounts = new Map<Account, number>();
       const common = await this.#mostCommon(index);
       const wants = (id: number): boolean => {
@@ -155,29 +185,52 @@ export class SegmentUsage {
         const floor = floorOf(state);
         return floor > segment.basePosition && floor >= (index.summary(id)?.firstPosition ?? 0);
       };
-      await visitTopics(index, wants, (id, blocks) => {
+      await visitTopics(index, wants, async (id, all) => {
         const state = this.#table.get(id);
+        const floor = state === undefined ? lastPosition : floorOf(state);
+        // The active segment may have grown meanwhile.
+        const blocks = all.filter((block) => block.lastPosition <= lastPosition);
         for (const block of blocks) {
-          // The active segment may have grown meanwhile.
-          if (block.lastPosition > lastPosition) break;
-          const bytes = block.length + indexed * (ROW_BYTES + (block === blocks.at(-1) ? TOPIC_BYTES : 0));
-          if (state === undefined || block.lastPosition <= floorOf(state)) {
-            sums[state === undefined ? "deleted" : "trimmed"] += bytes;
-            liveBlocks -= 1;
-          } else if (state.account !== common) {
-            sums.others += bytes;
-            addTo(accounts, state.account, bytes);
-          }
+          remainder -= diskBytesOf(block);
+          if (block.lastPosition > floor) continue;
+          sums[state === undefined ? "deleted" : "trimmed"] +=
+            block.length + indexed * (ROW_BYTES + (block === blocks.at(-1) ? TOPIC_BYTES : 0));
+          liveBlocks -= 1;
         }
+        if (state !== undefined)
+          addTo(accounts, state.account, await this.#bytesAbove(handle, blocks, state, floor));
       });
       const { trimmed, deleted } = sums;
       if (liveBlocks === 0) return { total, ordinary: 0, protected: 0, budgeted: 0, accounts, deleted };
-      const ofBlocks = total - headerBytes(groupCount) - trimmed - deleted;
-      const live = ofBlocks + headerBytes(Math.min(groupCount, liveBlocks));
-      addTo(accounts, common, ofBlocks - sums.others);
-      for (const [account, bytes] of accounts) accounts.set(account, live * (bytes / ofBlocks));
+      addTo(accounts, common, remainder);
+      const live = ofBlocks - trimmed - deleted + headerBytes(Math.min(groupCount, liveBlocks));
       return { total, ...tiersOf(accounts, live), accounts, deleted };
     });
+  }
+
+  /** For a budget, the block with the floor in it is read, because an estimate that is too high would remove or refuse messages. */
+  async #bytesAbove(
+    handle: SegmentHandle,
+    blocks: readonly BlockEntry[],
+    state: TopicState,
+    floor: number,
+  ): Promise<number> {
+    let sum = 0;
+    for (const block of blocks) {
+      const { firstPosition, lastPosition } = block;
+      if (floor < firstPosition || floor >= lastPosition || !isBudgeted(state.account)) {
+        sum += diskBytesOf(block, floor);
+        continue;
+      }
+      let part = this.#parts.get(state);
+      if (part?.floor !== floor || part.lastPosition !== lastPosition) {
+        const { messages, bytes } = await partAbove(handle, block, floor);
+        part = { floor, lastPosition, messages, bytes };
+        this.#parts.set(state, part);
+      }
+      sum += diskBytesOfPart(block, part);
+    }
+    return sum;
   }
 
   async #mostCommon(index: SegmentIndex): Promise<Account> {
@@ -192,12 +245,13 @@ export class SegmentUsage {
 
   /** Reads only the rows of topics whose floors lie within the segment. */
   async #measurePacked(
-    index: SegmentIndex,
+    handle: SegmentHandle,
     total: number,
     floorOf: (state: TopicState) => number,
   ): Promise<Usage> {
     const accounts = new Map<Account, number>();
     let deleted = 0;
+    const { index } = handle;
     const add = ({ account }: TopicState, bytes: number): void => addTo(accounts, account, bytes);
     const isCut = (id: number): boolean => {
       const state = this.#table.get(id);
@@ -207,10 +261,12 @@ export class SegmentUsage {
       else return floorOf(state) < lastPosition;
       return false;
     };
-    await visitTopics(index, isCut, (id, blocks) => {
+    await visitTopics(index, isCut, async (id, blocks) => {
       const state = this.#table.get(id);
-      if (state !== undefined) for (const block of blocks) add(state, diskBytesOf(block, floorOf(state)));
+      if (state !== undefined) add(state, await this.#bytesAbove(handle, blocks, state, floorOf(state)));
     });
-    return { total, ...tiersOf(accounts, total), accounts, deleted: Math.floor(deleted) };
+    // Rounded up, because a segment without live bytes counts as empty.
+    const live = Math.min(total, Math.ceil(totalOf(accounts)));
+    return { total, ...tiersOf(accounts, live), accounts, deleted: Math.floor(deleted) };
   }
 }

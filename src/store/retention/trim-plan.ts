@@ -56,6 +56,11 @@ export class TrimPlan {
     return this.trims.get(state.ref.id)?.floor ?? state.floor;
   }
 
+  /** See `TopicTrim.firstPosition`. */
+  firstOf(state: TopicState): number {
+    return (this.trims.get(state.ref.id) ?? state).firstPosition;
+  }
+
   /** By topic id, the floors that rise. */
   moved(): Map<number, number> {
     const moved = new Map<number, number>();
@@ -78,7 +83,7 @@ export class TrimPlan {
 
   /**
    * Raises each topic's floor while `goes` says so. Opens only the segments with these topics' oldest messages. Under a rule with
-   * `last`, and in a packed segment, the block that stays is read, and `goes` is asked message by message.
+   * `last` or a budget, and in a packed segment, the block that stays is read, and `goes` is asked message by message.
    */
   async advance(states: Iterable<TopicState>, goes: Goes): Promise<void> {
     const pending = new Set<TopicTrim>();
@@ -108,7 +113,8 @@ export class TrimPlan {
         for (const trim of here) {
           if (this.#turns.isDue()) await nextTurn();
           const { floor } = trim;
-          const isExact = handle.index.isPacked || trim.state.account.rule?.last !== undefined;
+          const { rule } = trim.state.account;
+          const isExact = handle.index.isPacked || (rule?.last ?? rule?.bytes) !== undefined;
           if (await takeBlocks(handle, trim, goes, isExact)) pending.delete(trim);
           if (trim.floor > floor) this.#touched.set(segment.number, null);
         }

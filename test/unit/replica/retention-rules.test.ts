@@ -1,0 +1,269 @@
+/** Retention rules on a member: the machine, the rounds and the store of segments together, on a disk in memory. */
+import { createHash } from "node:crypto";
+import { describe, expect, it } from "vitest";
+import type { Command, RetentionChange } from "../../../src/commands/command.js";
+import { ruleProblems } from "../../../src/overview/retention.js";
+import { Housekeeping } from "../../../src/replica/housekeeping.js";
+import { RuleKeeper } from "../../../src/replica/rule-keeper.js";
+import { systemClock } from "../../../src/runtime/clock.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
+import { publishOf } from "../commands/arbitrary-command.js";
+import { EMPTY_MARK, readAll } from "../contracts/message-store.stream.js";
+import { appended, Driver } from "../state-machine/driver.js";
+import { FOREVER, removeRule, setRule } from "../state-machine/retention-script.js";
+import { open, progress, subscribe } from "../state-machine/session-script.js";
+import { opened } from "../store/store-on-disk.js";
+
+const HOUR_MS = 3_600_000;
+const NODE = { ageMs: 24 * HOUR_MS, bytes: 100_000 };
+const AUDIT = setRule("audit/#", { ageMs: FOREVER, bytes: 50_000, whenFull: "refuse" });
+
+/** 1,000 bytes that do not compress. */
+const noise = (seed: number): Buffer =>
+  createHash("shake128", { outputLength: 1_000 }).update(`${seed}`).digest();
+
+async function memberWith(segmentBytes: number, changes: readonly Command[]) {
+  const [driver, clock] = [new Driver(), new ManualClock()];
+  clock.soon = (task) => systemClock.soon(task);
+  const { machine } = driver;
+  const resolve = (id: number) => machine.topicById(id)?.ref;
+  const store = await opened(new SimulatedDisk(), EMPTY_MARK, { segmentBytes, resolve });
+  const apply = (...commands: readonly Command[]): void => {
+    driver.timeMs = clock.nowMs();
+    store.append(appended(driver.apply(...commands)));
+  };
+  const rules = new RuleKeeper({
+    machine: () => machine,
+    store,
+    clock,
+    currentAtMs: () => clock.nowMs(),
+    defaults: NODE,
+    disks: () => new Map([["1", { freeBytes: 10_000_000 }]]),
+    isLeader: () => true,
+    submit: apply,
+  });
+  const housekeeping = new Housekeeping({
+    replica: {
+      machine,
+      replayBytes: 0,
+      checkpoint: async () => undefined,
+      atCheckpoint: async (work) => work(await store.sync()),
+    },
+    store,
+    clock,
+    rules,
+    checkpointPeriodMs: 500,
+    checkpointAt: { logBytes: 1, records: 1, ageMs: 1 },
+    retentionPeriodMs: 10_000,
+    heldBytesMax: 1_000_000,
+    onSessionLoss: () => expect.fail("a session lost messages"),
+    onFailed: (error) => expect.fail(error.message),
+  });
+  apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, ...changes);
+  const offsets = async (topic: string): Promise<number[]> =>
+    (await readAll(store, { topics: { ids: [machine.topicByName(topic)!.id] } })).messages.map(
+      ({ offset }) => offset,
+    );
+  return {
+    machine,
+    store,
+    clock,
+    rules,
+    housekeeping,
+    apply,
+    offsets,
+    counts: (...topics: string[]) => Promise.all(topics.map(async (topic) => (await offsets(topic)).length)),
+    round: () => housekeeping.reclaim(FOREVER),
+    warnings: async (change: RetentionChange) => (await rules.preview(change)).warnings.join("\n"),
+    /** A message to each topic, once a minute. */
+    async write(minutes: number, ...topics: string[]): Promise<void> {
+      for (let minute = 0; minute < minutes; minute += 1) {
+        clock.advance(60_000);
+        for (const topic of topics) apply(publishOf(topic, "", {}, { payload: noise(machine.head) }));
+        await store.sync();
+      }
+    },
+  };
+}
+
+describe.each([
+  ["small segments", 20_000],
+  ["one large segment", 1 << 24],
+])("in %s", (_, segmentBytes) => {
+  const member = (...changes: Command[]) => memberWith(segmentBytes, changes);
+
+  it("a budget keeps its newest messages, and neither takes from the node's limit nor gives to it", async () => {
+    const { write, round, counts, offsets, rules, housekeeping } = await member(
+      setRule("dev/+", { bytes: 200_000 }),
+    );
+    await write(20, "other");
+    for (let times = 0; times < 4; times += 1) {
+      await write(50, "dev/1", "dev/2");
+      await round();
+    }
+    await round();
+    const kept = await offsets("dev/1");
+    expect([kept.at(-1), await counts("other")]).toEqual([199, [20]]);
+    expect(kept.length).toBeGreaterThan(80);
+    expect(kept.length).toBeLessThanOrEqual(100);
+    expect(rules.latest()).toMatchObject([{ state: "ok", topics: 2 }]);
+    expect(housekeeping.report().early.rule.messages).toBe(0);
+    await write(300, "other");
+    await round();
+    expect((await counts("other"))[0]).toBeLessThan(100);
+    expect(await offsets("dev/1")).toEqual(kept);
+  });
+
+  it.each(["first", "last"])("a budget is exact when a burst comes %s in a block", async (place) => {
+    const { apply, write, round, counts } = await member(setRule("#", { bytes: 1e6 }));
+    const burst = () =>
+      apply(...Array.from({ length: 12 }, (_, n) => publishOf("a", "", {}, { payload: noise(-1 - n) })));
+    const single = () => apply(publishOf("a", "", {}, { payload: noise(0) }));
+    (place === "first" ? burst : single)();
+    apply(...Array.from({ length: 300 }, () => publishOf("other", "")));
+    (place === "first" ? single : burst)();
+    await write(30, "other");
+    await round();
+    for (const messages of [10, 7, 2]) {
+      apply(setRule("a", { bytes: 1_000 * messages - 400, last: 11 }));
+      await round();
+      await round();
+      expect((await counts("a"))[0]).toBeOneOf([messages, messages + 1]);
+    }
+  });
+
+  it("last is exact within a batch, has no age, and waits for a session", async () => {
+    const { apply, round, offsets, clock, store } = await member(
+      setRule("p/+", { last: 3 }),
+      open("c"),
+      subscribe(1, 1, { filter: "p/held" }),
+    );
+    for (const topic of ["p/held", "p/free"])
+      apply(...Array.from({ length: 10 }, () => publishOf(topic, "x")));
+    apply(progress(1, 1, { through: 5, sentThrough: 5 }));
+    clock.advance(1_000 * HOUR_MS);
+    await round();
+    expect([await offsets("p/free"), await offsets("p/held")]).toEqual([
+      [7, 8, 9],
+      [5, 6, 7, 8, 9],
+    ]);
+    apply(progress(1, 1, { through: 20, sentThrough: 20 }), publishOf("p/free", "x"));
+    await round();
+    expect([await offsets("p/free"), await offsets("p/held")]).toEqual([
+      [8, 9, 10],
+      [7, 8, 9],
+    ]);
+    expect(store.stats(2).messages).toBe(3);
+  });
+
+  it("a topic's own retention comes first, and loses last within the budget", async () => {
+    const own: Command = {
+      kind: "create-topic",
+      topic: "a/own",
+      retention: { ageMs: 99 * HOUR_MS },
+      ifMissing: false,
+    };
+    const { write, round, counts, rules } = await member(
+      own,
+      setRule("a/#", { ageMs: HOUR_MS, bytes: 150_000, last: 50 }),
+      setRule("#"),
+    );
+    await write(110, "a/own");
+    await write(60, "a/other");
+    await round();
+    const [ofOwn, ofOther] = await counts("a/own", "a/other");
+    expect([ofOwn, ofOther! > 10 && ofOther! < 40]).toEqual([110, true]);
+    expect(rules.of("a/own")).toMatchObject({ ageMs: 99 * HOUR_MS, ageFrom: "topic", last: undefined });
+    expect(rules.of("a/new")).toMatchObject({ ageFrom: "rule", last: 50, overridden: [{ filter: "#" }] });
+    expect(rules.of("$dead/x")).toMatchObject({ ageMs: NODE.ageMs, ageFrom: "node" });
+  });
+
+  it("a refusing rule loses nothing, also below what it holds, and takes messages again when there is room", async () => {
+    const { write, round, counts, apply, rules, clock, machine } = await member(AUDIT);
+    await write(200, "audit/a", "audit/b", "flood");
+    expect(rules.wantsRound).toBe(true);
+    const smaller = (limits: object) =>
+      apply(setRule("audit/#", { bytes: 30_000, whenFull: "refuse", ...limits }));
+    smaller({});
+    clock.advance(1_000 * HOUR_MS);
+    for (const _ of [1, 2, 3]) await round();
+    expect(await counts("audit/a", "audit/b", "flood")).toEqual([23, 23, 0]);
+    expect(ruleProblems(rules.latest())).toMatchObject([{ kind: "rule_refusing", subject: "audit/#" }]);
+    const { appliedIndex } = machine;
+    await round();
+    expect([machine.appliedIndex, rules.wantsRound]).toEqual([appliedIndex, false]);
+    for (const makeRoom of [
+      () => apply({ kind: "delete-topic", topic: "audit/b" }),
+      () => smaller({ ageMs: HOUR_MS }),
+      () => smaller({ last: 2 }),
+    ]) {
+      await write(40, "audit/a");
+      expect(rules.of("audit/a").isRefusing).toBe(true);
+      makeRoom();
+      await round();
+      expect(rules.of("audit/a").isRefusing).toBe(false);
+    }
+  });
+
+  it.each([
+    setRule("a/#", { ageMs: HOUR_MS / 2 }),
+    setRule("a/1", { last: 7 }),
+    setRule("a/#", { bytes: 30_000 }),
+    removeRule("a/#"),
+  ])("a preview removes nothing, and says what the change then removes: %j", async (change) => {
+    const { write, round, counts, apply, rules } = await member(setRule("a/#", { bytes: 1_000_000 }));
+    await write(70, "a/1", "a/2", "other");
+    await round();
+    const { removes } = await rules.preview(change);
+    await round();
+    expect(await counts("a/1", "a/2", "other")).toEqual([70, 70, 70]);
+    apply(change);
+    await round();
+    const lost = (await counts("a/1", "a/2", "other")).map((count) => 70 - count).filter(Boolean);
+    const messages = lost.reduce((sum, count) => sum + count);
+    expect(removes).toEqual({ topics: lost.length, messages, bytes: 1_000 * messages });
+  });
+});
+
+it("a round spares the topics whose rule changes meanwhile", async () => {
+  const { write, apply, counts, store, rules } = await memberWith(20_000, [setRule("#", { last: 1 })]);
+  await write(5, "audit/a", "other");
+  const round = store.retain(rules.beginRound(false));
+  apply(AUDIT);
+  await round;
+  expect(await counts("audit/a", "other")).toEqual([5, 1]);
+});
+
+it("a budget that is too small for its age is a problem before it removes anything, and one that suffices is none", async () => {
+  const { write, round, rules, counts, housekeeping } = await memberWith(20_000, [
+    setRule("long", { ageMs: 10 * HOUR_MS, bytes: 80_000 }),
+    setRule("short", { ageMs: HOUR_MS, bytes: 80_000 }),
+  ]);
+  const problemsAfter = async (minutes: number) => {
+    await write(minutes, "long", "short");
+    await round();
+    return ruleProblems(rules.latest()).map(({ kind, subject }) => `${kind} ${subject}`);
+  };
+  expect(await problemsAfter(20)).toEqual([]);
+  expect(await problemsAfter(30)).toEqual(["rule_filling long"]);
+  expect([await counts("long"), rules.latest()[0]?.reachMs]).toEqual([[50], 49 * 60_000]);
+  expect(await problemsAfter(50)).toEqual(["rule_cut_short long"]);
+  expect(housekeeping.report().early.rule.messages).toBe(100 - (await counts("long"))[0]!);
+});
+
+it("a preview warns of what cannot be honoured", async () => {
+  const { write, warnings } = await memberWith(20_000, [AUDIT]);
+  await write(30, "audit/a", "t");
+  expect(await warnings(setRule("t", { ageMs: HOUR_MS, bytes: 1_000_000 }))).toBe("");
+  expect(await warnings(setRule("t", { ageMs: 99 * HOUR_MS, bytes: 1_000_000 }))).toMatch(/holds about/);
+  expect(await warnings(setRule("t", { ageMs: FOREVER }))).toMatch(/share --retention-bytes/);
+  expect(await warnings(setRule("t", { ageMs: FOREVER, bytes: 1_000_000 }))).toMatch(/let the rule refuse/);
+  expect(await warnings(setRule("t", { bytes: 1_000, whenFull: "refuse" }))).toMatch(/will be refused/);
+  expect(await warnings(setRule("none", { bytes: 1e9 }))).toMatch(/disk of node 1/);
+  expect(await warnings(setRule("#"))).toMatch(/1 topic, a more specific/);
+  expect(await warnings(setRule("audit/a"))).toMatch(/1 topic will leave a rule that refuses/);
+  expect(await warnings(removeRule("audit/#"))).toMatch(/1 topic will have the node's retention/);
+  await expect(warnings(removeRule("t"))).rejects.toMatchObject({ code: "rule_not_found" });
+});

@@ -1,0 +1,156 @@
+/** Retention rules in the machine: which are taken, which one holds, what a full budget refuses, and their bytes. */
+import { describe, expect, it } from "vitest";
+import type { Command } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { limits } from "../../../src/limits/limits.js";
+import { RETENTION_RULES_SINCE } from "../../../src/state-machine/behaviour.js";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
+import { readGolden } from "../golden/read-golden.js";
+import { delayOf } from "./delay-script.js";
+import { appended, Driver } from "./driver.js";
+import { FOREVER, removeRule, setRule } from "./retention-script.js";
+import { close, open, willOf } from "./session-script.js";
+
+const AUDIT = setRule("audit/#", { ageMs: FOREVER, bytes: 1_000, whenFull: "refuse" });
+const FILL = publishOf("audit/a", "x".repeat(1_000));
+
+function setUp(...commands: Command[]) {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", behaviour: RETENTION_RULES_SINCE }, ...commands);
+  const outcomes = (...more: Command[]): string =>
+    driver
+      .apply(...more)
+      .results.map((result) => (result.kind === "failed" ? result.code : result.kind))
+      .join(" ");
+  return { driver, outcomes };
+}
+
+function measured(usedBytes: number, addedBytes: number): Command {
+  return { kind: "measure-budgets", uses: [{ filter: "audit/#", usedBytes, addedBytes }] };
+}
+
+describe("a change", () => {
+  it("waits for its behaviour", () => {
+    const driver = new Driver();
+    driver.apply({ kind: "adopt-behaviour", behaviour: RETENTION_RULES_SINCE - 1 });
+    expect(driver.machine.supports(AUDIT)).toBe(false);
+    expect(driver.result(AUDIT)).toMatchObject({ code: "upgrade_pending" });
+  });
+
+  it.each([
+    [setRule("a/#/b"), /invalid_filter/],
+    [setRule("a", {}), /at least one/],
+    [setRule("a", { last: 0 }), /above 0/],
+    [setRule("a", { ageMs: 1, whenFull: "refuse" }), /give it bytes/],
+    [setRule("$share/g/a"), /no stored topic/],
+    [setRule("$dead/#", { bytes: 1, whenFull: "refuse" }), /cannot refuse/],
+    [removeRule("a"), /rule_not_found/],
+  ])("is refused with the cause: %j", (change, cause) => {
+    const { driver } = setUp();
+    expect(JSON.stringify(driver.result(change))).toMatch(cause);
+    expect(driver.machine.retention.size).toBe(0);
+  });
+
+  it("may replace a rule at the limit of rules, and add none", () => {
+    const { outcomes } = setUp(
+      ...Array.from({ length: limits.retentionRulesMax }, (_, n) => setRule(`t/${n}`)),
+    );
+    expect(outcomes(setRule("u"), setRule("t/0"), removeRule("t/1"), setRule("u"))).toBe(
+      "too_many_rules done done done",
+    );
+  });
+
+  it("leaves neither a record nor counted memory when it is undone", () => {
+    const { driver } = setUp();
+    const before = driver.machine.size;
+    driver.apply(AUDIT, AUDIT);
+    driver.checkpoint();
+    expect(driver.machine.size.memoryBytes).toBeGreaterThan(before.memoryBytes);
+    driver.apply(removeRule("audit/#"));
+    expect(driver.checkpoint()).toContain("-k/00000001");
+    expect(driver.machine.size).toEqual(before);
+  });
+});
+
+it("the most specific rule holds, in whatever order the rules were set, and # leaves topics under $ alone", () => {
+  const order = ["a/b/c", "a/b/c/#", "a/b/+", "a/b/#", "a/+/c", "a/#", "+/b/c", "+/#", "#"];
+  for (const filters of [order, order.toReversed()]) {
+    const { current } = setUp(...[...filters, "$dead/+"].map((it) => setRule(it))).driver.machine.retention;
+    expect(current.matching("a/b/c").map(({ filter }) => filter)).toEqual(order);
+    expect(current.matching("$dead/mail").map(({ filter }) => filter)).toEqual(["$dead/+"]);
+  }
+});
+
+it("a rule makes no topic permanent", () => {
+  const { machine } = setUp(AUDIT, FILL).driver;
+  expect(machine.mayEnd(machine.topicByName("audit/a")!)).toBe(true);
+});
+
+describe("a full budget", () => {
+  it("refuses within the same entry, makes no topic, and stays full over a restart", () => {
+    const { driver, outcomes } = setUp(AUDIT, setRule("audit/debug"));
+    expect(
+      outcomes(FILL, publishOf("audit/b", ""), delayOf("audit/a", "k"), publishOf("audit/debug", "")),
+    ).toBe("published retention_full retention_full published");
+    expect(driver.machine.topicByName("audit/b")).toBeUndefined();
+    driver.checkpoint();
+    driver.restart();
+    expect(driver.machine.exceedsBudget(FILL)).toBe(true);
+    expect(outcomes(AUDIT, FILL)).toBe("done retention_full");
+  });
+
+  it("gives a repeat its first answer, and keeps no receipt of a refused message", () => {
+    const keyed = publishOf("audit/a", "x", { idempotency: { key: "k", digest: "d" } });
+    const exact = (packetId: number) =>
+      publishOf("audit/a", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
+    const { driver, outcomes } = setUp(AUDIT, open("c"), keyed, exact(1), FILL);
+    expect([keyed, exact(1)].map((it) => driver.machine.exceedsBudget(it))).toEqual([false, false]);
+    expect(outcomes(keyed, exact(1), exact(2), exact(2))).toBe(
+      "published done retention_full retention_full",
+    );
+    expect(driver.machine.head).toBe(3);
+  });
+
+  it("takes a will, a delayed message that is due, and the deletion of a retained message", () => {
+    const retained = (body: string) => publishOf("audit/r", body, {}, { retain: true });
+    const { driver, outcomes } = setUp(
+      AUDIT,
+      open("c", { will: willOf("audit/w") }),
+      delayOf("audit/d", "k"),
+      retained("x"),
+      FILL,
+    );
+    driver.timeMs += 2_000;
+    const stored = appended(driver.apply(close(1, 1, { withWill: true })));
+    expect(stored.map(({ topic }) => topic.name)).toEqual(["audit/d", "audit/w"]);
+    expect(outcomes(retained(""), retained(""))).toBe("published retention_full");
+  });
+
+  it("counts what came after a measurement began", () => {
+    const { driver, outcomes } = setUp(AUDIT, FILL);
+    expect(outcomes(measured(0, 0), FILL)).toBe("done retention_full");
+    const { addedBytes } = driver.machine.retention.uses()[0]!;
+    expect(outcomes(measured(999, addedBytes), FILL, FILL)).toBe("done published retention_full");
+  });
+});
+
+describe("the formats", () => {
+  const golden = readGolden("retention-v7.txt");
+
+  it.each([
+    ["set-forever", AUDIT],
+    ["set-limits", setRule("é/+", { ageMs: 300, last: 100 })],
+    ["remove", removeRule("audit/#")],
+    ["measure", measured(300, 5)],
+  ])("keep the bytes of %s", (name, command) => {
+    expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(golden.get(name));
+    expect(decodeEnvelope(golden.get(name)!).commands).toEqual([command]);
+  });
+
+  it("keep the bytes of a record", () => {
+    const { driver } = setUp(AUDIT, FILL, measured(5, 0));
+    driver.checkpoint();
+    const { key, value } = driver.records().find((it) => it.key.startsWith("k/"))!;
+    expect(Buffer.from(value)).toEqual(golden.get(key));
+  });
+});

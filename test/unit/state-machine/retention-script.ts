@@ -1,0 +1,12 @@
+/** Changes of retention rules in short. */
+import type { RetentionChange, RetentionRule } from "../../../src/commands/command.js";
+
+export const FOREVER = Number.POSITIVE_INFINITY;
+
+export function setRule(filter: string, limits: Partial<RetentionRule> = { ageMs: 1_000 }): RetentionChange {
+  return { kind: "set-retention", rule: { filter, whenFull: "drop", ...limits } };
+}
+
+export function removeRule(filter: string): RetentionChange {
+  return { kind: "remove-retention", filter };
+}
