@@ -37,6 +37,7 @@ const SLOW = [
   "test/unit/cluster/log/{disk,snapshot}-faults.test.ts",
   "test/unit/cluster/transport/strangers.test.ts",
   "test/unit/contracts/{log-store,message-store,transport}.test.ts",
+  "test/unit/golden/data-directory.test.ts",
   "test/unit/load/**/*.test.ts",
   "test/unit/mqtt/delivery/{inflight-table,share-turns,slow-line}.test.ts",
   "test/unit/mqtt/packets/fuzz.test.ts",

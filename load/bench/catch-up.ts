@@ -3,6 +3,7 @@
  * a member of three returns far behind, while a publisher stays connected to the leader.
  * Fails if this build has an election or shows no progress.
  */
+
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { History } from "../campaigns/harness/history.js";
@@ -10,6 +11,7 @@ import { publishDuring } from "../campaigns/harness/publishers.js";
 import { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { HttpConnection } from "../lib/http-client.js";
+import { noise } from "../lib/noise.js";
 import { Options } from "../lib/options.js";
 import { builtFile } from "../lib/paths.js";
 import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/support.js";
@@ -38,7 +40,10 @@ interface Sample {
 }
 
 async function fill(leader: ClusterNode, { mib, batchMib }: Plan): Promise<void> {
-  const body = `${"x".repeat(2 ** 20 / LINES_PER_MIB - 1)}\n`.repeat(batchMib * LINES_PER_MIB);
+  const body = Array.from(
+    { length: batchMib * LINES_PER_MIB },
+    () => `${noise(2 ** 20 / LINES_PER_MIB - 1)}\n`,
+  ).join("");
   const connection = new HttpConnection(leader.http);
   for (let sent = 0; sent < mib; sent += batchMib) {
     const answer = await connection.ask("POST", "/topics/bulk/messages", body, {

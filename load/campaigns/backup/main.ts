@@ -1,4 +1,5 @@
 /** `npm run campaign backup`: three nodes under load are restored as one and as five, and recovered after two disks are lost. */
+
 import { strict as assert } from "node:assert";
 import { open, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -8,6 +9,7 @@ import { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { runCommand } from "../../lib/commands.js";
 import { askOnce, topicPath } from "../../lib/http-client.js";
+import { noise } from "../../lib/noise.js";
 import { Options } from "../../lib/options.js";
 import { builtFile } from "../../lib/paths.js";
 import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
@@ -224,7 +226,7 @@ async function play(
   await readers.subscribe();
   for (let part = 0; part < megabytes * 4; part++) {
     const path = `${topicPath(`bulk/${part % 20}`)}/messages`;
-    const { status, body } = await askOnce(cluster.node(1).http, "POST", path, "x".repeat(250_000));
+    const { status, body } = await askOnce(cluster.node(1).http, "POST", path, noise(250_000));
     assert.equal(status, 201, body);
   }
   const history = new History();

@@ -2,6 +2,7 @@
 
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { HttpConnection, topicPath } from "../../lib/http-client.js";
+import { noise } from "../../lib/noise.js";
 import { delay } from "../../lib/support.js";
 import type { History } from "../harness/history.js";
 import { isSuccess } from "../harness/publishers.js";
@@ -74,7 +75,7 @@ async function publishLane(
     const attempts = Array.from({ length: BATCH }, (_, at) =>
       history.invoke(name, sequence + at, BULK_TOPIC, traits),
     );
-    const pad = "x".repeat(PAYLOAD_BYTES);
+    const pad = noise(PAYLOAD_BYTES);
     const body = attempts.map(({ key }) => `${JSON.stringify({ key, pad })}\n`).join("");
     const headers = { "content-type": "application/x-ndjson" };
     const answer = await connection.ask("POST", `${topicPath(BULK_TOPIC)}/messages`, body, headers);

@@ -1,6 +1,8 @@
 /** Twenty topics of large messages that share their files, with a record of each acknowledged message. */
+
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { HttpConnection, readHistory } from "../../lib/http-client.js";
+import { noise } from "../../lib/noise.js";
 import { delay } from "../../lib/support.js";
 
 export const TOPICS = Array.from({ length: 20 }, (_, nth) => `bulk-${nth}`);
@@ -8,6 +10,8 @@ const PAYLOAD_BYTES = 100_000;
 /** A disk counts as filled after this many refusals in a row for each topic. */
 const REFUSALS = 15;
 const REFUSED_PAUSE_MS = 100;
+const SERIAL_BYTES = 10;
+const PADDING = noise(PAYLOAD_BYTES - SERIAL_BYTES);
 
 export async function ask(
   { http }: ClusterNode,
@@ -26,7 +30,7 @@ export async function ask(
 }
 
 function payloadOf(serial: number): string {
-  return `${serial} `.padEnd(PAYLOAD_BYTES, "x");
+  return `${serial} `.padEnd(SERIAL_BYTES) + PADDING;
 }
 
 export class Bulk {

@@ -2,9 +2,11 @@
  * `npm run campaign retention -- [--megabytes 600] [--age-seconds 3600]`: `audit`, kept for 30 days, shares its files with a flood of twice
  * the node's limit. It must keep every entry through a `kill -9`, and deleting the flood must give the disk space back.
  */
+
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { askOnce } from "../../lib/http-client.js";
+import { noise } from "../../lib/noise.js";
 import { Options } from "../../lib/options.js";
 import { type Server, startServer } from "../../lib/server.js";
 import { runMain, setDeadline, temporaryDirectory, waitUntil } from "../../lib/support.js";
@@ -13,7 +15,7 @@ import { History } from "../harness/history.js";
 import { readStore } from "../harness/inspect.js";
 import { publishOne } from "../harness/publishers.js";
 
-const MEGABYTE = "x".repeat(1_000_000);
+const MEGABYTE = noise(1_000_000);
 const MONTH_MS = 30 * 24 * 3_600_000;
 const PATIENCE_MS = 90_000;
 const POLL_MS = 200;

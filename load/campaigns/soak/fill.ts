@@ -2,7 +2,9 @@
  * Before the soak's clock runs, everything with a ceiling that an hour would only just reach is filled up to it: remembered
  * Idempotency-Keys, the newest messages in memory, stored messages. A figure that grows after that has no ceiling.
  */
+
 import { HttpConnection, topicPath } from "../../lib/http-client.js";
+import { letters } from "../../lib/noise.js";
 import { inParallel } from "../../lib/support.js";
 import { isSuccess } from "../harness/publishers.js";
 import { LASTING_NODE } from "./site.js";
@@ -14,7 +16,7 @@ import type { Request, Stage } from "./stage.js";
  */
 const KEYS = 150_000;
 const ASKERS = 192;
-const BATCHES = 64;
+const BATCHES = 88;
 const BATCH_MESSAGES = 64;
 const PAYLOAD_BYTES = 16 * 1024;
 
@@ -31,7 +33,7 @@ export async function fill(stage: Stage, topics: readonly string[]): Promise<voi
     if (!(await connection.ask(...request).then(isSuccess, () => false))) await stage.ask(request);
     idle.push(connection);
   };
-  const batch = `${JSON.stringify(FILLER.repeat(PAYLOAD_BYTES))}\n`.repeat(BATCH_MESSAGES);
+  const batch = Array.from({ length: BATCH_MESSAGES }, () => `"${letters(PAYLOAD_BYTES)}"\n`).join("");
   await inParallel(BATCHES, 2, (at) => publish(at, batch, "application/x-ndjson", `fill-${at}`));
   await inParallel(KEYS, ASKERS, (at) => publish(at, FILLER, "text/plain", `filling-${at}`));
   for (const connection of idle) connection.close();

@@ -1,8 +1,9 @@
 /**
  * The soak's check in bounded memory: each publisher numbers its messages in one row, every watcher sees each row whole and in
- * order, and an event id names the same message for all watchers. Pure.
+ * order, and an event id names the same message for all watchers.
  */
 
+import { letters } from "../../lib/noise.js";
 import type { Report } from "../harness/campaign.js";
 import { Numbering } from "../harness/deliveries.js";
 
@@ -13,7 +14,7 @@ const AGREED_IDS = 200_000;
 
 export function payloadOf(row: string, number: number, bytes: number): string {
   const key = `${row}:${number} `;
-  return `${key}${"x".repeat(Math.max(0, bytes - key.length))}`;
+  return `${key}${letters(Math.max(0, bytes - key.length))}`;
 }
 
 export class Rows {

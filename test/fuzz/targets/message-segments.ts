@@ -14,6 +14,7 @@ import {
   FOREVER,
   policy,
   readAll,
+  rewriteAll,
   Stream,
   show,
   topicOf,
@@ -43,8 +44,8 @@ interface Original {
   readonly readable: readonly number[];
 }
 
-/** Several sealed segments with their indexes, one that is written, a list of trims. */
-async function written(): Promise<Original> {
+/** Several sealed segments, the older ones packed, with their indexes, one that is written, a list of trims. */
+async function written(mayPack = true): Promise<Original> {
   const disk = new SimulatedDisk();
   const store = storeOn(disk);
   await store.open(EMPTY_MARK, topicOf);
@@ -61,6 +62,7 @@ async function written(): Promise<Original> {
       }),
     ]);
     mark = await store.sync();
+    if (i === 7 && mayPack) await rewriteAll(store, undefined, { mayPack });
   }
   await store.retain(
     policy({ nowMs: stream.timeMs, topic: (id) => (id === 2 ? { ageMs: 1e12, bytes: 60 } : FOREVER) }),
@@ -201,7 +203,7 @@ function repairGroups(bytes: Buffer): void {
 }
 
 async function seeds(): Promise<Buffer[]> {
-  const { files } = await originalOnce();
+  const { files } = await written(false);
   const segments = [...files]
     .filter(([path]) => path.endsWith(".seg"))
     .map(([, bytes]) => bytes.subarray(SEGMENT_HEADER_BYTES));

@@ -1,5 +1,7 @@
 /** A consumer holds its backlog and its dead letters from retention, up to the cap that sessions have. */
+
 import { afterEach, expect, it } from "vitest";
+import { noise } from "../../../load/lib/noise.js";
 import { ageMessages } from "../../support/log-time.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api, payloadsOf } from "./api.js";
@@ -39,14 +41,14 @@ it("past the cap the oldest go: the loss is counted and shown, and the rest come
   node = await startTestNode(small);
   let api = new Api(node.url);
   await api.add("jobs");
-  const payloads = Array.from({ length: 40 }, (_, at) => `${at}`.padEnd(64_000));
+  const payloads = Array.from({ length: 40 }, (_, at) => `${at} ${noise(64_000)}`);
   await api.publish("jobs/a", ...payloads);
 
   api = await restarted({ ...small, sessionBacklogBytes: 500_000 });
-  const received = payloadsOf(await api.drain("jobs")).map(Number);
+  const received = payloadsOf(await api.drain("jobs")).map(Number.parseFloat);
   const lost = payloads.length - received.length;
   expect(lost).toBeGreaterThan(0);
-  expect(received).toEqual(payloads.slice(lost).map(Number));
+  expect(received).toEqual(payloads.slice(lost).map(Number.parseFloat));
   await api.shows("jobs", { lag: 0, lost });
   expect((await api.do("GET /overview")).problems).toContainEqual(
     expect.objectContaining({ kind: "consumer_lost", severity: "critical", subject: "jobs" }),

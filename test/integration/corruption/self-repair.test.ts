@@ -5,7 +5,8 @@ import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "mqtt";
-import { expect, it, onTestFinished } from "vitest";
+import { beforeEach, expect, it, onTestFinished } from "vitest";
+import { noise } from "../../../load/lib/noise.js";
 import { freePort } from "../../../load/lib/support.js";
 import type { ServeConfig } from "../../../src/config/config.js";
 import { limits } from "../../../src/limits/limits.js";
@@ -16,8 +17,12 @@ import { run } from "../cli/in-process.js";
 import { run as runProcess } from "../cli/support.js";
 import { clientAt } from "../edge/stage.js";
 
-/** Each message fills a block, and three fill a file. */
-const PADDING = ".".repeat(20_000);
+/** Each message fills a block, and three fill a file. Noise is not packed, so a test can find a message's text on the disk. */
+const NOISE = noise(20_000);
+let padding: string;
+beforeEach(() => {
+  padding = NOISE;
+});
 const SIZES = { logSegmentBytes: 64 * 1024, messageSegmentBytes: 64 * 1024 };
 const ALL = Array.from({ length: 8 }, (_, at) => `<message ${at + 1}>`);
 const OLDEST = "groups/0/messages/000000000001.seg";
@@ -39,7 +44,7 @@ class Stage {
     if (ids.length > 1) stage.#config = { initialCluster };
     await stage.start(...ids);
     for (const [at, text] of ALL.entries()) {
-      const init = { method: "POST", body: text + PADDING, headers: { "Idempotency-Key": `k${at}` } };
+      const init = { method: "POST", body: text + padding, headers: { "Idempotency-Key": `k${at}` } };
       await eventually(() => stage.ask("1", "topics/t/messages", init));
     }
     for (const id of ids) await stage.serves(id, ALL);
@@ -85,7 +90,7 @@ class Stage {
       const page: Page = await this.ask(id, `topics/t/messages${query}`);
       seen.push(
         ...(page.gap ? ["gap"] : []),
-        ...page.messages.map(({ payload }) => payload.replace(PADDING, "")),
+        ...page.messages.map(({ payload }) => payload.replace(padding, "")),
       );
       query = page.next && `?after=${page.next}`;
     }
@@ -179,6 +184,28 @@ it("a leader repairs a flipped bit in its oldest file, gives a backup, and lets 
   for (const id of ["5", leader]) await stage.serves(id, ALL);
 });
 
+it("a member repairs a packed file, which then goes into a backup and to a new member", async () => {
+  padding = ".".repeat(20_000);
+  const stage = await Stage.filled("1", "2", "3");
+  for (const id of ["1", "2", "3"])
+    await expect.poll(() => stage.metrics(id)).toMatch(/^jangada_store_packed_bytes [1-9]/m);
+  await stage.stop("1");
+  const path = stage
+    .files("1", "messages")
+    .find((name) => name.endsWith(".seg") && readFileSync(name)[8] === 2)!;
+  const bytes = readFileSync(path);
+  bytes[bytes.length - 5]! ^= 1;
+  writeFileSync(path, bytes);
+  expect(await stage.faults("1")).toContainEqual(expect.stringContaining(path));
+  await stage.start("1");
+  await stage.serves("1", ALL);
+  await stage.reports("1");
+  expect(await stage.metrics("1")).toContain('jangada_damaged_files_replaced_total{outcome="repaired"} 1');
+  await stage.expectBackup("1", ALL);
+  await stage.add("4", { nodeId: "4", joinUrl: stage.url("1"), peerPort: await freePort() });
+  await stage.serves("4", ALL);
+});
+
 it("two damaged members repair each other, and wait for the third for what both lack", async () => {
   const stage = await Stage.filled("1", "2", "3");
   await stage.stop("1", "2", "3");
@@ -245,7 +272,7 @@ it("a kept session, a share and a consumer go on behind what was given up", asyn
   }
   expect(await stage.jangada("1", "consumer add jobs u")).toMatchObject({ code: 0 });
   const jobs = ALL.map((text) => text.replace("message", "job"));
-  for (const job of jobs) await stage.ask("1", "topics/u/messages", { method: "POST", body: job + PADDING });
+  for (const job of jobs) await stage.ask("1", "topics/u/messages", { method: "POST", body: job + padding });
   await stage.stop("1");
   await stage.flip("1", jobs[2]!);
   await stage.start("1");
@@ -258,7 +285,7 @@ it("a kept session, a share and a consumer go on behind what was given up", asyn
     const got: string[] = [];
     const client = connect(`mqtt://${stage.nodes.get("1")!.node.mqtt}`, kept(filter));
     onTestFinished(() => client.endAsync(true));
-    client.on("message", (_topic, payload) => got.push(String(payload).replace(PADDING, "")));
+    client.on("message", (_topic, payload) => got.push(String(payload).replace(padding, "")));
     await expect.poll(() => got).toEqual(left);
   }
   const { stdout } = await runProcess(["sub", "--consumer", "jobs", "--count", "7", "--url", stage.url("1")]);

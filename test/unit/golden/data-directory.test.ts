@@ -7,9 +7,16 @@ import { dirname, join } from "node:path";
 import { brotliDecompressSync } from "node:zlib";
 import { afterEach, describe, expect, test } from "vitest";
 import { lastCode } from "../../../load/campaigns/harness/node-ends.js";
-import { type HistoryRecord, HttpConnection, readHistory, topicPath } from "../../../load/lib/http-client.js";
+import {
+  type HistoryRecord,
+  HttpConnection,
+  metricOf,
+  readHistory,
+  topicPath,
+} from "../../../load/lib/http-client.js";
 import { spawnServer, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { startTestNode } from "../../support/test-node.js";
 
 interface Fixture {
   /** Brotli in base64, by path. */
@@ -87,6 +94,22 @@ describe("a data directory of an earlier release", () => {
     },
     START_TIMEOUT_MS,
   );
+
+  test("gets packed, and then has the same messages", async () => {
+    const config = { dataDir: unpacked(), retentionAgeMs: 1e13, messageSegmentBytes: 64 * 1024 };
+    const first = await startTestNode(config);
+    await fetch(`${first.url}/topics/large/messages`, { method: "POST", body: "x".repeat(70_000) });
+    const address = (port: number) => ({ host: "127.0.0.1", port });
+    await expect
+      .poll(() => metricOf(address(first.httpPort), "jangada_store_packed_bytes"))
+      .toBeGreaterThan(0);
+    await first.stop();
+    const second = await startTestNode(config);
+    const connection = new HttpConnection(address(second.httpPort));
+    expect(await contents(connection)).toEqual(acknowledged);
+    connection.close();
+    await second.stop();
+  });
 
   test(
     "of a later release is refused by its code",

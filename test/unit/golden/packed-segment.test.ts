@@ -1,0 +1,31 @@
+/** The files of a store with a packed segment, as behaviour 7 first wrote them. Another zlib may write other bytes, so they are only read. */
+import { expect, it } from "vitest";
+import { Stream } from "../contracts/message-store.stream.js";
+import { PackedStore } from "../store/packed-store.js";
+import { readGolden } from "./read-golden.js";
+
+const stream = new Stream();
+const FULL = {
+  contentType: "a/ü",
+  properties: Buffer.from([1, 1]),
+  publisher: 300,
+  qos: 2,
+  retain: true,
+  expiresAtMs: 2e12,
+} as const;
+for (let i = 0; i < 41; i += 1) stream.message(1 + (i % 3), i % 5 === 0 ? FULL : {});
+
+it.each(["with", "without"])("a packed segment of version 2 is read whole, %s its index", async (index) => {
+  const home = new PackedStore();
+  await home.disk.makeDirectory("/d/messages");
+  const files = readGolden("packed-segment-v2.txt");
+  for (const [name, bytes] of files)
+    if (index === "with" || !name.endsWith(".idx")) home.disk.replace(`/d/messages/${name}`, bytes);
+  home.mark = { segment: 2, bytes: files.get("000000000002.seg")!.length, position: 41 };
+  await (await home.start()).expectToHave(stream.all);
+  expect(home.packed()).toHaveLength(1);
+  const sinceMs = stream.all[7]!.timestampMs;
+  expect(
+    await home.store.startOfPast({ topics: { ids: [] }, through: 41, last: Infinity, sinceMs, nowMs: 0 }),
+  ).toBe(7);
+});
