@@ -1,7 +1,8 @@
 /** What the clients of an edge see. */
 import { readdirSync } from "node:fs";
 import { connect } from "mqtt";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { SegmentStore } from "../../../src/store/segment-store.js";
 import { eventually, mqttAt, startTlsNode } from "../tls/support.js";
 import {
   asLocalAdministrator,
@@ -40,6 +41,24 @@ it("begins a stream with the last messages, or those since a time, also if only 
   await post(edge, "a/1", "4");
   expect((await (await streamAt(edge, "topic=a/1&last=3")).count(3)).data).toEqual(["2", "3", "4"]);
   expect((await (await streamAt(edge, "topic=a/1&since=1h")).count(4)).data).toEqual(["1", "2", "3", "4"]);
+});
+
+it("gives a series and a range as its member does, and the member finds a time without reading", async () => {
+  const member = await started();
+  for (const payload of ["1", "2", "x"]) await post(member, "a", payload);
+  const edge = await edgeOf([member]);
+  const { id } = (await (await post(edge, "a", "4")).json()) as { id: string };
+  const searches = vi.spyOn(SegmentStore.prototype, "startOfPast");
+  onTestFinished(() => searches.mockRestore());
+  const answerAt = async (url: string, path: string) => (await fetch(`${url}/topic/${path}&topic=a`)).json();
+  for (const [path, expected] of [
+    ["series?since=1h&step=100y", { points: [{ count: 3, last: 4 }], skipped: 1 }],
+    [`series?before=${id}&step=100y`, { points: [{ count: 2, last: 2 }] }],
+    [`messages?before=${id}&limit=1`, { messages: [{ payload: "x" }], previous: expect.any(String) }],
+    ["messages?before=1h", { messages: [], previous: null }],
+  ] as const)
+    for (const { url } of [edge, member]) expect(await answerAt(url, path)).toMatchObject(expected);
+  expect(searches.mock.calls[0]?.[0].last).toBe(Number.POSITIVE_INFINITY);
 });
 
 it("a stream and a session go on at another edge when theirs has stopped", async () => {

@@ -1,4 +1,4 @@
-/** `last` and `since` on history, and the messages and retained messages of filters. */
+/** `last`, `since` and `before` on history, and the messages and retained messages of filters. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
@@ -67,6 +67,15 @@ describe.each(["/topics/p%2Fa/messages?", "/topic/messages?topic=p/a&", "/messag
       ["since=3m&limit=2", ["a2 a3", "a4"]],
       ["since=2m&last=4", ["a3 a4"]],
       ["since=4m&last=1", ["a4"]],
+      ["before=2m", ["a0 a1 a2"]],
+      ["before=2m&limit=2", ["a1 a2"]],
+      ["before=now&limit=2", ["a3 a4"]],
+      ["before=1h", [""]],
+      ["before=0", [""]],
+      ["before=2099-01-01T00:00:00Z&last=1", ["a4"]],
+      ["before=1m&last=3&limit=2", ["a1 a2", "a3"]],
+      ["since=4m&before=1m&limit=2", ["a1 a2", "a3"]],
+      ["since=2m&before=2m", [""]],
     ])("%s gives %j", async (query, expected) => {
       expect(await pages(`${route}${query}`)).toEqual(expected);
       expect(await pages(`${route}${query}`, NDJSON)).toEqual(expected);
@@ -93,6 +102,9 @@ describe.each(["/topics/p%2Fa/messages?", "/topic/messages?topic=p/a&", "/messag
       ["since=10", "?since= needs a unit, such as 10s or 10m"],
       ["since=1700000000", "looks like seconds: multiply it by 1000"],
       ["since=yesterday", "?since= is a duration with a unit, such as 30s"],
+      ["before=2030-01-31", "?before= is an event id, now, a duration"],
+      ["before=10", "?before= needs a unit"],
+      ["since=1m&before=2m", "?before= is earlier than ?since="],
       ["since=-5m", "?since= is a duration"],
       ["since=", "?since= is a duration"],
       ["since=2030-01-31T18:00:00", "a time with its zone"],
@@ -130,6 +142,47 @@ describe("the last messages", () => {
     const counts = async (last: number) =>
       (await pages(`/topics/long/messages?last=${last}`)).map((page) => page.split(" ").length);
     expect([await counts(150), await counts(1_100)]).toEqual([[150], [1_000, 100]]);
+  });
+});
+
+describe("before", () => {
+  /** The offsets of each page, by the `Link` header. `meanwhile` runs between the pages. */
+  async function backwards(path: string, meanwhile = async () => {}): Promise<number[][]> {
+    const response = await get(path);
+    const page = await jsonOf(response);
+    const link = /<([^>]*)>; rel="prev"/.exec(response.headers.get("link") ?? "")?.[1];
+    expect(page).toMatchObject({ next: null, previous: link === undefined ? null : page.messages[0]?.id });
+    await meanwhile();
+    const older = link === undefined ? [] : await backwards(path.replace(/\?.*/, link), meanwhile);
+    return [page.messages.map(({ offset }) => offset), ...older];
+  }
+
+  it.each([
+    ["back/a", "/topic/messages?topic=back/a&limit=2"],
+    ["back/b/c", "/messages?topic=back/b/+&last=2"],
+  ])("pages %s backwards through one millisecond, while more is published", async (topic, route) => {
+    for (let i = 0; i < 6; i += 1) for (const name of [topic, "other"]) await publish(name, "x");
+    const found = await backwards(`${route}&before=now`, () => publish(topic, "new"));
+    expect(found.join(" ")).toBe("4,5 2,3 0,1");
+  });
+
+  it("leaves no gap when a page ends at its bytes", async () => {
+    for (let i = 0; i < 5; i += 1) await publish("back/big", "x".repeat(1_000_000));
+    expect((await backwards("/topic/messages?topic=back/big&before=now")).join(" ")).toBe("3,4 1,2 0");
+  });
+
+  it("leaves out both ids of a range, and tells of no gap beyond its end", async () => {
+    const { broker } = host;
+    const { head } = broker;
+    for (const body of "1234") await publish("range", body);
+    const between = (after: number, before: number): string =>
+      `/messages?topic=range&after=${broker.eventId(head + after)}&before=${broker.eventId(head + before)}`;
+    expect([await pages(`${between(1, 4)}&limit=1`), await pages(between(3, 2))]).toEqual([["2", "3"], [""]]);
+    broker.store.trim(broker.topic("range")!.id, head + 4);
+    expect(await jsonOf(await get(between(1, 3)))).toMatchObject({
+      gap: { resumedAt: broker.eventId(head + 2) },
+    });
+    expect(await jsonOf(await get(between(1, 2)))).toEqual({ messages: [], next: null, previous: null });
   });
 });
 
@@ -217,6 +270,7 @@ it.each([
   ["/retained?topic=", "invalid_filter"],
   ["/messages?topic=$share/g/a", "invalid_topic"],
   ["/messages?topic=a&after=nonsense", "invalid_cursor"],
+  ["/messages?topic=a&before=1-0-else", "invalid_cursor"],
   ["/retained?topic=a&cursor=!", "invalid_request"],
   ["/retained?topic=a&limit=1001", "invalid_request"],
 ])("%s is 400 %s", async (path, code) => {

@@ -26,6 +26,16 @@ it("users take turns, so a flood does not keep another user waiting", async () =
   expect(order).toBe("aababa");
 });
 
+it("long work of one user leaves turns to the others", async () => {
+  const turns = new Turns(new ManualClock(), 3, { ofOneUser: 2 });
+  const ends: (() => void)[] = [];
+  for (const user of "aaaa")
+    void turns.run(user, response(), () => new Promise<void>((end) => ends.push(end)));
+  for (const user of "bc") expect(await turns.run(user, response(), async () => ends.length)).toBe(2);
+  ends[0]?.();
+  await expect.poll(() => ends.length).toBe(3);
+});
+
 it("no work is done for a client that has left or waited too long, and a failure frees its turn", async () => {
   const clock = new ManualClock();
   const turns = new Turns(clock, 1);

@@ -1,0 +1,81 @@
+/** `history`, `series` and `retention`, with the client's calls behind them, at a real node and at an older one. */
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { read } from "../clients/reading.js";
+import { jangada, run } from "./in-process.js";
+import { json, node, problem } from "./support.js";
+
+let broker: TestNode;
+let client: Jangada;
+beforeAll(async () => {
+  broker = await startTestNode();
+  client = new Jangada(broker.url);
+});
+afterAll(() => broker.close());
+
+const said = (line: string) => jangada(line, { JANGADA_URL: broker.url });
+const out = async (line: string) => (await said(line)).out;
+
+it("history ends before an id, over several pages", async () => {
+  const numbers = Array.from({ length: 1_200 }, (_, at) => String(at));
+  const { lastId } = await client.publishBatch("h/1", [...numbers, "late"]);
+  expect(await out(`history h/1 --before ${lastId}`)).toBe(`${numbers.join("\n")}\n`);
+  expect(await out(`history h/+ --before ${lastId} --last 2 --format %t:%p`)).toBe("h/1:1198\nh/1:1199\n");
+  expect(JSON.parse(await out("history h/1 --last 1 --json"))).toMatchObject({ id: lastId, payload: "late" });
+  expect(await read(client.history("h/1", { before: lastId, last: 700 }))).toHaveLength(700);
+  expect(await read(client.history("h/1", { before: new Date("2020-01-01") }))).toEqual([]);
+});
+
+it("series prints a table, CSV or JSON, and tells what it skipped", async () => {
+  await client.publishBatch("s/1", [{ t: 0.1 }, { t: 0.2 }, "boot"]);
+  const { out: table, notes } = await said("series s/1 --field t --step 1h --since 1d");
+  expect(table).toMatch(/^ +time +count +min +max +mean +last\n\S+:00:00.000Z +2 +0.1 +0.2 +0.15 +0.2\n/);
+  expect(notes).toContain("skipped 1 message");
+  const csv = await fetch(`${broker.url}/topic/series?topic=s/1&field=t&format=csv`);
+  expect(await out("series s/1 --field t --csv")).toBe(await csv.text());
+  expect(JSON.parse(await out("series s/1 --field t --json"))).toEqual(
+    await client.series("s/1", { field: "t" }),
+  );
+  expect((await said("series s/1 --before 1h")).notes).toContain("no messages in this range");
+});
+
+it("retention tells what a change removes, and why a topic keeps what it does", async () => {
+  await client.publishBatch("r/1", ["1", "2", "3"]);
+  expect(await out("retention set r/+ --last 1 --dry-run")).toContain(
+    "would remove 2 messages (2 bytes) of 1 topic",
+  );
+  expect(await out("retention ls --json")).toBe("");
+  await out("retention set 'r/#' --age forever --bytes 5MiB --when-full refuse");
+  expect(await out("retention set 'r/#' --age 30d --bytes 5MiB")).toContain(
+    "in place of 'r/#' --age forever --bytes 5MiB --when-full refuse\n",
+  );
+  expect(await out("retention ls")).toMatch(/30d +- +5MiB +drop .* 1 +3 .* r\/#\n/);
+  expect(await out("retention why r/1")).toBe(
+    "rule: 'r/#' --age 30d --bytes 5MiB\nage: 30d, from the rule\ndisk: shares the rule's budget of 5MiB\n",
+  );
+  expect(await out("topics show r/1")).toContain("retentionInForce.age: 30d, from the rule\n");
+  expect(await out("completion zsh -- 'jangada retention rm '")).toBe("r/#\n");
+  expect(JSON.parse(await out("retention rm 'r/#' --json"))).toMatchObject({ previous: { age: "30d" } });
+  await expect(out("retention set r/1")).rejects.toThrow("needs --age, --bytes or --last");
+});
+
+it("an older node gives an error, and no message from beyond `before`", async () => {
+  const record = { id: "9-0-abcd", topic: "a", offset: 0, timestamp: 1, payload: "too new" };
+  const { url } = await node((request, response) =>
+    request.url.includes("/messages")
+      ? json(response, 200, { messages: [record], next: null })
+      : problem(response, 404, "not_found", "no such route"),
+  );
+  const old = new Jangada(url);
+  for (const call of [
+    () => old.history("a", { before: "1h" }).next(),
+    () => old.series("a"),
+    () => old.retention.list(),
+  ])
+    await expect(call()).rejects.toMatchObject({ code: "unsupported" });
+  for (const line of ["history a --before 1h", "series a", "retention ls"]) {
+    const { code, stdout, stderr } = await run([...line.split(" "), "--url", url]);
+    expect([code, String(stdout), stderr]).toEqual([1, "", expect.stringContaining("upgrade")]);
+  }
+});

@@ -1,0 +1,58 @@
+/** How the readers of the past yield to live traffic. */
+import { IncomingMessage, ServerResponse } from "node:http";
+import { Socket } from "node:net";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { expect, it } from "vitest";
+import { PastReads } from "../../../src/protocols/http/past/past-reads.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+/** The pages that each user gets in a second. A reader asks again at once, and each of its pages takes `pageMs`. */
+async function pagesOf(perSecond: number, readers: readonly (readonly [user: string, pageMs: number])[]) {
+  const clock = new ManualClock();
+  const broker = { head: 0 };
+  const reads = new PastReads(broker, clock, 1);
+  const read = (user: string, pageMs: number): Promise<void> =>
+    reads.run(
+      user,
+      new ServerResponse(new IncomingMessage(new Socket())),
+      () => new Promise((resolve) => clock.after(pageMs, resolve)),
+    );
+  const pass = async (ms: number): Promise<void> => {
+    for (let passed = 0; passed < ms; passed += 1) {
+      broker.head += perSecond / 1_000;
+      clock.advance(1);
+      await nextTurn();
+      await nextTurn();
+    }
+  };
+  await Promise.all([read("", 1), pass(100)]);
+  const pages: Record<string, number> = {};
+  const keepReading = async (user: string, pageMs: number): Promise<never> => {
+    for (;;) {
+      await read(user, pageMs);
+      pages[user] = (pages[user] ?? 0) + 1;
+    }
+  };
+  for (const reader of readers) void keepReading(...reader);
+  await pass(1_000);
+  return pages;
+}
+
+const TEN = Array(10).fill(["a", 10]);
+
+it("no reader waits at a quiet node", async () => {
+  expect(await pagesOf(20, TEN)).toEqual({ a: 1_000 });
+});
+
+it("all readers together get a quarter of a busy node's time, and more of one that is less busy", async () => {
+  expect(await pagesOf(2_000, TEN)).toEqual({ a: 25 });
+  expect(await pagesOf(500, TEN)).toEqual({ a: 40 });
+});
+
+it("a user with one reader gets as much as a user with ten", async () => {
+  expect(await pagesOf(2_000, [...TEN, ["b", 10]])).toEqual({ a: 13, b: 12 });
+});
+
+it("a page that hangs does not stop the others", async () => {
+  expect(await pagesOf(2_000, [["hangs", 60_000], ...TEN])).toEqual({ a: 15 });
+});
