@@ -83,6 +83,11 @@ const CHAPTERS: readonly Chapter[] = [
     sections: ["History", "The tree of topics", "Finding a client"],
     begins: "with one node",
   },
+  {
+    page: "docs/history.md",
+    sections: ["A chart in one request", "A range of messages", "Paging backwards"],
+    begins: "with one node",
+  },
   { page: "docs/mqtt.md", sections: ["MQTT reference"], begins: "with one node" },
   { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
   {
