@@ -10,9 +10,10 @@ const endingIn = (words: string): RegExp => new RegExp(`(?:^|[._"])(?:${words})(
 const STAMP = endingIn("id|ts|at|time|timestamp|seq|last_?seen|elapsed|uptime(?:sec)?");
 /** The quality of a radio link jitters, also while the device has nothing new to say. */
 const RADIO = endingIn("link_?quality|lqi|rssi|snr");
+const FIRMWARE = /^update\.(?:state|\w+_version)$/;
 const SUPPLY = endingIn("battery(?:_low|_level)?|voltage");
 /** Zigbee2MQTT sorts its fields by name, which puts these behind `current` and `humidity`. */
-const MAIN = endingIn("temperature|temp|power|state|contact|occupancy|value");
+const MAIN = endingIn("temperature|(?<!color_)temp|power|state|contact|occupancy|value");
 
 /** The paths that have more than one value in these payloads. */
 export function changingPaths(payloads: readonly Fields[]): Set<string> {
@@ -28,7 +29,7 @@ export function changingPaths(payloads: readonly Fields[]): Set<string> {
 }
 
 function rankOf(path: string, changes: boolean): number {
-  if (STAMP.test(path)) return 7;
+  if (STAMP.test(path) || FIRMWARE.test(path)) return 7;
   if (RADIO.test(path)) return changes ? 5 : 6;
   if (SUPPLY.test(path)) return changes ? 2 : 6;
   return (changes ? 0 : 3) + (MAIN.test(path) ? 0 : 1);

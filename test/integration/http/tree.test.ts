@@ -69,6 +69,62 @@ it("lists a branch by pages, with counts, and joins levels that have one child",
   ]);
 });
 
+it("leaves discovery topics folded under any prefix, and gives their room to the values", async () => {
+  const eight = (name: string): string[] =>
+    Array.from({ length: 8 }, (_, at) => name.replace("N", String(at)));
+  const discovery = [
+    "ha/light/N/config",
+    "homeassistant/sensor/N/config",
+    "homeassistant/sensor/N/state",
+    "tasmota/discovery/N/sensors",
+  ];
+  const host = await hostWith(...discovery.flatMap(eight), "z/config", "z/lamp");
+  expect(await lines(host, "unfold=16")).toEqual([
+    "ha/light (8)",
+    "homeassistant/sensor (16)",
+    "tasmota/discovery (8)",
+    "z (2)",
+    "  config",
+    "  lamp",
+  ]);
+  expect(await lines(host, "unfold=16&open=ha/light")).toContain("  7/config");
+});
+
+it.each(["", "&retain=true"])(
+  "previews the fields that change first, and keeps their order (%s)",
+  async (options) => {
+    const host = await openHost();
+    const send = (co2: number, voc: number): Promise<void> =>
+      publish(host, "air", JSON.stringify({ battery: 97, note: "😀".repeat(200), z: { co2, voc } }), options);
+    const fields = async (): Promise<unknown[]> =>
+      (await tree(host)).rows[0].value.fields?.map(Object.values);
+    const [note, battery] = [
+      ["note", `"${"😀".repeat(39)}…`, false],
+      ["battery", "97", false],
+    ];
+    for (const co2 of [400, 410, 410]) await send(co2, 1);
+    expect(await fields()).toEqual([["z.co2", "410", true], note, ["z.voc", "1", false], battery]);
+    await send(410, 2);
+    expect(await fields()).toEqual([["z.co2", "410", true], ["z.voc", "2", true], note, battery]);
+    for (const other of [
+      '{"a":',
+      "{}",
+      "[1]",
+      `{"a":"${"x".repeat(5_000)}"}`,
+      `{"${"k".repeat(2_000)}":[${"1,".repeat(900)}1]}`,
+    ]) {
+      await publish(host, "air", other, options);
+      expect(await fields()).toBeUndefined();
+    }
+  },
+);
+
+it("names the format of a raster image", async () => {
+  const host = await openHost();
+  await publish(host, "camera", Buffer.from("ffd8ffe0", "hex"));
+  expect((await tree(host)).rows[0].value).toMatchObject({ image: "jpeg", hex: "ffd8ffe0" });
+});
+
 it("keeps empty levels apart", async () => {
   const host = await hostWith("/a", "/b", "a", "a/", "a//b");
   expect(await lines(host, "unfold=10")).toEqual([" (2)", "  a", "  b", "a (2)", "   (1)", "    b"]);

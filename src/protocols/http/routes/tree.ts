@@ -37,7 +37,9 @@ const treeQuery = {
     .min(0)
     .max(UNFOLD_MAX)
     .default(0)
-    .describe("Unfolds branches at the top whole, as long as they have at most so many topics together."),
+    .describe(
+      "Unfolds branches at the top whole, as long as they have at most so many topics together. Branches of discovery topics stay folded.",
+    ),
   offset: z.int().min(0).max(OFFSET_MAX).default(0).describe("The number of the first row."),
   around: z.string().optional().describe("In place of `offset`: the page has this name in its middle."),
   limit: z.int().min(1).max(ROWS_MAX).default(limits.listLimitDefault),

@@ -1,15 +1,18 @@
 /** The last value of a topic, as a short preview: its newest kept message, or else its retained one. */
 import { isUtf8 } from "node:buffer";
 import * as z from "zod";
+import { RASTER_FORMATS, rasterOf } from "../../../../common/raster.js";
 import type { Broker, TopicView } from "../../../broker.js";
 import { JangadaError } from "../../../errors.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { ReadPage } from "../../../store/message-store.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { asBuffer, eventId, timestamp } from "../message/envelope.js";
+import { PreviewFields, previewFieldsSchema } from "./preview-fields.js";
 
 const TEXT_BYTES_MAX = 160;
 const HEX_BYTES_MAX = 16;
-/** The rows of many open dashboards, in about a megabyte. */
+/** The rows of many open dashboards, in a few megabytes. */
 const KEPT_MAX = 2_000;
 const CONTROL = /[^\P{Cc}\t\n\r]/u;
 
@@ -24,6 +27,8 @@ export const previewSchema = z
       .describe(`The payload's first ${TEXT_BYTES_MAX} bytes at most, if they are text.`),
     hex: z.string().optional().describe(`Otherwise its first ${HEX_BYTES_MAX} bytes at most.`),
     truncated: z.boolean(),
+    fields: previewFieldsSchema.optional(),
+    image: z.enum(RASTER_FORMATS).optional().describe("The format of a raster image, also of one in base64."),
   })
   .meta({ id: "Preview" });
 
@@ -37,12 +42,25 @@ export interface LastValue {
 
 export const NO_VALUE: LastValue = { retained: false, value: null };
 
-type Reads = Pick<Broker, "topic" | "retained" | "history" | "eventId" | "nowMs">;
+type Reads = Pick<Broker, "topic" | "retained" | "history" | "startOfPast" | "eventId" | "nowMs">;
+
+const only = (name: string): FilterSet => new FilterSet([{ filter: name, qos: 0 }]);
+
+async function messagesOf(read: () => Promise<ReadPage>): Promise<readonly StoredMessage[]> {
+  try {
+    return (await read()).messages;
+  } catch (error) {
+    // A node that is paused by a full disk reads no history. Its operator needs the tree then, to find what to delete.
+    if (error instanceof JangadaError && error.code === "not_ready") return [];
+    throw error;
+  }
+}
 
 export class LastValues {
   readonly #broker: Reads;
   /** By position, so that a quiet topic's message is not read from the disk again each second. */
   readonly #kept = new Map<number, { readonly preview: Preview; readonly expiresAtMs: number }>();
+  readonly #fields = new PreviewFields((...wanted) => messagesOf(() => this.#readEarlier(...wanted)));
 
   constructor(broker: Reads) {
     this.#broker = broker;
@@ -51,10 +69,10 @@ export class LastValues {
   async of(name: string): Promise<LastValue> {
     const topic = this.#broker.topic(name);
     if (topic === undefined) return NO_VALUE;
-    const [retained] = this.#broker.retained(new FilterSet([{ filter: name, qos: 0 }]));
+    const [retained] = this.#broker.retained(only(name));
     const newest = retained?.position === topic.newestPosition ? null : await this.#newest(topic);
     if (retained === undefined) return { retained: false, value: newest };
-    return { retained: true, value: newest ?? this.#previewOf(retained) };
+    return { retained: true, value: newest ?? (await this.#previewOf(topic, retained)) };
   }
 
   /** `null` when it was trimmed or has expired. */
@@ -64,26 +82,29 @@ export class LastValues {
     const kept = this.#kept.get(newestPosition);
     if (kept !== undefined)
       return kept.expiresAtMs === 0 || kept.expiresAtMs > this.#broker.nowMs() ? kept.preview : null;
-    const message = await this.#read(topic);
+    const [message] = await messagesOf(() =>
+      this.#broker.history(topic, newestPosition - 1, 1, newestPosition),
+    );
     if (message === undefined) return null;
-    const preview = this.#previewOf(message);
+    const preview = await this.#previewOf(topic, message);
     if (this.#kept.size >= KEPT_MAX) this.#kept.clear();
     this.#kept.set(newestPosition, { preview, expiresAtMs: message.expiresAtMs });
     return preview;
   }
 
-  async #read(topic: TopicView): Promise<StoredMessage | undefined> {
-    try {
-      return (await this.#broker.history(topic, topic.newestPosition - 1, 1, topic.newestPosition))
-        .messages[0];
-    } catch (error) {
-      // A node that is paused by a full disk reads no history. Its operator needs the tree then, to find what to delete.
-      if (error instanceof JangadaError && error.code === "not_ready") return undefined;
-      throw error;
-    }
+  async #readEarlier(topic: TopicView, position: number, last: number): Promise<ReadPage> {
+    const through = position - 1;
+    const after = await this.#broker.startOfPast(only(topic.name), { last, sinceMs: 0, through });
+    return this.#broker.history(topic, after, last, through);
   }
 
-  #previewOf(message: StoredMessage): Preview {
+  async #previewOf(topic: TopicView, message: StoredMessage): Promise<Preview> {
+    const fields = await this.#fields.of(topic, message);
+    const image = rasterOf(message.payload)?.format;
+    return { ...this.#startOf(message), ...(fields.length > 0 && { fields }), ...(image && { image }) };
+  }
+
+  #startOf(message: StoredMessage): Preview {
     const payload = asBuffer(message.payload);
     const bytes = payload.length;
     const about = { id: this.#broker.eventId(message.position), timestamp: message.timestampMs, bytes };

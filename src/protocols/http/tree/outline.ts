@@ -116,6 +116,20 @@ interface Place {
 
 const sizeOf = ({ beneath }: Entry): number => beneath.end - beneath.start;
 
+/** How devices describe themselves to Home Assistant, under any prefix, and how Tasmota does. */
+const DISCOVERY_TOPIC = /\/config$|^tasmota\/discovery\//;
+const DISCOVERY = { topicsMin: 8, share: 0.9 } as const;
+
+/** A house has several such topics for each device, and they would push its values off the screen. */
+function isDiscovery({ topics }: Selection, entry: Entry): boolean {
+  const { length } = topics
+    .slice(entry.beneath.start, entry.beneath.end)
+    .filter(({ name }) => DISCOVERY_TOPIC.test(name));
+  // Some devices publish their states under Home Assistant's prefix too.
+  const isUsualPrefix = `${entry.name}/`.startsWith("homeassistant/");
+  return length >= DISCOVERY.topicsMin && (isUsualPrefix || length >= DISCOVERY.share * sizeOf(entry));
+}
+
 /** The tree beneath `prefix`, which is empty or ends with a slash. */
 export async function outlineOf(
   selection: Selection,
@@ -134,7 +148,7 @@ export async function outlineOf(
     const size = sizeOf(child);
     // The node's own topics are seldom what a reader came for.
     const isOffered = folding.unfold > 0 && !(prefix === "" && child.name.startsWith("$"));
-    const isWhole = isOffered && size <= room;
+    const isWhole = isOffered && size <= room && !isDiscovery(selection, child);
     // A folded branch takes its room too, or folding one would unfold another.
     if (isWhole) room -= size;
     const stem = `${child.name}/`;
