@@ -86,11 +86,3 @@ export function numericFieldsOf(text: string): ReadonlyMap<string, string> {
   const fields = fieldsOf(text) ?? [[WHOLE, text.trim()] as const];
   return new Map([...fields].filter(([, value]) => numberOf(value) !== null));
 }
-
-/** The field to chart unless the user chooses: a measurement says more than a state or a time stamp. */
-export function firstChoice(fields: ReadonlyMap<string, string>): string | undefined {
-  const isMeasurement = ([path, value]: readonly [string, string]): boolean =>
-    /\d/.test(value) && !/(?:^|[._])(?:id|ts|time|timestamp|seq|last_seen)$/i.test(path);
-  const all = [...fields];
-  return (all.find(isMeasurement) ?? all[0])?.[0];
-}

@@ -1,6 +1,6 @@
 /** The operator routes of the node that serves this page, which `@jangada/client` does not cover. */
 
-import { Jangada, JangadaError, type Topic } from "@jangada/client";
+import { Jangada, JangadaError } from "@jangada/client";
 import type * as Api from "./answers.js";
 import type { MqttPlace } from "./command-lines.js";
 
@@ -9,12 +9,11 @@ export const HOME = new URL(".", document.baseURI);
 export const jangada = new Jangada(HOME);
 
 /** Per second. */
-export type TopicRates = Api.Topic["rates"];
 export type Rates = Api.Client["rates"];
 export type Lagging = Pick<Api.Client, "lag" | "lagTrend"> & Partial<Pick<Api.Client, "lagExact">>;
 export type Client = Pick<Api.Client, "id" | "user" | "edge" | "address" | "rates"> & Lagging;
 export type ConnectedClient = Api.Client;
-export type RatedTopic = Topic & { readonly rates: TopicRates };
+export type RatedTopic = Later<Api.Topic, "retentionInForce">;
 export type Session = Api.Session;
 
 /** A balancer may pick a node of an older release, which leaves these fields out. */
@@ -36,10 +35,14 @@ export const ROWS_MAX = 1_000;
 /** Above a node's own deadlines: 10 s for a request, 14 s for a leadership transfer. */
 const SILENCE_MS_MAX = 15_000;
 
-export async function ask(method: string, path: string, body?: object): Promise<Response> {
+export async function ask(
+  method: string,
+  path: string,
+  body?: object,
+  signal: AbortSignal = AbortSignal.timeout(SILENCE_MS_MAX),
+): Promise<Response> {
   const json =
     body === undefined ? {} : { headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
-  const signal = AbortSignal.timeout(SILENCE_MS_MAX);
   const answer = await fetch(new URL(path, HOME), { method, signal, ...json }).catch((cause: unknown) => {
     throw new JangadaError("unreachable", "the node does not answer", { cause });
   });
@@ -54,8 +57,8 @@ export async function ask(method: string, path: string, body?: object): Promise<
   );
 }
 
-export async function read<Answer>(path: string): Promise<Answer> {
-  return (await ask("GET", path)).json();
+export async function read<Answer>(path: string, signal?: AbortSignal): Promise<Answer> {
+  return (await ask("GET", path, undefined, signal)).json();
 }
 
 async function firstRows<Row, List extends string>(

@@ -1,6 +1,6 @@
-/** A table with one line a row. Long names shrink first; then the table scrolls sideways. */
-import type { ComponentChildren, VNode } from "preact";
-import { useRef } from "preact/hooks";
+/** A table with one line a row. Long names shrink first; if that is not enough, each row becomes a card. */
+import type { ComponentChildren, RefObject, VNode } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { hashOf, type View } from "./route.js";
 
 export interface Column<Row> {
@@ -38,8 +38,27 @@ export function columnsFor<Row>(mayAct: boolean, columns: readonly Column<Row>[]
   return columns.filter(({ name }) => mayAct || name !== "Actions");
 }
 
+/** No media query can tell, because a table's width depends on its rows. The widest that it has been counts, so that it does not flip with each figure. */
+function useIsTooNarrow(frame: RefObject<HTMLElement | null>): boolean {
+  const [isTooNarrow, setIsTooNarrow] = useState(false);
+  const needed = useRef(0);
+  const measure = (): void => {
+    const { scrollWidth = 0, clientWidth = 0 } = frame.current ?? {};
+    if (scrollWidth > clientWidth) needed.current = Math.max(needed.current, scrollWidth);
+    setIsTooNarrow(clientWidth < needed.current);
+  };
+  useLayoutEffect(measure);
+  useLayoutEffect(() => {
+    addEventListener("resize", measure);
+    return () => removeEventListener("resize", measure);
+  }, []);
+  return isTooNarrow;
+}
+
 export function Grid<Row>({ caption, columns, rows, keyOf, empty, sorting }: GridProps<Row>): VNode {
   const body = useRef<HTMLTableSectionElement>(null);
+  const frame = useRef<HTMLDivElement>(null);
+  const isStacked = useIsTooNarrow(frame);
   const shown = useRef(rows);
   // A row that moves in the document loses its focus and its open dialog.
   if (!body.current?.querySelector("dialog[open]")) {
@@ -52,8 +71,7 @@ export function Grid<Row>({ caption, columns, rows, keyOf, empty, sorting }: Gri
       <p class="caption" aria-hidden="true">
         {caption}
       </p>
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the arrow keys scroll only an element with the focus */}
-      <div class="grid" tabIndex={0}>
+      <div ref={frame} class={isStacked ? "grid stacked" : "grid"}>
         <table aria-label={caption}>
           <thead>
             <tr>

@@ -1,5 +1,8 @@
 /** What is open is kept in the URL's fragment, so that it survives a reload and can be shared. Pure. */
 
+import { pinsIn } from "./pins.js";
+import { isRange, type Range } from "./ranges.js";
+
 export const VIEWS = ["topics", "clients", "work", "cluster", "access"] as const;
 export type View = (typeof VIEWS)[number];
 
@@ -24,6 +27,11 @@ export interface Route {
   readonly topic: string;
   /** The start of the stream: "" for live, `retained` for live after the retained messages, `earliest`, or an event id. */
   readonly from: string;
+  /** The field that the topic's chart shows. */
+  readonly field: string;
+  readonly range: Range | undefined;
+  /** The charts of the first screen. */
+  readonly pins: readonly string[];
   /** The id of the client that is open. */
   readonly client: string;
   /** The name of the consumer, webhook or bridge that is open. */
@@ -45,6 +53,9 @@ export function routeOf(hash: string): Route {
     // The former view of messages followed all topics unless it was given one.
     topic: text("topic") || (path === "messages" ? "#" : ""),
     from: text("from"),
+    field: text("field"),
+    range: given.getAll("range").find(isRange),
+    pins: pinsIn(given.getAll("pin")),
     client: text("client"),
     consumer: text("consumer"),
     search: text("search"),
@@ -53,7 +64,7 @@ export function routeOf(hash: string): Route {
   };
 }
 
-const FIELDS = ["topic", "from", "client", "consumer", "search", "part", "sort"] as const;
+const FIELDS = ["topic", "from", "field", "range", "client", "consumer", "search", "part", "sort"] as const;
 
 /** The address of a view, for links. `hashOf(route.view, { ...route, topic })` changes one field. */
 export function hashOf(view: View | FormerView, open: Partial<Omit<Route, "view">> = {}): string {
@@ -62,5 +73,6 @@ export function hashOf(view: View | FormerView, open: Partial<Omit<Route, "view"
     const value = open[field];
     if (value !== undefined && value !== "") query.set(field, value);
   }
+  for (const pin of open.pins ?? []) query.append("pin", pin);
   return `#/${isFormer(view) ? FORMER_VIEWS[view] : view}${query.size === 0 ? "" : `?${query}`}`;
 }

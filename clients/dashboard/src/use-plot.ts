@@ -27,7 +27,7 @@ export function usePlot<Kind>(
     const element = place.current;
     if (element === null) return;
     const options = optionsOf(element, kind);
-    const size = () => ({ width: element.clientWidth, height: options.height });
+    const size = () => ({ width: element.clientWidth, height: element.clientHeight || options.height });
     const hooks = { setCursor: [({ cursor }: UPlot) => setPointedAt(cursor.idx ?? -1)] };
     const made = new uPlot({ ...options, ...size(), legend: { show: false }, hooks }, data, element);
     const fit = new ResizeObserver(() => made.setSize(size()));

@@ -26,9 +26,12 @@ export async function untilVisible(signal: AbortSignal): Promise<void> {
 
 /**
  * Asks `everyMs` after the last answer, and at once when a hidden tab comes back into sight. `load` has to stay the
- * same from one rendering to the next.
+ * same from one rendering to the next. Its signal aborts once the answer is no longer wanted.
  */
-export function usePolled<Answer>(load: () => Promise<Answer>, everyMs = 2_000): Polled<Answer> {
+export function usePolled<Answer>(
+  load: (left: AbortSignal) => Promise<Answer>,
+  everyMs = 2_000,
+): Polled<Answer> {
   const [answer, setAnswer] = useState<Answer | null>(null);
   const [failure, setFailure] = useState<string | null>(null);
   const [asked, setAsked] = useState(0);
@@ -39,7 +42,7 @@ export function usePolled<Answer>(load: () => Promise<Answer>, everyMs = 2_000):
       await untilVisible(over.signal);
       if (over.signal.aborted) return;
       try {
-        const now = await load();
+        const now = await load(over.signal);
         if (over.signal.aborted) return;
         setAnswer(() => now);
         setFailure(null);

@@ -9,6 +9,6 @@ export interface ViewProps {
 
 /** Adds no step to the browser's history, so that Back does not undo a search letter by letter. */
 export function replaceHash(hash: string): void {
-  history.replaceState(null, "", hash);
+  history.replaceState(history.state, "", hash);
   dispatchEvent(new HashChangeEvent("hashchange"));
 }

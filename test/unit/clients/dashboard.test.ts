@@ -27,7 +27,15 @@ describe("an address", () => {
   });
 
   it.each(["room/1", "a b&c=d", "#", "sensors/+/é"])("brings back the name %j", (name) => {
-    const open = { topic: name, from: "7-0-x", client: name, consumer: name, search: name };
+    const open = {
+      topic: name,
+      from: "7-0-x",
+      client: name,
+      consumer: name,
+      search: name,
+      field: name,
+      pins: [`a${name}`],
+    };
     expect(routeOf(hashOf("topics", open))).toEqual({ view: "topics", ...open });
   });
 });

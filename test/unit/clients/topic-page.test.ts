@@ -4,15 +4,9 @@ import { describe, expect, it } from "vitest";
 import { differenceOf, stepOf } from "../../../clients/dashboard/src/topic/diff.js";
 import { Feed } from "../../../clients/dashboard/src/topic/feed.js";
 import { overlaps, topicWithin } from "../../../clients/dashboard/src/topic/filters.js";
-import {
-  olderPage,
-  positionOf,
-  type ReadPage,
-  type Stored,
-} from "../../../clients/dashboard/src/topic/pages.js";
-import { Series } from "../../../clients/dashboard/src/topic/series.js";
+import { positionOf, type ReadPage, type Stored } from "../../../clients/dashboard/src/topic/pages.js";
 import { lineOf } from "../../../clients/dashboard/src/topic/stored.js";
-import { fieldsOf, firstChoice, numberOf, numericFieldsOf, WHOLE } from "../../../common/fields.js";
+import { fieldsOf, numberOf, numericFieldsOf, WHOLE } from "../../../common/fields.js";
 
 describe("the fields of a payload", () => {
   it("have paths, and every digit as published", () => {
@@ -59,10 +53,9 @@ describe("the fields of a payload", () => {
     expect(numberOf(text)).toBe(number);
   });
 
-  it("offer their numbers to the chart, a measurement first", () => {
+  it("offer their numbers to the chart", () => {
     const fields = numericFieldsOf('{"ts":1700000000,"state":"ON","name":"a","env":{"temp":"21.5"}}');
     expect([...fields.keys()]).toEqual(["ts", "state", "env.temp"]);
-    expect(firstChoice(fields)).toBe("env.temp");
     expect([...numericFieldsOf("21.5\n")]).toEqual([[WHOLE, "21.5"]]);
     expect(numericFieldsOf("hello").size).toBe(0);
   });
@@ -164,11 +157,18 @@ class History {
     }
   }
 
-  get newestId(): string {
-    return this.messages.at(-1)!.id;
-  }
-
-  readonly read: ReadPage = async (_, { after, last, limit = last }) => {
+  readonly read: ReadPage = async (_, { after, before, last, limit = last }) => {
+    const position = `${this.head}-0-abcd`;
+    if (before !== undefined) {
+      const older = this.messages.filter(({ id }) => positionOf(id) < positionOf(String(before)));
+      const messages = older.slice(-Math.min(Number(limit), this.pageMax));
+      return {
+        messages,
+        next: null,
+        previous: messages.length < older.length ? messages[0]!.id : null,
+        position,
+      };
+    }
     const matching =
       last === undefined
         ? this.messages.filter(({ id }) => positionOf(id) > positionOf(String(after ?? 0)))
@@ -176,7 +176,7 @@ class History {
     const messages = matching.slice(0, Math.min(Number(limit), this.pageMax));
     this.sent += messages.length;
     const next = messages.length < matching.length ? messages.at(-1)!.id : null;
-    return { messages, next, position: `${this.head}-0-abcd` };
+    return { messages, next, position };
   };
 }
 
@@ -193,13 +193,10 @@ describe("the list of messages", () => {
       fc.asyncProperty(bursts, async (runs) => {
         const history = new History();
         for (const [count, others] of runs) history.publish(count, others);
-        let offsets: number[] = [];
-        for (let before: string | null = history.newestId; before !== null; ) {
-          const page = await olderPage(history.read, before, 50);
-          offsets = [...page.messages.map(({ offset }) => offset), ...offsets];
-          before = page.before;
-        }
-        expect(offsets).toEqual(upTo(history.messages.length - 1));
+        const feed = new Feed(history.read, "");
+        await feed.look();
+        while (feed.state.hasOlder) await feed.older();
+        expect(offsetsOf(feed)).toEqual(upTo(history.messages.length));
       }),
       { numRuns: 50 },
     );
@@ -253,21 +250,4 @@ describe("the list of messages", () => {
     await feed.newer();
     expect(offsetsOf(feed)).toEqual(upTo(1_050, 50));
   });
-});
-
-it("a chart reads all pages of its time, and breaks its line where it passes over a flood", async () => {
-  const history = new History();
-  history.publish(2_500);
-  const series = new Series(history.read, WHOLE, "24h");
-  expect(await series.look(history.newestId, 4)).toMatchObject({ values: upTo(2_500), cutAt: null });
-  history.publish(300);
-  expect((await series.look(history.newestId, 4)).values).toEqual(upTo(2_800));
-  history.publish(5_000);
-  expect((await series.look(history.newestId, 4)).values).toEqual([
-    ...upTo(3_000),
-    null,
-    ...upTo(7_800, 7_600),
-  ]);
-  const large = await new Series(history.read, WHOLE, "24h").look(history.newestId, 1024 * 1024);
-  expect(large).toMatchObject({ values: upTo(7_800, 7_792), cutAt: 8 });
 });

@@ -5,8 +5,12 @@ import { ageOf, LAG, rateColumn, USER } from "../columns.js";
 import type { Column } from "../grid.js";
 import { Name } from "../name.js";
 import { hashOf, type Route } from "../route.js";
+import { cut } from "../topic/message.js";
 import { type ClientEvent, type FoundClient, writeName } from "./api.js";
 import { EDGES, isRefusal, StateMark } from "./parts.js";
+
+/** The client's page has them all. */
+const FILTERS_CHARACTERS_MAX = 80;
 
 /** Where the cause, read as words, would not be plain. */
 const CAUSES: Readonly<Record<string, string>> = {
@@ -38,11 +42,14 @@ function Details({ event, subscriptions }: FoundClient): VNode | null {
   const filters = subscriptions.join(", ");
   if (event === null && filters === "") return null;
   return event === null ? (
-    <span class="client-details" title={filters}>
-      <bdi>{filters}</bdi>
+    <span class="client-details wrapping" title={filters}>
+      <bdi>{cut(filters, FILTERS_CHARACTERS_MAX)}</bdi>
     </span>
   ) : (
-    <span class={isRefusal(event) ? "client-details failure" : "client-details"} title={event.reason}>
+    <span
+      class={isRefusal(event) ? "client-details wrapping failure" : "client-details wrapping"}
+      title={event.reason}
+    >
       {inShort(event)}
     </span>
   );

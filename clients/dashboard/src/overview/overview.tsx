@@ -1,4 +1,4 @@
-/** The Cluster tab: problems first, then figures and members, this node's charts, and the busiest clients and topics. */
+/** The Cluster tab: problems first, then figures, members and retention rules, this node's charts, and the busiest clients and topics. */
 import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.js";
 import { Fact, Members } from "../cluster.js";
@@ -9,6 +9,7 @@ import { hashOf } from "../route.js";
 import type { Polled } from "../use-polled.js";
 import { NodeFigures } from "./node-figures.js";
 import { Problems } from "./problems.js";
+import { RetentionRules } from "./retention-rules.js";
 import type { ClientOfNode, Report } from "./use-report.js";
 
 /** The full lists are one link away. */
@@ -37,6 +38,7 @@ export function ClusterView({ report: { answer, failure }, mayAct }: ClusterView
       )}
       {answer !== null && <Traffic report={answer} />}
       <Members nodes={[...(answer?.nodes ?? []), ...(answer?.edges ?? [])]} mayAct={mayAct} />
+      {answer?.retention !== undefined && <RetentionRules rules={answer.retention} />}
       {answer !== null && <NodeFigures report={answer} />}
       {answer !== null && <Rankings {...answer} />}
     </div>

@@ -1,8 +1,7 @@
 /** What can be done to a topic: clear its retained message, set its retention, delete it. */
-import type { Retention, Topic } from "@jangada/client";
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
-import { jangada } from "../api.js";
+import { formatNumber } from "../../../../common/format.js";
+import { jangada, type RatedTopic } from "../api.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import type { Values } from "../form.js";
@@ -13,13 +12,8 @@ const MIB = 1024 * 1024;
 
 export const counted = (count: number): string => `${formatNumber(count)} message${count === 1 ? "" : "s"}`;
 
-export function retentionOf({ ageMs, bytes }: Retention): string {
-  const limits = [ageMs && formatSpan(ageMs), bytes && formatBytes(bytes)].filter(Boolean);
-  return limits.length === 0 ? "default retention" : `retention ${limits.join(", ")}`;
-}
-
 interface ActionsProps {
-  readonly info: Topic;
+  readonly info: RatedTopic;
   readonly mayClear: boolean;
   readonly mayManage: boolean;
   readonly onDone: () => void;
@@ -53,8 +47,8 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
         <>
           <FormButton label="Retention" title={`Retention of ${name}`} action="Save" onSubmit={keep}>
             <p class="hint">
-              Messages are removed when they exceed this age or this total size. An empty field restores the
-              node's default. The retained message always stays.
+              Messages are removed when they exceed this age or this total size. An empty field leaves it to
+              the topic's rule, or else to the node's default. The retained message always stays.
             </p>
             <div class="pairs">
               <Amount label="Hours" name="hours" value={retention.ageMs} unit={HOUR_MS} />

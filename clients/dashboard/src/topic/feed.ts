@@ -3,7 +3,6 @@ import {
   countWithin,
   meanWeightOf,
   newestPage,
-  olderPage,
   type Page,
   positionOf,
   type ReadPage,
@@ -97,8 +96,8 @@ export class Feed {
 
   async older(): Promise<void> {
     if (this.#before === null) return;
-    const page = await olderPage(this.#read, this.#before, this.#count(PAGE_MESSAGES));
-    this.#before = page.before;
+    const page = await this.#read("messages", { before: this.#before, limit: this.#count(PAGE_MESSAGES) });
+    this.#before = page.previous ?? null;
     this.#append(linesOf(page));
   }
 

@@ -6,6 +6,7 @@ import { Name } from "../name.js";
 import type { PayloadForm } from "../payload.js";
 import { hashOf, type Route } from "../route.js";
 import { messageOf, usePolled } from "../use-polled.js";
+import { briefsOf } from "./briefs.js";
 import { Changes } from "./changes.js";
 import { Feed, type FeedState, type Line } from "./feed.js";
 import { Moment, Payload } from "./message.js";
@@ -54,6 +55,7 @@ interface HistoryProps {
 }
 
 export function History({ followed: { state, turnPage }, form, route }: HistoryProps): VNode {
+  const briefs = useMemo(() => briefsOf(state?.lines.map(({ message }) => message) ?? []), [state?.lines]);
   if (state === null) return <p class="hint">…</p>;
   const { lines, hasNewer, hasOlder, hasMoreRetained, isFlooded } = state;
   // A message is compared with the one before it of the same topic, if the list has that.
@@ -72,6 +74,7 @@ export function History({ followed: { state, turnPage }, form, route }: HistoryP
           <Row
             key={`${line.message.id} ${line.isRetained}`}
             line={line}
+            brief={form === "formatted" ? briefs.get(line.message) : undefined}
             before={byPlace.get(`${line.message.offset - 1} ${line.message.topic}`)}
             form={form}
             href={search === undefined ? undefined : hashOf("topics", { topic: line.message.topic, search })}
@@ -114,6 +117,8 @@ function PageButton({
 
 interface RowProps {
   readonly line: Line;
+  /** In place of the payload's beginning. */
+  readonly brief: string | undefined;
   readonly before: Stored | undefined;
   readonly form: PayloadForm;
   readonly href: string | undefined;
@@ -124,7 +129,7 @@ const MISSING = {
   trimmed: "The messages before this one are no longer kept.",
 } as const;
 
-function Row({ line, before, form, href }: RowProps): VNode {
+function Row({ line, brief, before, form, href }: RowProps): VNode {
   const [isOpen, setIsOpen] = useState(false);
   // The list renders each second, and may have a thousand rows.
   return useMemo(() => {
@@ -137,7 +142,7 @@ function Row({ line, before, form, href }: RowProps): VNode {
             <Moment at={message.timestamp} />
           </button>
           {href !== undefined && <Name text={message.topic} href={href} />}
-          <pre class="brief">{lineOf(bytes, form)}</pre>
+          <pre class="brief">{brief ?? lineOf(bytes, form)}</pre>
           <span class="marks">
             {(message.retain === true || isRetained) && (
               <span class="badge">{clearsRetained(message) ? "retained message cleared" : "retained"}</span>
@@ -154,7 +159,7 @@ function Row({ line, before, form, href }: RowProps): VNode {
         {missing !== undefined && <li class="missing">{MISSING[missing]}</li>}
       </>
     );
-  }, [line, before, form, href, isOpen]);
+  }, [line, brief, before, form, href, isOpen]);
 }
 
 interface StartProps {
@@ -171,8 +176,9 @@ export function Start({ route, topic, onAgain }: StartProps): VNode {
   const go = (event: Event): void => {
     event.preventDefault();
     const from = asked.from.trim();
+    const field = asked.topic === topic ? route.field : "";
     if (asked.topic === topic && from === route.from) onAgain();
-    else location.hash = hashOf("topics", { ...route, topic: asked.topic, from });
+    else location.hash = hashOf("topics", { ...route, topic: asked.topic, from, field });
   };
   return (
     <form onSubmit={go} class="row start">

@@ -1,4 +1,4 @@
-/** Reads pages of stored messages: the newest, those after a place, and those before one. It has no I/O of its own. */
+/** Pages of stored messages, their sizes, and the newest one. It has no I/O of its own. */
 import type { MessageRecord } from "../../../js/src/message.js";
 
 export type Stored = MessageRecord;
@@ -8,6 +8,8 @@ export interface Page {
   readonly messages: readonly Stored[];
   /** Where the next page begins; `null` on the last one. */
   readonly next: string | null;
+  /** In the answer to `before`: where the older page ends; `null` on the oldest one. */
+  readonly previous?: string | null;
   readonly gap?: object;
   /** The event id up to which the node has looked. */
   readonly position: string;
@@ -21,7 +23,6 @@ export type ReadPage = (
 
 /** An event id begins with its position. Other clients must not rely on that, but the node serves this one itself. */
 export const positionOf = (id: string): number => Number.parseInt(id, 10);
-const idAt = (position: number, sample: string): string => sample.replace(/^\d+/, String(position));
 
 /** About the bytes that a message takes in an answer. */
 export const weightOf = ({ payload, payloadBase64 }: Stored): number =>
@@ -43,37 +44,4 @@ export async function newestPage(read: ReadPage, count: number): Promise<Page & 
     if (page.next === null || asked === 1) return { ...page, asked };
     asked = Math.max(1, Math.floor(page.messages.length / 2));
   }
-}
-
-/** Each step is a request. A click on "Older" goes on from where the search has stopped. */
-const SEARCH_STEPS_MAX = 40;
-
-/**
- * Up to `count` messages before the event id `before`, oldest first. History is only read forwards, and `last` moves
- * with each publish, so this reads ranges of positions: a wider one after a sparse one, a narrower one if it overflows.
- * `before` of the result is where to go on, or `null` at the oldest message.
- */
-export async function olderPage(
-  read: ReadPage,
-  before: string,
-  count: number,
-): Promise<{ readonly messages: readonly Stored[]; readonly before: string | null }> {
-  let found: readonly Stored[] = [];
-  let through = positionOf(before) - 1;
-  let span = count;
-  for (let step = 0; step < SEARCH_STEPS_MAX && through > 0 && found.length < count; step += 1) {
-    const after = Math.max(0, through - span);
-    const page = await read("messages", { after: idAt(after, before), limit: count });
-    if (page.next !== null && positionOf(page.next) < through) {
-      span = Math.ceil((through - after) / 3);
-      continue;
-    }
-    const inRange = page.messages.filter(({ id }) => positionOf(id) <= through);
-    found = [...inRange, ...found];
-    through = after;
-    span = Math.ceil(span * Math.min(4, Math.max(1, count / (2 * inRange.length))));
-  }
-  const messages = found.slice(-count);
-  if (found.length > count) return { messages, before: messages[0]?.id ?? null };
-  return { messages, before: through > 0 ? idAt(through + 1, before) : null };
 }

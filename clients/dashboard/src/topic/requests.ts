@@ -1,22 +1,26 @@
 /** The requests of the topic's page. They take turns, so that a tab needs one connection, and only for a moment. */
-import { JangadaError, type Topic } from "@jangada/client";
-import { ask, read } from "../api.js";
+import { JangadaError } from "@jangada/client";
+import { ask, type RatedTopic } from "../api.js";
 import { lookAtLogin } from "../use-login.js";
 import { newestPage, type ReadPage, type Stored } from "./pages.js";
 
 export const LOOK_EVERY_MS = 1_000;
 
-let turn: Promise<unknown> = Promise.resolve();
-
-export function inTurn<Result>(task: () => Promise<Result>): Promise<Result> {
-  const result = turn.then(task);
-  turn = result.catch((error: unknown) => {
-    if (error instanceof JangadaError && (error.status === 401 || error.status === 403)) lookAtLogin();
-  });
-  return result;
+/** Returns a function that runs its tasks one after another. */
+export function turns(): <Result>(task: () => Promise<Result>) => Promise<Result> {
+  let turn: Promise<unknown> = Promise.resolve();
+  return (task) => {
+    const result = turn.then(task);
+    turn = result.catch((error: unknown) => {
+      if (error instanceof JangadaError && (error.status === 401 || error.status === 403)) lookAtLogin();
+    });
+    return result;
+  };
 }
 
-function queryOf(values: Readonly<Record<string, string | number>>): string {
+export const inTurn = turns();
+
+export function queryOf(values: Readonly<Record<string, string | number>>): string {
   return Object.entries(values)
     .map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
     .join("&");
@@ -32,13 +36,15 @@ export function pagesOf(topic: string): ReadPage {
 
 export interface Sight {
   /** `undefined` while the topic does not exist. */
-  readonly info: Topic | undefined;
+  readonly info: RatedTopic | undefined;
   /** The newest message, or the retained one if no other is left. */
   readonly current: Stored | undefined;
   readonly previous: Stored | undefined;
   readonly retained: Stored | undefined;
   /** How often the topic was deleted while the page was open. */
   readonly deletions: number;
+  /** The node's time, to the second. */
+  readonly nowMs: number;
 }
 
 /** A message can expire while the topic's figures stay the same. */
@@ -47,13 +53,14 @@ const LOOKS_BETWEEN_READS = 10;
 /** Returns a function that looks at a topic. For a quiet one, that is one small request. */
 export function watcherOf(name: string): () => Promise<Sight> {
   const pages = pagesOf(name);
-  const stampOf = (info?: Topic): string => `${info?.createdAt} ${info?.newestId} ${info?.messages}`;
+  const stampOf = (info?: RatedTopic): string => `${info?.createdAt} ${info?.newestId} ${info?.messages}`;
   let sight: Sight = {
     info: undefined,
     current: undefined,
     previous: undefined,
     retained: undefined,
     deletions: 0,
+    nowMs: 0,
   };
   let looks = 0;
   // The same object for the same message saves formatting and comparing it again.
@@ -62,10 +69,13 @@ export function watcherOf(name: string): () => Promise<Sight> {
   return async () => {
     // The topic's own route would put a 404 into the console each second while the topic does not exist.
     const query = queryOf({ prefix: name, limit: 1, consistency: "local" });
-    const info = (await read<{ topics: Topic[] }>(`topics?${query}`)).topics.find((one) => one.name === name);
+    const answer = await ask("GET", `topics?${query}`);
+    const nowMs = Date.parse(answer.headers.get("date") ?? "") || Date.now();
+    const { topics }: { topics: RatedTopic[] } = await answer.json();
+    const info = topics.find((one) => one.name === name);
     looks += 1;
     if (stampOf(info) === stampOf(sight.info) && (info === undefined || looks % LOOKS_BETWEEN_READS !== 0)) {
-      sight = { ...sight, info };
+      sight = { ...sight, info, nowMs };
       return sight;
     }
     const [newest, previous] = (await newestPage(pages, 2)).messages.toReversed();
@@ -76,6 +86,7 @@ export function watcherOf(name: string): () => Promise<Sight> {
     const wasDeleted = sight.info !== undefined && sight.info.createdAt !== info?.createdAt;
     sight = {
       info,
+      nowMs,
       current: known(newest ?? retained),
       previous: known(previous),
       retained: known(retained),

@@ -1,26 +1,26 @@
 /** The page of a topic: its value, what changed, a chart and its history. For a filter: the messages that match. */
-import type { Topic } from "@jangada/client";
 import { type ComponentChildren, Fragment, type VNode } from "preact";
 import { useCallback, useRef, useState } from "preact/hooks";
 import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
-import { HOME, node } from "../api.js";
+import { HOME, node, type RatedTopic } from "../api.js";
 import { followLines, type MqttPlace } from "../command-lines.js";
 import { Commands } from "../commands.js";
 import type { PayloadForm } from "../payload.js";
 import { Prose } from "../prose.js";
+import { RetentionLine } from "../retention.js";
 import { mayManage } from "../rights.js";
 import { hashOf } from "../route.js";
 import { usePolled } from "../use-polled.js";
 import type { ViewProps } from "../view.js";
-import { Actions, counted, retentionOf } from "./actions.js";
+import { Actions, counted } from "./actions.js";
 import { Changes } from "./changes.js";
-import { Chart } from "./chart.js";
 import { isFilter, overlaps, topicWithin } from "./filters.js";
 import { History, receivedOf, Start, useFeed } from "./history.js";
 import { FormChoice, Moment, Payload } from "./message.js";
 import { Publish } from "./publish.js";
 import { inTurn, LOOK_EVERY_MS, type Sight, watcherOf } from "./requests.js";
 import { clearsRetained } from "./stored.js";
+import { TopicChart } from "./topic-chart.js";
 
 export interface TopicPageProps extends ViewProps {
   /** A topic or filter; that of the route unless it is given. */
@@ -187,10 +187,10 @@ function Matching({ topic, route, form, setForm }: Shown): VNode {
   );
 }
 
-function figuresOf({ messages, bytes, nextOffset, retention, rates }: Topic): string {
-  const rate = rates !== undefined && rates.messagesIn >= 0.05 && `${formatNumber(rates.messagesIn)}/s`;
+function figuresOf({ messages, bytes, nextOffset, rates }: RatedTopic): string {
+  const rate = rates.messagesIn >= 0.05 && `${formatNumber(rates.messagesIn)}/s`;
   const all = nextOffset > messages && `${formatNumber(nextOffset)} published`;
-  const parts = [rate, `${counted(messages)} kept (${formatBytes(bytes)})`, all, retentionOf(retention)];
+  const parts = [rate, `${counted(messages)} kept (${formatBytes(bytes)})`, all];
   return parts.map((part) => (part === false ? "" : ` · ${part}`)).join("");
 }
 
@@ -225,9 +225,12 @@ function SinglePage(shown: Shown): VNode {
         <State hasAnswer={sight !== null} failure={failure} halt={isPaused ? "paused" : null}>
           {info && figuresOf(info)}
         </State>
+        {info?.retentionInForce && <RetentionLine {...info.retentionInForce} />}
+        {sight && info && (
+          <TopicChart key={sight.deletions} route={route} identity={identity} info={info} sight={sight} />
+        )}
         {sight && <Value sight={sight} form={form} setForm={setForm} mayWrite={writable !== undefined} />}
       </section>
-      {sight && info && <Chart key={sight.deletions} info={info} sight={sight} />}
       <Publish
         topic={writable}
         current={sight?.current?.payload}
@@ -246,7 +249,13 @@ function SinglePage(shown: Shown): VNode {
 }
 
 /** It reads only when the topic's newest message changes, so it stands still while the page is paused. */
-function OwnHistory({ shown, info }: { readonly shown: Shown; readonly info: Topic | undefined }): VNode {
+function OwnHistory({
+  shown,
+  info,
+}: {
+  readonly shown: Shown;
+  readonly info: RatedTopic | undefined;
+}): VNode {
   const { topic, route, form } = shown;
   const messageBytes = info === undefined ? 0 : info.bytes / Math.max(1, info.messages);
   const followed = useFeed({

@@ -1,4 +1,4 @@
-/** What stands beside the tree while no topic is open, and in its place on a node without topics. */
+/** What stands beside the tree while no topic is open and there is no chart, and in its place on a node without topics. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { HOME, node } from "../api.js";
@@ -31,9 +31,9 @@ export function FirstSteps({ identity, isEmpty }: FirstStepsProps): VNode {
       <p>
         {isEmpty
           ? `${empty} A topic appears here as soon as a message is published to it.`
-          : "Click a topic to see its value, its history and a chart. Click a branch to see the messages beneath it."}
+          : "Click a topic to see its value, its history and a chart, which you can pin to this screen. Click a branch to see the messages beneath it."}
       </p>
-      {topic !== undefined && <PublishCommands topic={topic} user={identity.user} />}
+      {isEmpty && topic !== undefined && <PublishCommands topic={topic} user={identity.user} />}
       <p class="first-links">
         {topic !== undefined && <a href={hashOf("topics", { topic })}>Publish from this page</a>}
         {mayFollow(identity) && <a href={hashOf("topics", { topic: "#" })}>Follow all messages</a>}

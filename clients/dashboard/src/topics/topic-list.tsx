@@ -6,10 +6,11 @@ import { jangada, node, type RatedTopic, ROWS_MAX } from "../api.js";
 import { rateColumn, TOPIC } from "../columns.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { type Column, Grid } from "../grid.js";
+import { Name } from "../name.js";
 import { useRunAction } from "../notice.js";
+import { limitsOf } from "../retention.js";
 import { mayManage } from "../rights.js";
 import { hashOf } from "../route.js";
-import { retentionOf } from "../topic/actions.js";
 import { usePolled } from "../use-polled.js";
 import type { ViewProps } from "../view.js";
 import { DeleteByPrefix } from "./delete-by-prefix.js";
@@ -22,7 +23,8 @@ const COLUMNS: readonly Column<RatedTopic>[] = [
   { name: "Messages", sort: "messages", isNumber: true, cell: ({ messages }) => formatNumber(messages) },
   { name: "Size", sort: "bytes", isNumber: true, cell: ({ bytes }) => formatBytes(bytes) },
   { name: "Published", isNumber: true, cell: ({ nextOffset }) => formatNumber(nextOffset) },
-  { name: "Kept", cell: ({ retention }) => retentionOf(retention).replace(/ ?retention ?/, "") },
+  { name: "Kept", cell: ({ retentionInForce }) => retentionInForce && limitsOf(retentionInForce) },
+  { name: "Rule", cell: ({ retentionInForce }) => <Name text={retentionInForce?.rule?.filter ?? "-"} /> },
 ];
 
 export function TopicList({ route, identity }: ViewProps): VNode {

@@ -1,6 +1,7 @@
-/** The Topics tab: the live tree beside the page of the open topic, or a list that sorts by rate and size. */
+/** The Topics tab: the live tree beside the pinned charts or the page of the open topic, or a list that sorts by rate and size. */
 import type { VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
+import { Board } from "../board/board.js";
 import { mayManage } from "../rights.js";
 import { hashOf, type Route } from "../route.js";
 import { TopicPage } from "../topic/topic-page.js";
@@ -8,7 +9,7 @@ import { replaceHash, type ViewProps } from "../view.js";
 import { FirstSteps } from "./first-steps.js";
 import { Toolbar } from "./toolbar.js";
 import { TopicList } from "./topic-list.js";
-import { Tree } from "./tree.js";
+import { isSideBySide, Tree } from "./tree.js";
 import { topicCount } from "./tree-row.js";
 import { useOutline } from "./use-outline.js";
 import type { TreePage } from "./use-tree.js";
@@ -59,7 +60,9 @@ function Explorer({ route, identity }: ViewProps): VNode {
       </section>
       <div class="topic-pane">
         {topic === "" ? (
-          page !== null && <FirstSteps identity={identity} isEmpty={isEmpty} />
+          <Board route={route} identity={identity} rows={page !== null && isSideBySide() ? page.rows : []}>
+            {page && <FirstSteps identity={identity} isEmpty={isEmpty} />}
+          </Board>
         ) : (
           <>
             <a ref={back} class="back-to-tree" href={addressOf("")}>

@@ -2,6 +2,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.js";
+import { nameOfRaster } from "../../../../common/raster.js";
 import type { Preview, TreeRow } from "./use-tree.js";
 import { ROW_PX } from "./viewport.js";
 
@@ -23,10 +24,42 @@ function ageOf(ms: number): string {
 export const topicCount = (count: number): string =>
   `${formatNumber(count)} ${count === 1 ? "topic" : "topics"}`;
 
-function textOf({ text, hex = "", bytes, truncated }: Preview): string {
+function textOf({ text, hex = "", bytes, truncated, image }: Preview): string {
   if (bytes === 0) return "empty message";
+  if (image !== undefined) return `${nameOfRaster(image)}, ${formatBytes(bytes)}`;
   const more = truncated ? "…" : "";
   return text === undefined ? `${formatBytes(bytes)}: ${hex.replace(/..(?!$)/g, "$& ")}${more}` : text + more;
+}
+
+/** The last key of a path is enough, unless another field has it too. */
+function shortPath(path: string, all: readonly string[]): string {
+  const endOf = (whole: string): string => /\.([^."]+)$/.exec(whole)?.[1] ?? whole;
+  return all.some((other) => other !== path && endOf(other) === endOf(path)) ? path : endOf(path);
+}
+
+function Value(preview: Preview): VNode {
+  const { fields, text, image, bytes } = preview;
+  if (fields === undefined) {
+    return (
+      <bdi dir="ltr" class={text && !image ? "tree-value" : "tree-value faint"} title={formatBytes(bytes)}>
+        {textOf(preview)}
+      </bdi>
+    );
+  }
+  const paths = fields.map(({ path }) => path);
+  return (
+    <span
+      class="tree-value tree-fields"
+      title={fields.map(({ path, value }) => `${path}: ${value}`).join("\n")}
+    >
+      {fields.map(({ path, value, changes }) => (
+        <span key={path}>
+          <bdi>{shortPath(path, paths)}</bdi>{" "}
+          <bdi class={changes ? "changing" : undefined}>{value.replace(/^"(?!")(.*?)"?$/s, "$1")}</bdi>{" "}
+        </span>
+      ))}
+    </span>
+  );
 }
 
 /** Marks the words of the search in a name. */
@@ -88,15 +121,7 @@ export function Row({
         <bdi dir="ltr">{label === "" ? EMPTY_LEVEL : marked(label, search)}</bdi>
       </span>
       {topics > 0 && <span class="tree-count">{topicCount(topics)}</span>}
-      {value !== null && (
-        <bdi
-          dir="ltr"
-          class={value.text ? "tree-value" : "tree-value faint"}
-          title={formatBytes(value.bytes)}
-        >
-          {textOf(value)}
-        </bdi>
-      )}
+      {value !== null && <Value {...value} />}
       {value === null && row.isTopic && <span class="tree-value faint">no message</span>}
       {row.retained && (
         <span class="tree-retained" role="img" aria-label="retained" title="Has a retained message">

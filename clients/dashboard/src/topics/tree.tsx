@@ -16,7 +16,7 @@ interface TreeProps {
 }
 
 /** As in topics.css. On a narrower screen the topic's page takes the place of the tree. */
-const isSideBySide = (): boolean => matchMedia("(min-width: 56rem)").matches;
+export const isSideBySide = (): boolean => matchMedia("(min-width: 56rem)").matches;
 
 function choose({ outline, onOpen }: TreeProps, row: TreeRow): void {
   if (row.topics > 0 && !(row.isTopic && row.open)) outline.setOpen(row, !row.open);

@@ -39,9 +39,8 @@ const COLUMNS: readonly Column<Consumer>[] = [
       lastError === null ? (
         "-"
       ) : (
-        <div class="last-error">
-          <small>{ago(lastError.at)}</small>
-          {lastError.message !== HIDDEN && <bdi title={lastError.message}>{lastError.message}</bdi>}
+        <div class="last-error wrapping">
+          <small>{ago(lastError.at)}</small> {lastError.message !== HIDDEN && <bdi>{lastError.message}</bdi>}
         </div>
       ),
   },

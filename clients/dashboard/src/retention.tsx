@@ -1,0 +1,38 @@
+/** A retention in words: its limits, and where they were set. */
+import type { VNode } from "preact";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
+import type { RetentionInForce } from "./answers.js";
+import { hashOf } from "./route.js";
+
+export function keptFor({ ageMs, last }: Pick<RetentionInForce, "ageMs" | "last">): string {
+  const limits = [ageMs !== null && formatSpan(ageMs), last !== null && `the last ${formatNumber(last)}`];
+  return limits.filter(Boolean).join(", ") || "forever";
+}
+
+/** With the topic's own limit of bytes. */
+export function limitsOf(retention: RetentionInForce): string {
+  return keptFor(retention) + (retention.bytes === null ? "" : `, ${formatBytes(retention.bytes)}`);
+}
+
+export function RetentionLine(retention: RetentionInForce): VNode {
+  const { ageFrom, bytes, rule, nodeBytes, refusing } = retention;
+  const named = rule && (
+    <>
+      the rule{" "}
+      <a href={hashOf("topics", { search: rule.filter })}>
+        <bdi>{rule.filter}</bdi>
+      </a>
+    </>
+  );
+  const source = { topic: "the topic's own setting", rule: named, node: "the node's default" }[ageFrom];
+  const budget = rule?.bytes ?? null;
+  return (
+    <p class="hint retention">
+      Retention: <strong>{limitsOf(retention)}</strong> by {source}
+      {bytes !== null && ageFrom !== "topic" && " and the topic's own size"}, within the{" "}
+      {formatBytes(budget ?? nodeBytes)} of{" "}
+      {budget === null ? "the node" : ageFrom === "rule" ? "that rule" : named}.
+      {refusing && <span class="failure"> That budget is full, so new messages are refused.</span>}
+    </p>
+  );
+}

@@ -1,0 +1,41 @@
+/** The line of a JSON object in a list of messages: its fields, with those that change first. Pure. */
+import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
+import { fieldsOf } from "../../../../common/fields.js";
+import type { Stored } from "./pages.js";
+
+const PAYLOAD_CHARACTERS_MAX = 2_048;
+const LINE_CHARACTERS = 240;
+
+/** The list is renewed each second, with mostly the same messages. */
+const parsed = new WeakMap<Stored, Fields>();
+
+function fieldsIn(message: Stored): Fields {
+  const { payload = "" } = message;
+  const text = payload.length <= PAYLOAD_CHARACTERS_MAX && /^\s*\{/.test(payload) ? payload : "";
+  const fields = parsed.get(message) ?? fieldsOf(text, 2 * PAYLOAD_CHARACTERS_MAX) ?? new Map();
+  parsed.set(message, fields);
+  return fields;
+}
+
+/** For the messages that have several fields. Those of one topic have them in the same order. */
+export function briefsOf(messages: readonly Stored[]): ReadonlyMap<Stored, string> {
+  const byTopic = new Map<string, Stored[]>(messages.map(({ topic }) => [topic, []]));
+  for (const message of messages) if (fieldsIn(message).size > 1) byTopic.get(message.topic)?.push(message);
+  const briefs = new Map<Stored, string>();
+  for (const ofTopic of byTopic.values()) {
+    const payloads = ofTopic.map(fieldsIn);
+    const paths = byInterest(
+      new Set(payloads.flatMap((fields) => [...fields.keys()])),
+      changingPaths(payloads),
+    );
+    const places = new Map(paths.map((path, at) => [path, at]));
+    for (const message of ofTopic) {
+      const line = [...fieldsIn(message)]
+        .sort(([one], [other]) => (places.get(one) ?? 0) - (places.get(other) ?? 0))
+        .map((field) => field.join(": "))
+        .join(", ");
+      briefs.set(message, line.length > LINE_CHARACTERS ? `${line.slice(0, LINE_CHARACTERS)}…` : line);
+    }
+  }
+  return briefs;
+}
