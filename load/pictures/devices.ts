@@ -1,63 +1,98 @@
-/** The topics of a house and what is published on them. Pure. */
+/** The topics of a house with Zigbee2MQTT, Home Assistant and Tasmota, and what is published on them. Pure. */
 
 export type Reading = readonly [topic: string, payload: string | object];
 
-/** Its chart is in the README's picture. */
-export const METER = "home/energy/meter";
+export const METER = "tele/meter/SENSOR";
+export const CAMERA = "frigate/porch/snapshot";
+export const zigbee = (device: string): string => `zigbee2mqtt/${device}`;
 
-const ROOMS = ["bathroom", "bedroom", "hall", "kitchen", "living-room", "nursery", "office"];
+const HOUR_MS = 3_600_000;
+const ROOMS = ["Bathroom", "Bedroom", "Garden", "Hall", "Kitchen", "Living room", "Nursery", "Office"];
+/** Five for each of a room's three devices, which makes 120 discovery topics. */
+const ENTITIES = {
+  climate: ["battery", "humidity", "linkquality", "temperature", "voltage"],
+  door: ["battery", "battery_low", "contact", "linkquality", "voltage"],
+  lamp: ["brightness", "color_temp", "linkquality", "power_on_behavior", "state"],
+};
 
 const rounded = (value: number, digits = 1): number => Number(value.toFixed(digits));
 
-function roomStates(room: string, at: number): readonly Reading[] {
-  const isOn = at % 3 !== 1;
-  return [
-    [`home/${room}/lamp`, isOn ? { state: "ON", brightness: 110 + 20 * at } : { state: "OFF" }],
-    [`home/${room}/blind`, String(100 - 25 * (at % 4))],
-    [`home/${room}/window`, at === 3 ? "open" : "closed"],
-    [`home/${room}/motion`, String(at % 4 === 3)],
-    [`home/${room}/heating`, { mode: "auto", target: 19 + (at % 3), valve: 12 * at }],
-  ];
+function discoveryOf(room: string, at: number): readonly Reading[] {
+  return Object.entries(ENTITIES).flatMap(([kind, entities], place) => {
+    const [name, address] = [`${room} ${kind}`, `0x00158d0007e3a1${at}${place}`];
+    return entities.map(
+      (entity): Reading => [
+        `homeassistant/sensor/${address}/${entity}/config`,
+        {
+          availability: [{ topic: zigbee("bridge/state"), value_template: "{{ value_json.state }}" }],
+          device: { identifiers: [`zigbee2mqtt_${address}`], name },
+          state_topic: zigbee(name),
+          unique_id: `${address}_${entity}_zigbee2mqtt`,
+          value_template: `{{ value_json.${entity} }}`,
+        },
+      ],
+    );
+  });
 }
 
 /** Published once, and retained. */
 export const STATES: readonly Reading[] = [
-  ...ROOMS.flatMap(roomStates),
-  ["home/energy/battery", { charge: 78, state: "charging" }],
-  ["home/energy/tariff", "0.27"],
-  ["home/garage/door", "closed"],
-  ["home/garage/wallbox", { plugged: true, current: 0 }],
-  ["home/garden/soil", { moisture: 41, battery: 88 }],
-  ["home/garden/sprinkler", "OFF"],
-  ["home/garden/lamp", { state: "OFF" }],
-  ["home/front-door/lock", "locked"],
-  ["home/front-door/alarm", "disarmed"],
-  ["people/ana", "home"],
-  ["people/rui", "away"],
-  ["weather/now", { temperature: 14.2, wind: 18, sky: "cloudy" }],
-  ["weather/sunset", "18:42"],
-  ["zigbee2mqtt/bridge/state", { state: "online" }],
+  ...ROOMS.flatMap(discoveryOf),
+  ["homeassistant/status", "online"],
+  ["tele/meter/LWT", "Online"],
+  [zigbee("bridge/state"), { state: "online" }],
 ];
 
-/** The climate of one room after another. */
-export function climateAt(step: number, random: () => number): Reading {
-  const at = step % ROOMS.length;
-  const temperature = rounded(19.5 + 0.4 * at + Math.sin(step / 40) + 0.1 * random());
+/** From -1 at two in the night to 1 at two in the afternoon. */
+const daylightAt = (hours: number): number => Math.sin(((hours - 8) * Math.PI) / 12);
+const weatherAt = (hours: number): number => Math.sin(hours / 41) + 0.5 * Math.sin(hours / 17);
+
+function roomAt(room: string, at: number, hours: number, random: () => number): readonly Reading[] {
+  const [mean, swing] = room === "Garden" ? [9, 3.5] : [19.5 + 0.3 * at, 0.8];
+  const warmth = daylightAt(hours) + weatherAt(hours + 9 * at);
+  const [battery, voltage] = [100 - 4 * at, 3_025 - 10 * at];
+  const linkquality = 90 + Math.round(40 * random());
+  const climate = {
+    battery,
+    humidity: rounded(52 + at - 3 * warmth + random()),
+    linkquality,
+    temperature: rounded(mean + swing * warmth + 0.2 * random()),
+    voltage,
+  };
+  const lamp = {
+    brightness: 110 + 20 * at,
+    color_mode: "color_temp",
+    color_temp: 370,
+    linkquality,
+    power_on_behavior: "previous",
+    state: (hours + 2 * at) % 24 > 18 ? "ON" : "OFF",
+    update: { installed_version: 587_814_449, latest_version: 587_814_449, state: "idle" },
+  };
+  const door = (contact: boolean): Reading => [
+    zigbee(`${room} door`),
+    { battery, battery_low: false, contact, linkquality, voltage },
+  ];
   return [
-    `home/${ROOMS[at]}/climate`,
-    { temperature, humidity: 44 + at + Math.round(random()), battery: 97 - 5 * at },
+    [zigbee(`${room} climate`), climate],
+    ...(random() < 0.3 ? [[zigbee(`${room} lamp`), lamp] as const] : []),
+    ...(random() < 0.03 ? [door(false), door(true)] : []),
   ];
 }
 
-/** `share` runs from 0 to 1 over the history: a kettle comes and goes, and then a heat pump starts. */
-export function energyAt(share: number, random: () => number): readonly Reading[] {
-  const rise = (from: number, width: number): number => 1 / (1 + Math.exp((from - share) / width));
-  const kettle = 1_750 * (rise(0.2, 0.006) - rise(0.38, 0.006));
-  const heatPump = (950 + 140 * Math.sin(share * 30)) * rise(0.6, 0.025);
-  const power = Math.round(310 + kettle + heatPump + 60 * random());
-  const voltage = rounded(231.5 - power / 900 + 0.4 * random());
+/** What the devices report at one time. */
+export function readingsAt(atMs: number, random: () => number): readonly Reading[] {
+  const hours = atMs / HOUR_MS;
+  const cooking = [7, 19].includes(Math.floor(hours % 24)) ? 1_700 * random() : 0;
+  const power = Math.round(620 - 190 * weatherAt(hours) + 120 * daylightAt(hours) + cooking + 90 * random());
+  const energy = {
+    Today: rounded(0.7 * (hours % 24), 2),
+    Power: power,
+    Voltage: 232 - Math.round(power / 700),
+  };
+  const solar = Math.max(0, daylightAt(hours + 1) - 0.2) * (2_000 + 800 * weatherAt(hours) + 300 * random());
   return [
-    [METER, { power, voltage, today: rounded(7.42 + share / 50, 2) }],
-    ["home/energy/solar", String(Math.round(1_420 + 200 * Math.sin(share * 9) + 30 * random()))],
+    ...ROOMS.flatMap((room, at) => roomAt(room, at, hours, random)),
+    [METER, { Time: new Date(atMs).toISOString().slice(0, 19), ENERGY: energy }],
+    ["solar/power", String(Math.round(solar))],
   ];
 }

@@ -4,15 +4,18 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import mqtt from "mqtt";
+import type { Page } from "playwright-core";
 import { type Account, Administrator, basic } from "../lib/accounts.js";
 import type { Pulled } from "../lib/consumer-api.js";
 import { type Server, startServer } from "../lib/server.js";
 import { delay, seededRandom } from "../lib/support.js";
-import { climateAt, energyAt, METER, type Reading, STATES } from "./devices.js";
+import { CAMERA, readingsAt, zigbee } from "./devices.js";
+import { publish, writePast } from "./past.js";
 
 /** What the pictures open. */
 export interface Names {
   readonly sensor: string;
+  readonly field: string;
   readonly lamp: string;
   readonly client: string;
   readonly refused: string;
@@ -21,8 +24,9 @@ export interface Names {
 }
 
 export const HOUSE: Names = {
-  sensor: METER,
-  lamp: "home/kitchen/lamp",
+  sensor: zigbee("Garden climate"),
+  field: "temperature",
+  lamp: zigbee("Kitchen lamp"),
   client: "zigbee2mqtt",
   refused: "garden-pump",
   consumer: "mailer",
@@ -34,6 +38,7 @@ const long = (start: string): string =>
 
 export const LONG: Names = {
   sensor: `${long("factory")}/${long("meter")}`,
+  field: long("field"),
   lamp: long("lamp"),
   client: long("gateway"),
   refused: long("pump"),
@@ -42,6 +47,8 @@ export const LONG: Names = {
 };
 
 const STEP_MS = 400;
+/** Each device reports about once in so many steps. */
+const STEPS_A_ROUND = 10;
 
 export class House {
   readonly url: string;
@@ -63,7 +70,9 @@ export class House {
     this.#admin = admin;
   }
 
-  static async start(directory: string): Promise<House> {
+  /** With the readings of so many days; with 0, the node is empty. */
+  static async start(directory: string, days: number): Promise<House> {
+    if (days > 0) await writePast(join(directory, "house"), days);
     const node = await startServer({ dataDir: join(directory, "house") });
     const cloud = await startServer({ dataDir: join(directory, "cloud") });
     return new House(node, cloud, await Administrator.first(node.http));
@@ -73,40 +82,46 @@ export class House {
     return this.#admin.account;
   }
 
-  /** Resolves after `seconds` of history. The devices go on publishing until `close`. */
-  async fill(seconds: number): Promise<void> {
+  async logIn(page: Page): Promise<void> {
+    await page.goto(this.url);
+    await page.getByLabel("User").fill(this.account.name);
+    await page.getByLabel("Password").fill(this.account.password);
+    await page.keyboard.press("Enter");
+    await page.getByRole("navigation", { name: "Views" }).waitFor();
+  }
+
+  /** The devices go on publishing until `close`. */
+  async fill(snapshot: Buffer): Promise<void> {
     const devices = await this.#addUser("devices");
     await this.#addWork(HOUSE);
     await once(this.#endpoint.listen(0, "127.0.0.1"), "listening");
     const to = `http://127.0.0.1:${(this.#endpoint.address() as AddressInfo).port}/hook`;
-    await this.#ask("PUT", "/consumers/doorbell", { filters: ["home/front-door/#"], to });
-    await this.#ask("POST", "/topic/messages?topic=home/garden/sprinkler&delay=6h&key=evening", "ON");
+    await this.#ask("PUT", "/consumers/doorbell", { filters: [zigbee("Hall door")], to });
+    await this.#ask("POST", "/topic/messages?topic=cmnd/sprinkler/POWER&delay=6h&key=evening", "ON");
     const assistant = await this.#connect("home-assistant", await this.#addUser("home-assistant"), {
       clean: false,
     });
-    await assistant.subscribeAsync(["home/#", "weather/#", "people/+"], { qos: 1 });
+    await assistant.subscribeAsync(["homeassistant/#", "zigbee2mqtt/#", "tele/+/SENSOR"], { qos: 1 });
     const tablet = await this.#connect("wall-tablet", devices, { clean: false, protocolVersion: 4 });
-    await tablet.subscribeAsync("home/+/climate", { qos: 1 });
+    await tablet.subscribeAsync(zigbee("+"), { qos: 1 });
     await tablet.endAsync();
     const gateway = await this.#addDevices(HOUSE, devices);
-    for (const state of STATES) publish(gateway, state);
-    const meter = await this.#connect("energy-meter", devices, { protocolVersion: 4, keepalive: 15 });
-    const random = seededRandom(7);
+    const camera = await this.#connect("frigate", devices, { protocolVersion: 4, keepalive: 15 });
+    await publish(camera, [CAMERA, snapshot]);
+    const random = seededRandom(8);
     this.#every((step) => {
-      publish(gateway, climateAt(step, random));
-      for (const reading of energyAt((step * STEP_MS) / (seconds * 1_000), random)) publish(meter, reading);
+      const due = readingsAt(Date.now(), random).filter((_, at) => (at + step) % STEPS_A_ROUND === 0);
+      return Promise.all(due.map((reading) => publish(gateway, reading)));
     });
-    await delay(seconds * 1_000);
+    await delay(STEPS_A_ROUND * STEP_MS);
   }
 
   /** Adds one of everything with a name of 60 characters. */
   async addLongNames(): Promise<void> {
     await this.#addWork(LONG);
     const gateway = await this.#addDevices(LONG, await this.#addUser(long("user")));
-    publish(gateway, [LONG.lamp, long("ON").repeat(3)]);
-    this.#every((step) =>
-      publish(gateway, [LONG.sensor, { [long("field")]: step % 17, note: long("text") }]),
-    );
+    await publish(gateway, [LONG.lamp, long("ON").repeat(3)]);
+    this.#every((step) => publish(gateway, [LONG.sensor, { [LONG.field]: step % 17, note: long("text") }]));
     await delay(10 * STEP_MS);
   }
 
@@ -117,9 +132,10 @@ export class House {
     this.#endpoint.close();
   }
 
-  #every(publishStep: (step: number) => void): void {
+  #every(publishStep: (step: number) => Promise<unknown>): void {
     let step = 0;
-    this.#timers.push(setInterval(() => publishStep(step++), STEP_MS));
+    // A publish that is under way fails when the house is closed.
+    this.#timers.push(setInterval(() => publishStep(step++).catch(() => {}), STEP_MS));
   }
 
   async #addUser(name: string): Promise<Account> {
@@ -174,9 +190,13 @@ export class House {
       prefix: "house-7/",
       in: ["commands/#"],
     });
-    await this.#ask("POST", `/topic/messages?topic=${lamp}/set&delay=30m&key=${lamp.split("/").at(-1)}-off`, {
-      state: "OFF",
-    });
+    await this.#ask(
+      "POST",
+      `/topic/messages?topic=${lamp}/set&delay=30m&key=${lamp.split(/[/ ]/).at(-1)}-off`,
+      {
+        state: "OFF",
+      },
+    );
   }
 
   async #connect(
@@ -198,11 +218,4 @@ export class House {
     if (!answer.ok) throw new Error(`${method} ${path}: ${await answer.text()}`);
     return answer.json();
   }
-}
-
-function publish(client: mqtt.MqttClient, [topic, payload]: Reading): void {
-  client.publish(topic, typeof payload === "string" ? payload : JSON.stringify(payload), {
-    qos: 1,
-    retain: true,
-  });
 }

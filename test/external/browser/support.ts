@@ -26,6 +26,17 @@ export async function newPage(
   return { page, said };
 }
 
+/** Keeps the page's last uPlot where a test can see it. */
+export const PLOT_SPY = `{
+  let wrapped;
+  Object.defineProperty(globalThis, "uPlot", {
+    get: () => wrapped,
+    set(real) {
+      wrapped = new Proxy(real, { construct: (_, given) => (globalThis.plot = new real(...given)) });
+    },
+  });
+}`;
+
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 /** The names of rules that axe finds broken, with the first place of each. */
@@ -41,6 +52,22 @@ export function pixelsTooWide(page: Page): Promise<number> {
   return page.evaluate("Math.max(0, document.documentElement.scrollWidth - innerWidth)");
 }
 
+/**
+ * The elements that scroll sideways, cut off their content or stick out of their card. Names and one-line previews may
+ * end in an ellipsis unless `isWhole`, because a click shows them in full.
+ */
+export function clippedParts(page: Page, isWhole = false): Promise<readonly string[]> {
+  const shortened = isWhole ? ".brief" : ".brief, .name, .tree-label, .tree-value, .account";
+  return page.evaluate(`[...document.querySelectorAll("body *:not(option, .uplot *)")].filter((element) => {
+    const [box, style] = [element.getBoundingClientRect(), getComputedStyle(element)];
+    if (box.width <= 1 || !element.checkVisibility() || style.clipPath !== "none") return false;
+    if (element.closest("${shortened}") !== null) return false;
+    const frame = (element.parentElement.closest(".tile, dialog, section") ?? document.body).getBoundingClientRect();
+    const isCut = style.overflowX !== "visible" && element.scrollWidth > element.clientWidth + 1;
+    return (isCut && !element.matches("input, select")) || box.right > frame.right + 1 || box.left < frame.left - 1;
+  }).map((element) => element.outerHTML.slice(0, 160))`);
+}
+
 /** A page on a port, so an origin, of its own. */
 export async function servePage(): Promise<{ readonly server: Server; readonly origin: string }> {
   const server = createServer((_, response) => {
@@ -53,9 +80,9 @@ export async function servePage(): Promise<{ readonly server: Server; readonly o
   return { server, origin: `http://127.0.0.1:${port}` };
 }
 
-/** The text of each table cell that takes more than one line. */
+/** The text of each table cell that takes more than one line, and is not a sentence or a list. */
 export function wrappedCells(page: Page): Promise<readonly string[]> {
-  return page.evaluate(`[...document.querySelectorAll("td[data-name]:not(:has(dialog))")].filter((cell) => {
+  return page.evaluate(`[...document.querySelectorAll("td[data-name]:not(:has(dialog, .wrapping))")].filter((cell) => {
     const range = new Range();
     range.selectNodeContents(cell);
     const boxes = [...range.getClientRects()];

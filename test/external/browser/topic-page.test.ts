@@ -7,7 +7,16 @@ import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { Admin } from "../../integration/clients/closed-node.js";
 import { startTestNode } from "../../support/test-node.js";
-import { brokenRules, DESK, launchBrowser, newPage, PATIENCE, PHONE, pixelsTooWide } from "./support.js";
+import {
+  brokenRules,
+  DESK,
+  launchBrowser,
+  newPage,
+  PATIENCE,
+  PHONE,
+  PLOT_SPY,
+  pixelsTooWide,
+} from "./support.js";
 
 const directories = [
   temporaryDirectory("topic-page-data"),
@@ -22,22 +31,11 @@ let said: readonly string[];
 
 const home = (): string => `http://${server.http.host}:${server.http.port}/`;
 
-/** Keeps the page's last uPlot where a test can see it. */
-const SPY = `{
-  let wrapped;
-  Object.defineProperty(globalThis, "uPlot", {
-    get: () => wrapped,
-    set(real) {
-      wrapped = new Proxy(real, { construct: (_, given) => (globalThis.plot = new real(...given)) });
-    },
-  });
-}`;
-
 beforeAll(async () => {
   server = await startServer({ dataDir });
   client = new Jangada(home());
   browser = await launchBrowser(profileDir);
-  await browser.addInitScript(SPY);
+  await browser.addInitScript(PLOT_SPY);
 });
 afterAll(async () => {
   await browser.close();
@@ -61,8 +59,17 @@ const lists = (selector: string, all: readonly unknown[]): Promise<void> =>
   expect.poll(() => texts(selector), PATIENCE).toEqual(all);
 const click = (name: string | RegExp): Promise<void> =>
   page.locator(".topic-page").getByRole("button", { name, exact: true }).last().click();
-const draws = (values: readonly unknown[], tab = page): Promise<void> =>
-  expect.poll(() => tab.evaluate("globalThis.plot?.data[1]"), PATIENCE).toEqual(values);
+/** Values that are published in quick succession may share a step, which keeps their count and their extremes. */
+async function draws(values: readonly number[], tab = page): Promise<void> {
+  const [min, max] = [Math.min(...values), Math.max(...values)];
+  await shows(
+    "figcaption",
+    values.length === 1 ? "1 value" : `${values.length} values from ${min} to ${max}`,
+    tab,
+  );
+  const extremes = `globalThis.plot && [Math.max, Math.min].map((of, at) => of(...plot.data[2 + at].filter(Number.isFinite)))`;
+  await expect.poll(() => tab.evaluate(extremes), PATIENCE).toEqual([max, min]);
+}
 const countdown = (from: number, to: number): string[] =>
   Array.from({ length: from - to + 1 }, (_, at) => String(from - at));
 
@@ -73,21 +80,28 @@ describe("the chart", () => {
   it("shows a sensor's stored history, and goes on live", async () => {
     for (const reading of ["20.5", "21", "unavailable", '"19.25"'])
       await client.publish("hall/temp", reading);
+    let step = "";
+    page.on("request", (request) => {
+      step = new URL(request.url()).searchParams.get("step") ?? step;
+    });
     await open("hall/temp");
     await draws([20.5, 21, 19.25]);
     await client.publish("hall/temp", "22");
     await draws([20.5, 21, 19.25, 22]);
-    const times: number[] = [];
-    for await (const one of client.history("hall/temp")) times.push(one.publishedAt.getTime() / 1_000);
-    expect(await page.evaluate("plot.data[0]")).toEqual(times.toSpliced(2, 1));
+    const series = await fetch(`${home()}topic/series?topic=hall/temp&step=${step}`);
+    const { points } = (await series.json()) as { points: { time: number; mean: number }[] };
+    expect(await page.evaluate("plot.data.slice(0, 2).map((column) => column.slice(1, -1))")).toEqual([
+      points.map(({ time }) => time / 1_000),
+      points.map(({ mean }) => mean),
+    ]);
     // The grid and the labels are grey, so a pixel with colour is of the line.
     const isPainted = `(() => {
-      const [x, y] = [plot.valToPos(plot.data[0][2], "x", true), plot.valToPos(19.25, "y", true)];
+      const [x, y] = [plot.valToPos(plot.data[0][1], "x", true), plot.valToPos(plot.data[1][1], "y", true)];
       const { data } = plot.ctx.getImageData(x - 3, y - 3, 7, 7);
       return data.some((red, at) => at % 4 === 0 && data[at + 1] - red > 50);
     })()`;
     await expect.poll(() => page.evaluate(isPainted), PATIENCE).toBe(true);
-    await shows("figcaption", "4 values from 19.25 to 22");
+    await lists("figcaption strong", ["22"]);
     expect(said).toEqual([]);
   });
 
@@ -100,9 +114,9 @@ describe("the chart", () => {
       await client.publish("plug", { volts: 230, state, phases: [{ "a&b": watts }] });
     }
     await open("plug");
-    await draws([230, 230, 230]);
-    await page.getByLabel("Field").selectOption("state");
     await draws([1, 0, 1]);
+    await page.getByLabel("Field").selectOption("volts");
+    await draws([230, 230, 230]);
     await page.getByLabel("Field").selectOption('phases[0]["a&b"]');
     await click("24 hours");
     const { page: other } = await newPage(browser);
@@ -114,6 +128,38 @@ describe("the chart", () => {
     await draws([3]);
     expect(said).toEqual([]);
   });
+});
+
+it("shows a raster image by its bytes, and never an SVG", async () => {
+  await open("camera");
+  const drawn = (type: string, width: number): Promise<string> =>
+    page.evaluate(
+      `Object.assign(document.createElement("canvas"), { width: ${width} }).toDataURL("${type}")`,
+    );
+  const hasWidth = (width: number | undefined): Promise<void> =>
+    expect
+      .poll(() => page.evaluate('document.querySelector("main img")?.naturalWidth'), PATIENCE)
+      .toBe(width);
+  for (const [at, type] of ["image/png", "image/webp", "image/jpeg"].entries()) {
+    const bytes = Buffer.from((await drawn(type, 10 + at)).split(",")[1]!, "base64");
+    await client.publish("camera", bytes, { contentType: "text/html" });
+    await hasWidth(10 + at);
+  }
+  await lists(LINES, ["JPEG image", "WEBP image", "PNG image"]);
+  await click("hex");
+  await shows(VALUE, "0000  ff d8 ff");
+  await click("formatted");
+  await client.publish("camera", new Uint8Array([0xff, 0xd8, 0xff, 0]));
+  await shows(".value", "The browser cannot read this JPEG image.");
+  await client.publish("camera", await drawn("image/png", 20));
+  await hasWidth(20);
+  const svg = '<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>';
+  for (const payload of [svg, `data:image/svg+xml;base64,${btoa(svg)}`, `GIF89a${svg}`]) {
+    await client.publish("camera", payload, { contentType: "image/svg+xml" });
+    await lists(VALUE, [payload]);
+    await hasWidth(undefined);
+  }
+  expect(said).toEqual([]);
 });
 
 it("shows the value with every digit, and what changed since the one before", async () => {
@@ -159,7 +205,7 @@ it("creates a topic by publishing, clears its retained message, sets its retenti
   expect((await fetch(`${home()}topics/lamp/retained`)).status).toBe(404);
 
   await client.topics.retain("lamp", { ageMs: 7_200_000, bytes: 5_000_000_000 });
-  await shows(".state", "retention 2 h");
+  await shows(".retention", "Retention: 2 h");
   await click("Retention of lamp");
   await page.getByLabel("Hours").fill("3");
   await click("Cancel");
@@ -169,7 +215,7 @@ it("creates a topic by publishing, clears its retained message, sets its retenti
   await client.publish("lamp", "meanwhile");
   await lists(VALUE, ["meanwhile"]);
   await page.keyboard.press("Enter");
-  await shows(".state", "retention 2 h, 8.8 GiB");
+  await shows(".retention", "Retention: 2 h, 8.8 GiB");
   expect((await client.topics.get("lamp")).retention).toEqual({
     ageMs: 7_200_000,
     bytes: 9_000 * 1024 * 1024,
@@ -205,11 +251,11 @@ it("creates, keeps and deletes a topic by keyboard alone", async () => {
   await openDialog("New topic");
   await page.keyboard.type("typed/topic\n");
   await told("created typed/topic");
-  await shows(".state", "default retention");
+  await shows(".retention", "Retention: 1 d by the node's default, within the 1 GiB of the node.");
   await openDialog("Retention of typed/topic");
   await focus("Hours");
   await page.keyboard.type("2\n");
-  await shows(".state", "retention 2 h");
+  await shows(".retention", "Retention: 2 h");
   await openDialog("Delete: Delete typed/topic");
   await focus("Delete");
   await page.keyboard.press("Enter");

@@ -1,0 +1,13 @@
+/** Loaded into a node with `--import`. Its clocks start `?spanMs=` in the past, and each line of input says how many milliseconds they have gained. */
+import { createInterface } from "node:readline";
+
+const spanMs = Number(new URL(import.meta.url).searchParams.get("spanMs"));
+const [wallMs, monotonicMs] = [Date.now, performance.now.bind(performance)];
+let passedMs = 0;
+
+Date.now = () => wallMs() - spanMs + passedMs;
+performance.now = () => monotonicMs() + passedMs;
+createInterface(process.stdin).on("line", (line) => {
+  passedMs = Number(line);
+  console.log(`hurried by ${passedMs}`);
+});

@@ -1,0 +1,47 @@
+/** The addresses of the dashboard's views in the house. */
+import { CAMERA, METER, zigbee } from "./devices.js";
+import type { Names } from "./house.js";
+
+const addressOf = (view: string, open: Record<string, string> | [string, string][] = {}): string =>
+  `#/${view}?${new URLSearchParams(open)}`;
+
+export function viewsOf({
+  sensor,
+  field,
+  lamp,
+  client,
+  refused,
+  consumer,
+  bridge,
+}: Names): Record<string, string> {
+  const pins = [
+    `${sensor}#${field}`,
+    `${METER}#ENERGY.Power`,
+    "solar/power",
+    `${zigbee("Hall door")}#contact`,
+  ];
+  return {
+    topics: addressOf("topics"),
+    pins: addressOf(
+      "topics",
+      pins.map((pin) => ["pin", pin]),
+    ),
+    list: addressOf("topics", { sort: "bytes" }),
+    camera: addressOf("topics", { topic: CAMERA }),
+    discovery: addressOf("topics", { topic: "homeassistant/sensor/0x00158d0007e3a100/battery/config" }),
+    search: addressOf("topics", { search: "lamp" }),
+    sensor: addressOf("topics", { topic: sensor }),
+    lamp: addressOf("topics", { topic: lamp }),
+    filter: addressOf("topics", { topic: "#" }),
+    clients: addressOf("clients"),
+    client: addressOf("clients", { client }),
+    refused: addressOf("clients", { client: refused }),
+    work: addressOf("work"),
+    consumer: addressOf("work", { consumer }),
+    bridge: addressOf("work", { consumer: bridge }),
+    cluster: addressOf("cluster"),
+    users: addressOf("access"),
+    grants: addressOf("access", { part: "grants" }),
+    limits: addressOf("access", { part: "limits" }),
+  };
+}

@@ -1,0 +1,146 @@
+/** The dashboard of a house with Zigbee2MQTT, Home Assistant's discovery, a camera, and three weeks of readings. */
+import { join } from "node:path";
+import type { BrowserContext, Page } from "playwright-core";
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { snapshotOf } from "../../../load/pictures/camera.js";
+import { HOUSE, House, LONG } from "../../../load/pictures/house.js";
+import { viewsOf } from "../../../load/pictures/views.js";
+import {
+  brokenRules,
+  clippedParts,
+  DESK,
+  launchBrowser,
+  newPage,
+  PHONE,
+  PLOT_SPY,
+  pixelsTooWide,
+} from "./support.js";
+
+const directory = temporaryDirectory("house");
+let house: House;
+let browser: BrowserContext;
+let page: Page;
+let said: readonly string[];
+
+beforeAll(async () => {
+  house = await House.start(directory, 21);
+  browser = await launchBrowser(join(directory, "profile"));
+  await browser.addInitScript(PLOT_SPY);
+  const first = await browser.newPage();
+  await house.logIn(first);
+  await house.fill(await snapshotOf(first));
+  await first.close();
+}, 300_000);
+afterAll(async () => {
+  await browser.close();
+  await house.close();
+  removeDirectory(directory);
+});
+beforeEach(async () => {
+  ({ page, said } = await newPage(browser));
+  await page.setViewportSize(DESK);
+});
+
+/** What a view has once its answers have come, if that is not a row of a table. */
+const LOADED: Readonly<Record<string, string>> = {
+  topics: ".tile:nth-child(4) canvas",
+  pins: ".tile:nth-child(4) canvas",
+  search: ".tree-row",
+  camera: ".payload img",
+  discovery: ".payload pre",
+  sensor: "canvas",
+  lamp: ".message",
+  filter: ".message",
+  client: ".client-events li",
+  refused: ".client-events li",
+  consumer: ".letters li",
+  bridge: ".settings",
+  cluster: ":has([data-name=Reach]) [data-name=Role]",
+  limits: "td",
+};
+
+async function open(view: string, names = HOUSE): Promise<void> {
+  await page.goto(`${house.url}/${viewsOf(names)[view]}`);
+  await page
+    .locator(`main ${LOADED[view] ?? "td[data-name]"}`)
+    .first()
+    .waitFor();
+}
+
+const textOf = async (selector: string): Promise<string> =>
+  (await page.locator(selector).allInnerTexts()).join(" ").replace(/\s+/g, " ");
+
+it("opens on values and charts, with the discovery topics in one row", async () => {
+  await open("topics");
+  expect(await textOf('[data-name^="homeassistant"]')).toBe("homeassistant 121 topics");
+  expect(await textOf('[data-name="zigbee2mqtt/Bedroom climate"]')).toMatch(
+    /^Bedroom climate temperature [\d.]+ humidity/,
+  );
+  expect(await textOf('[data-name="zigbee2mqtt/Bedroom door"]')).toMatch(/^Bedroom door contact/);
+  expect(await textOf('[data-name^="frigate"]')).toContain("JPEG image");
+  expect(await textOf(".tile .field")).toBe("ENERGY.Power temperature temperature");
+  expect(await textOf("main")).not.toContain("curl");
+  expect([await brokenRules(page), said]).toEqual([[], []]);
+});
+
+it("charts three weeks of a changing field on the first screen, with a break where the sensor was silent", async () => {
+  await open("sensor");
+  await expect.poll(() => page.getByLabel("Field").inputValue()).toBe("temperature");
+  const days = "Math.round((plot.data[0].at(-2) - plot.data[0][1]) / 86400)";
+  await expect.poll(() => page.evaluate(days)).toBe(21);
+  expect(await page.evaluate("plot.data[1].slice(1, -1).filter((value) => value === null).length")).toBe(1);
+  expect(await page.evaluate("plot.root.getBoundingClientRect().bottom")).toBeLessThan(DESK.height);
+  await expect.poll(() => textOf(".brief")).toMatch(/^temperature: [-\d.]+, humidity: /);
+  await page.getByRole("button", { name: "7 days" }).click();
+  await expect.poll(() => page.evaluate(days)).toBe(7);
+  expect(said).toEqual([]);
+});
+
+it("charts the node's last day in a browser whose clock is a year ahead", async () => {
+  await page.addInitScript("{ const now = Date.now; Date.now = () => now() + 365 * 86400000; }");
+  await page.goto(`${house.url}/${viewsOf(HOUSE)["sensor"]}&range=24h`);
+  await page.locator("canvas").waitFor();
+  expect(await page.evaluate("plot.data[0].length")).toBeGreaterThan(40);
+});
+
+it("shows a topic's retention with its rule, and each rule with its use and reach", async () => {
+  await open("sensor");
+  await expect
+    .poll(() => textOf(".retention"))
+    .toBe("Retention: 30 d by the rule zigbee2mqtt/#, within the 200 MiB of that rule.");
+  await open("cluster");
+  await expect
+    .poll(() => textOf('[aria-label="Retention rules"] tr:has-text("zigbee2mqtt")'))
+    .toMatch(/30 d.* [\d.]+ [KM]iB of 200 MiB.* 2[01][.\d]* d/);
+  expect([await brokenRules(page), said]).toEqual([[], []]);
+});
+
+it("the check for clipping finds a box that scrolls, one that cuts, and one that sticks out", async () => {
+  const wide = "x".repeat(40);
+  await page.setContent(`<section style="width: 99px"><p style="overflow: auto">${wide}</p>
+    <p style="overflow: hidden">${wide}</p><b>${wide}</b><p>fits</p></section>`);
+  expect(await clippedParts(page)).toHaveLength(3);
+});
+
+describe.each([
+  ["the names of a house", HOUSE],
+  ["names of 60 characters", LONG],
+])("with %s", (_, names) => {
+  beforeAll(() => (names === LONG ? house.addLongNames() : undefined));
+
+  it.each(Object.keys(viewsOf(names)))(
+    "%s neither scrolls sideways nor is clipped, at either width",
+    async (view) => {
+      await open(view, names);
+      for (const size of [DESK, PHONE]) {
+        await page.setViewportSize(size);
+        const isWhole = size === DESK && names === HOUSE;
+        await expect
+          .poll(async () => [size, await pixelsTooWide(page), await clippedParts(page, isWhole)])
+          .toEqual([size, 0, []]);
+      }
+      expect(said).toEqual([]);
+    },
+  );
+});

@@ -1,0 +1,123 @@
+/** The dashboard's pinned charts, and their address, in a real browser. */
+import type { BrowserContext, Page } from "playwright-core";
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { Admin } from "../../integration/clients/closed-node.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { brokenRules, clippedParts, DESK, launchBrowser, newPage, PHONE } from "./support.js";
+
+const profile = temporaryDirectory("pins");
+let browser: BrowserContext;
+let node: TestNode;
+let client: Jangada;
+let page: Page;
+let said: readonly string[];
+
+beforeAll(async () => {
+  browser = await launchBrowser(profile);
+});
+afterAll(async () => {
+  await browser.close();
+  removeDirectory(profile);
+});
+// Each node is an origin of its own, so each test begins without pins.
+beforeEach(async () => {
+  node = await startTestNode();
+  onTestFinished(() => node.close());
+  client = new Jangada(node.url);
+  for (const co2 of [400, 410, 410]) await client.publish("air", { battery: 100, alarm_level: 900, co2 });
+  await client.publish("door", "open");
+  ({ page, said } = await newPage(browser));
+  await page.setViewportSize(DESK);
+});
+
+const lists = (selector: string, all: readonly string[], tab = page): Promise<void> =>
+  expect
+    .poll(async () => (await tab.locator(selector).allTextContents()).map((text) => text.trim()))
+    .toEqual(all);
+const click = (name: string): Promise<void> => page.getByRole("button", { name, exact: true }).click();
+const openShared = (...pins: string[]): Promise<unknown> =>
+  page.goto(`${node.url}/#/topics?${pins.map((pin) => `pin=${encodeURIComponent(pin)}`).join("&")}`);
+const PINNED = ".board > .tiles h3";
+
+it("pins a suggestion and a topic's chart, which stay live, outlast Back and reach another tab", async () => {
+  await page.goto(node.url);
+  await lists(".suggested h3", ["air co2"]);
+  await click("Pin air co2");
+  await page.getByRole("treeitem", { name: "door" }).click();
+  await click("Pin door");
+  await page.goBack();
+  await lists(PINNED, ["air co2", "door"]);
+  await lists(".board h2", ["Pinned charts"]);
+  await click("7 days");
+  await expect.poll(() => page.url()).toBe(`${node.url}/#/topics?range=7d&pin=air%23co2&pin=door`);
+  await client.publish("air", { co2: 950 });
+  await lists(".tile strong", ["950", "open"]);
+  await page.getByText("4 values from 400 to 950").waitFor();
+  const { page: other } = await newPage(browser);
+  await other.goto(node.url);
+  await lists(PINNED, ["air co2", "door"], other);
+  await click("Unpin air co2");
+  await lists(PINNED, ["door"], other);
+  await click("Unpin door");
+  await lists(".board h2", ["Suggested charts"]);
+  expect(said).toEqual([]);
+});
+
+it("a shared address leaves the user's pins alone until they are added", async () => {
+  await page.goto(node.url);
+  await click("Pin air co2");
+  await openShared("door", "gone");
+  await lists(".board h2", ["Shared charts"]);
+  await lists(".no-plot", ["This topic has no message at the moment."]);
+  await page.getByRole("link", { name: "Topics", exact: true }).click();
+  await lists(PINNED, ["air co2"]);
+  await page.goBack();
+  await click("Add to my pins");
+  await lists(PINNED, ["air co2", "door", "gone"]);
+  expect(said).toEqual([]);
+});
+
+it("the names in a shared address stay text, and its charts stand above the tree on a phone", async () => {
+  const [topic, key] = ["<img src=x>/a b&field=%2F?", "<img src=x>#1-0:1.8.0&step=1"];
+  for (const value of [1, 5]) await client.publish(topic, { [key]: value });
+  await page.setViewportSize(PHONE);
+  await openShared(`${topic}#["${key}"]`);
+  await lists(PINNED, [`${topic} ["${key}"]`]);
+  await page.getByText("2 values from 1 to 5").waitFor();
+  expect((await page.locator(".tile").boundingBox())!.y).toBeLessThan(
+    (await page.getByRole("tree").boundingBox())!.y,
+  );
+  expect([await page.locator("main img").count(), await brokenRules(page), await clippedParts(page)]).toEqual(
+    [0, [], []],
+  );
+  await page.locator(".tile a").click();
+  await lists(".topic-page h2", [topic]);
+  expect(await page.getByLabel("Field", { exact: true }).inputValue()).toBe(`["${key}"]`);
+  expect(said).toEqual([]);
+});
+
+it("a shared address outlasts the login, and shows only what the grants allow", async () => {
+  const admin = await Admin.close(node.url);
+  const ana = await admin.addUser("ana", "own/#");
+  await admin.grant("ana", "air");
+  await openShared("air#co2", "door");
+  await page.getByLabel("User").fill(ana.user);
+  await page.getByLabel("Password").fill(ana.password);
+  await page.keyboard.press("Enter");
+  await lists(".tile :is(strong, .no-plot)", ["410", "You may not read this topic."]);
+  await admin.revoke("ana", "air");
+  await lists(".tile :is(strong, .no-plot)", Array(2).fill("You may not read this topic."));
+});
+
+it("says why a browser without storage cannot pin, and why a field cannot be charted", async () => {
+  await page.addInitScript(
+    'Object.defineProperty(globalThis, "localStorage", { get() { throw new Error("denied"); } })',
+  );
+  await openShared("air#co2", "air#nothing");
+  await lists(".no-plot", ["No kept message has this number."]);
+  await click("Add to my pins");
+  await page.getByText("allow site data").waitFor();
+  await lists(PINNED, ["air co2", "air nothing"]);
+});
