@@ -72,8 +72,11 @@ export class Outbound {
   /** Read, and sent up to `#next`. */
   #queue: Taken[] = [];
   #next = 0;
-  /** Oldest first. An answer counts only after those before it: if an earlier message has to go again, so do the later ones. */
-  readonly #sent = new Set<Sent>();
+  /**
+   * Oldest first. An answer counts only after those before it: if an earlier message has to go again, so do the later ones.
+   * A Set would pass over all its deleted entries to find the oldest one, for every PUBACK.
+   */
+  readonly #sent: Sent[] = [];
   /** Begins at 1 and grows with each PUBACK, so that a message on which the other broker hangs up is soon sent alone. */
   #window = 1;
   /** Shows whether the other broker takes any message. It is not finished, and goes again in its turn. */
@@ -112,8 +115,8 @@ export class Outbound {
 
   /** The job that waits for its PUBACK, if it is the only one. */
   get alone(): Pick<Taken, "lease" | "lane"> | undefined {
-    const isAlone = this.#sent.size === 1 && this.#probe === null && this.#holds.size === 0;
-    return (isAlone && this.#oldest()?.taken) || undefined;
+    const isAlone = this.#sent.length === 1 && this.#probe === null && this.#holds.size === 0;
+    return (isAlone && this.#sent[0]?.taken) || undefined;
   }
 
   /** Whether retained messages were being sent again. */
@@ -158,12 +161,16 @@ export class Outbound {
     const { answers } = this.#parts;
     const stopped = new Set(this.#holds.keys());
     const idle: Job[] = [];
+    const hasRefusals = !this.#refusals.isEmpty;
     for (const job of open) {
       const { number, lane } = job;
-      if (stopped.has(lane)) continue;
+      // Every look passes thousands of jobs that are under way, so these cost one lookup.
+      if (!hasRefusals && this.#taken.has(number)) continue;
+      if (stopped.size > 0 && stopped.has(lane)) continue;
       if (answers.has(number)) {
         if (answers.setsAside(number)) stopped.add(lane);
-      } else if (this.#refusals.hasArrived(job)) answers.add(ackOf(job, "done"));
+      } else if (!hasRefusals) idle.push(job);
+      else if (this.#refusals.hasArrived(job)) answers.add(ackOf(job, "done"));
       else {
         if (this.#refusals.isOvertaken(lane)) stopped.add(lane);
         if (!this.#taken.has(number)) idle.push(job);
@@ -213,7 +220,7 @@ export class Outbound {
     // A link may refuse a message at once, and the next one would then be sent from deeper and deeper calls.
     if (this.#isSending || consumer === undefined) return;
     this.#isSending = true;
-    while (!this.#isStopped && this.#cancelPace === null && this.#sent.size < this.#window) {
+    while (!this.#isStopped && this.#cancelPace === null && this.#sent.length < this.#window) {
       const taken = this.#queue[this.#next];
       if (taken !== undefined) this.#sendJob(consumer, taken);
       else if (!this.#sendRetained(consumer)) break;
@@ -235,7 +242,7 @@ export class Outbound {
   /** Sends a retained message again. Returns whether it did. */
   #sendRetained(consumer: Consumer): boolean {
     const message = this.#resend?.peek(consumer);
-    if (message === undefined && this.#sent.size === 0) this.#resend = null;
+    if (message === undefined && this.#sent.length === 0) this.#resend = null;
     if (message === undefined || this.#mustWait()) return false;
     this.#resend?.shift();
     this.#send(message, null);
@@ -256,13 +263,13 @@ export class Outbound {
     const { parts, link } = this.#parts;
     const sent: Sent = { taken, refusal: null, isCertain: false };
     if (this.#answerMs === null) this.#firstSentMs = parts.clock.monotonicMs();
-    this.#sent.add(sent);
+    this.#sent.push(sent);
     link.send(this.#crossing(message), (refusal, isCertain = false) => {
       this.#answerMs ??= parts.clock.monotonicMs() - this.#firstSentMs;
       sent.refusal = refusal;
       sent.isCertain = isCertain;
-      for (const oldest of this.#sent) {
-        if (oldest.refusal === null) break;
+      for (let oldest = this.#sent[0]; oldest?.refusal != null; oldest = this.#sent[0]) {
+        this.#sent.shift();
         this.#answered(oldest, oldest.refusal);
       }
       this.#sendQueued();
@@ -304,7 +311,6 @@ export class Outbound {
   #answered(sent: Sent, refusal: string): void {
     const { sendMax } = this.#parts;
     const { taken } = sent;
-    this.#sent.delete(sent);
     if (refusal === "") {
       this.delivered += 1;
       this.#pace.taken();
@@ -340,11 +346,7 @@ export class Outbound {
     // When a retry fails and nothing else is taken, the later jobs of the topic go on, to show whether any is.
     const isRetry = (this.#parts.consumer()?.job(lease.number)?.reason ?? "") !== "";
     if (!isRetry || this.#refusals.blames(lane)) this.#putBack(lane);
-    const others = [
-      ...[...this.#sent].map((it) => it.taken),
-      ...this.#queue.slice(this.#next),
-      ...this.#reading,
-    ];
+    const others = [...this.#sent.map((it) => it.taken), ...this.#queue.slice(this.#next), ...this.#reading];
     const hold: Hold = { taken, reason, left: others.filter((it) => it?.lane === lane).length };
     if (hold.left === 0) this.#setAside(hold);
     else this.#holds.set(lane, hold);
@@ -399,10 +401,6 @@ export class Outbound {
     if (hold.left === 0) this.#setAside(hold);
   }
 
-  #oldest(): Sent | undefined {
-    return this.#sent.values().next().value;
-  }
-
   #noteSoon(text: string): void {
     this.#note = text;
     this.#cancelNote ??= this.#parts.parts.clock.after(NOTE_MS, () => {
@@ -414,13 +412,13 @@ export class Outbound {
   /** Some services discard what exceeds their rate, without an answer. A ping tells that from a slow or broken line. */
   #doubt(): void {
     const { parts, link, fail } = this.#parts;
-    const oldest = this.#oldest();
+    const oldest = this.#sent[0];
     this.#cancelDoubt = null;
     if (oldest === undefined || this.#isStopped || link.ping === undefined || this.peak < PEAK_MIN) return;
     const waitMs = Math.max(DISCARD_MS, 4 * (this.#answerMs ?? 0));
     const ifUnanswered = (next: () => void) => (): void => {
       if (this.#isStopped) return;
-      if (this.#sent.has(oldest) && this.#sent.size > 1) next();
+      if (this.#sent[0] === oldest && this.#sent.length > 1) next();
       else this.#doubt();
     };
     const after = (next: () => void): void => {
@@ -433,12 +431,12 @@ export class Outbound {
 
   /** Some brokers of MQTT 3.1.1 refuse a message by never answering it. */
   #watch(ackWaitMs: number): void {
-    const oldest = this.#oldest();
+    const oldest = this.#sent[0];
     this.#cancelWatch = null;
     if (oldest === undefined || this.#isStopped) return;
     this.#cancelWatch = this.#parts.parts.clock.after(ackWaitMs, () => {
       const reason = `the other broker did not acknowledge a message within ${ackWaitMs / 1_000} s; on a slow line, raise ackWaitSeconds`;
-      if (this.#sent.has(oldest)) this.#parts.fail({ reason, mayBeRefusal: true });
+      if (this.#sent[0] === oldest) this.#parts.fail({ reason, mayBeRefusal: true });
       else this.#watch(ackWaitMs);
     });
   }

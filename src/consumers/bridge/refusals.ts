@@ -37,6 +37,10 @@ export class Refusals {
     this.#clock = clock;
   }
 
+  get isEmpty(): boolean {
+    return this.#topics.size === 0;
+  }
+
   /** The other broker has taken a message. `lane` is that of a job which it has taken in its turn. */
   taken(lane?: number): void {
     this.#taken += 1;

@@ -319,26 +319,28 @@ export class ConsumerState implements Consumer {
       const [first] = jobs;
       if (!isPushed && first !== undefined && (bytes > limits.pullBytesMax || first.isAlone || job.isAlone))
         break;
-      for (const one of this.#withWitnesses(job)) {
-        one.lease += 1;
-        // A last attempt that ran out in a batch is made once more, alone.
-        if (!one.isAlone || one.attempt < settings.maxAttempts) one.attempt += 1;
-        this.move(one, "leased", dueMs);
-        jobs.push(one);
-      }
+      jobs.push(this.#leaseOne(job, dueMs));
+      if (table.isPipelined && job.blamedFrom > this.counts.done)
+        for (const witness of this.#witnessesOf(job)) jobs.push(this.#leaseOne(witness, dueMs));
     }
     const isBatch = this.setsAside && !isPushed && jobs.length > 1;
     for (const job of jobs) job.isInBatch = isBatch;
     return jobs.map(leaseOf);
   }
 
+  #leaseOne(job: JobState, dueMs: number): JobState {
+    job.lease += 1;
+    // A last attempt that ran out in a batch is made once more, alone.
+    if (!job.isAlone || job.attempt < this.settings.maxAttempts) job.attempt += 1;
+    this.move(job, "leased", dueMs);
+    return job;
+  }
+
   /** A bridge may have only one topic. While nothing else is taken, the jobs behind a failed one show whether any message is. */
-  #withWitnesses(job: JobState): readonly JobState[] {
-    const { table, settings, counts } = this;
-    const jobs = [job];
-    if (!table.isPipelined || job.blamedFrom <= counts.done) return jobs;
-    const max = Math.min(this.laneMax, settings.maxOpen - table.open.size);
-    for (let next = job.behind; next?.state === "waiting" && jobs.length < max; next = next.behind)
+  #witnessesOf(leased: JobState): readonly JobState[] {
+    const jobs: JobState[] = [];
+    const max = Math.min(this.laneMax - 1, this.settings.maxOpen - this.table.open.size);
+    for (let next = leased.behind; next?.state === "waiting" && jobs.length < max; next = next.behind)
       jobs.push(next);
     return jobs;
   }
