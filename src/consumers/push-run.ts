@@ -2,7 +2,6 @@
 import type { Acknowledgement, ReportPushCommand } from "../commands/command.js";
 import { limits } from "../limits/limits.js";
 import type { Cancel } from "../runtime/clock.js";
-import { SET_ASIDE_SINCE } from "../state-machine/behaviour.js";
 import {
   backoffMs,
   type Consumer,
@@ -235,13 +234,11 @@ export class PushRun {
     });
   }
 
-  #verdictOn({ settings }: Consumer, outcome: PushOutcome): Verdict {
+  #verdictOn({ settings, setsAside }: Consumer, outcome: PushOutcome): Verdict {
     if (outcome.kind !== "failed" && outcome.kind !== "refused") return outcome;
-    // Members of the release before do not know the rule of blame.
-    const canBlame = this.#shared.parts.machine().behaviour >= SET_ASIDE_SINCE;
-    if (outcome.kind === "failed" && (!canBlame || hasOwnRetries(settings)))
+    if (outcome.kind === "failed" && (!setsAside || hasOwnRetries(settings)))
       return { ...outcome, kind: "retry" };
-    return { ...outcome, kind: canBlame ? "failed" : "down" };
+    return { ...outcome, kind: setsAside ? "failed" : "down" };
   }
 
   /** `Retry-After` makes the consumer's back-off longer, and never shorter. */

@@ -69,7 +69,7 @@ export class Judge {
       this.#published.set(String(publish.serial), publish);
       if (publish.kind === "deletion") this.#deleted.set(publish.topic, publish.serial);
     }
-    if (step.fault === "restart-near" && this.#set.lines.includes("cleansession true"))
+    if (step.fault === "restart-near" && this.#set.restartLosesQueue)
       for (const publish of step.before) if (publish.end === "near") this.#forgotten.add(publish);
     return ENDS.flatMap((end) => {
       const here = both((bridge) => seen[bridge][end]);

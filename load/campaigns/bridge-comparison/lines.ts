@@ -12,6 +12,8 @@ export interface LineSet {
   readonly prefixes?: Readonly<Record<End, string>>;
   /** The ends whose messages the lines drop during an outage. */
   readonly drops?: readonly End[];
+  /** mosquitto does not store the outgoing queue of a bridge with `cleansession true`. */
+  readonly restartLosesQueue?: true;
 }
 
 const QUIET = "notifications false";
@@ -24,11 +26,12 @@ export const LINE_SETS = {
   kept: { lines: [...topics("1"), QUIET] },
   prefixes: { lines: [...topics("1 here/ site/7/"), QUIET], prefixes: { near: "here/", far: "site/7/" } },
   "qos-0": { lines: [...topics("0"), QUIET], drops: ENDS },
-  clean: { lines: [...topics("1"), "cleansession true", QUIET], drops: ENDS },
+  clean: { lines: [...topics("1"), "cleansession true", QUIET], drops: ENDS, restartLosesQueue: true },
   "clean-here": { lines: [...topics("1"), "local_cleansession true", QUIET], drops: ["near"] },
   "clean-there": {
     lines: [...topics("1"), "cleansession true", "local_cleansession false", QUIET],
     drops: ["far"],
+    restartLosesQueue: true,
   },
   "no-retain": { lines: [...topics("1"), "bridge_outgoing_retain false", QUIET] },
   notifications: { lines: topics("1") },

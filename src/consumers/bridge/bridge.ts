@@ -1,7 +1,6 @@
 /** Runs one bridge, from a claim until another process or a change ends it: keeps one connection, and reports how it is doing. */
 import type { ReportPushCommand } from "../../commands/command.js";
 import type { Cancel } from "../../runtime/clock.js";
-import { SET_ASIDE_SINCE } from "../../state-machine/behaviour.js";
 import { type Consumer, isBridge } from "../../state-machine/consumers/consumer-view.js";
 import { ackOf, beforeRetry, type ConsumerParts, printable, submit } from "../parts.js";
 import type { Bridges, Running } from "../pusher.js";
@@ -286,9 +285,8 @@ export class Bridge implements Running {
   }
 
   /** Returns whether the next connection may fare better: the message is out of the way, or has attempts left. */
-  #blame(consumer: Consumer, hangUp: Omit<HangUp, "canSetAside">): boolean {
-    const canSetAside = this.#parts.machine().behaviour >= SET_ASIDE_SINCE;
-    const answer = this.#suspects.endedOn(consumer, { ...hangUp, canSetAside });
+  #blame(consumer: Consumer, hangUp: HangUp): boolean {
+    const answer = this.#suspects.endedOn(consumer, hangUp);
     if (answer !== null) this.#answers.add(answer);
     return answer !== null || this.#suspects.hasAttempts(consumer);
   }

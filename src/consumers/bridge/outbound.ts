@@ -1,7 +1,6 @@
 /** Sends a bridge's open jobs over one connection, in their order and many at a time. */
 import { limits } from "../../limits/limits.js";
 import type { Cancel } from "../../runtime/clock.js";
-import { SET_ASIDE_SINCE } from "../../state-machine/behaviour.js";
 import type { Consumer, Job } from "../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf, type StoredMessage } from "../../state-machine/effects.js";
 import { judge, readJobs } from "../job-reader.js";
@@ -337,15 +336,15 @@ export class Outbound {
 
   #refused(taken: Taken, reason: string, isCertain: boolean): void {
     const { lease, lane } = taken;
-    // Members of the release before cannot set a job aside.
-    const canRetry = !isCertain && this.#parts.parts.machine().behaviour >= SET_ASIDE_SINCE;
+    const consumer = this.#parts.consumer();
+    const canRetry = !isCertain && consumer?.setsAside === true;
     if (!canRetry || this.#refusals.refused({ number: lease.number, lane })) {
       this.#finish(taken, "dead", reason);
       return;
     }
     // When a retry fails and nothing else is taken, the later jobs of the topic go on, to show whether any is.
-    const isRetry = (this.#parts.consumer()?.job(lease.number)?.reason ?? "") !== "";
-    if (!isRetry || this.#refusals.blames(lane)) this.#putBack(lane);
+    const isRetry = (consumer.job(lease.number)?.reason ?? "") !== "";
+    if (!isRetry || this.#refusals.isToBlame(lane)) this.#putBack(lane);
     const others = [...this.#sent.map((it) => it.taken), ...this.#queue.slice(this.#next), ...this.#reading];
     const hold: Hold = { taken, reason, left: others.filter((it) => it?.lane === lane).length };
     if (hold.left === 0) this.#setAside(hold);
@@ -356,8 +355,10 @@ export class Outbound {
     const { lease, lane } = taken;
     this.#holds.delete(lane);
     this.#finish(taken, null);
+    const isToBlame = this.#refusals.isToBlame(lane);
+    if (isToBlame) this.#refusals.blame(lane);
     this.#parts.answers.add(
-      this.#refusals.blames(lane)
+      isToBlame
         ? { ...ackOf(lease, "retry", reason), afterMs: pauseMs(lease.attempt - 1) }
         : ackOf(lease, "failed", reason),
     );

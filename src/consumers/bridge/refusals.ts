@@ -44,7 +44,7 @@ export class Refusals {
   /** The other broker has taken a message. `lane` is that of a job which it has taken in its turn. */
   taken(lane?: number): void {
     this.#taken += 1;
-    if (this.#topics.size === 0) return;
+    if (this.isEmpty) return;
     this.#takenAtMs = this.#clock.monotonicMs();
     if (lane !== undefined) this.#topics.delete(lane);
   }
@@ -87,12 +87,16 @@ export class Refusals {
   }
 
   /** Whether the topic's last refusal spends an attempt, whatever the machine has seen. */
-  blames(lane: number): boolean {
+  isToBlame(lane: number): boolean {
     const refusal = this.#topics.get(lane);
     if (refusal === undefined) return false;
-    const blames = refusal.arrived.size > 0 || (this.#taken > refusal.takenBefore && this.#hasProof());
-    refusal.isBlamed ||= blames;
-    return blames;
+    return refusal.arrived.size > 0 || (this.#taken > refusal.takenBefore && this.#hasProof());
+  }
+
+  /** The topic's last refusal has spent an attempt. */
+  blame(lane: number): void {
+    const refusal = this.#topics.get(lane);
+    if (refusal !== undefined) refusal.isBlamed = true;
   }
 
   #hasProof(): boolean {

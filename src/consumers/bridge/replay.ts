@@ -2,7 +2,7 @@
  * A subscription brings the other broker's retained messages, also those that this bridge has sent earlier. Such a copy would be an
  * echo, and would replace a newer value that has yet to go out.
  */
-import { type Consumer, publisherOf } from "../../state-machine/consumers/consumer-view.js";
+import { type Consumer, publisherOf, unsentFrom } from "../../state-machine/consumers/consumer-view.js";
 import type { ConsumerParts } from "../parts.js";
 import type { LinkMessage, LinkTerms } from "./link.js";
 
@@ -35,12 +35,11 @@ export class Replay {
   /** A message has come that is neither a copy nor from the session's queue, so the row of copies is behind it. */
   #isLive = false;
 
-  constructor(parts: ConsumerParts, kind: LinkTerms["replay"], { open, backlog }: Consumer) {
+  constructor(parts: ConsumerParts, kind: LinkTerms["replay"], consumer: Consumer) {
     this.#parts = parts;
     this.#kind = kind;
     this.#head = parts.broker.head;
-    this.#unsentFrom = (backlog?.after ?? this.#head) + 1;
-    for (const { position } of open) this.#unsentFrom = Math.min(this.#unsentFrom, position);
+    this.#unsentFrom = unsentFrom(consumer, this.#head);
     this.#beganMs = parts.clock.monotonicMs();
     this.#lastMs = this.#beganMs;
   }

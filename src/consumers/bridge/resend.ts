@@ -1,5 +1,5 @@
 /** A broker that has lost the bridge's session may have lost its retained messages too. These are the ones to send again. */
-import { type Consumer, publisherOf } from "../../state-machine/consumers/consumer-view.js";
+import { type Consumer, publisherOf, unsentFrom } from "../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { ConsumerParts } from "../parts.js";
 import type { TopicMap } from "./mapping.js";
@@ -18,12 +18,9 @@ export class Resend {
 
   /** Leaves out what has yet to go out as a job, and what came in after `head` or from another topic than it would go to. */
   constructor(parts: ConsumerParts, consumer: Consumer, topics: TopicMap, head: number) {
-    let unsentFrom = (consumer.backlog?.after ?? Number.POSITIVE_INFINITY) + 1;
-    for (const { position } of consumer.open) unsentFrom = Math.min(unsentFrom, position);
+    const unsent = unsentFrom(consumer, Number.POSITIVE_INFINITY);
     const isDue = ({ topic, position, isIncoming }: Place): boolean =>
-      isIncoming
-        ? position <= head && topics.localOf(topics.remoteOf(topic)) === topic
-        : position < unsentFrom;
+      isIncoming ? position <= head && topics.localOf(topics.remoteOf(topic)) === topic : position < unsent;
     this.#parts = parts;
     this.#places = parts
       .machine()

@@ -21,8 +21,6 @@ export interface HangUp {
   readonly lane: number;
   readonly reason: string;
   readonly hasDelivered: boolean;
-  /** False while members of the release before take part. */
-  readonly canSetAside: boolean;
 }
 
 /** One lost connection says nothing about a message. */
@@ -35,7 +33,7 @@ function attemptsOf({ settings }: Consumer): number {
 
 export class Suspects {
   /** The job on which the last connections ended. `untilProbe` counts the further ends before a probe goes ahead of it. */
-  #suspect = { job: 0, ends: 0, probes: 0, untilProbe: 0 };
+  #suspect = { job: 0, ends: 0, probes: 0, untilProbe: 0, wasProbed: false };
   /** The topics that had such a dead letter. Their next suspects are set aside early, since a whole topic may be refused. */
   readonly #topics = new Set<number>();
 
@@ -46,11 +44,18 @@ export class Suspects {
 
   /** Returns the job's answer, or `null` if it stays open. */
   endedOn(consumer: Consumer, hangUp: HangUp): Acknowledgement | null {
-    const { lease, lane, hasDelivered, canSetAside } = hangUp;
+    const { lease, lane, hasDelivered } = hangUp;
     if (this.#suspect.job !== lease.number)
-      this.#suspect = { job: lease.number, ends: 0, probes: 0, untilProbe: attemptsOf(consumer) - 1 };
+      this.#suspect = {
+        job: lease.number,
+        ends: 0,
+        probes: 0,
+        untilProbe: attemptsOf(consumer) - 1,
+        wasProbed: false,
+      };
     const suspect = this.#suspect;
-    const wasProbed = suspect.untilProbe < 0;
+    const { wasProbed } = suspect;
+    suspect.wasProbed = false;
     suspect.ends += 1;
     suspect.untilProbe = Math.max(0, suspect.untilProbe - 1);
     const reason = `${suspect.ends} connections ended on this message: ${hangUp.reason}`;
@@ -60,17 +65,17 @@ export class Suspects {
       return ackOf(lease, "dead", reason);
     }
     const isEarly = this.#topics.has(lane) && suspect.ends >= ENDS_MIN;
-    if (!canSetAside || !(wasProbed || isEarly)) return null;
+    if (!consumer.setsAside || !(wasProbed || isEarly)) return null;
     suspect.untilProbe = wasProbed ? 1 : Math.max(1, suspect.untilProbe);
     return { ...ackOf(lease, "failed", reason), afterMs: isEarly ? limits.bridgePauseMsMax : null };
   }
 
   /** For a new connection. After a probe that failed, the suspect has a connection to itself, in case the outage is over. */
   toProbe(): Probing | null {
-    const { job, probes, untilProbe } = this.#suspect;
-    if (job === 0 || untilProbe !== 0) return null;
+    const { job, probes, untilProbe, wasProbed } = this.#suspect;
+    if (job === 0 || untilProbe > 0 || wasProbed) return null;
     this.#suspect.probes += 1;
-    this.#suspect.untilProbe = -1;
+    this.#suspect.wasProbed = true;
     return { job, probes };
   }
 }

@@ -76,6 +76,8 @@ export interface Consumer {
   /** When it last found that retention had removed messages which it needed; 0 for never. */
   readonly lostAtMs: number;
   readonly counts: Readonly<ConsumerCounts>;
+  /** Failed jobs are set aside, by the rule of blame. False while members of the release before take part. */
+  readonly setsAside: boolean;
 
   /** Every matching message up to here is finished, in the table, or behind a bookmark. */
   readonly cursor: number;
@@ -149,6 +151,13 @@ export const BRIDGE_PUBLISHERS = 2 ** 48;
 /** The `publisher` of the messages that came in by a bridge, which do not go out by it again. */
 export function publisherOf({ number }: Pick<Consumer, "number">): number {
   return BRIDGE_PUBLISHERS + number;
+}
+
+/** Where a bridge's open jobs and its backlog begin; behind `head` if it has neither. A topic that waits begins earlier: see `oldestOf`. */
+export function unsentFrom({ open, backlog }: Consumer, head: number): number {
+  let from = (backlog?.after ?? head) + 1;
+  for (const { position } of open) from = Math.min(from, position);
+  return from;
 }
 
 export function refusalOf(topic: string, problem: string): string {

@@ -1,5 +1,5 @@
 /** A message is blamed for its own refusals, and only for those. */
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/limits/limits.js";
 import { publish } from "../state-machine/fleet-commands.js";
 import { type BridgeNode, linked, local, text } from "./played-bridge.js";
@@ -142,4 +142,41 @@ it("lets no old copy replace a retained message that waits with its topic", asyn
   node.link.bring("old", { retain: true });
   await node.run();
   expect(text(node.driver.machine.retained("jobs/a", 0)!)).toBe("new");
+});
+
+describe.each([
+  ["in the table", 0],
+  ["behind a bookmark", limits.laneJobsMax],
+])("a retained message that waits %s for a refused one", (_, between) => {
+  /** The next connection has begun. No job is open and there is no backlog, so only the topic shows what is unsent. */
+  async function redialing(): Promise<BridgeNode> {
+    const node = await linked();
+    await node.run(publish("jobs/b", { payload: Buffer.from("sent"), retain: true }), local("bad"));
+    await play(node, 40, (body) => body === "bad");
+    await node.run(
+      ...Array.from({ length: between }, () => local("between")),
+      local("ours", { retain: true }),
+    );
+    await node.hangUp();
+    await node.settle(limits.bridgePauseFirstMs);
+    const { open, backlog, bookmarks } = node.consumer;
+    expect([node.links.length, open.size, backlog, bookmarks.size]).toEqual([2, 0, null, Math.sign(between)]);
+    return node;
+  }
+
+  it("goes once and in its turn to a broker that has lost its data", async () => {
+    const node = await redialing();
+    await node.accept({ isSessionNew: true });
+    const taken = await play(node, 80, () => false);
+    expect(taken.filter((body) => body !== "between")).toEqual(["sent", "bad", "ours"]);
+  });
+
+  it("is not replaced by the other broker's older one, unlike one that has gone out", async () => {
+    const node = await redialing();
+    await node.accept({ replay: "flagged" });
+    for (const topic of ["site/jobs/a", "site/jobs/b"]) node.link.bring("theirs", { topic, retain: true });
+    await node.run();
+    const retained = ["jobs/a", "jobs/b"].map((topic) => text(node.driver.machine.retained(topic, 0)!));
+    expect(retained).toEqual(["ours", "theirs"]);
+  });
 });
