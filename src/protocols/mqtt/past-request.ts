@@ -6,6 +6,7 @@ import { FilterSet } from "../../topics/filter-set.js";
 import { type Past, sinceOf, startOfPast } from "../past-rules.js";
 import type { SubackDetails } from "./packets/subscribe.js";
 import type { SubscribingClient } from "./subscriptions.js";
+import { isSysFilter } from "./sys/sys-board.js";
 import { named, ownProperties } from "./user-properties.js";
 
 interface Failure {
@@ -36,9 +37,9 @@ export class PastRequest {
   /** `null` when the packet has neither property. */
   static in(userProperties: Uint8Array | undefined): PastRequest | null {
     if (userProperties === undefined) return null;
-    const textOf = ownProperties(userProperties);
     const request = new PastRequest();
     try {
+      const textOf = ownProperties(userProperties);
       request.#given = NAMES.filter((name) => textOf(name) !== undefined);
       if (request.#given.length === 0) return null;
       request.#past = {
@@ -94,7 +95,7 @@ export class PastRequest {
 
 /** Libraries repeat their SUBSCRIBE after each reconnect. That brings no past again, and so it must not bring the retained part of it. */
 export function withRetainedOnce(asked: SubscriptionOptions | null): SubscriptionOptions | null {
-  return asked?.retainHandling === 0 ? { ...asked, retainHandling: 1 } : asked;
+  return asked?.retainHandling === 0 && !isSysFilter(asked) ? { ...asked, retainHandling: 1 } : asked;
 }
 
 function lastOf(text: string | undefined): number {

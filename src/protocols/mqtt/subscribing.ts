@@ -92,9 +92,16 @@ function filtersToSearch(
   { access, context, subscriptions }: SubscribingClient,
   request: Request,
 ): readonly SubscriptionOptions[] {
-  const filters = request.subscriptions.flatMap((it) =>
-    it?.share === "" && !context.denySubscribe.includes(it.filter) ? access.rights.narrow(it) : [],
-  );
+  const filters: SubscriptionOptions[] = [];
+  let bytes = 0;
+  for (const asked of request.subscriptions) {
+    if (asked?.share !== "" || context.denySubscribe.includes(asked.filter)) continue;
+    const narrowed = access.rights.narrow(asked);
+    filters.push(narrowed);
+    bytes += narrowedBytes([narrowed]);
+    // The client has no room for more, and each further filter could bring a part for every grant.
+    if (bytes > limits.narrowedBytesMax) return filters;
+  }
   const known = new Set(subscriptions.isIdle ? subscriptions.all().map(nameOf) : []);
   return filters.every(({ filter }) => known.has(filter)) ? [] : filters;
 }

@@ -88,7 +88,7 @@ const CHAPTERS: readonly Chapter[] = [
     sections: ["A chart in one request", "A range of messages", "Paging backwards"],
     begins: "with one node",
   },
-  { page: "docs/mqtt.md", sections: ["MQTT reference"], begins: "with one node" },
+  { page: "docs/mqtt.md", sections: ["MQTT reference", "Beginning in the past"], begins: "with one node" },
   { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
   {
     page: "docs/cluster.md",

@@ -469,6 +469,15 @@ describe("SUBACK names the cause", () => {
     expect(await reader.rest("c")).toEqual([]);
   });
 
+  it("for too many user properties, which are ignored without a request", async () => {
+    const reader = await Reader.connect();
+    const other = Array(3).fill("x".repeat(30_000));
+    expect((await reader.subscribe("a", { other, ...ALL })).properties?.reasonString).toContain(
+      "65536 bytes",
+    );
+    expect((await reader.subscribe("a", { other })).granted).toEqual([1]);
+  });
+
   it("but not to a client that wants no problem information (MQTT-3.1.2-29)", async () => {
     const reader = await Reader.connect({ requestProblemInformation: false });
     reader.send(subscription("a", last(-1)));
