@@ -324,13 +324,13 @@ const storage = {
     name: "retention-age",
     kind: duration(RETENTION_AGE_MS_MIN),
     defaultValue: limits.retentionAgeMs,
-    help: "how long messages are kept, unless their topic has its own retention",
+    help: "how long messages are kept, unless their topic has a retention rule or its own age",
   },
   retentionBytes: {
     name: "retention-bytes",
     kind: bytes(2 * SEGMENT_BYTES_MIN),
     defaultValue: limits.retentionBytes,
-    help: "the disk space for the messages of all topics together; it must be more than twice --message-segment-bytes",
+    help: "the disk space for the messages of all topics together, beside the budgets of retention rules; it must be more than twice --message-segment-bytes",
   },
   logSegmentBytes: {
     name: "log-segment-bytes",

@@ -19,6 +19,8 @@ import type { TopicState, TopicTable } from "../messages/topic-table.js";
 
 /** With this many topics to look into, a segment's rows are read at once instead of topic by topic. */
 export const PRELOAD_TOPICS_MIN = 64;
+/** Rows and blocks may come from a cache, so reading them gives other work no turn by itself. */
+export const TOPICS_READ_PER_TURN = 200;
 /** About what a message takes in a block beside its payload. */
 const RECORD_WEIGHT = 8;
 
@@ -88,7 +90,7 @@ export async function visitTopics(
       if (visited === PRELOAD_TOPICS_MIN) await index.preload();
       const blocks = await index.blocks(id, 0, Number.POSITIVE_INFINITY);
       await visit(id, blocks);
-      if (turns.isDue(blocks.length)) await nextTurn();
+      if (turns.isDue(blocks.length) || visited % TOPICS_READ_PER_TURN === 0) await nextTurn();
     }
   } finally {
     index.unload();

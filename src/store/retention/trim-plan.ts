@@ -11,7 +11,7 @@ import {
   type SegmentHandle,
 } from "../messages/segment-catalog.js";
 import type { TopicState } from "../messages/topic-table.js";
-import { PRELOAD_TOPICS_MIN, type SegmentUsage, type Usage } from "./segment-usage.js";
+import { PRELOAD_TOPICS_MIN, type SegmentUsage, TOPICS_READ_PER_TURN, type Usage } from "./segment-usage.js";
 
 /** The planned trim of one topic. */
 export interface TopicTrim {
@@ -110,8 +110,9 @@ export class TrimPlan {
       if (here.length === 0) continue;
       await this.#catalog.use(segment, async (handle) => {
         if (here.length >= PRELOAD_TOPICS_MIN) await handle.index.preload();
+        const turns = new TurnCounter(TOPICS_READ_PER_TURN);
         for (const trim of here) {
-          if (this.#turns.isDue()) await nextTurn();
+          if (turns.isDue()) await nextTurn();
           const { floor } = trim;
           const { rule } = trim.state.account;
           const isExact = handle.index.isPacked || (rule?.last ?? rule?.bytes) !== undefined;
