@@ -1,0 +1,54 @@
+/** What each kind of publisher sees of a full rule, and what an operator sees. */
+import { once } from "node:events";
+import { expect, it } from "vitest";
+import { connectBridge } from "../bridge/support.js";
+import { Api } from "../consumers/api.js";
+import { clientAt, edgeOf, started } from "../edge/stage.js";
+import { eventually } from "../tls/support.js";
+import { overviewAt, payloadsOf, publishTo, putRule } from "./support.js";
+
+async function fullNode() {
+  const node = await started();
+  await putRule(node.url, "audit/#", { bytes: 2_000, whenFull: "refuse" });
+  expect(await publishTo(node.url, "audit/old", "x".repeat(3_000))).toBe("stored");
+  const makeRoom = () => fetch(`${node.url}/topics/audit%2Fold`, { method: "DELETE" });
+  return { node, makeRoom };
+}
+
+it("a member and an edge refuse over HTTP and MQTT, until a deletion makes room", async () => {
+  const { node, makeRoom } = await fullNode();
+  const edge = await edgeOf([node]);
+  for (const at of [node, edge]) {
+    for (const topic of ["audit/a", "audit/a&delay=1s"])
+      expect(await publishTo(at.url, topic, "x")).toBe("507 retention_full");
+    const client = await clientAt(at, { protocolVersion: 5 });
+    await client.publishAsync("audit/a", "x", { qos: 0 });
+    for (const qos of [1, 2] as const)
+      await expect(client.publishAsync("audit/a", "x", { qos })).rejects.toMatchObject({ code: 0x97 });
+    await client.publishAsync("other", "x", { qos: 1 });
+    const older = await clientAt(at, { protocolVersion: 4 });
+    older.publish("audit/a", "x", { qos: 1 });
+    await once(older.stream, "close");
+    expect((await overviewAt(at.url)).problems).toContainEqual(
+      expect.objectContaining({ kind: "rule_refusing", subject: "audit/#" }),
+    );
+  }
+  expect(await (await fetch(`${node.url}/metrics`)).text()).toContain(
+    'jangada_retention_rule_refusing{filter="audit/#"} 1',
+  );
+  await makeRoom();
+  await eventually(async () => expect(await publishTo(edge.url, "audit/a", "again")).toBe("stored"));
+  expect(await payloadsOf(node.url, "audit/a")).toEqual(["again"]);
+});
+
+it("a bridge leaves its messages at the other broker, and brings them in order when there is room", async () => {
+  const [{ node, makeRoom }, other] = await Promise.all([fullNode(), started()]);
+  const api = new Api(node.url);
+  await connectBridge(api, "site", { to: `mqtt://${other.node.mqtt}`, filters: [], in: ["audit/#"] });
+  for (const payload of ["1", "2", "3"]) await publishTo(other.url, "audit/a", payload);
+  await eventually(async () =>
+    expect((await api.show("site")).lastError?.message).toMatch(/retention rule is full/),
+  );
+  await makeRoom();
+  await eventually(async () => expect(await payloadsOf(node.url, "audit/a")).toEqual(["1", "2", "3"]));
+});
