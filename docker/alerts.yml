@@ -101,10 +101,24 @@ groups:
           summary: "retention removed {{ $value }} messages that sessions or consumers on {{ $labels.instance }} had not got"
 
       - alert: JangadaRetentionCutShort
-        expr: increase(jangada_retention_early_messages_total{retention="topic"}[10m]) > 0
+        expr: increase(jangada_retention_early_messages_total{retention=~"topic|rule"}[10m]) > 0
         labels: { severity: page }
         annotations:
-          summary: "--retention-bytes of {{ $labels.instance }} removed messages within their topic's own retention"
+          summary: "{{ $labels.instance }} removed messages within the retention of their topic or rule"
+
+      - alert: JangadaBudgetFilling
+        expr: max by (job, namespace, filter) (jangada_retention_rule_filling) == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The budget of the retention rule {{ $labels.filter }} is going to be too small"
+
+      - alert: JangadaBudgetRefusing
+        expr: max by (job, namespace, filter) (jangada_retention_rule_refusing) == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "The retention rule {{ $labels.filter }} is full and refuses new messages"
 
       - alert: JangadaSessionsHoldDisk
         expr: jangada_store_held_bytes{reason="sessions"} > on (job, instance) jangada_disk_free_bytes

@@ -59,8 +59,14 @@ interface Chapter {
 const CHAPTERS: readonly Chapter[] = [
   { page: "README.md", sections: ["Run it"], begins: "with one node" },
   {
-    page: "docs/storage.md",
-    sections: ["How long messages are kept", "Sessions that are behind", "Deleting by prefix"],
+    page: "docs/retention.md",
+    sections: [
+      "How long messages are kept",
+      "Rules",
+      "Which retention holds",
+      "Changing a rule",
+      "Sessions that are behind",
+    ],
     begins: "with one node",
   },
   {
@@ -113,7 +119,7 @@ const CHAPTERS: readonly Chapter[] = [
   },
   {
     page: "docs/storage.md",
-    sections: ["Copying a topic", "Copying a data directory"],
+    sections: ["Deleting by prefix", "Copying a topic", "Copying a data directory"],
     begins: "with one node",
   },
   { page: "docs/cluster.md", sections: ["Replacing a node"], begins: "with three machines" },
