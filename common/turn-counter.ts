@@ -17,3 +17,15 @@ export class TurnCounter {
     return true;
   }
 }
+
+/** Tells a long task when to give other work a turn, and how. */
+export interface Pacing {
+  isDue(steps: number): boolean;
+  /** May reject, to end the task. */
+  pause(): Promise<void>;
+}
+
+export function pacingOf(stepsPerTurn: number, pause: () => Promise<void>): Pacing {
+  const turns = new TurnCounter(stepsPerTurn);
+  return { isDue: (steps) => turns.isDue(steps), pause };
+}

@@ -176,12 +176,11 @@ export class Housekeeping {
   }
 
   #rewrite(roomBytes: number, bytesMax: number): Promise<RewriteOutcome> {
-    const { store, replica, clock, onDamaged } = this.#options;
+    const { store, replica, onDamaged } = this.#options;
     return store.rewrite({
       roomBytes,
       bytesMax,
       mayPack: replica.machine.behaviour >= PACKING_SINCE,
-      nextTurn: () => new Promise((resolve) => clock.soon(resolve)),
       isWanted: () => !this.#isStopped,
       atCheckpoint: (work) => replica.atCheckpoint(work),
       onDamaged: (error) => onDamaged?.(error),

@@ -168,8 +168,6 @@ export interface RewritePolicy {
   readonly atCheckpoint: <T>(work: (mark: StoreMark) => Promise<T>) => Promise<T>;
   /** All members can read packed segments, which may reach them in a snapshot. */
   readonly mayPack?: boolean;
-  /** Packing calls this to let other work go first; by default it waits for the next turn of the event loop. */
-  readonly nextTurn?: () => Promise<void>;
   /** Once this is false, the packing that is under way is given up. */
   readonly isWanted?: () => boolean;
   /** A damaged segment stays as it is. Called once for each since the store was opened. */

@@ -7,6 +7,7 @@
  * readers wait for the new one.
  */
 
+import { setImmediate } from "node:timers/promises";
 import type { Disk } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { assertInvariant, FatalError } from "../errors.js";
@@ -56,6 +57,8 @@ export interface SegmentStoreOptions {
   readonly recentBytesMax?: number;
   readonly packSizes?: PackSizes;
   readonly disk?: Disk;
+  /** How packing and the readers of packed segments let other work go first. */
+  readonly nextTurn?: () => Promise<void>;
 }
 
 /** Offsets in a segment are 32 bits on disk. */
@@ -98,6 +101,7 @@ export class SegmentStore implements MessageStore {
       recentBytesMax: limits.recentMessageBytesMax,
       packSizes: PACK_SIZES,
       disk: nodeDisk,
+      nextTurn: () => setImmediate(),
       ...options,
     };
     this.#directory = `${options.dir}/${CURRENT}`;
@@ -122,7 +126,7 @@ export class SegmentStore implements MessageStore {
     const { disk, recentBytesMax, segmentBytes, packSizes, dir } = this.#options;
     await this.#closeOpened();
     const suspects = new Suspects(this.#listener && (() => this.#listener?.onSuspect()));
-    const catalog = new SegmentCatalog(this.#directory, disk, suspects);
+    const catalog = new SegmentCatalog(this.#directory, disk, suspects, this.#options.nextTurn);
     try {
       await settleReplacement(disk, dir, mark);
       await disk.makeDirectory(this.#directory);
@@ -137,7 +141,7 @@ export class SegmentStore implements MessageStore {
       await recovery.count(table);
       const recent = new RecentMessages(recentBytesMax, mark.position);
       const writer = new SegmentWriter({ catalog, table, recent, segmentBytes, mark });
-      const scan = new PackedScan(table, GROUPS_IN_CACHE * packSizes.groupBytesMax);
+      const scan = new PackedScan(table, GROUPS_IN_CACHE * packSizes.groupBytesMax, catalog.pacing);
       const reader = new SegmentReader(catalog, table, recent, scan);
       const isHeld = (): boolean => this.#holds > 0;
       const remove = (paths: readonly string[]): void => {

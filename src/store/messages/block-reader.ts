@@ -24,16 +24,20 @@ export async function readBytes(handle: SegmentHandle, offset: number, end: numb
   return scratch(bytes);
 }
 
-/** Gives a block's messages above `after` and up to `through`, oldest first. */
+/** Gives a block's messages above `after` and up to `through`, oldest first. It may stop after `wanted` of them. */
 export type Decode = (
   topic: TopicRef,
   after: number,
   through: number,
   take: (message: StoredMessage) => void,
+  wanted?: number,
 ) => void;
 
 /** Pieces that are inflated in one turn of the event loop. */
 const PIECES_AT_ONCE = 8;
+/** Looking up a block, and making an object of a message, take as long as stepping over so many messages. */
+const BLOCK_STEPS = 64;
+export const UNPACK_STEPS = 8;
 
 /** Reads blocks (in order of offset), checks them and hands each to `visit`. */
 export async function readBlocks(
@@ -58,17 +62,24 @@ async function readPackedBlocks(
     const some = blocks.slice(first, first + PIECES_AT_ONCE);
     const pieces = await Promise.all(some.map((block) => readPiece(handle, block)));
     for (const [place, block] of some.entries()) {
-      visit((topic, after, through, take) => {
-        let found = 0;
+      let steps = BLOCK_STEPS;
+      visit((topic, after, through, take, wanted = block.messages) => {
         const cursor = new PieceCursor(pieces[place] as OpenPiece);
-        while (found < block.messages && cursor.next()) {
-          if (cursor.topicId !== block.topicId || cursor.position < block.firstPosition) continue;
-          found += 1;
-          if (cursor.position > after && cursor.position <= through) take(unpack(cursor, topic));
+        steps += cursor.seek(block.topicId);
+        const [above, last] = [
+          Math.max(after, block.firstPosition - 1),
+          Math.min(through, block.lastPosition),
+        ];
+        for (let [taken, position] = [0, 0]; taken < wanted && position < last; steps += 1) {
+          if (!cursor.next() || cursor.topicId !== block.topicId) throw doesNotCheck(handle, block);
+          position = cursor.position;
+          if (position <= above || position > last) continue;
+          take(unpack(cursor, topic));
+          taken += 1;
+          steps += UNPACK_STEPS;
         }
-        if (found < block.messages || cursor.position !== block.lastPosition)
-          throw doesNotCheck(handle, block);
       }, block);
+      if (handle.pieces?.pacing.isDue(steps)) await handle.pieces.pacing.pause();
     }
   }
 }

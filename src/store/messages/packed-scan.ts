@@ -2,11 +2,10 @@
  * Reads packed segments in the order of positions. That takes every piece of a group, so a range of the group is inflated and sorted
  * once, and kept for the next pages. Readers at many places get shorter ranges, so that they do not push each other's out.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { lowerBound } from "../../../common/search.js";
-import { TurnCounter } from "../../../common/turn-counter.js";
+import type { Pacing } from "../../../common/turn-counter.js";
 import { decodeBlockEntry } from "./block.js";
-import { openGroup, readBytes } from "./block-reader.js";
+import { openGroup, readBytes, UNPACK_STEPS } from "./block-reader.js";
 import { contentBytesOf, MESSAGE_PIECE, openPiece, PieceCursor, unpack } from "./piece.js";
 import { ReadCache } from "./read-cache.js";
 import type { Reading } from "./recent-reader.js";
@@ -17,9 +16,8 @@ import type { TopicTable } from "./topic-table.js";
 
 /** Bounds the number of ranges, which are searched one by one. */
 const RANGES_MAX = 256;
-/** About a millisecond each. */
-const INFLATED_BYTES_PER_TURN = 192 * 1024;
-const MESSAGES_PER_TURN = 8_192;
+/** Inflating so many bytes takes as long as stepping over a message. */
+const BYTES_PER_STEP = 10;
 
 interface Range {
   readonly segment: Segment;
@@ -35,12 +33,14 @@ export class PackedScan {
   readonly cache: ReadCache<Range, Range>;
   readonly #table: TopicTable;
   readonly #bytesMax: number;
+  readonly #pacing: Pacing;
   /** Ranges are inflated one at a time, because each has a whole group in memory meanwhile. */
   #queue: Promise<unknown> = Promise.resolve();
   /** The groups for which readers wait. */
   readonly #awaited = new Set<string>();
 
-  constructor(table: TopicTable, bytesMax: number) {
+  constructor(table: TopicTable, bytesMax: number, pacing: Pacing) {
+    this.#pacing = pacing;
     this.#table = table;
     this.#bytesMax = bytesMax;
     this.cache = new ReadCache(bytesMax);
@@ -56,20 +56,19 @@ export class PackedScan {
   ): Promise<number> {
     const range = this.#cached(segment, after) ?? (await this.#inTurn(segment, handle, after));
     const { records, rows } = range;
-    const turns = new TurnCounter(MESSAGES_PER_TURN);
     range.isFinished = false;
     for (
       let i = lowerBound(rows.length, (at) => records.position(rows[at] ?? 0) > after);
       i < rows.length;
       i += 1
     ) {
+      if (this.#pacing.isDue(UNPACK_STEPS)) await this.#pacing.pause();
       const row = rows[i] ?? 0;
       const [topicId, position] = [records.topicId(row), records.position(row)];
       if (position > through) return through;
       const state = position > visibleAbove(topicId) ? this.#table.get(topicId) : undefined;
       range.isFinished = i + 1 === rows.length;
       if (state !== undefined && !page.add(unpack(records.at(row), state.ref))) return position;
-      if (turns.isDue()) await nextTurn();
     }
     range.isFinished = true;
     return Math.min(through, range.through);
@@ -117,13 +116,13 @@ export class PackedScan {
     const after = wanted - ((wanted + 1 - head.firstPosition) % width);
     const through = Math.min(after + width, head.lastPosition);
     const records = new RecordTable(after, Math.ceil(messages / parts), Math.ceil(bytes / parts));
-    const turns = new TurnCounter(INFLATED_BYTES_PER_TURN);
     for (const piece of pieces) {
       if (piece.lastPosition <= after || piece.firstPosition > through) continue;
       const cursor = new PieceCursor(openPiece(from, piece.offset));
       while (cursor.next())
         if (cursor.position > after && cursor.position <= through) records.addPacked(cursor);
-      if (turns.isDue(cursor.bytes.length)) await nextTurn();
+      if (this.#pacing.isDue(cursor.bytes.length / BYTES_PER_STEP + piece.messages))
+        await this.#pacing.pause();
     }
     const range = { segment, after, through, records, rows: records.byPosition(), isFinished: false };
     const finished = this.cache.keys().filter(({ isFinished }) => isFinished);

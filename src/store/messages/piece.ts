@@ -105,6 +105,8 @@ export interface OpenPiece {
   readonly position: number;
   readonly timestampMs: number;
   readonly content: Buffer;
+  /** Where the last `seek` ended, just after a block of this topic. A pass over all topics goes on from there. */
+  sought?: { readonly topicId: number; readonly headsAt: number; readonly end: number };
 }
 
 /** Inflates a piece whose checksum holds. Throws `FatalError` `store_corrupt`. */
@@ -148,6 +150,24 @@ export class PieceCursor implements PackedMessage {
     this.bytes = piece.content;
     this.end = HEADS_AT + this.bytes.readUInt32LE(0);
     this.#heads = new RecordReader(this.bytes, HEADS_AT, this.end);
+  }
+
+  /** Moves a new cursor past the lower topics, and gives the number of messages that it had to step over. */
+  seek(topicId: number): number {
+    const [piece, heads] = [this.#piece, this.#heads];
+    if (piece.sought !== undefined && piece.sought.topicId < topicId)
+      ({ topicId: this.topicId, headsAt: heads.at, end: this.end } = piece.sought);
+    let steps = 0;
+    while (heads.at < heads.end) {
+      const headsAt = heads.at;
+      const isReached = this.topicId + heads.varint() >= topicId;
+      heads.at = headsAt;
+      if (isReached) break;
+      do steps += 1;
+      while (this.next() && this.left > 0);
+    }
+    piece.sought = { topicId: this.topicId, headsAt: heads.at, end: this.end };
+    return steps;
   }
 
   next(): boolean {

@@ -5,6 +5,7 @@
 
 import type { Disk, DiskFile } from "../../../common/disk.js";
 import { lowerBound } from "../../../common/search.js";
+import { type Pacing, pacingOf } from "../../../common/turn-counter.js";
 import { JangadaError } from "../../errors.js";
 import { UNKNOWN_TOPIC } from "../repairs.js";
 import type { OpenPiece } from "./piece.js";
@@ -14,7 +15,7 @@ import { SealedIndex } from "./sealed-index.js";
 import { corrupt, storeFileName } from "./segment-format.js";
 import type { GrowingIndex, SegmentIndex } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";
-import { Suspects } from "./suspects.js";
+import type { Suspects } from "./suspects.js";
 
 /** A segment that gets no more messages. */
 export interface SealedSegment {
@@ -95,9 +96,12 @@ const OPEN_SEGMENTS_MAX = 48;
 const OPEN_INDEX_BYTES_MAX = 32 * 1024 * 1024;
 /** Enough for the search of a history and the read that follows it, for a few readers. */
 const PIECE_CACHE_BYTES = 8 * 1024 * 1024;
+/** A step passes one packed message. These take about a millisecond. */
+const STEPS_PER_TURN = 20_000;
 
 /** A packed segment's part of the store's cache of inflated pieces, by their offsets. */
 export interface PieceCache {
+  readonly pacing: Pacing;
   get(offset: number): OpenPiece | undefined;
   set(offset: number, piece: OpenPiece): void;
 }
@@ -170,6 +174,8 @@ export class SegmentCatalog {
   readonly directory: string;
   readonly disk: Disk;
   readonly suspects: Suspects;
+  /** Shared by all reads of packed segments. One that the caches serve waits for no disk, so a loop of them would never yield. */
+  readonly pacing: Pacing;
   /** Grows whenever a segment is dropped. */
   version = 0;
   /** Oldest first. */
@@ -187,7 +193,8 @@ export class SegmentCatalog {
   #openIndexBytes = 0;
   #isClosed = false;
 
-  constructor(directory: string, disk: Disk, suspects = new Suspects(null)) {
+  constructor(directory: string, disk: Disk, suspects: Suspects, nextTurn: () => Promise<void>) {
+    this.pacing = pacingOf(STEPS_PER_TURN, nextTurn);
     this.suspects = suspects;
     this.directory = directory;
     this.disk = disk;
@@ -344,6 +351,7 @@ export class SegmentCatalog {
     const opening = this.#openings++;
     const close = (): Promise<unknown> => Promise.all([file.close(), index.close()]);
     const handle = new SegmentHandle(path, file, index, index.bytes, close, {
+      pacing: this.pacing,
       get: (offset) => this.#pieces.get(`${opening} ${offset}`),
       set: (offset, piece) =>
         this.#pieces.set(`${opening} ${offset}`, piece, piece.content.buffer.byteLength),

@@ -153,13 +153,16 @@ export class SegmentReader {
     const { page } = reading;
     let next = after;
     while (next < through && !page.full) {
-      const { blocks, horizon } = await pick(reading, handle.index, ids, next, through);
+      let { blocks, horizon } = await pick(reading, handle.index, ids, next, through);
       const messages: StoredMessage[] = [];
-      const from = next;
+      const [from, wanted] = [next, page.messagesLeft];
       await readBlocks(handle, blocks, (decode, { topicId }) => {
         const state = this.#table.get(topicId);
-        const above = Math.max(from, reading.visibleAbove(topicId));
-        if (state !== undefined) decode(state.ref, above, horizon, (message) => messages.push(message));
+        if (state === undefined) return;
+        const [above, before] = [Math.max(from, reading.visibleAbove(topicId)), messages.length];
+        decode(state.ref, above, horizon, (message) => messages.push(message), wanted);
+        // This block alone fills the page, so the page ends here at the latest.
+        horizon = messages[before + wanted - 1]?.position ?? horizon;
       });
       if (ids.length > 1) messages.sort((a, b) => a.position - b.position);
       next = horizon;
@@ -256,10 +259,12 @@ const TOPICS_BY_INDEX_MAX = 16;
 const TOPICS_TRIED_MAX = 2_048;
 /** One read by index costs about as much as scanning this many messages. */
 const OTHERS_PER_READ = 64;
+/** In a packed segment, each page inflates rows and a piece for each topic. */
+const OTHERS_PER_PACKED_TOPIC = 512;
 
 /** The topics to read by index; `null` when there are so many that reading everything is quicker. */
 function topicsByIndex(
-  { waiting, visibleAbove: visible }: Reading,
+  { waiting, page, visibleAbove: visible }: Reading,
   index: SegmentIndex,
   after: number,
   through: number,
@@ -280,7 +285,9 @@ function topicsByIndex(
     ids.push(ref.id);
     reads += 1 + summary.messages;
   }
-  return ids.length <= TOPICS_BY_INDEX_MAX || reads * OTHERS_PER_READ < through - after ? ids : null;
+  const lookups = index.isPacked ? ids.length * Math.ceil(reads / page.messagesLeft) : 0;
+  const cost = Math.max(reads * OTHERS_PER_READ, lookups * OTHERS_PER_PACKED_TOPIC);
+  return ids.length <= TOPICS_BY_INDEX_MAX || cost < through - after ? ids : null;
 }
 
 /**

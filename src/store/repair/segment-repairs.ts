@@ -3,11 +3,10 @@
  * from elsewhere. The damaged file stays until the copy is durable and has been read back, so a crash only repeats the repair.
  */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { type Pace, readWhole } from "../../../common/disk.js";
 import { isDamage, unlessDamaged } from "../../../common/errors.js";
 import { firstIndex } from "../../../common/search.js";
-import { TurnCounter } from "../../../common/turn-counter.js";
+import { pacingOf } from "../../../common/turn-counter.js";
 import { JangadaError } from "../../errors.js";
 import { scratch } from "../messages/block.js";
 import { checkStoreFile } from "../messages/file-check.js";
@@ -40,7 +39,7 @@ import type {
   Shortfall,
 } from "../repairs.js";
 import { type Copy, removeCopy, writeCopy } from "../retention/copy.js";
-import { type Pacing, Packer, type PackSizes } from "../retention/packer.js";
+import { Packer, type PackSizes } from "../retention/packer.js";
 import type { Reclaimer } from "../retention/reclaimer.js";
 import { holeOf, Refill } from "./refill.js";
 
@@ -352,9 +351,8 @@ export class SegmentRepairs implements Repairs {
       isPacked,
     }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList; isPacked: boolean },
   ): Promise<void> {
-    const { writer, packSizes } = this.#parts;
-    const turns = new TurnCounter(PAGE_BYTES);
-    const pacing: Pacing = { isDue: (bytes) => turns.isDue(bytes), pause: nextTurn };
+    const { writer, catalog, packSizes } = this.#parts;
+    const pacing = pacingOf(PAGE_BYTES, catalog.pacing.pause);
     // Dead messages stay: while a segment is damaged, the table may not know all of its topics.
     const packer = isPacked ? new Packer(copy, packSizes, pacing, () => 0) : null;
     const add = (after: number, bodies: readonly Buffer[], isWhole = false): Promise<void> => {

@@ -1,11 +1,12 @@
 /** Copies the live messages of neighbouring segments into one temporary segment: block by block as they are, or packed. */
 import { systemCode } from "../../../common/errors.js";
+import type { Pacing } from "../../../common/turn-counter.js";
 import { decodeBlockEntry } from "../messages/block.js";
 import { openGroup, readBytes } from "../messages/block-reader.js";
 import type { SealedSegment, SegmentHandle } from "../messages/segment-catalog.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
 import { type Copy, writeCopy } from "./copy.js";
-import { type Pacing, Packer, type SourceGroup } from "./packer.js";
+import { Packer, type SourceGroup } from "./packer.js";
 import type { RewriteParts } from "./rewrite.js";
 import type { Run } from "./rewrite-choice.js";
 import { visitTopics } from "./segment-usage.js";

@@ -1,4 +1,5 @@
 /** Gathers the messages of many groups, and writes them to a copy as one packed group (piece.ts). */
+import type { Pacing } from "../../../common/turn-counter.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import {
   BLOCK_HEADER_BYTES,
@@ -44,17 +45,11 @@ const GROUP_SHARE_MIN = 1 / 16;
 const TOPICS_PER_PIECE = 3;
 /** A piece ends within a topic before it is this many times its usual size. */
 const PIECE_GROWTH_MAX = 2;
+/** A reader steps over the messages that come before its own in a piece. */
+const PIECE_MESSAGES_MAX = 512;
 /** The least that a message adds to the heads of its piece. */
 const HEAD_BYTES_MIN = 3;
 const SAMPLES = 8;
-
-/** Tells a long task when to give other work a turn. */
-export interface Pacing {
-  /** Takes the bytes that were handled since the last call. */
-  isDue(bytes: number): boolean;
-  /** May reject, to end the task. */
-  pause(): Promise<void>;
-}
 
 /** The sound blocks or pieces of one group, by where each begins in `from`. */
 export interface SourceGroup {
@@ -88,7 +83,7 @@ export class Packer {
   #topicIds = new Set<number>();
   #content = Buffer.alloc(0);
 
-  /** Messages up to their topic's floor are left out. */
+  /** Messages up to their topic's floor are left out. The steps of `pacing` are bytes. */
   constructor(copy: Copy, sizes: PackSizes, pacing: Pacing, floorOf: (topicId: number) => number) {
     this.#copy = copy;
     this.#sizes = sizes;
@@ -207,7 +202,7 @@ export class Packer {
       const row = rows[count] ?? 0;
       if (bytes >= pieceBytes && records.topicId(row) !== records.topicId(rows[count - 1] ?? 0)) return count;
       bytes += records.length(row) + HEAD_BYTES_MIN;
-      if (bytes > pieceBytes * PIECE_GROWTH_MAX) return count;
+      if (bytes > pieceBytes * PIECE_GROWTH_MAX || count === PIECE_MESSAGES_MAX) return count;
     }
     return rows.length;
   }

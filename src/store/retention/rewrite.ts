@@ -3,14 +3,15 @@
  * renamed over the run's last segment. That rename decides: after a crash, recovery rebuilds an index that does not fit and
  * drops the segments that the copy covers.
  */
-import { setImmediate } from "node:timers/promises";
+
 import { asError, isDiskFull, unlessDamaged } from "../../../common/errors.js";
+import type { Pacing } from "../../../common/turn-counter.js";
 import type { RewriteOutcome, RewritePolicy } from "../message-store.js";
 import { diskBytes, type SealedSegment, storeClosed } from "../messages/segment-catalog.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
 import { removeCopy } from "./copy.js";
 import { copyRun } from "./copy-run.js";
-import { isWorthPacking, type Pacing, type PackSizes } from "./packer.js";
+import { isWorthPacking, type PackSizes } from "./packer.js";
 import type { Segments } from "./retention.js";
 import { chooseRuns, isSound, isWasteful, type Run } from "./rewrite-choice.js";
 import { liveBytes, type Usage } from "./segment-usage.js";
@@ -105,7 +106,11 @@ export class RewriteRound implements RewriteOutcome {
       // The room that this round frees lets the next one go on.
       this.isUnfinished ||= done > 0 && this.writtenBytes + run.liveBytes > roomBytes;
       if (run.liveBytes === 0 || this.writtenBytes + run.liveBytes > roomBytes) continue;
-      const mustWait = done === RUNS_MAX || packedBytes >= PACKED_BYTES_MAX || isHeld();
+      const mustWait =
+        done === RUNS_MAX ||
+        packedBytes >= PACKED_BYTES_MAX ||
+        (packedBytes > 0 && this.isOutrun) ||
+        isHeld();
       this.isUnfinished ||= mustWait;
       if (mustWait || !(await this.#rewrite(run))) return;
       done += 1;
@@ -122,8 +127,12 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   #pacing(run: Run): Pacing {
-    const { writer } = this.#parts;
-    const { nextTurn = setImmediate, isWanted } = this.#policy;
+    const { writer, catalog } = this.#parts;
+    const { isWanted } = this.#policy;
+    // Retention waits for this round, so a run that only packs is given up when the publishers outrun it.
+    const outrunAt = run.isWasteful
+      ? Number.POSITIVE_INFINITY
+      : writer.appendedBytes + Math.max(FLOOD_BYTES, 2 * run.totalBytes);
     let [leftBytes, appendedBytes] = [TURN_BYTES_MIN, writer.appendedBytes];
     return {
       isDue(bytes) {
@@ -131,8 +140,8 @@ export class RewriteRound implements RewriteOutcome {
         return leftBytes <= 0;
       },
       pause: async () => {
-        await nextTurn();
-        if (this.isOvertaken || isWanted?.() === false || (this.isOutrun && !run.isWasteful))
+        await catalog.pacing.pause();
+        if (this.isOvertaken || isWanted?.() === false || writer.appendedBytes > outrunAt)
           throw new GivenUp();
         const owedBytes = HANDLED_PER_APPENDED * (writer.appendedBytes - appendedBytes);
         leftBytes = Math.min(TURN_BYTES_MAX, TURN_BYTES_MIN + owedBytes);

@@ -34,8 +34,8 @@ export const BRIDGES: readonly Mutant[] = [
     ...OF_ONE_NODE,
     edits: edit(
       `${BRIDGE}/outbound.js`,
-      "this.#sent.add(sent);",
-      'this.#sent.add(sent); if (taken) this.#parts.answers.add(ackOf(taken.lease, "done"));',
+      "this.#sent.push(sent);",
+      'this.#sent.push(sent); if (taken) this.#parts.answers.add(ackOf(taken.lease, "done"));',
     ),
     shows: /which its endpoint never said|which it has finished/,
   },

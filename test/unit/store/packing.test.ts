@@ -91,7 +91,7 @@ it.each(Array.from({ length: sample(12, 400) }, (_, seed) => seed))(
       }
       const ask = () => answers(home.store, stream, ids, 4 * seed + round, isWhole);
       const before = await ask();
-      const [during] = await Promise.all([ask(), home.pack({ nextTurn: async () => undefined })]);
+      const [during] = await Promise.all([ask(), home.pack()]);
       expect(during).toEqual(before);
       expect(await ask()).toEqual(before);
       packedBytes += home.store.figures.packedBytes;
@@ -157,6 +157,21 @@ describe("a packed fleet", () => {
     // A group for each page would be 170 times the file.
     expect(read.bytes).toBeLessThan(6 * home.store.figures.packedBytes);
   });
+
+  it.each([{ ids: [7, 8] }, { accepts: () => true }])(
+    "lets other work run during a loop of cached reads of %o",
+    async (topics) => {
+      const { store } = await twin();
+      const asked = query({ topics, messagesMax: 10 });
+      await store.read(asked);
+      let [hasTurned, reads] = [false, 0];
+      setImmediate(() => {
+        hasTurned = true;
+      });
+      for (; !hasTurned && reads < 1_000; reads += 1) await store.read(asked);
+      expect(reads).toBeLessThan(300);
+    },
+  );
 
   it("holds no index after a start, nor after two quiet rounds", async () => {
     const { store } = await twin();
