@@ -7,6 +7,7 @@ import type { FilterSet } from "../../../topics/filter-set.js";
 import { type Past, startOfPast } from "../../past-rules.js";
 import type { HttpContext } from "../context.js";
 import { type End, throughOf } from "./before.js";
+import { GUESSED_MIN, guessLast } from "./guess-last.js";
 import { assertWanted } from "./past-reads.js";
 
 export interface PageQuery {
@@ -50,31 +51,39 @@ export async function findPage(
 ): Promise<FoundPage> {
   const { filters, newest } = source;
   const through = await throughOf(context, response, filters, end, source.head);
-  const start = past === null ? after : await startOfPast(context, response, filters, past, through);
-  const isWhole = (page: ReadPage): boolean =>
-    page.next >= Math.min(newest, through) || page.messages.length === past?.last;
-  const read = (from: number): Promise<ReadPage> => {
+  const top = Math.min(newest, through);
+  const since = past?.since ?? { atMs: 0 };
+  const last = past?.last ?? Number.POSITIVE_INFINITY;
+  const search = (last: number, upTo: number): Promise<number> =>
+    startOfPast(context, response, filters, { since, last }, upTo);
+  const read: Source["read"] = (...range) => {
     assertWanted(response);
-    return source.read(Math.min(from, through), limit, through);
+    return source.read(...range);
   };
-  // Pages that are read at the same time are all in memory.
-  return context.answers.make(response, source.pageBytes, async () => {
-    let page = await read(start);
+  const isWhole = (page: ReadPage): boolean => page.next >= top || page.messages.length === last;
+  const found = async (first: ReadPage): Promise<FoundPage> => {
+    let page = first;
     let messages = isBackward ? newestThatFit(page.messages) : page.messages;
     while (isBackward && !isWhole(page)) {
-      page = await read(page.next);
+      page = await read(page.next, limit, through);
       messages = newestThatFit([...messages, ...page.messages]);
     }
     const below = (messages[0]?.position ?? 0) - 1;
-    const hasOlder =
-      end !== null &&
-      past !== null &&
-      Number.isFinite(past.last) &&
-      below > 0 &&
-      (await startOfPast(context, response, filters, { ...past, last: 1 }, below)) < below;
-    const trimmedThrough = start < through ? Math.min(page.trimmedThrough, through) : 0;
+    const hasOlder = end !== null && Number.isFinite(last) && below > 0 && (await search(1, below)) < below;
+    const trimmedThrough = after < through ? Math.min(page.trimmedThrough, through) : 0;
     return { messages, next: page.next, trimmedThrough, through, isLast: isWhole(page), hasOlder };
-  });
+  };
+  // Pages that are read at the same time are all in memory.
+  const inRoom = <Page>(make: () => Promise<Page>): Promise<Page> =>
+    context.answers.make(response, source.pageBytes, make);
+
+  const isByCount = "atMs" in since && since.atMs === 0 && last >= GUESSED_MIN && last <= limit;
+  if (isByCount && filters.exactTopic !== null) {
+    const page = await inRoom(() => guessLast({ search, read }, last, top).then((it) => it && found(it)));
+    if (page !== null) return page;
+  }
+  const start = past === null ? Math.min(after, through) : await search(last, through);
+  return inRoom(() => read(start, limit, through).then(found));
 }
 
 /** At least one, if there is any. */
