@@ -16,6 +16,7 @@ import { ConsumersAndDelays } from "./consumers.js";
 import { admitMortal, Crowd } from "./crowd.js";
 import { OpenJobs } from "./open-jobs.js";
 import { Presence } from "./presence.js";
+import { Rules } from "./rules.js";
 
 const WORKS = "works";
 /** The leader asks all members every second. */
@@ -179,6 +180,8 @@ class Round {
     await consumers.begin();
     const presence = new Presence(this.#cluster, (detail) => this.#crowd.report(detail));
     await presence.begin();
+    const rules = new Rules(this.#cluster, (detail) => this.#crowd.report(detail));
+    await rules.begin();
     if (order === "edges-first") for (const edge of this.#cluster.edges) await this.#replace(edge, false);
     const killedAt = order === "killed" ? Math.floor(random() * NODES) : -1;
     const left = new Set(this.#cluster.nodes);
@@ -188,6 +191,7 @@ class Round {
       await this.#replace(node, step === killedAt);
       if (left.size > 0) {
         await consumers.tryMidway(node);
+        await rules.expectRefusal(node);
         this.#options.log(`  ${await presence.expectNothing(node)}`);
         await this.#crowd.waitForProgress(BETWEEN);
         for (const { id, running } of left)
@@ -198,13 +202,17 @@ class Round {
         this.#crowd.report(`node ${node.id} cannot go back, though others have not been replaced yet`);
       }
     }
-    if (order === "edges-last") await this.#replaceLastEdges();
+    if (order === "edges-last") {
+      await rules.expectRefusal(await this.#cluster.leader());
+      await this.#replaceLastEdges();
+    }
     const behaviour = await adoptedBehaviour(this.#cluster.nodes);
     if (behaviour === null)
       this.#crowd.report("the group adopted no behaviour, though all its members know one");
     else this.#options.log(`  all nodes are replaced, and the group works by behaviour ${behaviour}`);
     await consumers.use();
     await presence.use();
+    await rules.use();
     await openJobs.release();
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
     // Whether it works or refuses: it may harm nothing.
@@ -214,6 +222,7 @@ class Round {
     await this.#crowd.check();
     this.#options.log(`  ${await consumers.check()}`);
     this.#options.log(`  ${await presence.check()}`);
+    this.#options.log(`  ${await rules.check()}`);
     this.#options.log(`  ${await openJobs.check()}`);
   }
 

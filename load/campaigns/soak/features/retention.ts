@@ -1,0 +1,106 @@
+/**
+ * Retention rules beside the other features' traffic, which overruns the node's limit. An audit fills its budget again and again and
+ * loses nothing, positions keep their last few, and telemetry stays within its budget.
+ */
+import { randomBytes } from "node:crypto";
+import type { ClusterNode } from "../../../lib/cluster-node.js";
+import type { HistoryRecord } from "../../../lib/http-client.js";
+import { type Feature, jsonOf, type Request, type Stage } from "../stage.js";
+
+const LAST = 10;
+const NOISE_BYTES = 3_000;
+const BUDGET_BYTES = 128 * 1024;
+/** As text a message takes a third more than its noise, and packed it takes no less. */
+const FIT = {
+  min: Math.floor(BUDGET_BYTES / (1.5 * NOISE_BYTES)),
+  max: Math.ceil(BUDGET_BYTES / NOISE_BYTES) + 2,
+};
+/** Written once, and so soon older than all that the node's limit leaves. */
+const FIRST = "retention/audit/first";
+const POSITION = "retention/1/position";
+const TELEMETRY = "retention/1/telemetry";
+
+const RULES = {
+  "retention/audit/#": { age: "forever", bytes: BUDGET_BYTES, whenFull: "refuse" },
+  "retention/+/position": { last: LAST },
+  "retention/+/telemetry": { bytes: BUDGET_BYTES },
+};
+
+function publishOf(topic: string, number: number): Request {
+  const headers = { "content-type": "text/plain", "idempotency-key": String(number) };
+  return [
+    "POST",
+    `/topic/messages?topic=${topic}`,
+    `${number} ${randomBytes(NOISE_BYTES).toString("base64")}`,
+    headers,
+  ];
+}
+
+export async function begin(stage: Stage): Promise<Feature> {
+  for (const [filter, limits] of Object.entries(RULES))
+    await stage.manage("PUT", `/retention?filter=${encodeURIComponent(filter)}`, limits);
+  /** Expects at least the newest `least` of the `count` messages that were stored, and returns how many are kept. */
+  const expectKept = async (
+    topic: string,
+    count: number,
+    least: number,
+    node?: ClusterNode,
+  ): Promise<number> => {
+    const { messages } = await stage.ask<{ messages: HistoryRecord[] }>(
+      ["GET", `/topic/messages?topic=${topic}&last=200`],
+      () => stage.http(node),
+    );
+    const kept = messages.map(({ payload = "" }) => Number.parseInt(payload, 10));
+    if (
+      kept.length < Math.min(count, least) ||
+      kept.some((number, at) => number !== count - kept.length + at)
+    )
+      stage.report("missing", `${topic} has [${kept}] of ${count} messages`);
+    return kept.length;
+  };
+  await stage.ask(publishOf(FIRST, 0));
+  const work = { "audit entries": 0, readings: 0 };
+  let [volume, entries] = [0, 0];
+  stage.repeat(200, async () => {
+    const topic = `retention/audit/${volume}`;
+    const request = publishOf(topic, entries);
+    const answer = await stage.insist(request);
+    if (!answer.body.includes("retention_full")) {
+      jsonOf(request, answer);
+      entries += 1;
+      work["audit entries"] += 1;
+      if (entries > FIT.max)
+        stage.report("wrong_answer", `${topic} took ${entries} entries, beyond its budget`);
+    } else if (entries > 0) {
+      await expectKept(topic, entries, entries);
+      await expectKept(FIRST, 1, 1);
+      await stage.remove(`/topics/${encodeURIComponent(topic)}`);
+      [volume, entries] = [volume + 1, 0];
+    }
+  });
+  const fleet = [
+    [POSITION, LAST, LAST],
+    [TELEMETRY, FIT.min, FIT.max],
+  ] as const;
+  stage.repeat(400, async (number) => {
+    for (const [topic, least] of fleet) {
+      await stage.ask(publishOf(topic, number));
+      if (number % 10 === 0) await expectKept(topic, number + 1, least);
+    }
+    work.readings += 1;
+  });
+  return {
+    work: () => work,
+    figures: () => ({ "full budgets": volume }),
+    async check() {
+      for (const node of stage.site.cluster.nodes) {
+        await expectKept(FIRST, 1, 1, node);
+        for (const [topic, least, most] of fleet)
+          await stage.until(
+            `node ${node.id} has trimmed ${topic}`,
+            async () => (await expectKept(topic, work.readings, least, node)) <= most,
+          );
+      }
+    },
+  };
+}
