@@ -36,28 +36,30 @@ function publishOf(topic: string, number: number): Request {
   ];
 }
 
+/** Expects at least the newest `least` of the `count` messages that were stored, and returns how many are kept. */
+async function expectKept(
+  stage: Stage,
+  topic: string,
+  count: number,
+  least: number,
+  node?: ClusterNode,
+): Promise<number> {
+  const request: Request = ["GET", `/topic/messages?topic=${topic}&last=200`];
+  let kept: number[] = [];
+  // A history does not wait for its node to catch up.
+  await stage.until(`${topic} has its newest message`, async () => {
+    const { messages } = await stage.ask<{ messages: HistoryRecord[] }>(request, () => stage.http(node));
+    kept = messages.map(({ payload = "" }) => Number.parseInt(payload, 10));
+    return kept.length === 0 || kept.includes(count - 1);
+  });
+  if (kept.length < Math.min(count, least) || kept.some((number, at) => number !== count - kept.length + at))
+    stage.report("missing", `${topic} has [${kept}] of ${count} messages`);
+  return kept.length;
+}
+
 export async function begin(stage: Stage): Promise<Feature> {
   for (const [filter, limits] of Object.entries(RULES))
     await stage.manage("PUT", `/retention?filter=${encodeURIComponent(filter)}`, limits);
-  /** Expects at least the newest `least` of the `count` messages that were stored, and returns how many are kept. */
-  const expectKept = async (
-    topic: string,
-    count: number,
-    least: number,
-    node?: ClusterNode,
-  ): Promise<number> => {
-    const { messages } = await stage.ask<{ messages: HistoryRecord[] }>(
-      ["GET", `/topic/messages?topic=${topic}&last=200`],
-      () => stage.http(node),
-    );
-    const kept = messages.map(({ payload = "" }) => Number.parseInt(payload, 10));
-    if (
-      kept.length < Math.min(count, least) ||
-      kept.some((number, at) => number !== count - kept.length + at)
-    )
-      stage.report("missing", `${topic} has [${kept}] of ${count} messages`);
-    return kept.length;
-  };
   await stage.ask(publishOf(FIRST, 0));
   const work = { "audit entries": 0, readings: 0 };
   let [volume, entries] = [0, 0];
@@ -72,8 +74,8 @@ export async function begin(stage: Stage): Promise<Feature> {
       if (entries > FIT.max)
         stage.report("wrong_answer", `${topic} took ${entries} entries, beyond its budget`);
     } else if (entries > 0) {
-      await expectKept(topic, entries, entries);
-      await expectKept(FIRST, 1, 1);
+      await expectKept(stage, topic, entries, entries);
+      await expectKept(stage, FIRST, 1, 1);
       await stage.remove(`/topics/${encodeURIComponent(topic)}`);
       [volume, entries] = [volume + 1, 0];
     }
@@ -85,7 +87,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   stage.repeat(400, async (number) => {
     for (const [topic, least] of fleet) {
       await stage.ask(publishOf(topic, number));
-      if (number % 10 === 0) await expectKept(topic, number + 1, least);
+      if (number % 10 === 0) await expectKept(stage, topic, number + 1, least);
     }
     work.readings += 1;
   });
@@ -94,11 +96,11 @@ export async function begin(stage: Stage): Promise<Feature> {
     figures: () => ({ "full budgets": volume }),
     async check() {
       for (const node of stage.site.cluster.nodes) {
-        await expectKept(FIRST, 1, 1, node);
+        await expectKept(stage, FIRST, 1, 1, node);
         for (const [topic, least, most] of fleet)
           await stage.until(
             `node ${node.id} has trimmed ${topic}`,
-            async () => (await expectKept(topic, work.readings, least, node)) <= most,
+            async () => (await expectKept(stage, topic, work.readings, least, node)) <= most,
           );
       }
     },
