@@ -1,0 +1,19 @@
+import { expect, it } from "vitest";
+import { options } from "./support/session.js";
+import { Succession } from "./support/succession.js";
+
+it("a node that stores more of the past does not send it after a live message that the client has got", () => {
+  const nodes = new Succession();
+  const { node, state } = nodes;
+  node.publish("a", { qos: 2 });
+  state.store.trim(node.topic("a")!.id, 1);
+  const first = nodes.connect();
+  node.perform({ kind: "subscribe", ...first.speaker, subscriptions: [options("a", 2)], pastAfter: 0 });
+  first.delivery.subscriptionsChanged();
+  first.receive();
+  node.publish("a", { qos: 2 });
+  expect(first.receive()).toEqual(["PUBLISH a m2 q2 id=2"]);
+  nodes.die();
+  state.store.trimmed.clear();
+  expect(nodes.connect().receive()).toEqual(["PUBLISH a m2 q2 id=2 dup"]);
+});
