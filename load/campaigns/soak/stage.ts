@@ -73,7 +73,7 @@ export class Stage implements StageOptions {
 
   static async create(name: string, options: StageOptions): Promise<Stage> {
     const stage = new Stage(options);
-    await stage.#untilAllApplied();
+    await stage.untilAllApplied();
     stage.login = await stage.addUser(name);
     await stage.grant(name, ["read", "write"], `${name}/#`);
     return stage;
@@ -91,10 +91,10 @@ export class Stage implements StageOptions {
   /** For the set-up: it waits until every node knows of the grant. */
   async grant(to: string, rights: readonly ("read" | "write")[], filter: string): Promise<void> {
     await this.manage("POST", "/access/grants", { to, rights, filter });
-    await this.#untilAllApplied();
+    await this.untilAllApplied();
   }
 
-  async #untilAllApplied(): Promise<void> {
+  async untilAllApplied(): Promise<void> {
     for (const slot of SLOTS) {
       const read = (): Promise<Answer> => this.tryAt(this.nodeAt(slot).http, ["GET", "/retained?topic=none"]);
       await this.until("a node is up to date", async () => isSuccess(await read()));

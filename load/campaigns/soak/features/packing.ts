@@ -14,9 +14,10 @@ export async function begin(stage: Stage): Promise<Feature> {
     await stage.publish(`packing/archive/${number % DEVICES}`, String(number));
   const read = async (query: string): Promise<HistoryRecord[]> =>
     (await stage.ask<{ messages: HistoryRecord[] }>(["GET", `/messages?${query}`])).messages;
+  // History does not wait for a node that lags.
+  await stage.untilAllApplied();
   const archive = await read(`topic=packing/archive/%23&last=${count}`);
-  if (archive.length !== count)
-    stage.report("lost", `the archive has ${archive.length} of ${count} messages`);
+  if (archive.length !== count) throw new Error(`the archive has ${archive.length} of ${count} messages`);
   for (let number = 0; number < BALLAST.messages; number++)
     await stage.ask(["POST", "/topic/messages?topic=packing/ballast", "x".repeat(BALLAST.bytes)]);
   const work = { "reads of the archive": 0 };
