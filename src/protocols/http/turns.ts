@@ -55,9 +55,15 @@ export class Turns {
   }
 
   /** Rejects with `overloaded`, without calling `work`, if the client leaves or its turn does not come in time. */
-  async run<Result>(user: string, response: ServerResponse, work: () => Promise<Result>): Promise<Result> {
+  async run<Result>(
+    user: string,
+    response: ServerResponse,
+    work: () => Promise<Result>,
+    // A change that its sender has given up must not be made long afterwards.
+    waitMs: number = isReading(response.req.method) ? limits.httpTurnWaitMs : limits.submitPatienceMs,
+  ): Promise<Result> {
     if (this.#mayEnter(user)) this.#count(user, 1);
-    else await this.#turn(user, response);
+    else await this.#turn(user, response, waitMs);
     const startMs = this.#clock.monotonicMs();
     try {
       return await work();
@@ -68,7 +74,7 @@ export class Turns {
     }
   }
 
-  #turn(user: string, response: ServerResponse): Promise<void> {
+  #turn(user: string, response: ServerResponse, waitMs: number): Promise<void> {
     if (response.destroyed) throw tooBusy();
     const line = this.#waiting.get(user) ?? new Set();
     this.#waiting.set(user, line);
@@ -87,8 +93,6 @@ export class Turns {
         leave();
         reject(tooBusy());
       };
-      // A change that its sender has given up must not be made long afterwards.
-      const waitMs = isReading(response.req.method) ? limits.httpTurnWaitMs : limits.submitPatienceMs;
       const cancel = this.#clock.after(waitMs, giveUp);
       response.once("close", giveUp);
       line.add(enter);

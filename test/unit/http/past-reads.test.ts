@@ -6,8 +6,13 @@ import { expect, it } from "vitest";
 import { PastReads } from "../../../src/protocols/http/past/past-reads.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-/** The pages that each user gets in a second. A reader asks again at once, and each of its pages takes `pageMs`. */
-async function pagesOf(perSecond: number, readers: readonly (readonly [user: string, pageMs: number])[]) {
+/** The pages that each user gets in `ms`. A reader asks again at once, and each of its pages takes `pageMs`. */
+async function pagesOf(
+  perSecond: number,
+  readers: readonly (readonly [user: string, pageMs: number])[],
+  limit = 1_000,
+  ms = 1_000,
+) {
   const clock = new ManualClock();
   const broker = { head: 0 };
   const reads = new PastReads(broker, clock, 1);
@@ -15,6 +20,7 @@ async function pagesOf(perSecond: number, readers: readonly (readonly [user: str
     reads.run(
       user,
       new ServerResponse(new IncomingMessage(new Socket())),
+      limit,
       () => new Promise((resolve) => clock.after(pageMs, resolve)),
     );
   const pass = async (ms: number): Promise<void> => {
@@ -34,7 +40,7 @@ async function pagesOf(perSecond: number, readers: readonly (readonly [user: str
     }
   };
   for (const reader of readers) void keepReading(...reader);
-  await pass(1_000);
+  await pass(ms);
   return pages;
 }
 
@@ -51,6 +57,12 @@ it("all readers together get a quarter of a busy node's time, and more of one th
 
 it("a user with one reader gets as much as a user with ten", async () => {
   expect(await pagesOf(2_000, [...TEN, ["b", 10]])).toEqual({ a: 13, b: 12 });
+});
+
+it("a crowd that asks for small pages waits a second at most", async () => {
+  const crowd = Array.from({ length: 200 }, (_, user) => [String(user), 10] as const);
+  expect(Object.keys(await pagesOf(2_000, crowd, 20, 1_020))).toHaveLength(200);
+  expect(Object.keys(await pagesOf(2_000, crowd, 1_000, 1_020))).toHaveLength(26);
 });
 
 it("a page that hangs does not stop the others", async () => {

@@ -5,6 +5,7 @@
 import type { ServerResponse } from "node:http";
 import type { Broker } from "../../../broker.js";
 import { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
 import type { Clock } from "../../../runtime/clock.js";
 import { Turns } from "../turns.js";
 
@@ -16,6 +17,8 @@ const RATE_WINDOW_MS = 100;
 const REST_FACTOR = 3;
 /** A page that takes longer may wait for a repair or for a member, and must not hold up all the others. */
 const TURN_MS_MAX = 100;
+/** A crowd of web pages that each ask for a few messages must be served during a flood too. */
+const SMALL_PAGE_WAIT_MS = 1_000;
 
 export class PastReads {
   readonly #broker: Pick<Broker, "head">;
@@ -31,8 +34,13 @@ export class PastReads {
     this.#turns = new Turns(clock, atOnce, { restShare: 0 });
   }
 
-  /** Rejects without calling `read` if the client has left, or if its turn does not come in time. */
-  async run<Page>(user: string, response: ServerResponse, read: () => Promise<Page>): Promise<Page> {
+  /** `limit` is the most messages that `read` asks for. Rejects if the client has left, or a large page gets no turn in time. */
+  async run<Page>(
+    user: string,
+    response: ServerResponse,
+    limit: number,
+    read: () => Promise<Page>,
+  ): Promise<Page> {
     assertWanted(response);
     if (this.#rate() < QUIET_RATE) return read();
     return new Promise((resolve, reject) => {
@@ -41,7 +49,10 @@ export class PastReads {
         await this.#atMost(TURN_MS_MAX, read().then(resolve, reject));
         await this.#restAfter(Math.min(TURN_MS_MAX, this.#clock.monotonicMs() - startMs));
       };
-      this.#turns.run(user, response, turn).catch(reject);
+      const isSmall = limit <= limits.historyLimitDefault;
+      this.#turns
+        .run(user, response, turn, isSmall ? SMALL_PAGE_WAIT_MS : limits.httpTurnWaitMs)
+        .catch((error: unknown) => (isSmall && !response.destroyed ? resolve(read()) : reject(error)));
     });
   }
 

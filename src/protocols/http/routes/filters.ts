@@ -70,7 +70,7 @@ async function messages(
     pageBytes: pageBytes(context, asked.limit),
     read: (...range) => broker.messages(readable, ...range),
   });
-  return context.pastReads.run(user, reply.raw, async () => {
+  return context.pastReads.run(user, reply.raw, asked.limit, async () => {
     const page = await withinRights(context, request, filters, (readable) =>
       findPage(context, reply.raw, sourceOf(readable), asked),
     );

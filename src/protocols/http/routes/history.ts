@@ -49,7 +49,7 @@ async function history(
     const asked = askedOf(broker, call);
     return { asked, source: topicSource(context, topic, asked.limit) };
   });
-  return context.pastReads.run(user, reply.raw, async () =>
+  return context.pastReads.run(user, reply.raw, asked.limit, async () =>
     answerWith(context, reply, asked, await findPage(context, reply.raw, source, asked), placeOf(request)),
   );
 }

@@ -116,7 +116,9 @@ async function sumUp(
 ): Promise<Series> {
   const { answers, broker, pastReads } = context;
   const { filters } = source;
-  const { start, through } = await pastReads.run(user, reply.raw, async () => {
+  const inTurn = <Result>(read: () => Promise<Result>): Promise<Result> =>
+    pastReads.run(user, reply.raw, limits.historyLimitMax, read);
+  const { start, through } = await inTurn(async () => {
     const through = await throughOf(context, reply.raw, filters, end, source.head);
     return {
       through,
@@ -137,7 +139,7 @@ async function sumUp(
     after = page.next;
   };
   while (after < Math.min(through, source.newest)) {
-    await pastReads.run(user, reply.raw, () => answers.make(reply.raw, source.pageBytes, addPage));
+    await inTurn(() => answers.make(reply.raw, source.pageBytes, addPage));
     // A page from memory has not waited for anything.
     await nextTurn();
   }
