@@ -63,3 +63,15 @@ it("lists the edges and the workers, counts the clients of all, and disconnects 
   await expect.poll(idsAtOther, PATIENCE).toEqual(['"id":"lamp"']);
   expect(said).toEqual([]);
 });
+
+it("an edge's first screen charts the field that changes", async () => {
+  const edge = await edgeOf([await started({})]);
+  const sensor = await clientAt(edge, { clientId: "sensor" });
+  for (const co2 of [400, 410])
+    await sensor.publishAsync("air", JSON.stringify({ model: 7, co2 }), { qos: 1 });
+  const { page, said } = await newPage(browser);
+  await page.goto(edge.url);
+  await page.getByRole("treeitem", { name: "air co2 410" }).waitFor();
+  await page.getByText("2 values from 400 to 410").waitFor();
+  expect(said).toEqual([]);
+});

@@ -62,6 +62,8 @@ export function clippedParts(page: Page, isWhole = false): Promise<readonly stri
     const [box, style] = [element.getBoundingClientRect(), getComputedStyle(element)];
     if (box.width <= 1 || !element.checkVisibility() || style.clipPath !== "none") return false;
     if (element.closest("${shortened}") !== null) return false;
+    // A row of the tree leaves out the fields that do not fit.
+    if (box.top >= element.closest(".tree-fields")?.getBoundingClientRect().bottom - 1) return false;
     const frame = (element.parentElement.closest(".tile, dialog, section") ?? document.body).getBoundingClientRect();
     const isCut = style.overflowX !== "visible" && element.scrollWidth > element.clientWidth + 1;
     return (isCut && !element.matches("input, select")) || box.right > frame.right + 1 || box.left < frame.left - 1;

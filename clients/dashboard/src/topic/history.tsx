@@ -197,7 +197,7 @@ export function Start({ route, topic, onAgain }: StartProps): VNode {
         <input
           list="starts"
           autocapitalize="none"
-          placeholder="now, retained, earliest or an event id"
+          placeholder="now, earliest, an id"
           value={asked.from}
           onInput={({ currentTarget }) => setAsked({ ...asked, from: currentTarget.value })}
         />
