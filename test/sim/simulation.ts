@@ -1,5 +1,6 @@
 /** One run: a seed, a hostile time, calm, and then everything has to be right, and stay right over lulls and one more restart. */
 
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { isEdge } from "../../src/state-machine/effects.js";
 import { BridgeOperator } from "./bridge/bridge-operator.js";
 import { OtherBroker } from "./bridge/other-broker.js";
@@ -202,7 +203,7 @@ class Simulation {
         part.start();
     await this.#world.runUntil(hostileMs);
     if (this.#mode === "safety") {
-      for (const node of this.#group.nodes) await node.inspect();
+      for (const node of this.#group.nodes) await this.#inspected(node.life, node.inspect());
       for (const edge of this.#edges.all) edge.inspect();
       return;
     }
@@ -339,7 +340,20 @@ class Simulation {
     );
     await this.#everyClientHasEverything();
     if (this.#world.violation !== null) return;
-    for (const { id, life } of group.members) if (life !== null) await inspect(this.#setting, id, life);
+    for (const { id, life } of group.members)
+      if (life !== null) await this.#inspected(life, inspect(this.#setting, id, life));
+  }
+
+  /** A read waits while a rewrite renames its file, and that ends only if the world goes on. */
+  async #inspected(life: Life | null, inspection: Promise<void>): Promise<void> {
+    let isOver = false;
+    const end = (): void => {
+      isOver = true;
+    };
+    await Promise.race([inspection.then(end, end), nextTurn()]);
+    if (!isOver)
+      await this.#until("a node's store can be read", () => isOver || !life?.scope.alive, CLIENTS_MS);
+    if (isOver) await inspection;
   }
 
   /** The state knows the edges that run, and no others. */
