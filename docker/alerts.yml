@@ -101,7 +101,9 @@ groups:
           summary: "retention removed {{ $value }} messages that sessions or consumers on {{ $labels.instance }} had not got"
 
       - alert: JangadaRetentionCutShort
-        expr: increase(jangada_retention_early_messages_total{retention=~"topic|rule"}[10m]) > 0
+        expr: >-
+          increase(jangada_retention_early_messages_total{retention="topic"}[10m]) > 0
+          or increase(jangada_retention_early_messages_total{retention="rule"}[10m]) > 0
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} removed messages within the retention of their topic or rule"

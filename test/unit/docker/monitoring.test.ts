@@ -43,6 +43,7 @@ it("the labels by which alerts select gauges have those values", () => {
   for (const series of [
     'jangada_store_held_bytes{reason="sessions"}',
     'jangada_retention_early_messages_total{retention="topic"}',
+    'jangada_retention_early_messages_total{retention="rule"}',
   ]) {
     expect(alerts).toContain(series);
     expect(exposed).toContain(`\n${series} 0\n`);
