@@ -11,6 +11,7 @@ import { repositoryRoot } from "../lib/paths.js";
 import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/support.js";
 import { snapshotOf } from "./camera.js";
 import { HOUSE, House, LONG } from "./house.js";
+import { smallPng } from "./small-png.js";
 import { viewsOf } from "./views.js";
 
 const README_SIZE = { width: 1_200, height: 660 };
@@ -89,7 +90,7 @@ async function writeReadmePicture(page: Page, house: House): Promise<void> {
   await page.getByRole("button", { name: "Add to my pins" }).click();
   await open(page, house.url);
   await page.locator("main canvas").nth(3).waitFor();
-  const picture = await page.screenshot();
+  const picture = await smallPng(page, await page.screenshot());
   if (picture.length > README_BYTES_MAX)
     throw new Error(`the picture has ${picture.length} bytes, and may have ${README_BYTES_MAX}`);
   writeFileSync(join(repositoryRoot(), "docs", "dashboard.png"), picture);
