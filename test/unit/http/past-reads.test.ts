@@ -50,21 +50,20 @@ it("no reader waits at a quiet node", async () => {
   expect(await pagesOf(20, TEN)).toEqual({ a: 1_000 });
 });
 
-it("all readers together get a quarter of a busy node's time, and more of one that is less busy", async () => {
-  expect(await pagesOf(2_000, TEN)).toEqual({ a: 25 });
-  expect(await pagesOf(500, TEN)).toEqual({ a: 40 });
+it("a busy node reads one page at a time, without a pause between them", async () => {
+  expect(await pagesOf(2_000, TEN)).toEqual({ a: 100 });
 });
 
 it("a user with one reader gets as much as a user with ten", async () => {
-  expect(await pagesOf(2_000, [...TEN, ["b", 10]])).toEqual({ a: 13, b: 12 });
+  expect(await pagesOf(2_000, [...TEN, ["b", 10]])).toEqual({ a: 51, b: 49 });
 });
 
 it("a crowd that asks for small pages waits a second at most", async () => {
   const crowd = Array.from({ length: 200 }, (_, user) => [String(user), 10] as const);
   expect(Object.keys(await pagesOf(2_000, crowd, 20, 1_020))).toHaveLength(200);
-  expect(Object.keys(await pagesOf(2_000, crowd, 1_000, 1_020))).toHaveLength(26);
+  expect(Object.keys(await pagesOf(2_000, crowd, 1_000, 1_020))).toHaveLength(102);
 });
 
 it("a page that hangs does not stop the others", async () => {
-  expect(await pagesOf(2_000, [["hangs", 60_000], ...TEN])).toEqual({ a: 15 });
+  expect(await pagesOf(2_000, [["hangs", 60_000], ...TEN])).toEqual({ a: 90 });
 });

@@ -1,6 +1,6 @@
 /**
  * Makes the readers of history and series yield to live traffic. While many messages are published, one page is read at a
- * time, and a rest follows it. The rest delays the next page, never the answer that is ready.
+ * time, so a turn of the event loop has a step of one reader and not of all.
  */
 import type { ServerResponse } from "node:http";
 import type { Broker } from "../../../broker.js";
@@ -9,12 +9,9 @@ import { limits } from "../../../limits/limits.js";
 import type { Clock } from "../../../runtime/clock.js";
 import { Turns } from "../turns.js";
 
-/** Messages a second. Below the first rate readers do not wait, and up to the second their rest grows to `REST_FACTOR`. */
+/** Messages a second. Below this, readers take no turns. */
 const QUIET_RATE = 50;
-const BUSY_RATE = 1_000;
 const RATE_WINDOW_MS = 100;
-/** Leaves the readers a quarter of the time, like the subscribers that catch up. */
-const REST_FACTOR = 3;
 /** A page that takes longer may wait for a repair or for a member, and must not hold up all the others. */
 const TURN_MS_MAX = 100;
 /** A crowd of web pages that each ask for a few messages must be served during a flood too. */
@@ -25,8 +22,6 @@ export class PastReads {
   readonly #clock: Clock;
   readonly #turns: Turns;
   #sample: { readonly head: number; readonly atMs: number; readonly rate: number } | null = null;
-  /** Rests that were too short for a timer add up here. */
-  #owedMs = 0;
 
   constructor(broker: Pick<Broker, "head">, clock: Clock, atOnce: number) {
     this.#broker = broker;
@@ -44,11 +39,7 @@ export class PastReads {
     assertWanted(response);
     if (this.#rate() < QUIET_RATE) return read();
     return new Promise((resolve, reject) => {
-      const turn = async (): Promise<void> => {
-        const startMs = this.#clock.monotonicMs();
-        await this.#atMost(TURN_MS_MAX, read().then(resolve, reject));
-        await this.#restAfter(Math.min(TURN_MS_MAX, this.#clock.monotonicMs() - startMs));
-      };
+      const turn = (): Promise<void> => this.#atMost(TURN_MS_MAX, read().then(resolve, reject));
       const isSmall = limit <= limits.historyLimitDefault;
       this.#turns
         .run(user, response, turn, isSmall ? SMALL_PAGE_WAIT_MS : limits.httpTurnWaitMs)
@@ -58,13 +49,6 @@ export class PastReads {
 
   #atMost(ms: number, work: Promise<void>): Promise<void> {
     return new Promise((resolve) => void work.then(this.#clock.after(ms, resolve)).then(resolve));
-  }
-
-  async #restAfter(tookMs: number): Promise<void> {
-    this.#owedMs += tookMs * REST_FACTOR * Math.min(1, this.#rate() / BUSY_RATE);
-    const restMs = Math.floor(this.#owedMs);
-    this.#owedMs -= restMs;
-    if (restMs > 0) await new Promise<void>((resolve) => this.#clock.after(restMs, resolve));
   }
 
   /** Only readers take samples, so a node without them runs no timer for this. */
