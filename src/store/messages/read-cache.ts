@@ -1,7 +1,7 @@
 /** Keeps what readers of packed segments have inflated, up to a number of bytes and only while it is in use. */
 
 interface Kept<Value> {
-  readonly value: Value;
+  value: Value | undefined;
   readonly bytes: number;
   isUsed: boolean;
 }
@@ -51,7 +51,11 @@ export class ReadCache<Key, Value> {
   }
 
   #delete(key: Key): void {
-    this.bytes -= this.#kept.get(key)?.bytes ?? 0;
+    const kept = this.#kept.get(key);
+    if (kept === undefined) return;
+    this.bytes -= kept.bytes;
+    // The map's former tables keep their entries alive until the next full collection.
+    kept.value = undefined;
     this.#kept.delete(key);
   }
 }

@@ -94,8 +94,8 @@ export function storeClosed(): JangadaError {
 /** Open segments kept, and the bytes of their indexes: a table of 100,000 topics takes about 5 MiB. */
 const OPEN_SEGMENTS_MAX = 48;
 const OPEN_INDEX_BYTES_MAX = 32 * 1024 * 1024;
-/** Enough for the search of a history and the read that follows it, for a few readers. */
-const PIECE_CACHE_BYTES = 8 * 1024 * 1024;
+/** For the next page, and the next topic of a pass. In a larger cache the pieces grow old, and cause full collections of the heap. */
+const PIECE_CACHE_BYTES = 1024 * 1024;
 /** A step passes one packed message. These take about a millisecond. */
 const STEPS_PER_TURN = 20_000;
 
