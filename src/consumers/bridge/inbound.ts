@@ -23,6 +23,8 @@ export interface InboundParts {
 
 interface Waiting {
   readonly acknowledge: () => void;
+  /** The topic of a message of QoS 0, which the other broker does not send again. */
+  readonly onceTo: string | null;
   isDone: boolean;
 }
 
@@ -42,7 +44,7 @@ export class Inbound {
   /** Oldest first, since PUBACKs go in the order of the messages (MQTT-4.6.0-2). */
   readonly #waiting = new Set<Waiting>();
   readonly #replay: Replay;
-  /** Set once a message has found no room. Later ones are left to the next connection. */
+  /** Set once a message has found no room. Later ones of QoS 1 are left to the next connection. */
   #cancelHold: Cancel | null = null;
   #isSaturated = false;
   #isPaused = false;
@@ -66,9 +68,11 @@ export class Inbound {
   take(message: LinkMessage | UnfitMessage | null, acknowledge: () => void): void {
     const { parts } = this.#parts;
     const consumer = this.#parts.consumer();
-    if (consumer === undefined || this.#cancelHold !== null) return;
-    const waiting: Waiting = { acknowledge, isDone: false };
-    this.#waiting.add(waiting);
+    const comesOnce = message !== null && "qos" in message && message.qos === 0;
+    if (consumer === undefined || (this.#cancelHold !== null && !comesOnce)) return;
+    const waiting: Waiting = { acknowledge, isDone: false, onceTo: comesOnce ? message.topic : null };
+    // Behind a message without room, none would leave the line.
+    if (this.#cancelHold === null) this.#waiting.add(waiting);
     const command = message && this.#commandFor(consumer, message);
     if (command === null) this.#done(waiting);
     else parts.broker.submit(command, (result) => this.#answered(waiting, result));
@@ -134,28 +138,42 @@ export class Inbound {
   /** The other broker sends again what was not acknowledged, in its order. */
   #answered(waiting: Waiting, result: CommandResult): void {
     if (this.#isStopped) return;
-    if (result.kind !== "failed") {
-      this.#done(waiting);
-      this.#paceSoon();
-      return;
+    if (result.kind === "failed") {
+      const cause = result.detail ?? ERROR_CODES[result.code];
+      if (waiting.onceTo === null || result.code !== "retention_full") {
+        this.#leaveToNextConnection(result.code, cause);
+        return;
+      }
+      // Only this rule's topics lack room, so the others go on.
+      this.#report("refused", refusalOf(waiting.onceTo, cause));
     }
-    const reason = `a message that came in cannot be stored now, and waits at the other broker: ${result.detail ?? ERROR_CODES[result.code]}`;
+    this.#done(waiting);
+    this.#paceSoon();
+  }
+
+  #leaveToNextConnection(code: ErrorCode, cause: string): void {
+    const reason = `a message that came in cannot be stored now, and waits at the other broker: ${cause}`;
     const { parts, fail } = this.#parts;
     const end = (): void => fail({ reason, mayBeRefusal: false });
-    const consumer = this.#parts.consumer();
-    if (!NO_ROOM.has(result.code)) end();
-    else if (this.#cancelHold === null && consumer !== undefined) {
+    if (!NO_ROOM.has(code)) end();
+    else if (this.#cancelHold === null) {
       this.#cancelHold = parts.clock.after(NO_ROOM_MS, end);
       this.#paceSoon();
-      const { number, revision } = consumer;
-      void submit(parts, {
-        kind: "report-push",
-        consumer: number,
-        revision,
-        endpoint: "note",
-        reason: printable(reason),
-      });
+      this.#report("note", reason);
     }
+  }
+
+  #report(endpoint: "note" | "refused", reason: string): void {
+    const consumer = this.#parts.consumer();
+    if (consumer === undefined) return;
+    const { number, revision } = consumer;
+    void submit(this.#parts.parts, {
+      kind: "report-push",
+      consumer: number,
+      revision,
+      endpoint,
+      reason: printable(reason),
+    });
   }
 
   /** Answers come while an entry is applied, and the reading must not go on from within that. */

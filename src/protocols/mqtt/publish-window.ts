@@ -66,6 +66,8 @@ export class PublishWindow {
   #newest: Waiting | null = null;
   #packets = 0;
   #payloadBytes = 0;
+  /** The topics of messages that the client has to send again. It must repeat their successors too, or those would end up older. */
+  #resentTopics: Set<string> | null = null;
 
   constructor(options: PublishWindowOptions) {
     this.#options = options;
@@ -117,7 +119,9 @@ export class PublishWindow {
     for (; packet !== null && packet.outcome !== "open"; packet = packet.next) {
       this.#packets -= 1;
       this.#payloadBytes -= packet.payloadBytes;
+      if (this.#resentTopics?.has(packet.topic)) packet.outcome = "refused";
       if (packet.type !== 0 && packet.outcome !== "refused") acknowledged += 1;
+      else if (packet.type !== 0) this.#resentTopics = (this.#resentTopics ?? new Set()).add(packet.topic);
       if (packet.outcome !== "published") continue;
       messages += 1;
       bytes += packet.payloadBytes;

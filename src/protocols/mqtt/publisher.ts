@@ -67,6 +67,8 @@ export class Publisher {
   #aliases: Map<number, Target> | null = null;
   /** Packet identifiers of QoS 2 that arrived on this connection and await PUBREL. Made on first use. */
   #receipts: Set<number> | null = null;
+  /** Ends the connection once the other messages are acknowledged, which would otherwise be stored again at each reconnect. */
+  #ending: MessageFault | null = null;
 
   constructor(client: PublishingClient) {
     this.#client = client;
@@ -99,6 +101,7 @@ export class Publisher {
     skipped: number,
     isOverRate = false,
   ): void {
+    if (this.#ending !== null) return;
     const packet = readPublish(this.#client.level, first, bytes, start, end, skipped);
     const target = this.#targetOf(packet, bytes);
     const payloadBytes = packet.payload.length + skipped;
@@ -139,10 +142,15 @@ export class Publisher {
     const { connection, context } = this.#client;
     const { acknowledgements, messages, bytes } = this.#window.flush();
     if (acknowledgements !== null) connection.reply(acknowledgements);
-    if (messages === 0) return;
-    context.metrics.messagesIn.inc(messages);
-    context.metrics.bytesIn.inc(bytes);
-    this.#client.received(messages, bytes);
+    if (messages > 0) {
+      context.metrics.messagesIn.inc(messages);
+      context.metrics.bytesIn.inc(bytes);
+      this.#client.received(messages, bytes);
+    }
+    const ending = this.#ending;
+    if (ending === null || !this.isIdle) return;
+    this.#ending = null;
+    this.#client.fail(ending.code, ending.detail);
   }
 
   /** A packet with both a name and an alias defines the alias (3.3.2.3.4). */
@@ -270,7 +278,8 @@ export class Publisher {
       if (this.#isCommitted(message)) return RECEIVED;
       if (!this.#shouldResend(type, fault.code)) return this.#drop(message, fault);
     }
-    this.#client.fail(fault.code, fault.detail);
+    if (PASSING.has(fault.code) && !isUnanswerable(fault.code)) this.#ending ??= fault;
+    else this.#client.fail(fault.code, fault.detail);
     return null;
   }
 

@@ -90,6 +90,19 @@ describe("QoS 1", () => {
     },
   );
 
+  it("behind one that finds no room is acknowledged only if its topic is another", async () => {
+    const broker = new UndecidedBroker();
+    const undecided = await startEdge({ broker });
+    const other = await RawClient.connected(undecided.port, "publisher");
+    other.send(Buffer.concat(["a", "a", "b"].map((topic, at) => publishPacket(topic, "x", at + 1))));
+    await until(() => broker.waiting.length === 3);
+    for (const [at, settle] of broker.waiting.entries())
+      settle(at === 0 ? { kind: "failed", code: "retention_full" } : PUBLISHED);
+    await other.expect("40 02 00 03");
+    await other.expectClosed();
+    await undecided.close();
+  });
+
   it("is not acknowledged once one before it is unknown, although it was committed: the client sends both again", async () => {
     const broker = new UndecidedBroker();
     const undecided = await startEdge({ broker });

@@ -41,6 +41,46 @@ it("a member and an edge refuse over HTTP and MQTT, until a deletion makes room"
   expect(await payloadsOf(node.url, "audit/a")).toEqual(["again"]);
 });
 
+it.each([1, 2] as const)(
+  "a 3.1.1 client that is refused at QoS %i repeats none of its other messages",
+  async (qos) => {
+    const { node, makeRoom } = await fullNode();
+    const client = await clientAt(node, {
+      protocolVersion: 4,
+      clientId: "device",
+      clean: false,
+      reconnectPeriod: 20,
+    });
+    let closes = 0;
+    client.on("close", () => closes++).on("error", () => undefined);
+    const sent = Promise.all([
+      client.publishAsync("other", "before", { qos: 1 }),
+      client.publishAsync("audit/a", "refused", { qos }),
+      client.publishAsync("other", "behind", { qos: 1 }),
+    ]);
+    await expect.poll(() => closes).toBeGreaterThan(3);
+    await makeRoom();
+    await sent;
+    expect(await payloadsOf(node.url, "other")).toEqual(["before", "behind"]);
+    expect(await payloadsOf(node.url, "audit/a")).toEqual(["refused"]);
+  },
+);
+
+it("a bridge goes on with the QoS 0 messages of other topics", async () => {
+  const [{ node }, other] = await Promise.all([fullNode(), started()]);
+  const api = new Api(node.url);
+  await connectBridge(api, "site", {
+    to: `mqtt://${other.node.mqtt}`,
+    filters: [],
+    in: ["audit/#", "sensor"],
+  });
+  for (const qos of [0, 1]) {
+    await publishTo(other.url, `audit/a&qos=${qos}`, "x");
+    await publishTo(other.url, "sensor&qos=0", String(qos));
+  }
+  await eventually(async () => expect(await payloadsOf(node.url, "sensor")).toEqual(["0", "1"]));
+});
+
 it("a bridge leaves its messages at the other broker, and brings them in order when there is room", async () => {
   const [{ node, makeRoom }, other] = await Promise.all([fullNode(), started()]);
   const api = new Api(node.url);

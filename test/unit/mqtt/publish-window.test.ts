@@ -70,7 +70,7 @@ describe("acknowledgements", () => {
     const { window, refused } = create();
     window.open(0, 0, 5)(PUBLISHED);
     window.open(Puback, 1, 6)(FAILED);
-    window.open(Puback, 2, 7)(PUBLISHED);
+    window.open(Puback, 2, 7, "other")(PUBLISHED);
     window.open(0, 0, 8)(FAILED);
     const settled = window.flush();
     expect(settled.acknowledgements).toEqual(Buffer.from([0x40, 2, 0, 2]));
