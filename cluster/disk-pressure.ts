@@ -127,6 +127,11 @@ export class DiskPressure {
     return this.#isPaused;
   }
 
+  /** The member is paused, and the others are no majority with room. It may be that only its own retention can free its disk. */
+  get isPausedAndNeeded(): boolean {
+    return this.#isPaused && !this.#isDispensable;
+  }
+
   /** Full disks leave no majority with room: the remaining room must be kept for deletions. */
   get isGroupFull(): boolean {
     return this.#isGroupFull;

@@ -166,7 +166,10 @@ function createRuleKeeper(
     machine: () => replica.machine,
     store: storage.store,
     clock,
-    currentAtMs: () => Math.max(replica.machine.timeMs, contact.currentAtMs),
+    currentAtMs: () =>
+      raft.diskPressure.isPausedAndNeeded
+        ? clock.nowMs()
+        : Math.max(replica.machine.timeMs, contact.currentAtMs),
     defaults: { ageMs: config.retentionAgeMs, bytes: config.retentionBytes },
     disks: () => raft.diskPressure.disks(),
     isLeader: () => raft.isLeader,

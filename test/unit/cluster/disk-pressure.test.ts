@@ -116,6 +116,15 @@ it("uses its last room when the quorum needs it, while every member refuses publ
   expect(leader.node.diskPressure.isGroupFull).toBe(true);
 });
 
+it("says when it is paused although the quorum needs it, so that its messages age again", async () => {
+  const { group, other, full, pause } = await three();
+  await pause();
+  expect(full.node.diskPressure.isPausedAndNeeded).toBe(false);
+  full.space.hasShed = true;
+  other.space.spareBytes = -1;
+  await group.until(() => full.node.diskPressure.isPausedAndNeeded, "needed");
+});
+
 it("hands over the leadership", async () => {
   const { group, leader, other, full } = await three();
   leader.space.spareBytes = -1;
