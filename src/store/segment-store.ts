@@ -7,7 +7,7 @@
  * readers wait for the new one.
  */
 
-import { setImmediate } from "node:timers/promises";
+import { setImmediate, setTimeout } from "node:timers/promises";
 import type { Disk } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { assertInvariant, FatalError } from "../errors.js";
@@ -57,8 +57,10 @@ export interface SegmentStoreOptions {
   readonly recentBytesMax?: number;
   readonly packSizes?: PackSizes;
   readonly disk?: Disk;
-  /** How packing and the readers of packed segments let other work go first. */
+  /** How the readers of packed segments let other work go first. */
   readonly nextTurn?: () => Promise<void>;
+  /** Between two steps of packing. A commit or a read takes many turns of the event loop, and must not meet a step in each. */
+  readonly rest?: () => Promise<void>;
 }
 
 /** Offsets in a segment are 32 bits on disk. */
@@ -102,6 +104,7 @@ export class SegmentStore implements MessageStore {
       packSizes: PACK_SIZES,
       disk: nodeDisk,
       nextTurn: () => setImmediate(),
+      rest: () => setTimeout(1),
       ...options,
     };
     this.#directory = `${options.dir}/${CURRENT}`;
@@ -123,7 +126,7 @@ export class SegmentStore implements MessageStore {
   }
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
-    const { disk, recentBytesMax, segmentBytes, packSizes, dir } = this.#options;
+    const { disk, recentBytesMax, segmentBytes, packSizes, rest, dir } = this.#options;
     await this.#closeOpened();
     const suspects = new Suspects(this.#listener && (() => this.#listener?.onSuspect()));
     const catalog = new SegmentCatalog(this.#directory, disk, suspects, this.#options.nextTurn);
@@ -149,7 +152,7 @@ export class SegmentStore implements MessageStore {
         this.#removeFiles();
       };
       const parts = { catalog, table, recent, writer, packSizes };
-      const reclaimer = new Reclaimer({ ...parts, segmentBytes, isHeld, remove }, kept);
+      const reclaimer = new Reclaimer({ ...parts, segmentBytes, rest, isHeld, remove }, kept);
       const repairs = new SegmentRepairs({ ...parts, reclaimer, isHeld, alone: (work) => this.#alone(work) });
       this.#opened = {
         ...parts,

@@ -19,6 +19,7 @@ import { fill, topicOf } from "./fill.js";
 const FLAGS = ["--retention-bytes", "100GiB", "--retention-age", "365d"];
 /** Longer than the time between two rounds of packing. */
 const SETTLE_MS = 12_000;
+const SEGMENT_BYTES = 64 * 2 ** 20;
 const HISTORIES = 20;
 const READERS = 10;
 const FLEET = { shape: "pairs", publishers: 2_000, subscribers: 2_000, rate: 2_000 } as const;
@@ -56,10 +57,13 @@ async function withNode(
   }
 }
 
+/** Waits until all full segments are packed, and then for the merges. An older build has no such metric. */
 async function settle({ http }: Server): Promise<void> {
-  for (let [before, bytes] = [-1, await metricOf(http, "jangada_store_bytes")]; bytes !== before; ) {
-    await delay(SETTLE_MS);
-    [before, bytes] = [bytes, await metricOf(http, "jangada_store_bytes")];
+  for (let before = -1; ; await delay(SETTLE_MS)) {
+    const bytes = await metricOf(http, "jangada_store_bytes");
+    const isBehind = bytes - (await metricOf(http, "jangada_store_packed_bytes")) > SEGMENT_BYTES;
+    if (bytes === before && !isBehind) return;
+    before = bytes;
   }
 }
 

@@ -20,7 +20,7 @@ import { liveBytes, type Usage } from "./segment-usage.js";
 const SEAL_SHARE_MIN = 1 / 16;
 /** A round ends after this many runs, or when it has packed this much, so that retention gets its turn. */
 const RUNS_MAX = 16;
-const PACKED_BYTES_MAX = 256 * 1024 * 1024;
+const PACKED_BYTES_MAX = 128 * 1024 * 1024;
 /**
  * Packing handles this much in a turn of the event loop: half a millisecond, and up to four while it has to keep up with the
  * publishers. It handles each byte twice, and once more in a merge.
@@ -39,6 +39,7 @@ export interface RewriteParts extends Segments {
   readonly writer: SegmentWriter;
   readonly segmentBytes: number;
   readonly packSizes: PackSizes;
+  readonly rest: () => Promise<void>;
   readonly isSparseKnown: () => boolean;
   /** Whether a snapshot or a backup reads the files by their names. */
   readonly isHeld: () => boolean;
@@ -127,7 +128,7 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   #pacing(run: Run): Pacing {
-    const { writer, catalog } = this.#parts;
+    const { writer, rest } = this.#parts;
     const { isWanted } = this.#policy;
     // Retention waits for this round, so a run that only packs is given up when the publishers outrun it.
     const outrunAt = run.isWasteful
@@ -140,7 +141,7 @@ export class RewriteRound implements RewriteOutcome {
         return leftBytes <= 0;
       },
       pause: async () => {
-        await catalog.pacing.pause();
+        await rest();
         if (this.isOvertaken || isWanted?.() === false || writer.appendedBytes > outrunAt)
           throw new GivenUp();
         const owedBytes = HANDLED_PER_APPENDED * (writer.appendedBytes - appendedBytes);
