@@ -28,6 +28,7 @@ const options = new Options(["devices", "readings", "rounds", "seconds", "old", 
 const devices = options.number("devices", 20_000);
 const readings = options.number("readings", 1_000, 10);
 const measureMs = 1_000 * options.number("seconds", 10);
+const rounds = options.number("rounds", 3);
 const old = options.oldProgram();
 /** By row, the values of this build and of the old one. */
 const figures = new Map<string, [number[], number[]]>();
@@ -57,12 +58,17 @@ async function withNode(
   }
 }
 
-/** Waits until all full segments are packed, and then for the merges. An older build has no such metric. */
-async function settle({ http }: Server): Promise<void> {
+/** Whether full segments wait to be packed; never for an older build, which has no such metric. */
+async function hasFullSegments({ http }: Server): Promise<boolean> {
+  const bytes = await metricOf(http, "jangada_store_bytes");
+  return bytes - (await metricOf(http, "jangada_store_packed_bytes")) > SEGMENT_BYTES;
+}
+
+/** Waits for the packing, and then for the merges. */
+async function settle(node: Server): Promise<void> {
   for (let before = -1; ; await delay(SETTLE_MS)) {
-    const bytes = await metricOf(http, "jangada_store_bytes");
-    const isBehind = bytes - (await metricOf(http, "jangada_store_packed_bytes")) > SEGMENT_BYTES;
-    if (bytes === before && !isBehind) return;
+    const bytes = await metricOf(node.http, "jangada_store_bytes");
+    if (bytes === before && !(await hasFullSegments(node))) return;
     before = bytes;
   }
 }
@@ -152,12 +158,15 @@ async function measureFleet(node: Server, note: Note): Promise<void> {
 }
 
 async function measurePacking(node: Server, note: Note): Promise<void> {
-  const p99 = await fleetP99(node);
-  const before = await metricOf(node.http, "jangada_store_packed_bytes");
+  const packedBytes = (): Promise<number> => metricOf(node.http, "jangada_store_packed_bytes");
+  for (let round = 0; round < 2 * rounds; round += 1) {
+    const before = await packedBytes();
+    const p99 = await fleetP99(node);
+    // A figure counts only if packing went on, and has outlasted the fleet.
+    if ((await packedBytes()) > before && (await hasFullSegments(node)))
+      note("a fleet's p99 while packing (ms)", p99);
+  }
   await settle(node);
-  // The figure counts only if the packing has outlasted the fleet.
-  if (before > 0 && (await metricOf(node.http, "jangada_store_packed_bytes")) > before)
-    note("a fleet's p99 while packing (ms)", p99);
 }
 
 runMain(async () => {
@@ -182,7 +191,7 @@ runMain(async () => {
       );
     }
   }
-  const turns = Array.from({ length: options.number("rounds", 3) }, () => builds).flat();
+  const turns = Array.from({ length: rounds }, () => builds).flat();
   for (const { program, dir, note } of turns) {
     await withNode(`${dir}-small`, program, (node) => measureStart(node, "a tenth", note));
     await withNode(`${dir}-large`, program, (node) =>

@@ -124,7 +124,14 @@ export class PackedScan {
       if (this.#pacing.isDue(cursor.bytes.length / BYTES_PER_STEP + piece.messages))
         await this.#pacing.pause();
     }
-    const range = { segment, after, through, records, rows: records.byPosition(), isFinished: false };
+    const range = {
+      segment,
+      after,
+      through,
+      records,
+      rows: await records.byPosition(this.#pacing),
+      isFinished: false,
+    };
     const finished = this.cache.keys().filter(({ isFinished }) => isFinished);
     this.cache.set(range, range, Math.max(records.memoryBytes, this.#bytesMax / RANGES_MAX), finished);
     return range;

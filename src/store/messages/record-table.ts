@@ -1,4 +1,5 @@
 /** The messages of a packed group in memory, to be put in another order. They are columns outside the heap, and no objects. */
+import type { Pacing } from "../../../common/turn-counter.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { roomOf } from "./block.js";
 import { type PackedMessage, writeRecord } from "./piece.js";
@@ -14,6 +15,8 @@ export class RecordTable {
   #bytes: Buffer;
   #doubles: Float64Array;
   #words: Uint32Array;
+  #highestPosition = 0;
+  #highestTopicId = 0;
 
   /** Positions lie within 32 bits above `basePosition`. The table grows beyond the expected sizes. */
   constructor(basePosition: number, messages: number, bytes: number) {
@@ -82,10 +85,10 @@ export class RecordTable {
   }
 
   /** The rows by position, each position once: a repair may get a message from two sources. */
-  byPosition(): Uint32Array {
+  async byPosition(pacing: Pacing): Promise<Uint32Array> {
     const all = new Uint32Array(this.count);
     for (let row = 0; row < all.length; row += 1) all[row] = row;
-    const rows = this.#sorted(all, 1);
+    const rows = await this.#sorted(all, 1, this.#highestPosition - this.#basePosition, pacing);
     let [count, previous] = [0, 0];
     for (let i = 0; i < rows.length; i += 1) {
       const row = rows[i] ?? 0;
@@ -96,34 +99,17 @@ export class RecordTable {
   }
 
   /** Rows of one topic keep their order. `rows` is overwritten. */
-  byTopic(rows: Uint32Array): Uint32Array {
-    return this.#sorted(rows, 0);
+  byTopic(rows: Uint32Array, pacing: Pacing): Promise<Uint32Array> {
+    return this.#sorted(rows, 0, this.#highestTopicId, pacing);
   }
 
   /** A radix sort, because a sort by comparisons would hold the event loop for tens of milliseconds. */
-  #sorted(rows: Uint32Array, word: 0 | 1): Uint32Array {
-    const words = this.#words;
-    let highest = 0;
-    for (let row = 0; row < this.count; row += 1) highest = Math.max(highest, words[3 * row + word] ?? 0);
+  async #sorted(rows: Uint32Array, word: 0 | 1, highest: number, pacing: Pacing): Promise<Uint32Array> {
     let [from, to]: [Uint32Array, Uint32Array] = [rows, new Uint32Array(rows.length)];
-    const starts = new Uint32Array(2 ** DIGIT_BITS);
-    const mask = starts.length - 1;
     for (let shift = 0; 2 ** shift <= highest; shift += DIGIT_BITS) {
-      starts.fill(0);
-      for (let i = 0; i < from.length; i += 1) {
-        const digit = ((words[3 * (from[i] ?? 0) + word] ?? 0) >>> shift) & mask;
-        starts[digit] = (starts[digit] ?? 0) + 1;
-      }
-      for (let digit = 1; digit <= mask; digit += 1)
-        starts[digit] = (starts[digit] ?? 0) + (starts[digit - 1] ?? 0);
-      for (let i = from.length - 1; i >= 0; i -= 1) {
-        const row = from[i] ?? 0;
-        const digit = ((words[3 * row + word] ?? 0) >>> shift) & mask;
-        const place = (starts[digit] ?? 0) - 1;
-        starts[digit] = place;
-        to[place] = row;
-      }
+      sortByDigit(this.#words.subarray(word), shift, from, to);
       [from, to] = [to, from];
+      if (pacing.isDue(rows.length)) await pacing.pause();
     }
     return from;
   }
@@ -139,6 +125,8 @@ export class RecordTable {
     this.#words[3 * row + 2] = this.recordBytes;
     this.#doubles[2 * row] = offset;
     this.#doubles[2 * row + 1] = timestampMs;
+    this.#highestPosition = Math.max(this.#highestPosition, position);
+    this.#highestTopicId = Math.max(this.#highestTopicId, topicId);
     this.count += 1;
   }
 
@@ -155,5 +143,23 @@ export class RecordTable {
     words.set(this.#words);
     this.#doubles = doubles;
     this.#words = words;
+  }
+}
+
+/** Rows with the same digit keep their order. Every third word is a row's key. */
+function sortByDigit(words: Uint32Array, shift: number, from: Uint32Array, to: Uint32Array): void {
+  const ends = new Uint32Array(2 ** DIGIT_BITS);
+  const mask = ends.length - 1;
+  for (let i = 0; i < from.length; i += 1) {
+    const digit = ((words[3 * (from[i] ?? 0)] ?? 0) >>> shift) & mask;
+    ends[digit] = (ends[digit] ?? 0) + 1;
+  }
+  for (let digit = 1; digit <= mask; digit += 1) ends[digit] = (ends[digit] ?? 0) + (ends[digit - 1] ?? 0);
+  for (let i = from.length - 1; i >= 0; i -= 1) {
+    const row = from[i] ?? 0;
+    const digit = ((words[3 * row] ?? 0) >>> shift) & mask;
+    const place = (ends[digit] ?? 0) - 1;
+    ends[digit] = place;
+    to[place] = row;
   }
 }

@@ -15,8 +15,8 @@ import { eachPackedBlock, isPiece, MESSAGE_PIECE, type OpenPiece, openPiece } fr
 import { corrupt, decodeSegmentHeader, SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment-format.js";
 import type { GrowingIndex } from "./segment-index.js";
 
-/** A segment is read this much at a time. */
-const READ_BYTES = 4 * 1024 * 1024;
+/** A segment is read and checked this much at a time, which takes a few milliseconds. */
+const READ_BYTES = 1024 * 1024;
 
 /** Checks a segment's header and returns the position before its first message. Throws as `decodeSegmentHeader` does. */
 export async function readBasePosition(file: DiskFile, path: string, number: number): Promise<number> {

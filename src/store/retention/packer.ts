@@ -114,15 +114,14 @@ export class Packer {
   async finish(): Promise<void> {
     const [records, pacing] = [this.#records, this.#pacing];
     if (records.count === 0) return;
-    const byPosition = records.byPosition();
+    const byPosition = await records.byPosition(pacing);
     this.#copy.endGroup(records.position(byPosition[0] ?? 0) - 1);
     await this.#copy.flush();
     for (let at = 0; at < byPosition.length; ) {
       at = this.#addTimes(byPosition, at);
       if (pacing.isDue(this.#sizes.pieceBytes)) await pacing.pause();
     }
-    if (pacing.isDue(records.count)) await pacing.pause();
-    for (let rows = records.byTopic(byPosition); rows.length > 0; ) {
+    for (let rows = await records.byTopic(byPosition, pacing); rows.length > 0; ) {
       const count = this.#rowsOfPiece(rows);
       const bytes = this.#addPiece(rows.subarray(0, count));
       rows = rows.subarray(count);

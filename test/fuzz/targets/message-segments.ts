@@ -215,7 +215,7 @@ async function seeds(): Promise<Buffer[]> {
 export const target: Target = {
   name: "message-segments",
   inputBytesMax: 2_048,
-  // A segment is read whole, up to 4 MiB at a time.
+  // A segment is read whole, in steps of less than 4 MiB.
   allocationMax: (inputBytes) => 64 * 1024 + 16 * inputBytes + 4 * 1024 * 1024,
   seeds,
   dictionary: ["JGRP", "text/plain", Buffer.from([0x7f, 0xff]), Buffer.from([0, 0, 0, 0, 0, 0, 240, 63])],
