@@ -17,7 +17,7 @@ export const BRIDGES: readonly Mutant[] = [
     rule: "what comes in is acknowledged after its commit",
     nodes: 1,
     conditions: bridging({ hasFullDisks: true }),
-    edits: edit(`${BRIDGE}/inbound.js`, 'if (result.kind !== "failed")', "if (true)"),
+    edits: edit(`${BRIDGE}/inbound.js`, 'if (result.kind === "failed")', "if (false)"),
     shows: /before its commit/,
   },
   {
