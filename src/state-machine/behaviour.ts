@@ -11,7 +11,7 @@
  *     6   a command does nothing after the revocation of its right; logouts; delayed publishes; consumers; presence; edges; a user can take the client id that is its name; a bridge's state
  *         is a topic; a share gives a member only as many messages as its node reports room for, and takes back those that were not sent
  *     7   a command does nothing after its deadline or its connection; the leader dates the entries; the user who takes most loses first;
- *         retention rules;
+ *         retention rules; transactions; replies to requests; delays that repeat;
  *         a subscription of a kept session can begin in the past;
  *         jobs that must wait are set aside, a message is blamed only for its own failures, and time without a leader ends no lease
  */
@@ -36,6 +36,9 @@ export const EDGES_SINCE = 6;
 export const HOLES_SINCE = 7;
 export const RETENTION_RULES_SINCE = 7;
 export const PAST_SINCE = 7;
+export const TRANSACTIONS_SINCE = 7;
+export const REQUESTS_SINCE = 7;
+export const SCHEDULES_SINCE = 7;
 export const PACKING_SINCE = 7;
 export const DEADLINES_SINCE = 7;
 export const FAIR_SHARES_SINCE = 7;

@@ -9,7 +9,7 @@ import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
-import type { DelayCommand, OutgoingMessage, PublishCommand } from "../../../commands/command.js";
+import type { OutgoingMessage, PublishCommand } from "../../../commands/command.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { CommandResult, Delayed, Published } from "../../../state-machine/effects.js";
@@ -22,7 +22,7 @@ import { isUtf16, splitLines } from "../message/ndjson.js";
 import { propertiesOf, propertyHeaderSchemas } from "../message/properties.js";
 import { type Problem, problemOf, problemOfError } from "../problem.js";
 import { announcedLength, sendContinue } from "../request/body.js";
-import { type Delay, delayedAnswer, madeKey } from "../request/delay.js";
+import { delayed, delayedAnswer } from "../request/delay.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import { topicParams } from "../request/topic-path.js";
 import { binary, count, type Operation, positive, WRITE_ERRORS } from "../routes/route.js";
@@ -126,26 +126,6 @@ function marked(messages: readonly OutgoingMessage[], { event, end }: Marks): Ou
     if (end && nth === messages.length - 1) properties = withMarks(properties, { event: null, end });
     return { ...message, properties };
   });
-}
-
-function delayed(publish: PublishCommand, { expiresSeconds }: PublishTarget, delay: Delay): DelayCommand {
-  const { topic, messages, autoCreate, idempotency, publisher, receipt } = publish;
-  const { delayMs, atMs, key = madeKey(idempotency) } = delay;
-  const expirySeconds = expiresSeconds === 0 ? null : expiresSeconds;
-  return {
-    kind: "delay",
-    topic,
-    messages,
-    autoCreate,
-    idempotency,
-    publisher,
-    receipt,
-    key,
-    delayMs,
-    atMs,
-    expirySeconds,
-    clientId: "",
-  };
 }
 
 function answerText(
@@ -307,7 +287,7 @@ export class PublishRoute {
       const address = exchange.request.socket.remoteAddress ?? "?";
       this.#context.meters.ofHttpPublisher(login.user, address).received(messages.length, payloadBytes);
       this.#context.broker.submit(
-        target.delay === null ? command : delayed(command, target, target.delay),
+        target.delay === null ? command : delayed(command, target.expiresSeconds, target.delay),
         (result) => this.#done(exchange, payloadBytes, result),
         login,
       );

@@ -1,7 +1,7 @@
 /** The parameters `delay`, `at` and `key` of a publish, and the answer to a delayed one. */
 import { createHash, randomBytes } from "node:crypto";
 import * as z from "zod";
-import type { PublishCommand } from "../../../commands/command.js";
+import type { DelayCommand, PublishCommand } from "../../../commands/command.js";
 import { JangadaError } from "../../../errors.js";
 import { DELAY_RULE, delayMsOf, isDelayKey, KEY_RULE } from "../../delay-rules.js";
 import { TIME_RULE, timeOf } from "../../past-rules.js";
@@ -48,8 +48,29 @@ export function delayOf(query: Query): Delay | null {
   return { delayMs, atMs: at === undefined ? 0 : timeOf("?at=", at), key };
 }
 
+/** `expiresSeconds` is 0 for never. */
+export function delayed(publish: PublishCommand, expiresSeconds: number, delay: Delay): DelayCommand {
+  const { topic, messages, autoCreate, idempotency, publisher, receipt } = publish;
+  const { delayMs, atMs, key = madeKey(idempotency) } = delay;
+  const expirySeconds = expiresSeconds === 0 ? null : expiresSeconds;
+  return {
+    kind: "delay",
+    topic,
+    messages,
+    autoCreate,
+    idempotency,
+    publisher,
+    receipt,
+    key,
+    delayMs,
+    atMs,
+    expirySeconds,
+    clientId: "",
+  };
+}
+
 /** A key for a request that gave none. A repeat with an Idempotency-Key gets the same one, as its answer must. */
-export function madeKey(idempotency: PublishCommand["idempotency"]): string {
+function madeKey(idempotency: PublishCommand["idempotency"]): string {
   if (idempotency === null) return randomBytes(MADE_KEY_BYTES).toString("hex");
   const hash = createHash("sha256").update(`${idempotency.key}\n${idempotency.digest}`);
   return hash.digest().toString("hex", 0, MADE_KEY_BYTES);

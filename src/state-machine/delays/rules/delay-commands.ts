@@ -9,11 +9,10 @@ import type { State } from "../../state.js";
 import type { PublishCommand } from "../../topics/commands.js";
 import { DELAYS_TOPIC_ID } from "../../topics/idempotency.js";
 import { type Charged, chargedUser } from "../../topics/rules/charged-user.js";
-import { applyPublish, takesTurn, withReceipt } from "../../topics/rules/publish.js";
-import { isValidName } from "../../topics/rules/topic-commands.js";
+import { applyPublish, refusalOfNewTopic, takesTurn, withReceipt } from "../../topics/rules/publish.js";
 import type { IdempotencyRecord } from "../../topics/topic-records.js";
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
-import { decodeBody, encodeBody } from "../delay-records.js";
+import { type DelayBody, decodeBody, encodeBody } from "../delay-records.js";
 import type { Waiting } from "../delays.js";
 
 /** These bound the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
@@ -44,17 +43,9 @@ function delay(state: State, command: ActedDelay): CommandResult {
   }
   const { timeMs } = state;
   const dueMs = dueMsOf(state, command);
-  // In whole days, because a node adds a little to the longest delay.
-  if (Math.floor(Math.max(command.delayMs, command.atMs - timeMs) / DAY_MS) > limits.delayDaysMax)
-    return TOO_FAR;
-  if (state.topics.byName(topic) === undefined) {
-    if (!isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
-    if (!command.autoCreate) return { kind: "failed", code: "topic_not_found" };
-    if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
-  }
-  const { clientId, publisher, autoCreate, expirySeconds } = command;
-  const login = command.actor?.login ?? OPEN_LOGIN;
-  const body = { login, clientId, publisher, autoCreate, expirySeconds, messages };
+  const refusal = refusalOfDelay(state, command);
+  if (refusal !== null) return refusal;
+  const body = bodyOf(command);
   if (!state.delays.put({ dueMs, topic, key, body: encodeBody(body) }, body))
     return { kind: "failed", code: "delayed_full" };
   const count = messages.length;
@@ -69,6 +60,20 @@ function delay(state: State, command: ActedDelay): CommandResult {
     );
   }
   return { kind: "delayed", topic, key, dueMs, count, replayed: false };
+}
+
+/** Every check but that of the quota. */
+export function refusalOfDelay(state: State, command: DelayCommand): CommandResult | null {
+  // In whole days, because a node adds a little to the longest delay.
+  if (Math.floor(Math.max(command.delayMs, command.atMs - state.timeMs) / DAY_MS) > limits.delayDaysMax)
+    return TOO_FAR;
+  return state.topics.byName(command.topic) === undefined ? refusalOfNewTopic(state, command) : null;
+}
+
+export function bodyOf(command: ActedDelay): DelayBody {
+  const { clientId, publisher, autoCreate, expirySeconds, messages } = command;
+  const login = command.actor?.login ?? OPEN_LOGIN;
+  return { login, clientId, publisher, autoCreate, expirySeconds, messages };
 }
 
 function dueMsOf(state: State, { delayMs, atMs }: DelayCommand): number {

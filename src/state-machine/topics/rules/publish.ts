@@ -74,9 +74,8 @@ function publish(state: State, command: PublishCommand, effects: EffectList): Co
   const { topic: name, messages, idempotency } = command;
   let topic = state.topics.byName(name);
   if (topic === undefined) {
-    if (!isValidName(state, name)) return { kind: "failed", code: "invalid_topic" };
-    if (!command.autoCreate) return { kind: "failed", code: "topic_not_found" };
-    if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
+    const refusal = refusalOfNewTopic(state, command);
+    if (refusal !== null) return refusal;
   } else if (idempotency !== null) {
     const first = state.idempotency.find(topic.id, idempotency.key, state.timeMs);
     if (first !== undefined) return repeated(name, first, idempotency.digest);
@@ -100,6 +99,15 @@ function publish(state: State, command: PublishCommand, effects: EffectList): Co
     );
   }
   return published;
+}
+
+export function refusalOfNewTopic(
+  state: State,
+  { topic, autoCreate }: Pick<PublishCommand, "topic" | "autoCreate">,
+): CommandResult | null {
+  if (!isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
+  if (!autoCreate) return { kind: "failed", code: "topic_not_found" };
+  return state.topics.size >= state.topicsMax ? { kind: "failed", code: "too_many_topics" } : null;
 }
 
 /** The answer to a key that was seen before. */
