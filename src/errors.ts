@@ -44,6 +44,12 @@ export const ERROR_CODES = {
   too_many_rules:
     "the limit of retention rules is reached; remove some, or replace many by one with a wildcard",
   retained_not_found: "the topic has no retained message",
+  retained_not_json:
+    "the retained message is not JSON, so it cannot be patched; replace it with a retained publish",
+  precondition_failed:
+    "the retained message is not as the condition asks, so nothing was changed; read it again, and decide anew",
+  lease_lost:
+    "the job is finished or its lease has ended, so nothing was changed; stop working on it, and extend leases in time",
   delayed_not_found:
     "no delayed message waits under that topic and key: it was published or cancelled; GET /delayed lists them",
   not_found: "there is nothing at this path; GET /openapi.json lists the routes",

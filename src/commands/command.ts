@@ -11,6 +11,7 @@ import type { RetentionCommand } from "../state-machine/retention/commands.js";
 import type { SessionCommand } from "../state-machine/sessions/commands.js";
 import type { StreamCommand } from "../state-machine/stream/commands.js";
 import type { TopicCommand } from "../state-machine/topics/commands.js";
+import type { TransactionCommand } from "../state-machine/transactions/commands.js";
 
 export * from "../state-machine/access/commands.js";
 export * from "../state-machine/consumers/commands.js";
@@ -20,6 +21,7 @@ export * from "../state-machine/retention/commands.js";
 export * from "../state-machine/sessions/commands.js";
 export * from "../state-machine/stream/commands.js";
 export * from "../state-machine/topics/commands.js";
+export * from "../state-machine/transactions/commands.js";
 
 export type Command = { readonly actor?: Actor } & (
   | StreamCommand
@@ -30,6 +32,7 @@ export type Command = { readonly actor?: Actor } & (
   | ConsumerCommand
   | PresenceCommand
   | RetentionCommand
+  | TransactionCommand
 );
 
 /** The fraction by which the log's time may run fast or slow to approach the wall clocks. */

@@ -383,6 +383,8 @@ export const limits = Object.freeze({
 
   /** Messages in one NDJSON publish: they are committed as one entry. */
   batchMessagesMax: 10_000,
+  /** In each list of a transaction. Its body is bounded like that of a batch. */
+  transactionPartsMax: 1_000,
   /** Body of one NDJSON publish. */
   batchBytesMax: 8 * MIB,
   /** The properties in its headers are stored with every line: all those copies together. */

@@ -4,6 +4,7 @@
  */
 import { JangadaError } from "../errors.js";
 import type { Machine } from "../state-machine/machine.js";
+import { tagAt } from "../state-machine/records/records.js";
 
 const PATTERN = /^(0|[1-9][0-9]{0,15})-([0-9]{1,5})-([a-z0-9]{4})$/;
 
@@ -25,8 +26,7 @@ export class EventIds {
   /** Printable ASCII, no spaces. A message keeps the tag under which it was published. */
   format(position: number): string {
     if (position > this.#formerThrough) return position + this.#suffix;
-    const former = this.#stream.formerTags.find(({ through }) => position <= through);
-    return `${position}-${this.#group}-${former?.tag}`;
+    return `${position}-${this.#group}-${tagAt(this.#stream, position)}`;
   }
 
   /**

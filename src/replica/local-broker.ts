@@ -324,14 +324,19 @@ export class LocalBroker implements Broker, Management {
 
   /**
    * The limit is checked here, not in the machine: an operator may lower it, and a replay of the log must give the
-   * acknowledged results.
+   * acknowledged results. `others` are the further topics of the same transaction.
    */
-  #wouldExceedTopics(command: Command): boolean {
+  #wouldExceedTopics(command: Command, others = 0): boolean {
     const { machine } = this.#options.replica;
+    if (command.kind === "transaction") {
+      const making = command.writes.filter((write) => machine.makesTopic(write));
+      const { size } = new Set(making.map(({ topic }) => topic));
+      return making.some((write) => this.#wouldExceedTopics(write, size - 1));
+    }
     // Nothing refuses a delayed publish its topic once it is due, so the names that are waited for count here.
     const awaited =
       command.kind === "delay" ? Math.min(machine.delayedCounts().topics, machine.expectedTopicCount) : 0;
-    if (machine.topicCount + awaited < this.#options.topicsMax) return false;
+    if (machine.topicCount + awaited + others < this.#options.topicsMax) return false;
     if (command.kind === "delay" && machine.isAwaited(command.topic)) return false;
     return machine.makesTopic(command);
   }
@@ -339,6 +344,7 @@ export class LocalBroker implements Broker, Management {
   /** A client's request may have passed its deadline in a socket. An MQTT publish needs no refusal, because its epoch keeps it in order. */
   #mayBeGivenUp(command: Command, login: Login | undefined): boolean {
     if ((command.kind === "publish" || command.kind === "delay") && command.publisher !== 0) return false;
+    if (command.kind === "transaction" && command.clientId !== "") return false;
     if (login === undefined && command.kind !== "open-session") return false;
     return (this.#options.stalls?.unreadMs() ?? 0) > limits.submitPatienceMs;
   }
@@ -346,6 +352,11 @@ export class LocalBroker implements Broker, Management {
   /** Adds what only this node knows. */
   #completed(command: Command): Command {
     if (command.kind === "delay") return this.#notEarly(command);
+    if (command.kind === "transaction")
+      return {
+        ...command,
+        writes: command.writes.map((it) => (it.kind === "delay" ? this.#notEarly(it) : it)),
+      };
     if (command.kind !== "open-session") return command;
     const seenMs = this.#options.replica.machine.timeMs;
     return this.#withRoom(command.arrivedMs === undefined ? command : { ...command, seenMs });

@@ -41,14 +41,14 @@ export class PoolWatch {
   }
 
   hasRoom(command: Command, user: string): boolean {
-    return this.#demandsOf(command).every((demand) => this.#fits(demand, user));
+    return this.#firstRefused(this.#demandsOf(command), user) === undefined;
   }
 
   /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
   admit(command: Command, done: Done, user: string): Done | null {
     const demands = this.#demandsOf(command);
     if (demands.length === 0) return done;
-    const refused = demands.find((demand) => !this.#fits(demand, user));
+    const refused = this.#firstRefused(demands, user);
     if (refused !== undefined) {
       const [code, subject, remedy] = REFUSALS[refused.pool];
       const detail = `this user has its fair share of the ${this.#maxOf(refused)} ${subject}, and the rest is for other users; ${remedy}`;
@@ -66,6 +66,16 @@ export class PoolWatch {
     const machine = this.#machine();
     if (!machine.access.hasSeveralUsers) return [];
     return machine.demandsOf(command).filter(({ more, topic }) => more > 0 && !this.#bookedTopics.has(topic));
+  }
+
+  /** A transaction may have many demands on one pool. */
+  #firstRefused(demands: readonly Demand[], user: string): Demand | undefined {
+    const sums: Partial<Record<Pool, number>> = {};
+    return demands.find((demand) => {
+      const more = (sums[demand.pool] ?? 0) + demand.more;
+      sums[demand.pool] = more;
+      return !this.#fits({ ...demand, more }, user);
+    });
   }
 
   #maxOf({ pool, max }: Demand): number {

@@ -89,7 +89,15 @@ export type CommandResult =
   | { readonly kind: "leased"; readonly leases: readonly Lease[] }
   /** The places of the acknowledgements that had no effect. */
   | { readonly kind: "acked"; readonly stale: readonly number[] }
-  | { readonly kind: "failed"; readonly code: ErrorCode; readonly detail?: string };
+  | Failed;
+
+export interface Failed {
+  readonly kind: "failed";
+  readonly code: ErrorCode;
+  readonly detail?: string;
+  /** A transaction's first unmet condition, counted on through its `done`, and the position of that topic's retained message or 0. */
+  readonly unmet?: { readonly index: number; readonly position: number };
+}
 
 export const DONE: CommandResult = Object.freeze({ kind: "done" });
 export const DISPLACED: CommandResult = Object.freeze({ kind: "failed", code: "session_displaced" });
@@ -251,6 +259,8 @@ interface Assignee {
 
 /** Collects the effects of one envelope in order. Messages join one append, until the deletion or end of a topic begins another. */
 export class EffectList {
+  /** Of the retained messages that merge patches have read. */
+  patchedBytes = 0;
   readonly #effects: Effect[] = [];
   #messages: StoredMessage[] = [];
   /** The messages of shares assigned to each connection. */

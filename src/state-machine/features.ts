@@ -14,9 +14,21 @@ import type { State } from "./state.js";
 import { STREAM } from "./stream/rules/feature.js";
 import type { PublishCommand } from "./topics/commands.js";
 import { TOPICS } from "./topics/rules/feature.js";
+import { TRANSACTIONS } from "./transactions/rules/feature.js";
 
 /** Features are written, loaded and run in this order, which decides results. A new one goes last. */
-const TABLE = [STREAM, TOPICS, SESSIONS, SHARES, ACCESS, DELAYS, CONSUMERS, PRESENCE, RETENTION] as const;
+const TABLE = [
+  STREAM,
+  TOPICS,
+  SESSIONS,
+  SHARES,
+  ACCESS,
+  DELAYS,
+  CONSUMERS,
+  PRESENCE,
+  RETENTION,
+  TRANSACTIONS,
+] as const;
 
 type Listed = (typeof TABLE)[number];
 type KindsOf<One> = One extends { readonly commands: infer Commands } ? keyof Commands : never;

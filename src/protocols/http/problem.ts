@@ -27,6 +27,9 @@ export const STATUS_BY_CODE = {
   topic_not_found: 404,
   topic_exists: 409,
   retained_not_found: 404,
+  retained_not_json: 409,
+  precondition_failed: 412,
+  lease_lost: 412,
   delayed_not_found: 404,
   not_found: 404,
   method_not_allowed: 405,
@@ -81,6 +84,12 @@ export const problemSchema = z
     status: z.int(),
     code: z.enum(Object.keys(ERROR_CODES)),
     detail: z.string(),
+    part: z
+      .string()
+      .optional()
+      .describe("With 412: the part of the transaction that failed, such as `if[0]`."),
+    topic: z.string().optional().describe("With `precondition_failed`."),
+    version: z.string().nullish().describe("With `precondition_failed`: the current one, or null for none."),
   })
   .meta({ id: "Problem" });
 
@@ -92,20 +101,37 @@ export interface Problem {
   readonly body: string;
 }
 
+type Unmet = Pick<z.output<typeof problemSchema>, "part" | "topic" | "version">;
+
+/** A 412, which tells its client how to go on. */
+export class UnmetCondition extends JangadaError {
+  readonly unmet: Unmet;
+
+  constructor(code: ErrorCode, detail: string, unmet: Unmet) {
+    super(code, detail);
+    this.unmet = unmet;
+  }
+}
+
 /** `status` overrides the code's status where HTTP has a more precise one (408, 431). */
 export function problemOf(
   code: ErrorCode,
   detail: string = ERROR_CODES[code],
-  options: { readonly retryAfterSeconds?: number | undefined; readonly status?: number } = {},
+  options: {
+    readonly retryAfterSeconds?: number | undefined;
+    readonly status?: number;
+    readonly unmet?: Unmet;
+  } = {},
 ): Problem {
   const status = options.status ?? STATUS_BY_CODE[code];
   const title = STATUS_CODES[status] ?? "Error";
-  const body = JSON.stringify({ type: "about:blank", title, status, code, detail });
+  const body = JSON.stringify({ type: "about:blank", title, status, code, detail, ...options.unmet });
   const headers: Record<string, string> = {
     "Content-Type": PROBLEM_TYPE,
     "Content-Length": String(Buffer.byteLength(body)),
     "X-Content-Type-Options": "nosniff",
   };
+  if (options.unmet?.version) headers["ETag"] = `"${options.unmet.version}"`;
   if (status === 503 || status === 429)
     headers["Retry-After"] = String(options.retryAfterSeconds ?? RETRY_AFTER_SECONDS);
   return { code, status, headers, body };
@@ -114,6 +140,7 @@ export function problemOf(
 /** A `JangadaError` keeps its code and message; any other error becomes `internal`. */
 export function problemOfError(error: unknown): Problem {
   if (!(error instanceof JangadaError)) return problemOf("internal");
+  if (error instanceof UnmetCondition) return problemOf(error.code, error.message, { unmet: error.unmet });
   const problem = problemOf(error.code, error.message, { retryAfterSeconds: error.retryAfterSeconds });
   if (!(error instanceof UnknownCoding)) return problem;
   return { ...problem, headers: { ...problem.headers, "Accept-Encoding": ACCEPTED_CODINGS } };

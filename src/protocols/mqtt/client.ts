@@ -395,7 +395,7 @@ export class Client
 
   #createDelivery(): Delivery {
     const { context, connection, connect, id: clientId, session, level } = this;
-    const { receiveMax, packetBytesMax, topicAliasMax } = connect;
+    const { receiveMax, packetBytesMax, topicAliasMax, wantsVersions } = connect;
     return new Delivery({
       context: context.delivery,
       outlet: connection,
@@ -407,6 +407,7 @@ export class Client
       receiveMax,
       packetBytesMax,
       topicAliasMax,
+      wantsVersions,
       onFailed: (error) => {
         const code = error instanceof JangadaError ? error.code : "internal";
         if (code !== "memory_full") context.logger.error({ clientId, err: error }, "a subscription failed");

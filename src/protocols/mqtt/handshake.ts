@@ -12,6 +12,7 @@ import type { CommandResult, Opened } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import type { Departure } from "../connection-log.js";
 import { Client, type ClientContext } from "./client.js";
+import { assertUnconditionalWill, wantsVersions } from "./conditions.js";
 import { type Connection, Hold, type PacketHandler } from "./connection.js";
 import { lostMessages } from "./delivery/lost.js";
 import {
@@ -155,6 +156,7 @@ export class Handshake implements PacketHandler {
       throw new PacketRefused("bad_authentication_method", "an authentication method that is not served");
     }
     this.#presence = presenceIn(connect);
+    assertUnconditionalWill(connect);
     const arrivedMs = context.broker.arrivalMs();
     logIn(context, connection, connect, (login) =>
       withRoom(context, connection, connect, this.#clientId, login, () =>
@@ -254,7 +256,7 @@ interface Accepted {
 /** Sends CONNACK and starts the delivery. Must run before the entry after the one that opened the session is applied. */
 function accept(accepted: Accepted): void {
   const { context, connection, connect, clientId: id, session, access } = accepted;
-  const known = lastingFields(connect);
+  const known = lastingFields(connect, wantsVersions(connect));
   const keepAliveSeconds = grantedKeepAlive(connect.keepAliveSeconds, context.keepAliveSecondsMax);
   const connack = encodeConnack(connect.level, connackOf(accepted, keepAliveSeconds), connect.packetBytesMax);
   // The rules may have changed while the session was opened.
@@ -291,6 +293,9 @@ function connackOf(
   const answer = { sessionPresent: opened.present && !connect.isMqtt31, reason: Reason.Success };
   if (connect.level !== LEVEL_5) return answer;
   const lost = opened.present ? lostMessages(context.broker, session) : 0;
+  const userProperties: [string, string][] = lost === 0 ? [] : [[LOST_PROPERTY, String(lost)]];
+  // An older node ignores conditions without a sign.
+  if (wantsVersions(connect)) userProperties.push(["jangada-applied", "versions"]);
   return {
     expirySeconds: ifChanged(connect.expirySeconds, expirySeconds),
     receiveMax: limits.receiveMax,
@@ -299,7 +304,7 @@ function connackOf(
     topicAliasMax: limits.topicAliasesMax,
     keepAliveSeconds: ifChanged(connect.keepAliveSeconds, keepAliveSeconds),
     responseInformation: connect.wantsResponseInformation ? responseTopics(clientId) : undefined,
-    userProperties: lost === 0 ? undefined : [[LOST_PROPERTY, String(lost)]],
+    userProperties,
     ...answer,
   };
 }

@@ -3,12 +3,7 @@
  * 4.6.0-4), and all that one log entry settles share one write.
  */
 import type { CommandResult } from "../../state-machine/effects.js";
-import {
-  ACK_BYTES_MAX,
-  type AckType,
-  encodeAckWithReasonString,
-  writeAck,
-} from "./packets/acknowledgement.js";
+import { ACK_BYTES_MAX, type AckType, encodeAckWithProperties, writeAck } from "./packets/acknowledgement.js";
 import type { ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
 
@@ -21,11 +16,12 @@ export interface ReceivedMessage {
   readonly payloadBytes: number;
 }
 
-/** How a publish is refused. */
+/** How a publish is refused, or a conditional one is answered. */
 export interface PublishAnswer {
   readonly reason: Reason;
   /** "" for none. */
   readonly reasonString: string;
+  readonly userProperty?: readonly [name: string, value: string];
 }
 
 export interface PublishWindowOptions {
@@ -96,9 +92,9 @@ export class PublishWindow {
     packetId: number,
     payloadBytes: number,
     topic = "",
-  ): (result: CommandResult) => void {
+  ): (result: CommandResult, answer?: PublishAnswer) => void {
     const packet = this.#add(type, packetId, payloadBytes, topic);
-    return (result) => this.#settle(packet, result);
+    return (result, answer) => this.#settle(packet, result, answer);
   }
 
   /** Adds a packet that needs no commit; its answer still waits for the earlier ones. */
@@ -151,8 +147,11 @@ export class PublishWindow {
     return packet;
   }
 
-  #settle(packet: Waiting, result: CommandResult): void {
-    if (result.kind === "failed") {
+  #settle(packet: Waiting, result: CommandResult, answer: PublishAnswer | undefined): void {
+    if (answer !== undefined) {
+      packet.answer = answer;
+      packet.outcome = result.kind === "failed" ? "answered" : "published";
+    } else if (result.kind === "failed") {
       const { type, packetId, topic, payloadBytes } = packet;
       packet.answer = this.#options.onFailed({ type, packetId, topic, payloadBytes }, result);
       packet.outcome = packet.answer === null ? "refused" : "answered";
@@ -172,13 +171,13 @@ export class PublishWindow {
     for (let packet = first; packet !== null && packet !== this.#oldest; packet = packet.next) {
       const { type, packetId, outcome, answer } = packet;
       if (type === 0 || outcome === "refused") continue;
-      if (answer === null || answer.reasonString === "") {
+      if (answer === null || (answer.reasonString === "" && answer.userProperty === undefined)) {
         at = writeAck(bytes, at, level, type, packetId, answer?.reason ?? Reason.Success);
         continue;
       }
       parts.push(
         bytes.subarray(0, at),
-        encodeAckWithReasonString(type, packetId, answer.reason, answer.reasonString),
+        encodeAckWithProperties(type, packetId, answer.reason, answer.reasonString, answer.userProperty),
       );
       bytes = bytes.subarray(at);
       at = 0;

@@ -2,13 +2,17 @@
  * A client's publishes, from the packet to `broker.submit` (MQTT 3.1.1 and 5.0, 3.3 and 3.6). An acknowledgement is written only after the
  * commit. A refused message does not end the connection (MQTT 5.0, 4.13.2), unless the client has to send it again.
  */
+
+import type { Write } from "../../commands/command.js";
 import { ERROR_CODES } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
+import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";
 import { type DelayedTopic, delayedTopicOf, delayKeyOf } from "./delayed-topic.js";
 import type { ClientSession } from "./delivery/context.js";
+import { VERSION_PROPERTY } from "./delivery/stamp.js";
 import type { ClientAccess } from "./login.js";
 import { type AckType, decodeAck, encodeAck } from "./packets/acknowledgement.js";
 import type { ConnectFields } from "./packets/connect.js";
@@ -27,10 +31,19 @@ import { logRefused } from "./refusal-notices.js";
 
 const NOT_AUTHORIZED: MessageFault = { code: "not_authorized", detail: ERROR_CODES.not_authorized };
 const RATE_LIMITED: MessageFault = { code: "rate_limited", detail: ERROR_CODES.rate_limited };
+const NOT_READABLE: MessageFault = {
+  code: "not_authorized",
+  detail: "a condition needs the right to read the topic; `jangada grant` allows it",
+};
+const UNMET: PublishAnswer = {
+  reason: Reason.ImplementationSpecificError,
+  reasonString: "precondition failed",
+};
 const RECEIVED: PublishAnswer = Object.freeze({ reason: Reason.Success, reasonString: "" });
 
 /** Upper bound on the size of an acknowledgement without its reason string. */
 const ACK_OVERHEAD_BYTES = 16;
+const VERSIONED_ACK_BYTES_MAX = 72;
 
 /** The meaning of a topic name in a PUBLISH: a topic, a delayed one, or the reason why it takes no publishes. */
 type Target = string | DelayedTopic | MessageFault;
@@ -108,6 +121,8 @@ export class Publisher {
     if (typeof target === "string") {
       if (this.#admit(packet, target, payloadBytes, isOverRate)) this.#submit(packet, target);
     } else if ("code" in target) this.#refuse(packet, topicForLog(packet, bytes), payloadBytes, target);
+    else if (conditionalIn(packet, target.topic) !== null)
+      this.#refuse(packet, target.topic, payloadBytes, NOT_CONDITIONAL);
     else {
       const key = delayKeyOf(packet.properties) ?? this.#client.context.madeKeys.next();
       if (typeof key !== "string") this.#refuse(packet, target.topic, payloadBytes, key);
@@ -209,6 +224,58 @@ export class Publisher {
   }
 
   #submit(packet: PublishPacket, topic: string): void {
+    const conditional = conditionalIn(packet, topic);
+    if (conditional === null) this.#submitPlain(packet, topic);
+    else if ("code" in conditional) this.#refuse(packet, topic, packet.payload.length, conditional);
+    else if (this.#client.access.rights.mayRead(topic)) this.#submitConditional(packet, topic, conditional);
+    else this.#refuse(packet, topic, packet.payload.length, NOT_READABLE);
+  }
+
+  #submitConditional(packet: PublishPacket, topic: string, { conditions, properties }: Conditional): void {
+    const { context, session, access, id: clientId } = this.#client;
+    const { payload, contentType, qos, retain, expirySeconds, packetId } = packet;
+    const write: Write = {
+      kind: "publish",
+      topic,
+      messages: [{ payload, contentType, qos, retain, expiresAtMs: 0, properties }],
+      autoCreate: context.autoCreate,
+      idempotency: null,
+      publisher: session.number,
+      epoch: session.epoch,
+      receipt: qos === 2 && session.isKept ? { epoch: session.epoch, packetId } : null,
+      expirySeconds,
+      patchedBytesMax: 0,
+    };
+    const clears = payload.length === 0;
+    const settle = this.#window.open(answerType(qos), packetId, payload.length, topic);
+    context.broker.submit(
+      { kind: "transaction", conditions, writes: [write], done: [], idempotency: null, clientId },
+      (result) => {
+        if (result.kind === "published")
+          settle(result, this.#withVersion(RECEIVED, clears ? 0 : result.firstPosition));
+        else if (result.kind !== "failed" || result.unmet === undefined || qos === 0) settle(result);
+        else {
+          // A lost race is ordinary work, so it is counted and not logged.
+          context.metrics.refused(result.code);
+          if (qos === 2) this.#receipts?.delete(packetId);
+          settle(result, this.#withVersion(UNMET, result.unmet.position));
+        }
+      },
+      access.login,
+    );
+    this.#applyBackpressure();
+  }
+
+  /** `position` is that of the topic's retained message, or 0. The client must want properties (MQTT-3.1.2-29) and take their size. */
+  #withVersion({ reason, reasonString }: PublishAnswer, position: number): PublishAnswer {
+    const { context, connect } = this.#client;
+    if (!connect.wantsProblemInformation || connect.packetBytesMax < VERSIONED_ACK_BYTES_MAX)
+      return { reason, reasonString: "" };
+    const version = position === 0 ? "" : context.broker.eventId(position);
+    return { reason, reasonString, userProperty: [VERSION_PROPERTY, version] };
+  }
+
+  #submitPlain(packet: PublishPacket, topic: string): void {
     const { context, session, access } = this.#client;
     const { payload, contentType, qos, retain, expirySeconds, properties, packetId } = packet;
     const expiresAtMs = expirySeconds === null ? 0 : context.broker.nowMs() + expirySeconds * 1000;

@@ -156,13 +156,19 @@ export class Delays {
     return this.#due.take(nowMs);
   }
 
+  /** Whether the quota has room for so many more messages and bytes. */
+  hasRoom(messages: number, bytes: number, isReplacement: boolean): boolean {
+    const factor = isReplacement ? REPLACEMENT_ALLOWANCE : 1;
+    const { messagesMax, bytesMax } = this.quota;
+    return this.#messages + messages <= factor * messagesMax && this.#bytes + bytes <= factor * bytesMax;
+  }
+
   /** Adds a publish in place of the one with its topic and key. Returns false, having changed nothing, when the quota has no room. */
   put(record: DelayRecord, body: DelayBody): boolean {
     const replaced = this.find(record.topic, record.key);
-    const factor = replaced === undefined ? 1 : REPLACEMENT_ALLOWANCE;
-    const messages = this.#messages + body.messages.length - (replaced?.count ?? 0);
-    const bytes = this.#bytes + record.body.byteLength - (replaced?.bodyBytes ?? 0);
-    if (messages > factor * this.quota.messagesMax || bytes > factor * this.quota.bytesMax) return false;
+    const messages = body.messages.length - (replaced?.count ?? 0);
+    const bytes = record.body.byteLength - (replaced?.bodyBytes ?? 0);
+    if (!this.hasRoom(messages, bytes, replaced !== undefined)) return false;
     if (replaced !== undefined) this.remove(replaced);
     const waiting = new Waiting(this.#nextNumber, record, body);
     this.#nextNumber += 1;

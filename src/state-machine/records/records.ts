@@ -100,6 +100,14 @@ export interface FormerTag {
   readonly through: number;
 }
 
+/** The tag under which the message at a position was published. */
+export function tagAt(
+  { streamTag, formerTags }: Pick<Meta, "streamTag" | "formerTags">,
+  position: number,
+): string {
+  return formerTags.find(({ through }) => position <= through)?.tag ?? streamTag;
+}
+
 /** Older tags are forgotten. */
 export const FORMER_TAGS_MAX = 64;
 

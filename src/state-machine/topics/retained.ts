@@ -120,6 +120,14 @@ export class RetainedMessages {
     return true;
   }
 
+  /** `makeRoom` for several messages, which add at most `more`. */
+  makeRoomFor(more: RetainedCeiling, nowMs: number): boolean {
+    const { messages, bytes } = this.#ceiling();
+    while (this.count + more.messages > messages || this.#bytes + more.bytes > bytes)
+      if (!this.#deleteExpired(nowMs)) return false;
+    return true;
+  }
+
   /** Deletes expired messages near a ceiling, so that fair shares are judged by the live ones. */
   expire(nowMs: number): void {
     if (!this.mayHaveExpired(nowMs)) return;

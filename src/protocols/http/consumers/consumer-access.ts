@@ -56,19 +56,26 @@ const DUE_TO_LAG: ReadonlySet<string> = new Set([
   "login_required",
 ]);
 
-/** Calls `use` with the consumer in the turn in which the right was checked. A refusal counts only once this node has caught up. */
-export async function asWorker<Result>(
+/** As `consumerOfWorker`, for a consumer that workers pull from. */
+export function pulledConsumer(context: Context, login: Login, name: string): Consumer {
+  const consumer = consumerOfWorker(context, login, name, "pull from");
+  // An acknowledgement that reached the pushing node would pass for one of the pusher's own.
+  if (consumer.settings.destination !== "") throw new JangadaError("consumer_pushed");
+  return consumer;
+}
+
+/** Calls `use` with the consumer in the turn in which the right was checked. */
+export function asWorker<Result>(
   context: Context,
   login: Login,
   name: string,
   use: (consumer: Consumer) => Promise<Result>,
 ): Promise<Result> {
-  const attempt = (): Promise<Result> => {
-    const consumer = consumerOfWorker(context, login, name, "pull from");
-    // An acknowledgement that reached the pushing node would pass for one of the pusher's own.
-    if (consumer.settings.destination !== "") throw new JangadaError("consumer_pushed");
-    return use(consumer);
-  };
+  return despiteLag(context, () => use(pulledConsumer(context, login, name)));
+}
+
+/** A refusal of `attempt` counts only once this node has caught up. */
+export async function despiteLag<Result>(context: Context, attempt: () => Promise<Result>): Promise<Result> {
   try {
     return await attempt();
   } catch (error) {

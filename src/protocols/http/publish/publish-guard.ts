@@ -15,6 +15,34 @@ export interface AskedPublish {
   readonly topic: string;
   /** Charged in advance, with one message; `confirm` charges the rest. */
   readonly expectedBytes: number;
+  /** Its answer tells of the retained message. */
+  readonly reads?: boolean;
+}
+
+/** Charges a publish to its user's rate, and waits while the user is ahead of it. Rejects with `rate_limited`. */
+export async function withinRate(
+  { clock, gate }: HttpContext,
+  login: Login,
+  messages: number,
+  bytes: number,
+): Promise<void> {
+  const { limits } = gate.rightsOf(login);
+  if (!hasRates(limits)) return;
+  const account = gate.usage.of(login.user, limits);
+  const { waitMs } = account;
+  if (!account.mayPublish()) {
+    const retryAfterSeconds = Math.ceil(waitMs / 1_000);
+    const detail = `the user is ${retryAfterSeconds} s ahead of its limit of publishes or bytes a second: wait that long, or have the limit raised`;
+    throw new JangadaError("rate_limited", detail, { retryAfterSeconds });
+  }
+  account.publish(messages, bytes);
+  if (waitMs > 0) await new Promise<void>((resolve) => clock.after(waitMs, resolve));
+}
+
+/** Charges what a body has brought beyond the advance. The user's next publish waits for it. */
+export function chargeRate({ gate }: HttpContext, login: Login, messages: number, bytes: number): void {
+  const { limits } = gate.rightsOf(login);
+  if (hasRates(limits)) gate.usage.of(login.user, limits).publish(messages, bytes);
 }
 
 export class PublishGuard {
@@ -27,12 +55,12 @@ export class PublishGuard {
   }
 
   /** The login of a publish that may go on at once. Any other goes to `admitLater`. */
-  admitNow({ request, topic, expectedBytes }: AskedPublish): Login | undefined {
+  admitNow({ request, topic, expectedBytes, reads }: AskedPublish): Login | undefined {
     const { gate, guard } = this.#context;
     const login = guard.knownLogin(request);
     if (login === undefined || this.#lines.has(request.socket)) return undefined;
     const rights = gate.rightsOf(login);
-    if (!rights.mayWrite(topic)) return undefined;
+    if (!rights.mayWrite(topic) || (reads && !rights.mayRead(topic))) return undefined;
     if (!hasRates(rights.limits)) return login;
     const account = gate.usage.of(login.user, rights.limits);
     if (account.waitMs > 0) return undefined;
@@ -60,36 +88,31 @@ export class PublishGuard {
   }
 
   /** Just before the submit: a body may take an hour. Throws the refusal. */
-  confirm({ topic, expectedBytes }: AskedPublish, login: Login, messages: number, bytes: number): void {
+  confirm(
+    { topic, expectedBytes, reads }: AskedPublish,
+    login: Login,
+    messages: number,
+    bytes: number,
+  ): void {
     const { gate } = this.#context;
     assertMet(gate, login, "write", topic);
+    if (reads) assertMet(gate, login, "read", topic);
     if (messages === 1 && bytes <= expectedBytes) return;
-    const { limits } = gate.rightsOf(login);
-    if (hasRates(limits)) gate.usage.of(login.user, limits).publish(messages - 1, bytes - expectedBytes);
+    chargeRate(this.#context, login, messages - 1, bytes - expectedBytes);
   }
 
-  async #admit({ request, topic, expectedBytes }: AskedPublish): Promise<Login> {
-    const { clock, gate } = this.#context;
-    const login = await this.#logIn(request, topic);
-    const { limits } = gate.rightsOf(login);
-    if (!hasRates(limits)) return login;
-    const account = gate.usage.of(login.user, limits);
-    const { waitMs } = account;
-    if (!account.mayPublish()) {
-      const retryAfterSeconds = Math.ceil(waitMs / 1_000);
-      const detail = `the user is ${retryAfterSeconds} s ahead of its limit of publishes or bytes a second: wait that long, or have the limit raised`;
-      throw new JangadaError("rate_limited", detail, { retryAfterSeconds });
-    }
-    account.publish(1, expectedBytes);
-    if (waitMs > 0) await new Promise<void>((resolve) => clock.after(waitMs, resolve));
+  async #admit(asked: AskedPublish): Promise<Login> {
+    const login = await this.#logIn(asked);
+    await withinRate(this.#context, login, 1, asked.expectedBytes);
     return login;
   }
 
-  async #logIn(request: RequestHead, topic: string): Promise<Login> {
+  async #logIn({ request, topic, reads }: AskedPublish): Promise<Login> {
     const { audit, gate, guard } = this.#context;
     try {
       return await guard.admit(request, (login) => {
         assertMet(gate, login, "write", topic);
+        if (reads) assertMet(gate, login, "read", topic);
         return login;
       });
     } catch (error) {

@@ -8,7 +8,7 @@ import { flag, flagAlias, Query } from "../request/query.js";
 import { topicNameOf } from "../request/topic-path.js";
 
 /** The longest time to live that MQTT 5 can express (Message Expiry Interval, 3.3.2.3.3). */
-const EXPIRES_SECONDS_MAX = 4_294_967_295;
+export const EXPIRES_SECONDS_MAX = 4_294_967_295;
 const PUBLISH_URL = /^\/topics\/[^/?#]+\/messages(?:\?|$)/;
 const TARGETS_MAX = 4_096;
 /** Longer URLs are not cached, which bounds the cache's memory. */

@@ -5,11 +5,15 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
-import type { OutgoingMessage, PublishCommand } from "../../../commands/command.js";
+import type {
+  Command,
+  OutgoingMessage,
+  PublishCommand,
+  VersionCondition,
+} from "../../../commands/command.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { CommandResult, Delayed, Published } from "../../../state-machine/effects.js";
@@ -23,9 +27,11 @@ import { propertiesOf, propertyHeaderSchemas } from "../message/properties.js";
 import { type Problem, problemOf, problemOfError } from "../problem.js";
 import { announcedLength, sendContinue } from "../request/body.js";
 import { delayed, delayedAnswer } from "../request/delay.js";
+import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import { topicParams } from "../request/topic-path.js";
 import { binary, count, type Operation, positive, WRITE_ERRORS } from "../routes/route.js";
+import { conditionalWrite, conditionHeaders, conditionsOf, errorOf } from "./conditions.js";
 import { type AskedPublish, PublishGuard } from "./publish-guard.js";
 import { type PublishTarget, PublishTargets, publishQuery, publishTargetOf } from "./publish-target.js";
 import { contentOfRecord, type MessageContent } from "./records.js";
@@ -44,6 +50,7 @@ interface Head {
   readonly key: string | undefined;
   /** As in `OutgoingMessage`. */
   readonly properties: Uint8Array;
+  readonly conditions: readonly VersionCondition[];
   readonly isBatch: boolean;
 }
 
@@ -83,36 +90,34 @@ function checkedContentType(header: string): string {
   return contentType;
 }
 
-function checkedKey(request: RequestHead | IncomingMessage): string | undefined {
-  const key = request.headers["idempotency-key"];
-  if (key === undefined) return undefined;
-  if (typeof key !== "string" || key.length === 0 || key.length > limits.idempotencyKeyBytesMax) {
-    const bounds = `1 to ${limits.idempotencyKeyBytesMax} bytes`;
-    throw new JangadaError("invalid_request", `Idempotency-Key has ${bounds}`);
-  }
-  // Node joins repeated headers with a comma, but a single key may contain one too.
-  const isJoined = key.includes(",") && "headersDistinct" in request;
-  if (isJoined && request.headersDistinct["idempotency-key"]?.length !== 1) {
-    throw new JangadaError("invalid_request", "Idempotency-Key is given once");
-  }
-  return key;
-}
-
-/** Each user has keys of its own, or a repeat would confirm a guess at another user's payload. No header has a line feed. */
-function keyOf({ user }: Login, key: string): string {
-  return user === "" ? key : `\n${createHash("sha256").update(`${user}\n${key}`).digest("base64url")}`;
-}
-
-/** Two requests with one idempotency key are equal if topic, options and body are. */
-function digestOf({ target, contentType, properties }: Head, body: Buffer): string {
+/** For the digest of an idempotency key. */
+function optionsOf({ target, contentType, properties, conditions }: Head): unknown[] {
   const { name, retain, expiresSeconds, qos } = target;
   const parts: unknown[] = [name, contentType, retain, expiresSeconds, qos];
   // Omitted when empty, so that digests stored by older releases still match.
   if (properties.length > 0) parts.push(Buffer.from(properties).toString("base64"));
   if (target.delay !== null) parts.push(target.delay);
   if (target.marks !== null) parts.push(target.marks);
-  const head = JSON.stringify(parts);
-  return createHash("sha256").update(head).update("\n").update(body).digest("hex");
+  if (conditions.length > 0) parts.push(conditions);
+  return parts;
+}
+
+function assertConditional({ retain, delay, acknowledged }: PublishTarget): void {
+  if (!retain || delay !== null)
+    throw new JangadaError(
+      "invalid_request",
+      "If-Match and If-None-Match need ?retain=true and no delay; POST /transactions makes any other publish conditional",
+    );
+  if (!acknowledged)
+    throw new JangadaError(
+      "invalid_request",
+      "?ack=none would hide whether the condition was met: leave it out",
+    );
+}
+
+function commandOf(publish: PublishCommand, { target, conditions }: Head): Command {
+  if (conditions.length > 0) return conditionalWrite(publish, conditions, target.expiresSeconds);
+  return target.delay === null ? publish : delayed(publish, target.expiresSeconds, target.delay);
 }
 
 /** A message with a name of its own keeps it, and only the last one ends the stream. */
@@ -183,7 +188,14 @@ export class PublishRoute {
       const head = this.#headOf(request, hasRecords);
       const length = announcedLength(request) ?? 0;
       const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
-      const exchange = { request, response, head, topic: head.target.name, expectedBytes };
+      const exchange = {
+        request,
+        response,
+        head,
+        topic: head.target.name,
+        expectedBytes,
+        reads: head.conditions.length > 0,
+      };
       // A pipelined publish stands in line: the body of the one before it may be unread, and an empty body needs no reading.
       const login = response.socket === null ? undefined : this.#guard.admitNow(exchange);
       if (login === undefined) this.#readLater(exchange);
@@ -204,7 +216,14 @@ export class PublishRoute {
       return false;
     }
     const expectedBytes = head.isBatch ? 0 : body.length;
-    const exchange = { request, response, head, topic: head.target.name, expectedBytes };
+    const exchange = {
+      request,
+      response,
+      head,
+      topic: head.target.name,
+      expectedBytes,
+      reads: head.conditions.length > 0,
+    };
     const login = this.#guard.admitNow(exchange);
     if (login !== undefined) this.#publish(exchange, login, body);
     return login !== undefined;
@@ -247,11 +266,14 @@ export class PublishRoute {
     const contentType = hasRecords ? RECORDS_TYPE : this.#contentTypeOf(request);
     const key = checkedKey(request);
     const properties = propertiesOf(request);
+    const conditions = conditionsOf(request, target.name);
+    if (conditions.length > 0) assertConditional(target);
     return {
       target,
       contentType,
       key,
       properties,
+      conditions,
       isBatch: hasRecords || (contentType !== "" && NDJSON.test(contentType)),
     };
   }
@@ -279,7 +301,8 @@ export class PublishRoute {
         topic: target.name,
         messages: target.marks === null ? messages : marked(messages, target.marks),
         autoCreate: this.#context.autoCreate,
-        idempotency: key === undefined ? null : { key: keyOf(login, key), digest: digestOf(head, body) },
+        idempotency:
+          key === undefined ? null : { key: keyOf(login, key), digest: digestOf(optionsOf(head), body) },
         publisher: 0,
         receipt: null,
       };
@@ -287,7 +310,7 @@ export class PublishRoute {
       const address = exchange.request.socket.remoteAddress ?? "?";
       this.#context.meters.ofHttpPublisher(login.user, address).received(messages.length, payloadBytes);
       this.#context.broker.submit(
-        target.delay === null ? command : delayed(command, target.expiresSeconds, target.delay),
+        commandOf(command, head),
         (result) => this.#done(exchange, payloadBytes, result),
         login,
       );
@@ -338,7 +361,12 @@ export class PublishRoute {
 
   #done(exchange: Exchange, payloadBytes: number, result: CommandResult): void {
     if (result.kind === "failed") {
-      this.#refuse(exchange, problemOf(result.code, result.detail));
+      const { code, detail, unmet } = result;
+      const { broker } = this.#context;
+      this.#refuse(
+        exchange,
+        unmet ? problemOfError(errorOf(broker, result, exchange.topic)) : problemOf(code, detail),
+      );
       return;
     }
     if (result.kind !== "published" && result.kind !== "delayed") return;
@@ -396,15 +424,6 @@ const publishedRecords = z
   .meta({ id: "PublishedRecords" });
 const QUEUED = { status: 202, description: "Queued." };
 
-const keyHeader = {
-  "Idempotency-Key": z
-    .string()
-    .min(1)
-    .max(limits.idempotencyKeyBytesMax)
-    .optional()
-    .describe("A repeat of the same request gives the first answer."),
-};
-
 export const PUBLISH: Operation = {
   operationId: "publish",
   method: "POST",
@@ -414,7 +433,7 @@ export const PUBLISH: Operation = {
   requires: "write",
   params: topicParams,
   query: publishQuery,
-  headers: { ...keyHeader, ...propertyHeaderSchemas },
+  headers: { ...keyHeader, ...conditionHeaders, ...propertyHeaderSchemas },
   body: {
     // First, so that the page at /docs has a field to type in.
     "text/plain": z.string().describe("The payload."),
@@ -430,7 +449,7 @@ export const PUBLISH: Operation = {
       status: 201,
       description: "Committed.",
       body: z.xor([published, publishedBatch, delayedAnswer]),
-      headers: { "Idempotent-Replayed": z.string().describe("`true` on a repeated answer.") },
+      headers: replayedHeader,
     },
     QUEUED,
   ],
@@ -438,6 +457,7 @@ export const PUBLISH: Operation = {
     "invalid_topic",
     "topic_not_found",
     "idempotency_conflict",
+    "precondition_failed",
     "batch_too_large",
     "too_many_topics",
     "retained_full",
@@ -453,7 +473,7 @@ export const PUBLISH_RECORDS: Operation = {
   operationId: "publishRecords",
   path: "/topics/:topic/records",
   summary: "Publishes records, each with its own type and properties; they are committed together",
-  headers: keyHeader,
+  headers: { ...keyHeader, ...conditionHeaders },
   body: {
     "application/x-ndjson": z
       .string()

@@ -16,7 +16,10 @@ const invalid = (detail: string): JangadaError => new JangadaError("invalid_requ
 
 /** Throws `invalid_request`. */
 export function contentOfRecord(line: Buffer): MessageContent {
-  const record = fieldsIn(line);
+  return contentOfFields(fieldsIn(line));
+}
+
+export function contentOfFields(record: Fields): MessageContent {
   const contentType = textOf(record["contentType"] ?? "", "contentType");
   if (Buffer.byteLength(contentType) > limits.contentTypeBytesMax)
     throw invalid(`contentType is longer than ${limits.contentTypeBytesMax} bytes`);

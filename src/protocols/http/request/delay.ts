@@ -35,7 +35,7 @@ export const due = z.int().describe("When it is published, in milliseconds since
 export const delayedAnswer = z.object({ topic: z.string(), key: z.string(), due }).meta({ id: "Delayed" });
 
 /** `null` for a publish that takes effect now. Throws `invalid_request`. */
-export function delayOf(query: Query): Delay | null {
+export function delayOf(query: Pick<Query, "one">): Delay | null {
   const delay = query.one("delay");
   const at = query.one("at");
   // Earlier releases ignored ?key=, so alone it is not refused.

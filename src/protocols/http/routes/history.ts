@@ -1,18 +1,8 @@
-/** Routes that read one topic's stored messages: pages of history, oldest first, and the retained message. */
+/** The route that reads one topic's stored messages in pages, oldest first. */
 
 import type { IncomingMessage } from "node:http";
-import { JangadaError } from "../../../errors.js";
-import { FilterSet } from "../../../topics/filter-set.js";
-import {
-  awaitConsistency,
-  caughtUp,
-  consistency,
-  positionHeader,
-  positionHeaderSchema,
-} from "../consistency.js";
+import { caughtUp } from "../consistency.js";
 import { loginOf } from "../context.js";
-import { envelopeJson, envelopeSchema } from "../message/envelope.js";
-import { propertyHeaderSchemas, propertyHeaders } from "../message/properties.js";
 import { findPage } from "../past/find-page.js";
 import { Query } from "../request/query.js";
 import { pathOf, publicPath, topicParams } from "../request/topic-path.js";
@@ -22,7 +12,6 @@ import {
   askedOf,
   historyAnswer,
   historyQuery,
-  JSON_TYPE,
   topicSource,
 } from "./history-page.js";
 import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
@@ -69,33 +58,5 @@ export const historyRoutes: readonly Route[] = [
     errors: ["invalid_topic", "invalid_cursor", "topic_not_found", "not_acceptable", "no_leader"],
     before: (request) => void acceptedType(request),
     handle: history,
-  }),
-
-  route({
-    operationId: "retained",
-    method: "GET",
-    path: "/topics/:topic/retained",
-    tag: "messages",
-    summary: "The retained message",
-    requires: "read",
-    params: topicParams,
-    query: { consistency },
-    answer: {
-      status: 200,
-      description: "The message. Its properties come as headers too, unless they are longer than 4 KiB.",
-      body: { [JSON_TYPE]: envelopeSchema },
-      headers: { ...positionHeaderSchema, ...propertyHeaderSchemas },
-    },
-    errors: ["invalid_topic", "topic_not_found", "retained_not_found", "no_leader"],
-    async handle({ params: { topic }, query, reply }, context) {
-      const { broker } = context;
-      await awaitConsistency(context, query);
-      topicNamed(broker, topic);
-      reply.headers(positionHeader(context));
-      const [message] = broker.retained(new FilterSet([{ filter: topic, qos: 0 }]));
-      if (message === undefined) throw new JangadaError("retained_not_found");
-      reply.type(JSON_TYPE).headers(propertyHeaders(message));
-      return envelopeJson(message, broker.eventId(message.position));
-    },
   }),
 ];

@@ -42,6 +42,7 @@ import { addPageRoutes } from "../routes/pages.js";
 import { presenceRoutes } from "../routes/presence.js";
 import { pullRoutes } from "../routes/pull.js";
 import { Ranking } from "../routes/ranking.js";
+import { retainedRoutes } from "../routes/retained.js";
 import { retentionRoutes } from "../routes/retention.js";
 import { type Operation, type Route, type RouteContext, UNLIMITED } from "../routes/route.js";
 import { seriesRoute } from "../routes/series.js";
@@ -49,6 +50,7 @@ import { sessionRoutes } from "../routes/sessions.js";
 import { streamRoutes } from "../routes/subscribe.js";
 import { ticketRoute } from "../routes/tickets.js";
 import { topicRoutes } from "../routes/topics.js";
+import { transactionRoute } from "../routes/transactions.js";
 import { treeRoutes } from "../routes/tree.js";
 import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
@@ -75,6 +77,8 @@ const ROUTES: readonly Route[] = [
   deleteTopicsRoute,
   ...retentionRoutes,
   ...historyRoutes.map(atEdgesToo),
+  ...retainedRoutes.map(atEdgesToo),
+  atEdgesToo(transactionRoute),
   atEdgesToo(seriesRoute),
   ...filterRoutes.map(atEdgesToo),
   ...delayedRoutes,

@@ -9,6 +9,7 @@ import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { PACKET_IDS } from "./packet-id.js";
 import { ProgressGatherer } from "./progress-gatherer.js";
 import { PublishEncoder } from "./publish-encoder.js";
+import { VersionedEncoder } from "./stamp.js";
 
 export interface DeliveryContextOptions {
   readonly broker: Broker;
@@ -25,8 +26,8 @@ export interface DeliveryContextOptions {
 
 export interface DeliveryContext extends DeliveryContextOptions {
   readonly packetIds: number;
-  /** By protocol level. */
-  readonly encoders: Readonly<Record<4 | 5, PublishEncoder>>;
+  /** By protocol level, and for the clients of level 5 that want versions. */
+  readonly encoders: Readonly<Record<4 | 5 | "versioned", PublishEncoder>>;
   readonly progress: ProgressGatherer;
 }
 
@@ -37,7 +38,11 @@ export function createDeliveryContext(options: DeliveryContextOptions): Delivery
   return {
     ...options,
     packetIds,
-    encoders: { 4: new PublishEncoder(4, nowMs, packetIds), 5: new PublishEncoder(5, nowMs, packetIds) },
+    encoders: {
+      4: new PublishEncoder(4, nowMs, packetIds),
+      5: new PublishEncoder(5, nowMs, packetIds),
+      versioned: new VersionedEncoder(options.broker, packetIds),
+    },
     progress: new ProgressGatherer(options),
   };
 }
@@ -73,6 +78,7 @@ export interface DeliveryOptions {
   readonly packetBytesMax: number;
   /** Topic Alias Maximum of CONNECT (3.1.2.11.5); 0 by default. */
   readonly topicAliasMax: number;
+  readonly wantsVersions?: boolean;
   /** Delivery cannot go on (the store failed, say): the connection is to be closed. */
   readonly onFailed: (error: unknown) => void;
 }

@@ -60,7 +60,7 @@ export class Outbox {
     const { context, level, receiveMax, topicAliasMax } = options;
     this.#options = options;
     this.#delivery = delivery;
-    this.encoder = context.encoders[level];
+    this.encoder = context.encoders[options.wantsVersions ? "versioned" : level];
     this.table = new ExchangeTable(Math.min(receiveMax, limits.inflightMax));
     this.#stream = new StreamWindow(context.clock, options.outlet.channel?.isEncrypted);
     this.#aliases = topicAliasMax > 0 ? new TopicAliases(topicAliasMax) : null;

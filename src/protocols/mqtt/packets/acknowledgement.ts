@@ -82,14 +82,17 @@ export function encodeAck(
   return bytes.subarray(0, writeAck(bytes, 0, level, type, packetId, reason));
 }
 
-/** MQTT 5.0 only. The caller checks that the client wants a reason string and accepts its size (MQTT-3.4.2-2). */
-export function encodeAckWithReasonString(
+/** MQTT 5.0 only. The caller checks that the client wants properties and accepts their size (MQTT-3.4.2-2). */
+export function encodeAckWithProperties(
   type: AckType,
   packetId: number,
   reason: Reason,
   reasonString: string,
+  userProperty?: readonly [name: string, value: string],
 ): Buffer {
-  const properties = new PacketWriter().uint8(Property.ReasonString).text(reasonString);
+  const properties = new PacketWriter();
+  if (reasonString !== "") properties.uint8(Property.ReasonString).text(reasonString);
+  if (userProperty) properties.uint8(Property.UserProperty).text(userProperty[0]).text(userProperty[1]);
   return new PacketWriter().uint16(packetId).uint8(reason).section(properties).packet(firstByte(type));
 }
 

@@ -50,7 +50,7 @@ export interface ConnectPacket {
 export type ConnectFields = Readonly<ReturnType<typeof lastingFields>>;
 
 /** The fields that matter after CONNACK. The will is stored in the session, and credentials are not kept. */
-export function lastingFields(connect: ConnectPacket) {
+export function lastingFields(connect: ConnectPacket, wantsVersions: boolean) {
   return {
     level: connect.level,
     isMqtt31: connect.isMqtt31,
@@ -60,6 +60,7 @@ export function lastingFields(connect: ConnectPacket) {
     packetBytesMax: connect.packetBytesMax,
     topicAliasMax: connect.topicAliasMax,
     wantsProblemInformation: connect.wantsProblemInformation,
+    wantsVersions,
   };
 }
 

@@ -151,7 +151,11 @@ export const CONSUMERS = {
   settle: ({ consumers, timeMs, nodes }, effects) => consumers.settle(timeMs, nodes.isUp, effects),
 } satisfies Feature<ConsumerCommand>;
 
-function isWorker({ access, consumers, behaviour }: State, login: Login, command: OfConsumer): boolean {
+export function isWorker(
+  { access, consumers, behaviour }: State,
+  login: Login,
+  command: OfConsumer,
+): boolean {
   const consumer = consumers.byNumber(command.consumer);
   const rule = behaviour < FAIR_SHARES_SINCE ? mayPullByAnyGrant : mayPull;
   return consumer === undefined || rule(access, login, consumer.settings);

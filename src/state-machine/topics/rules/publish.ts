@@ -111,7 +111,7 @@ export function refusalOfNewTopic(
 }
 
 /** The answer to a key that was seen before. */
-function repeated(topic: string, first: IdempotencyRecord, digest: string): CommandResult {
+export function repeated(topic: string, first: IdempotencyRecord, digest: string): CommandResult {
   if (first.digest !== digest) return { kind: "failed", code: "idempotency_conflict" };
   const { count, firstPosition, firstOffset, timestampMs } = first;
   return published(topic, count, firstPosition, firstOffset, timestampMs, true);
@@ -179,7 +179,7 @@ function clientOf(state: State, session: number): number {
   return clientId === undefined ? 0 : clientNumberOf(clientId);
 }
 
-function published(
+export function published(
   topic: string,
   count: number,
   firstPosition: number,

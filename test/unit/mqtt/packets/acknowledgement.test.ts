@@ -4,7 +4,7 @@ import {
   ACK_BYTES_MAX,
   decodeAck,
   encodeAck,
-  encodeAckWithReasonString,
+  encodeAckWithProperties,
   writeAck,
 } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
 import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.js";
@@ -71,7 +71,7 @@ describe.each(TYPES)("%s", (_name, type, first, allowed) => {
   });
 
   it("is written with words", () => {
-    const packet = encodeAckWithReasonString(type, 0x1234, Reason.QuotaExceeded, "why");
+    const packet = encodeAckWithProperties(type, 0x1234, Reason.QuotaExceeded, "why");
     expect(packet).toEqual(bytes(`${first} 0a 12 34 97 06 1f 00 03 'why'`));
   });
 

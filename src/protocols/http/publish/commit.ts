@@ -1,0 +1,37 @@
+/** Submits the transaction of a route, and counts its messages as those of any publish. */
+import type { FastifyReply } from "fastify";
+import type { Login } from "../../../access/model.js";
+import type { TransactionCommand, Write } from "../../../commands/command.js";
+import type { Failed, Published } from "../../../state-machine/effects.js";
+import type { HttpContext } from "../context.js";
+
+export function payloadBytesOf(writes: readonly Write[]): number {
+  return writes.flatMap(({ messages }) => messages).reduce((bytes, { payload }) => bytes + payload.length, 0);
+}
+
+/** The caller must have checked the rights in this turn of the event loop. Each write has one message. */
+export function commit(
+  { broker, meters, metrics }: HttpContext,
+  reply: FastifyReply,
+  login: Login,
+  command: TransactionCommand,
+): Promise<Published | Failed> {
+  const messages = command.writes.length;
+  const bytes = payloadBytesOf(command.writes);
+  meters.ofHttpPublisher(login.user, reply.request.raw.socket.remoteAddress ?? "?").received(messages, bytes);
+  return new Promise((resolve) => {
+    broker.submit(
+      command,
+      (result) => {
+        if (result.kind !== "published") return resolve(result as Failed);
+        if (result.replayed) reply.header("Idempotent-Replayed", "true");
+        else {
+          metrics.messagesIn.inc(messages);
+          metrics.bytesIn.inc(bytes);
+        }
+        resolve(result);
+      },
+      login,
+    );
+  });
+}

@@ -1,0 +1,162 @@
+/** The body of POST /transactions, and the parts of a command that it stands for. */
+import * as z from "zod";
+import {
+  immediateWrite,
+  type PublishCommand,
+  type VersionCondition,
+  type Write,
+} from "../../../commands/command.js";
+import { parseReceipt, type Receipt } from "../../../consumers/receipt.js";
+import { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import { isStoredName } from "../../../topic-names/topic-name.js";
+import { versionOf } from "../../version-rules.js";
+import { consumerParams } from "../consumers/consumer-access.js";
+import type { HttpContext } from "../context.js";
+import { envelopeSchema } from "../message/envelope.js";
+import { type Delay, delayed, delayOf, delayQuery } from "../request/delay.js";
+import { assertWritable } from "../request/topic-path.js";
+import { EXPIRES_SECONDS_MAX, publishQuery } from "./publish-target.js";
+import { contentOfFields } from "./records.js";
+
+const job = z.strictObject({ consumer: consumerParams.name, receipt: z.string() });
+
+const condition = z.union(
+  [
+    z.strictObject({ topic: z.string(), version: z.string().nullable().describe("null means absent.") }),
+    z.strictObject({ topic: z.string(), absent: z.boolean() }),
+    job,
+  ],
+  'must be {"topic", "version": text}, {"topic", "absent": true} or {"consumer", "receipt"}',
+);
+
+const numberOrText = z.union([z.string(), z.number()], "must be a number or a text").optional();
+
+const message = z.strictObject({
+  ...envelopeSchema.omit({ id: true, offset: true, timestamp: true }).shape,
+  payload: z.string("must be a text: turn JSON into one, as JSON.stringify does").optional(),
+  retain: z.boolean().optional().describe("With an empty payload, it clears the retained message."),
+  event: publishQuery.event,
+  end: z.boolean().optional().describe("Ends the streams with `until=end`."),
+  qos: z.literal([0, 1, 2]).optional(),
+  expires: z.int().min(1).max(EXPIRES_SECONDS_MAX).optional().describe("In seconds."),
+  ...delayQuery,
+  delay: numberOrText.describe(delayQuery.delay.description ?? ""),
+  at: numberOrText.describe(delayQuery.at.description ?? ""),
+});
+
+export const transactionSchema = z
+  .strictObject({
+    if: z.array(condition).nullish().describe("All must hold before the first change."),
+    publish: z
+      .array(message)
+      .nullish()
+      .describe("Published in this order, with no other message between them."),
+    done: z.array(job).nullish().describe("These jobs must still be held, and are finished."),
+  })
+  .meta({ id: "Transaction" });
+
+/** A job whose consumer has not been looked up yet. */
+export interface NamedJob {
+  readonly name: string;
+  readonly receipt: Receipt;
+}
+
+export interface Parts {
+  readonly conditions: readonly (VersionCondition | NamedJob)[];
+  readonly writes: readonly Write[];
+  readonly done: readonly NamedJob[];
+}
+
+type Idempotency = PublishCommand["idempotency"];
+
+export function tooManyParts(): JangadaError {
+  const most = `${limits.transactionPartsMax} conditions, messages and jobs each`;
+  return new JangadaError("batch_too_large", `a transaction has at most ${most}; send several`);
+}
+
+/** Throws a `JangadaError` that names the faulty part. */
+export function partsOf(
+  context: HttpContext,
+  body: z.output<typeof transactionSchema>,
+  idempotency: Idempotency,
+): Parts {
+  const conditions = each("if", body.if, (it) => ("topic" in it ? versionConditionOf(it) : jobOf(it)));
+  // Each delayed message without a key needs another one, and the same again at a repeat.
+  const writes = each("publish", body.publish, (it, nth) =>
+    writeOf(context, it, idempotency && { ...idempotency, key: `${idempotency.key}\n${nth}` }),
+  );
+  return { conditions, writes, done: each("done", body.done, jobOf) };
+}
+
+function each<Item, Part>(
+  list: string,
+  items: readonly Item[] | null | undefined,
+  read: (item: Item, nth: number) => Part,
+): Part[] {
+  if (items && items.length > limits.transactionPartsMax) throw tooManyParts();
+  return (items ?? []).map((item, nth) => {
+    try {
+      return read(item, nth);
+    } catch (error) {
+      throw error instanceof JangadaError
+        ? new JangadaError(error.code, `${list}[${nth}]: ${error.message}`)
+        : error;
+    }
+  });
+}
+
+function jobOf({ consumer, receipt }: z.output<typeof job>): NamedJob {
+  return { name: consumer, receipt: parseReceipt(receipt) };
+}
+
+function versionConditionOf(given: Extract<z.output<typeof condition>, { topic: string }>): VersionCondition {
+  const { topic } = given;
+  if (!isStoredName(topic)) throw new JangadaError("invalid_topic");
+  if ("absent" in given) return { topic, versions: null, isNegated: given.absent };
+  if (given.version === null) return { topic, versions: null, isNegated: true };
+  return { topic, versions: [versionOf(given.version, "this")], isNegated: false };
+}
+
+function writeOf(
+  { autoCreate, payloadBytesMax }: HttpContext,
+  given: z.output<typeof message>,
+  idempotency: Idempotency,
+): Write {
+  const { topic, qos = 1, retain = false, expires } = given;
+  assertWritable(topic);
+  const { payload, contentType, properties } = contentOfFields(given);
+  if (payload.length > payloadBytesMax)
+    throw new JangadaError(
+      "payload_too_large",
+      `a payload is at most ${payloadBytesMax} bytes (--max-payload-bytes)`,
+    );
+  const messages = [{ payload, contentType, qos, retain, expiresAtMs: 0, properties }];
+  const publish: PublishCommand = {
+    kind: "publish",
+    topic,
+    messages,
+    autoCreate,
+    idempotency,
+    publisher: 0,
+    receipt: null,
+  };
+  const delay = delayIn(given);
+  if (delay === null) return immediateWrite(publish, expires ?? null);
+  return { ...delayed(publish, expires ?? 0, delay), idempotency: null };
+}
+
+/** The fields have the names and the rules of a publish's parameters. */
+function delayIn(given: Readonly<Record<string, unknown>>): Delay | null {
+  try {
+    const delay = delayOf({ one: (name) => given[name]?.toString() });
+    if (delay !== null || given["key"] === undefined) return delay;
+  } catch (error) {
+    if (!(error instanceof JangadaError)) throw error;
+    throw new JangadaError(error.code, error.message.replaceAll(/\?(\w+)=/g, '"$1"'));
+  }
+  throw new JangadaError(
+    "invalid_request",
+    '"key" names a delayed message; to repeat a transaction safely, send the header Idempotency-Key',
+  );
+}

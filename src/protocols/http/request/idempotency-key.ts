@@ -1,0 +1,44 @@
+/** The header `Idempotency-Key`. */
+import { createHash } from "node:crypto";
+import type { IncomingMessage } from "node:http";
+import * as z from "zod";
+import type { Login } from "../../../access/model.js";
+import { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import type { RequestHead } from "./request-head.js";
+
+export const keyHeader = {
+  "Idempotency-Key": z
+    .string()
+    .min(1)
+    .max(limits.idempotencyKeyBytesMax)
+    .optional()
+    .describe("A repeat of the same request gives the first answer."),
+};
+
+export const replayedHeader = { "Idempotent-Replayed": z.string().describe("`true` on a repeated answer.") };
+
+export function checkedKey(request: RequestHead | IncomingMessage): string | undefined {
+  const key = request.headers["idempotency-key"];
+  if (key === undefined) return undefined;
+  if (typeof key !== "string" || key.length === 0 || key.length > limits.idempotencyKeyBytesMax) {
+    const bounds = `1 to ${limits.idempotencyKeyBytesMax} bytes`;
+    throw new JangadaError("invalid_request", `Idempotency-Key has ${bounds}`);
+  }
+  // Node joins repeated headers with a comma, but a single key may contain one too.
+  const isJoined = key.includes(",") && "headersDistinct" in request;
+  if (isJoined && request.headersDistinct["idempotency-key"]?.length !== 1) {
+    throw new JangadaError("invalid_request", "Idempotency-Key is given once");
+  }
+  return key;
+}
+
+/** Each user has keys of its own, or a repeat would confirm a guess at another user's payload. No header has a line feed. */
+export function keyOf({ user }: Login, key: string): string {
+  return user === "" ? key : `\n${createHash("sha256").update(`${user}\n${key}`).digest("base64url")}`;
+}
+
+/** Two requests with one key are equal if their options and bodies are. */
+export function digestOf(options: readonly unknown[], body: Uint8Array): string {
+  return createHash("sha256").update(JSON.stringify(options)).update("\n").update(body).digest("hex");
+}

@@ -1,0 +1,222 @@
+/** Routes that read and patch the retained message of one topic. */
+import type { IncomingMessage } from "node:http";
+import type { FastifyReply, FastifyRequest } from "fastify";
+import * as z from "zod";
+import type { Login } from "../../../access/model.js";
+import type { Broker } from "../../../broker.js";
+import type { TransactionCommand } from "../../../commands/command.js";
+import { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import type { Published, StoredMessage } from "../../../state-machine/effects.js";
+import { JsonFault, readPatch } from "../../../state-machine/transactions/merge-patch.js";
+import { FilterSet } from "../../../topics/filter-set.js";
+import { versionIn } from "../../version-rules.js";
+import { assertMet } from "../access/requirement.js";
+import { awaitConsistency, consistency, positionHeader, positionHeaderSchema } from "../consistency.js";
+import { loginOf } from "../context.js";
+import { envelopeJson, envelopeSchema } from "../message/envelope.js";
+import { withMarks } from "../message/marks.js";
+import { propertiesOf, propertyHeaderSchemas, propertyHeaders } from "../message/properties.js";
+import { commit } from "../publish/commit.js";
+import { conditionalWrite, conditionHeaders, conditionsOf, errorOf } from "../publish/conditions.js";
+import { withinRate } from "../publish/publish-guard.js";
+import { type PublishTarget, publishQuery, publishTargetOf } from "../publish/publish-target.js";
+import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
+import { topicNameOf, topicParams } from "../request/topic-path.js";
+import { JSON_TYPE } from "./history-page.js";
+import { type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
+import { topicNamed } from "./topics.js";
+
+const PATH = "/topics/:topic/retained";
+const PATCH_TYPE = "application/merge-patch+json";
+const versionHeader = { ETag: z.string().describe("The version: the message's event id, in quotes.") };
+
+function retainedOf(broker: Broker, topic: string): StoredMessage | undefined {
+  return broker.retained(new FilterSet([{ filter: topic, qos: 0 }]))[0];
+}
+
+/** A cache may send the ETag of anything, so a read refuses none. */
+function isKnownTo({ headers }: IncomingMessage, id: string): boolean {
+  const current = JSON.stringify(versionIn(id));
+  const known = headers["if-none-match"]?.split(",") ?? [];
+  return known.some((one) => one === "*" || JSON.stringify(versionIn(one)) === current);
+}
+
+/** The machine checks the JSON again. This check keeps a bad patch out of the log. */
+function assertPatch({ payloadBytesMax }: RouteContext, { headers }: IncomingMessage, body: Buffer): void {
+  if (body.length > payloadBytesMax)
+    throw new JangadaError(
+      "payload_too_large",
+      `a patch is at most ${payloadBytesMax} bytes (--max-payload-bytes)`,
+    );
+  try {
+    // Any value but an object replaces the whole document, which a list of RFC 6902 must not do.
+    if (typeof readPatch(body) !== "string" || headers["content-type"]?.toLowerCase().startsWith(PATCH_TYPE))
+      return;
+  } catch (error) {
+    throw error instanceof JsonFault
+      ? new JangadaError("invalid_request", `the patch ${error.message}`)
+      : error;
+  }
+  throw new JangadaError(
+    "unsupported_media_type",
+    `a patch is an object with the fields to change, such as {"target":21}, and not a list of operations; only with the type ${PATCH_TYPE} does another value replace the whole message`,
+  );
+}
+
+function patchCommand(
+  { autoCreate, payloadBytesMax }: RouteContext,
+  request: IncomingMessage,
+  login: Login,
+  { name: topic, qos, expiresSeconds, marks }: PublishTarget,
+  payload: Buffer,
+): TransactionCommand {
+  const conditions = conditionsOf(request, topic);
+  const given = propertiesOf(request);
+  const properties = marks === null ? given : withMarks(given, marks);
+  const key = checkedKey(request);
+  const options = ["patch", qos, expiresSeconds, conditions, Buffer.from(properties).toString("base64")];
+  return conditionalWrite(
+    {
+      kind: "publish",
+      topic,
+      messages: [{ payload, contentType: "application/json", qos, retain: true, expiresAtMs: 0, properties }],
+      autoCreate,
+      idempotency: key === undefined ? null : { key: keyOf(login, key), digest: digestOf(options, payload) },
+      publisher: 0,
+      receipt: null,
+    },
+    conditions,
+    expiresSeconds,
+    payloadBytesMax,
+  );
+}
+
+/** The patch is committed, so a message that cannot be read any more leaves the record without its payload, and is no error. */
+async function recordOf(
+  broker: Broker,
+  { topic, firstPosition, firstOffset, timestampMs }: Published,
+): Promise<string> {
+  const id = broker.eventId(firstPosition);
+  const present = retainedOf(broker, topic);
+  const message =
+    present?.position === firstPosition
+      ? present
+      : await broker
+          .matchAt(new FilterSet([{ filter: topic, qos: 0 }]), firstPosition)
+          .catch(() => undefined);
+  return message === undefined
+    ? JSON.stringify({ id, topic, offset: firstOffset, timestamp: timestampMs })
+    : envelopeJson(message, id);
+}
+
+async function patch(
+  { raw, body }: FastifyRequest,
+  reply: FastifyReply,
+  context: RouteContext,
+): Promise<unknown> {
+  const { broker, gate } = context;
+  const target = publishTargetOf(raw.url ?? "");
+  if (target.delay !== null) throw new JangadaError("invalid_request", "a patch cannot be delayed");
+  const payload = Buffer.isBuffer(body) ? body : Buffer.alloc(0);
+  const login = await loginOf(context, raw);
+  // The whole result is stored and delivered, so that is what the patch costs.
+  const bytes = payload.length + (retainedOf(broker, target.name)?.payload.length ?? 0);
+  await withinRate(context, login, 1, bytes);
+  const work = async (): Promise<string> => {
+    assertPatch(context, raw, payload);
+    assertMet(gate, login, "write", target.name);
+    assertMet(gate, login, "read", target.name);
+    const result = await commit(context, reply, login, patchCommand(context, raw, login, target, payload));
+    if (result.kind === "failed") throw errorOf(broker, result, target.name);
+    reply.type(JSON_TYPE).header("ETag", `"${broker.eventId(result.firstPosition)}"`);
+    return recordOf(broker, result);
+  };
+  return bytes > limits.managementBodyBytesMax
+    ? context.largeBodies.ofOthers.run(login.user, reply.raw, work)
+    : work();
+}
+
+export const retainedRoutes: readonly Route[] = [
+  route({
+    operationId: "retained",
+    method: "GET",
+    path: PATH,
+    tag: "messages",
+    summary: "The retained message",
+    requires: "read",
+    params: topicParams,
+    query: { consistency },
+    headers: { "If-None-Match": z.string().optional().describe("The version that the client has.") },
+    answer: {
+      status: 200,
+      description: "The message. Its properties come as headers too, unless they are longer than 4 KiB.",
+      body: { [JSON_TYPE]: envelopeSchema },
+      headers: { ...versionHeader, ...positionHeaderSchema, ...propertyHeaderSchemas },
+    },
+    otherAnswers: [
+      { status: 304, description: "The client has the current version.", headers: versionHeader },
+    ],
+    errors: ["invalid_topic", "topic_not_found", "retained_not_found", "no_leader"],
+    async handle({ params: { topic }, query, request, reply }, context) {
+      const { broker } = context;
+      await awaitConsistency(context, query);
+      topicNamed(broker, topic);
+      reply.headers(positionHeader(context));
+      const message = retainedOf(broker, topic);
+      if (message === undefined) throw new JangadaError("retained_not_found");
+      const id = broker.eventId(message.position);
+      // Some proxies keep any answer that has an ETag.
+      reply.headers({ ETag: `"${id}"`, "Cache-Control": "no-store" });
+      if (isKnownTo(request, id)) return void reply.code(304);
+      reply.type(JSON_TYPE).headers(propertyHeaders(message));
+      return envelopeJson(message, id);
+    },
+  }),
+
+  {
+    operationId: "patchRetained",
+    method: "PATCH",
+    path: PATH,
+    tag: "messages",
+    summary:
+      "Applies a JSON Merge Patch to the retained message and publishes the result; this needs the right to read too",
+    requires: "write",
+    params: topicParams,
+    query: {
+      expires: publishQuery.expires.describe(
+        "Seconds after which the result expires. Left out, the expiry stays.",
+      ),
+      qos: publishQuery.qos,
+      event: publishQuery.event,
+      end: publishQuery.end,
+    },
+    headers: { ...keyHeader, ...conditionHeaders, ...propertyHeaderSchemas },
+    body: { [PATCH_TYPE]: z.looseObject({}).describe("The fields to set; null removes one (RFC 7396).") },
+    bodyBytesMax: limits.batchBytesMax,
+    answers: [
+      {
+        status: 200,
+        description: "Committed. A repeated answer has no payload once retention has removed the message.",
+        body: envelopeSchema,
+        headers: { ...versionHeader, ...replayedHeader },
+      },
+    ],
+    errors: [
+      "invalid_topic",
+      "topic_not_found",
+      "precondition_failed",
+      "retained_not_json",
+      "idempotency_conflict",
+      "unsupported_media_type",
+      "too_many_topics",
+      "retained_full",
+      "retention_full",
+      "upgrade_pending",
+      ...WRITE_ERRORS,
+    ],
+    assertRights: (request, { guard, gate }) =>
+      guard.admit(request, (login) => assertMet(gate, login, "read", topicNameOf(request.url ?? ""))),
+    serve: patch,
+  },
+];

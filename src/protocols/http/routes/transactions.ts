@@ -1,0 +1,132 @@
+/** POST /transactions: conditions, publishes and finished jobs as one command. */
+import * as z from "zod";
+import type { Login } from "../../../access/model.js";
+import type { Broker } from "../../../broker.js";
+import type { HeldJob, TransactionCommand } from "../../../commands/command.js";
+import type { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import type { Failed, Published } from "../../../state-machine/effects.js";
+import { assertMet } from "../access/requirement.js";
+import { despiteLag, pulledConsumer } from "../consumers/consumer-access.js";
+import { type HttpContext, loginOf } from "../context.js";
+import { eventId, timestamp } from "../message/envelope.js";
+import { commit, payloadBytesOf } from "../publish/commit.js";
+import { errorOf } from "../publish/conditions.js";
+import { chargeRate, withinRate } from "../publish/publish-guard.js";
+import {
+  type NamedJob,
+  type Parts,
+  partsOf,
+  tooManyParts,
+  transactionSchema,
+} from "../publish/transaction-body.js";
+import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
+import { type Json, type Route, route, WRITE_ERRORS } from "./route.js";
+
+const committed = z
+  .object({
+    timestamp,
+    published: z
+      .array(
+        z.object({
+          topic: z.string(),
+          id: eventId.optional().describe("The event id, which is the version of a retained message."),
+          key: z.string().optional().describe("In place of `id`, for a delayed message."),
+        }),
+      )
+      .describe("In the order of `publish`."),
+  })
+  .meta({ id: "Committed" });
+
+/** Checks every right, and throws the first refusal. */
+function commandOf(
+  context: HttpContext,
+  login: Login,
+  { conditions, writes, done }: Parts,
+  idempotency: TransactionCommand["idempotency"],
+): TransactionCommand {
+  const { gate } = context;
+  const heldJob = ({ name, receipt: { tag, consumer, number, lease } }: NamedJob): HeldJob => {
+    // The receipt of another consumer must fail, because the login may have no right there. No consumer has the number 0.
+    const isOwn = pulledConsumer(context, login, name).number === consumer;
+    return { tag, consumer: isOwn ? consumer : 0, job: number, lease };
+  };
+  for (const { topic } of writes) assertMet(gate, login, "write", topic);
+  for (const it of conditions) if ("topic" in it) assertMet(gate, login, "read", it.topic);
+  return {
+    kind: "transaction",
+    conditions: conditions.map((it) => ("topic" in it ? it : heldJob(it))),
+    writes,
+    done: done.map(heldJob),
+    idempotency,
+    clientId: "",
+  };
+}
+
+function refusalOf(broker: Broker, { conditions }: Parts, failed: Failed): JangadaError {
+  const index = failed.unmet?.index ?? 0;
+  const condition = conditions[index];
+  if (condition === undefined)
+    return errorOf(broker, failed, undefined, `done[${index - conditions.length}]`);
+  return errorOf(broker, failed, "topic" in condition ? condition.topic : undefined, `if[${index}]`);
+}
+
+function answerOf(broker: Broker, { writes }: Parts, result: Published): Json<typeof committed> {
+  let position = result.firstPosition;
+  return {
+    timestamp: result.timestampMs,
+    published: writes.map((it) =>
+      it.kind === "delay"
+        ? { topic: it.topic, key: it.key }
+        : { topic: it.topic, id: broker.eventId(position++) },
+    ),
+  };
+}
+
+export const transactionRoute: Route = route({
+  operationId: "transact",
+  method: "POST",
+  path: "/transactions",
+  tag: "messages",
+  summary: "Publishes messages and finishes jobs if all conditions hold; each part needs its own right",
+  requires: "admission",
+  headers: keyHeader,
+  body: transactionSchema,
+  bodyBytesMax: limits.batchBytesMax,
+  bodyEntries: () => ({ max: limits.bodyEntriesMax, refusal: tooManyParts }),
+  answer: { status: 201, description: "Committed, all of it.", body: committed, headers: replayedHeader },
+  errors: [
+    "precondition_failed",
+    "lease_lost",
+    "not_authorized",
+    "rate_limited",
+    "invalid_topic",
+    "topic_not_found",
+    "consumer_not_found",
+    "consumer_pushed",
+    "idempotency_conflict",
+    "batch_too_large",
+    "too_many_topics",
+    "retained_full",
+    "retention_full",
+    "delayed_full",
+    "upgrade_pending",
+    ...WRITE_ERRORS,
+  ],
+  // Here a request that waits for its rate holds neither a body nor a turn.
+  assertRights: async (request, context) => withinRate(context, await loginOf(context, request), 1, 0),
+  async handle({ body, request, reply }, context) {
+    const login = await loginOf(context, request);
+    const key = checkedKey(request);
+    const bytes = reply.request.body as Buffer;
+    const idempotency =
+      key === undefined ? null : { key: `\n${keyOf(login, key)}`, digest: digestOf([], bytes) };
+    const parts = partsOf(context, body, idempotency);
+    chargeRate(context, login, Math.max(0, parts.writes.length - 1), payloadBytesOf(parts.writes));
+    const result = await despiteLag(context, () =>
+      commit(context, reply, login, commandOf(context, login, parts, idempotency)),
+    );
+    if (result.kind === "failed") throw refusalOf(context.broker, parts, result);
+    return answerOf(context.broker, parts, result);
+  },
+});

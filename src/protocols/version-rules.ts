@@ -1,0 +1,33 @@
+/** The versions in a condition, as HTTP and MQTT clients write them. */
+import type { Version, VersionCondition } from "../commands/command.js";
+import { JangadaError } from "../errors.js";
+
+/** A proxy that compresses an answer marks its ETag: nginx with `W/`, Apache and Caddy with the coding. People leave out the quotes. */
+const VERSION = /^(?:W\/)?("?)([1-9]\d{0,14})-0-([a-z0-9]{4})(?:-(?:gzip|br|zstd|deflate))?\1$/;
+
+/** `null` for a text that is no version. One of another cluster is well formed, and matches nothing. */
+export function versionIn(text: string): Version | null {
+  const [, , digits, tag] = VERSION.exec(text.trim()) ?? [];
+  return tag === undefined ? null : { position: Number(digits), tag };
+}
+
+/** `text` is `*` or a list of versions, and `field` its place as the client writes it. Throws `invalid_request`. */
+export function conditionOf(
+  topic: string,
+  text: string,
+  field: string,
+  isNegated: boolean,
+): VersionCondition {
+  const versions = text.trim() === "*" ? null : text.split(",").map((one) => versionOf(one, field));
+  return { topic, versions, isNegated };
+}
+
+/** Throws `invalid_request`. */
+export function versionOf(text: string, field: string): Version {
+  const version = versionIn(text);
+  if (version !== null) return version;
+  throw new JangadaError(
+    "invalid_request",
+    `${field} is not a version such as 17-0-k3x9: send the id of the retained message, or its ETag, as it came`,
+  );
+}

@@ -1,0 +1,46 @@
+/** Transactions, conditional publishes and patches. They keep no state of their own. */
+import type { Login } from "../../../access/model.js";
+import { TRANSACTIONS_SINCE } from "../../behaviour.js";
+import { isWorker } from "../../consumers/rules/feature.js";
+import type { Feature } from "../../feature.js";
+import type { State } from "../../state.js";
+import { TRANSACTION_CODEC } from "../codec.js";
+import { isPatch, type TransactionCommand } from "../commands.js";
+import { TRANSACTION_GROWTH } from "./growth.js";
+import { applyTransaction } from "./transact.js";
+
+export const TRANSACTIONS = {
+  commands: {
+    transaction: {
+      since: () => TRANSACTIONS_SINCE,
+      codec: TRANSACTION_CODEC,
+      right: mayTransact,
+      growth: TRANSACTION_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyTransaction,
+    },
+  },
+  stored: [],
+  loader: null,
+  memoryBytes: () => 0,
+  outsideBytes: () => 0,
+  nextDueMs: () => 0,
+  expire: null,
+  runDue: null,
+  settle: null,
+} satisfies Feature<TransactionCommand>;
+
+/** The answer to a condition or a patch tells of the retained message, so both need the right to read. */
+function mayTransact(
+  state: State,
+  login: Login,
+  { conditions, writes, done, clientId }: TransactionCommand,
+): boolean {
+  const rights = state.access.rightsOf(login, clientId);
+  return (
+    writes.every((it) => rights.mayWrite(it.topic, clientId) && (!isPatch(it) || rights.mayRead(it.topic))) &&
+    [...conditions, ...done].every((it) =>
+      "topic" in it ? rights.mayRead(it.topic) : isWorker(state, login, it),
+    )
+  );
+}
