@@ -2,6 +2,7 @@
 import { createHash, createHmac } from "node:crypto";
 import type { Push } from "../../consumers/sender.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
+import { isTraceName, traceHeaders } from "../trace.js";
 import { type Destination, readDestination, SECRET_PREFIX } from "./destination.js";
 
 type Headers = Readonly<Record<string, string | string[]>>;
@@ -74,10 +75,12 @@ export function requestOf(push: Push, forms: MessageForms, nowMs: number): Webho
   const body = isRecord ? Buffer.from(forms.envelopeJson(push.message, push.id)) : push.message.payload;
   const id = webhookId(push);
   const timestamp = String(Math.floor(nowMs / 1_000));
+  const hasOwnTrace = Object.keys(destination.headers ?? {}).some((name) => isTraceName(name.toLowerCase()));
   const headers = {
     // Some firewalls refuse a request without these two.
     "User-Agent": "jangada",
     Accept: "*/*",
+    ...(!hasOwnTrace && traceHeaders(push.message)),
     ...destination.headers,
     ...basicLogin(url),
     ...(isRecord ? { "Content-Type": "application/json" } : payloadHeaders(push, forms)),

@@ -5,11 +5,16 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { NO_PROPERTIES } from "../../../commands/command.js";
-import { buildMessageProperties, readMessageProperties } from "../../../commands/message-properties.js";
+import {
+  buildMessageProperties,
+  type MessageProperties,
+  readMessageProperties,
+} from "../../../commands/message-properties.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { isPrintable } from "../../../topic-names/topic-name.js";
+import { isTraceName } from "../../trace.js";
 import { marksIn } from "./marks.js";
 
 /** The spelling for responses; Node lower-cases request headers. */
@@ -155,7 +160,17 @@ export function propertyHeaders({
   properties,
 }: Pick<StoredMessage, "properties">): Readonly<Record<string, string | string[]>> {
   if (properties.length === 0) return {};
-  const { userProperties, responseTopic, correlationData } = readMessageProperties(properties);
+  const all = readMessageProperties(properties);
+  // A trace must not crowd out the publisher's own properties.
+  const untraced = all.userProperties.filter(([name]) => !isTraceName(name));
+  return fittingHeaders(all) ?? fittingHeaders({ ...all, userProperties: untraced }) ?? {};
+}
+
+function fittingHeaders({
+  userProperties,
+  responseTopic,
+  correlationData,
+}: MessageProperties): Record<string, string | string[]> | null {
   const user = userProperties.map(([name, value]) => `${encoded(name)}=${encoded(value)}`);
   const headers = {
     ...(user.length === 0 ? {} : { [PropertyHeader.User]: user }),
@@ -165,5 +180,5 @@ export function propertyHeaders({
   const bytes = Object.entries(headers)
     .flatMap(([name, values]) => [values].flat().map((value) => name.length + value.length))
     .reduce((sum, length) => sum + length, 0);
-  return bytes > limits.propertyHeaderBytesMax ? {} : headers;
+  return bytes > limits.propertyHeaderBytesMax ? null : headers;
 }

@@ -18,6 +18,7 @@ const EXPOSED = [
 /** The request headers that this API uses; sent when a preflight has no valid list. */
 const KNOWN = [
   ...["Accept", "Authorization", "Content-Encoding", "Content-Type", "Idempotency-Key", "Last-Event-ID"],
+  ...["If-Match", "If-None-Match", "traceparent", "tracestate"],
   ...Object.values(PropertyHeader),
 ].join(", ");
 /** Names of headers (RFC 9110, 5.6.2) with commas between them. */

@@ -1,0 +1,116 @@
+/**
+ * W3C Trace Context. The headers `traceparent` and `tracestate` of a publish travel as user properties of the same names, and become
+ * headers again in a webhook. The node records no span, so it changes neither. Pure.
+ */
+import type { IncomingMessage } from "node:http";
+import * as z from "zod";
+import type { OutgoingMessage } from "../commands/command.js";
+import {
+  buildMessageProperties,
+  EMPTY_PROPERTIES,
+  readMessageProperties,
+} from "../commands/message-properties.js";
+import { limits } from "../limits/limits.js";
+
+type Pairs = readonly (readonly [string, string])[];
+
+const PARENT = "traceparent";
+const STATE = "tracestate";
+
+/** Version, trace, parent and flags. A later version may add fields; a comma shows a repeated header. */
+const VALID_PARENT =
+  /^(?!ff|00.{54})[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(?:-[\x21-\x2b\x2d-\x7e]{0,200})?$/;
+const VALID_MEMBER = /^[a-z\d][a-z\d_*/@-]{0,255}=[\x20-\x3c\x3e-\x7e]{1,256}$/;
+const MEMBERS_MAX = 32;
+/** The standard asks that this much is passed on, and that long members are the first to go. */
+const STATE_LENGTH_MAX = 512;
+const LONG_MEMBER = 128;
+
+export const traceHeaderSchemas = {
+  [PARENT]: z
+    .string()
+    .optional()
+    .describe("W3C Trace Context: becomes a user property. A malformed one is ignored."),
+  [STATE]: z.string().optional().describe("Is passed on with a valid `traceparent`."),
+};
+
+export function isTraceName(name: string): boolean {
+  return name === PARENT || name === STATE;
+}
+
+/** "" for a malformed list. */
+function checkedState(text: string): string {
+  const members = text
+    .split(",")
+    .map((member) => member.trim())
+    .filter((member) => member !== "");
+  if (members.length > MEMBERS_MAX || !members.every((member) => VALID_MEMBER.test(member))) return "";
+  // Without a long member the index is -1, which is the last.
+  while (members.join().length > STATE_LENGTH_MAX)
+    members.splice(
+      members.findLastIndex(({ length }) => length > LONG_MEMBER),
+      1,
+    );
+  return members.join();
+}
+
+function checkedTrace(parent: string, state: string): Pairs {
+  if (!VALID_PARENT.test(parent)) return [];
+  const pairs: Pairs = [
+    [PARENT, parent],
+    [STATE, checkedState(state)],
+  ];
+  return pairs.filter(([, value]) => value !== "");
+}
+
+/**
+ * Adds the request's trace to the messages that have none of their own. A trace never makes a publish exceed a limit: then
+ * `tracestate` is left out, or both. It must stay out of an idempotency digest, because a retry has a new `traceparent`.
+ */
+export function withTrace(
+  { headers }: Pick<IncomingMessage, "headers">,
+  messages: readonly OutgoingMessage[],
+): readonly OutgoingMessage[] {
+  const parent = headers[PARENT];
+  if (typeof parent !== "string") return messages;
+  const trace = checkedTrace(parent, String(headers[STATE] ?? ""));
+  const usedBytes = messages.reduce((bytes, { properties }) => bytes + properties.length, 0);
+  const roomBytes = (limits.batchPropertiesBytesMax - usedBytes) / messages.length;
+  const additions = trace.map((pair) =>
+    buildMessageProperties({ ...EMPTY_PROPERTIES, userProperties: [pair] }),
+  );
+  // The lines of a batch share their properties, and go on doing so.
+  const traced = new Map<Uint8Array, Uint8Array>();
+  return messages.map((message) => {
+    const properties = traced.get(message.properties) ?? extended(message.properties, additions, roomBytes);
+    traced.set(message.properties, properties);
+    return { ...message, properties };
+  });
+}
+
+/** Appends as many of the user properties as fit. */
+function extended(own: Uint8Array, additions: readonly Uint8Array[], roomBytes: number): Uint8Array {
+  const { userProperties } = readMessageProperties(own);
+  if (userProperties.some(([name]) => isTraceName(name))) return own;
+  const bytesMax = Math.min(own.length + roomBytes, limits.messagePropertiesBytesMax);
+  let properties = own;
+  for (const [nth, addition] of additions.entries()) {
+    if (
+      userProperties.length + nth >= limits.userPropertiesMax ||
+      properties.length + addition.length > bytesMax
+    )
+      break;
+    properties = Buffer.concat([properties, addition]);
+  }
+  return properties;
+}
+
+/** The trace of a message as headers. It is checked again, because a user property can hold any text. */
+export function traceHeaders({
+  properties,
+}: Pick<OutgoingMessage, "properties">): Readonly<Record<string, string>> {
+  const { userProperties } = readMessageProperties(properties);
+  const joined = (wanted: string): string =>
+    userProperties.flatMap(([name, value]) => (name === wanted ? [value] : [])).join();
+  return Object.fromEntries(checkedTrace(joined(PARENT), joined(STATE)));
+}
