@@ -165,6 +165,7 @@ export class Member {
       onFailed: lifecycle.fail,
       onLeader: (leaderId) => {
         this.upkeep.catchUp.wake();
+        this.upkeep.schedules.wake();
         metrics.leaderChanges.inc();
         logger.info(
           { leaderId, term: this.raft.status().term },

@@ -1,6 +1,6 @@
 /**
  * Wires a member's periodic tasks: the log's time, liveness of nodes, checkpoints and retention, behaviour upgrades, the
- * end of empty topics, the watch over its own catching up, and the repair of its files.
+ * end of empty topics, schedules, the watch over its own catching up, and the repair of its files.
  */
 
 import type { RaftNode } from "../../cluster/node.js";
@@ -20,6 +20,9 @@ import { RuleKeeper } from "../replica/rule-keeper.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
 import { TopicKeeper } from "../replica/topic-keeper.js";
+import { Calendar } from "../schedules/calendar.js";
+import { nextOccurrence } from "../schedules/cron.js";
+import { ScheduleKeeper } from "../schedules/schedule-keeper.js";
 import { isEdge } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
 
@@ -42,6 +45,7 @@ export interface Upkeep {
   readonly housekeeping: Housekeeping;
   readonly rules: RuleKeeper;
   readonly repair: SelfRepair;
+  readonly schedules: ScheduleKeeper;
   /** Starts the other tasks, and resolves after the first round of retention. */
   start(): Promise<void>;
   /** Called after each envelope. */
@@ -83,6 +87,10 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const repair = createRepair(ports, group);
   const rules = createRuleKeeper(ports, group);
   const housekeeping = createHousekeeping(ports, group, rules);
+  const peers = (): string[] =>
+    raft.peers().flatMap(({ id, isAlive }) => (isAlive && id !== config.nodeId ? [id] : []));
+  const calendar = new Calendar({ own: nextOccurrence, calls: raft.calls, peers, clock, logger });
+  const schedules = new ScheduleKeeper({ ...shared, machine: () => replica.machine, calendar });
   const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
   return {
     catchUp,
@@ -91,19 +99,22 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     housekeeping,
     rules,
     repair,
+    schedules,
     async start(): Promise<void> {
       await housekeeping.start();
       behaviours.start();
       topics.start();
+      schedules.start();
       repair.start();
     },
     applied(): void {
       timekeeper.applied();
       liveness.applied();
+      schedules.wake();
       housekeeping.applied();
     },
     async stop(): Promise<void> {
-      for (const task of [liveness, timekeeper, behaviours, topics, catchUp]) task.stop();
+      for (const task of [liveness, timekeeper, behaviours, topics, schedules, catchUp]) task.stop();
       await Promise.all([repair.stop(), housekeeping.stop()]);
     },
   };

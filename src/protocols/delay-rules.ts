@@ -1,11 +1,22 @@
-/** The rules for a delay and its key, which are the same on every edge. */
+/** The rules for a delay, its key and its schedule, which are the same on every edge. */
+
+import type { DelayCommand, Schedule } from "../commands/command.js";
 import { DAY_MS, parseDurationMs } from "../config/units.js";
+import { JangadaError } from "../errors.js";
 import { limits } from "../limits/limits.js";
+import { nextOccurrence } from "../schedules/cron.js";
 import { isPrintable, utf8Bytes } from "../topic-names/topic-name.js";
 
 /** Each rule completes a sentence that ends in "is". */
 export const DELAY_RULE = `a number of seconds or a time with a unit, such as 600, 10m or 1h30m, up to ${limits.delayDaysMax} days`;
 export const KEY_RULE = `1 to ${limits.delayKeyBytesMax} bytes without control characters`;
+export const EVERY_RULE = `${DELAY_RULE}, and at least 1s`;
+
+const EVERY_MS_MIN = 1_000;
+
+export type Timing = Pick<DelayCommand, "delayMs" | "atMs" | "schedule">;
+
+const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 /** `undefined` for a text that breaks `DELAY_RULE`. */
 export function delayMsOf(text: string): number | undefined {
@@ -15,4 +26,47 @@ export function delayMsOf(text: string): number | undefined {
 
 export function isDelayKey(key: string): boolean {
   return key !== "" && key.isWellFormed() && isPrintable(key) && utf8Bytes(key) <= limits.delayKeyBytesMax;
+}
+
+/**
+ * Reads the options `every`, `cron` and `zone`; `undefined` for a publish that does not repeat. `startMs` is its delay or its time,
+ * and `label` spells an option as the publisher does. Throws `invalid_request`.
+ */
+export function scheduleOf(
+  option: (name: string) => string | undefined,
+  label: (name: string) => string,
+  startMs: number | undefined,
+): Schedule | undefined {
+  const every = option("every");
+  const cron = option("cron");
+  // Earlier releases ignored a zone, so alone it is not refused.
+  if (every === undefined && cron === undefined) return undefined;
+  if (every !== undefined && cron !== undefined)
+    throw invalid(`give either ${label("every")} or ${label("cron")}, not both`);
+  if (option("key") === undefined)
+    throw invalid(
+      `a schedule needs a name in ${label("key")}, so that sending it again does not add a second one`,
+    );
+  const zone = option("zone");
+  if (cron !== undefined)
+    return { cron: cron.trim().replace(/\s+/g, " "), zone: zone ?? "UTC", startMs: startMs ?? 0 };
+  if (zone !== undefined)
+    throw invalid(
+      `${label("every")} is a fixed period and has no zone; use ${label("cron")} for a time of day`,
+    );
+  const everyMs = delayMsOf(every ?? "") ?? 0;
+  if (everyMs < EVERY_MS_MIN) throw invalid(`${label("every")} is ${EVERY_RULE}`);
+  return { everyMs, startMs: startMs ?? everyMs };
+}
+
+/**
+ * The timing for the command, with the first occurrence of a cron expression. That search can take milliseconds, so it must come after the
+ * publisher's login. `nowMs` is the log's time. Throws `invalid_request`.
+ */
+export function timingAt({ delayMs, atMs, schedule }: Timing, nowMs: number): Timing {
+  if (schedule === undefined) return { delayMs, atMs };
+  // The machine refuses a time that is too far, and names that as the reason.
+  if (!("cron" in schedule) || atMs - nowMs > 2 * limits.delayDaysMax * DAY_MS)
+    return { delayMs, atMs, schedule };
+  return { delayMs: 0, atMs: nextOccurrence(schedule, Math.max(nowMs + delayMs, atMs - 1)), schedule };
 }

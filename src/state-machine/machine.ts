@@ -10,6 +10,7 @@ import type { GivenMemory, StateSize } from "../limits/limits.js";
 import { applyCommand } from "./apply-command.js";
 import type { Consumer } from "./consumers/consumer-view.js";
 import type { DelayedView } from "./delays/delay-view.js";
+import { type SchedulesView, schedulesOf } from "./delays/rules/recur.js";
 import type { Demand } from "./demand.js";
 import {
   type Applied,
@@ -103,6 +104,7 @@ function mayBeRepeat(_: State, { receipt, idempotency }: Omit<PublishCommand, "k
 }
 
 export class Machine {
+  readonly schedules: SchedulesView;
   readonly #state: State;
   readonly #storedParts: readonly StoredPart[];
   #appliedIndex = 0;
@@ -113,6 +115,7 @@ export class Machine {
 
   constructor(options: MachineOptions = {}) {
     this.#state = new State(options);
+    this.schedules = schedulesOf(this.#state);
     this.#storedParts = FEATURES.flatMap(({ stored }) => stored.map((name) => this.#state[name]));
   }
 
@@ -228,6 +231,12 @@ export class Machine {
 
   get idempotencyKeyCount(): number {
     return this.#state.idempotency.size;
+  }
+
+  /** Whether a publish to the topic with this idempotency key would be a repeat. */
+  knowsKey(topic: string, key: string): boolean {
+    const id = this.topicByName(topic)?.id;
+    return id !== undefined && this.#state.idempotency.find(id, key, this.#state.timeMs) !== undefined;
   }
 
   /**

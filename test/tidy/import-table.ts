@@ -44,7 +44,9 @@ const EDGES_SHARE = [
   "src/protocols/listen/",
   "src/protocols/connection-log.ts",
   "src/protocols/delay-rules.ts",
+  "src/schedules/cron.ts",
   "src/protocols/edge.ts",
+  "src/protocols/trace.ts",
   "src/protocols/past-rules.ts",
   "src/protocols/presence-rules.ts",
   "src/protocols/retained-queue.ts",
@@ -173,6 +175,21 @@ export const IMPORT_TABLE: readonly Row[] = [
 
   { files: "src/presence/", may: [...COMMON, RUNTIME, "src/access/", "src/broker.ts"] },
 
+  // The calendar, which the machine must not know, and the leader's task that proposes occurrences.
+  {
+    files: "src/schedules/",
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "cluster/",
+      "src/commands/command.ts",
+      "src/config/units.ts",
+      "src/security/usage.ts",
+      "src/state-machine/",
+      "npm:croner",
+    ],
+  },
+
   // Joins replication, machine, store and topic brokers; its edges are ports.
   {
     files: "src/replica/",
@@ -281,10 +298,17 @@ export const IMPORT_TABLE: readonly Row[] = [
   // A delay is written as the times of the settings are.
   {
     files: "src/protocols/delay-rules.ts",
-    may: [...COMMON, "src/config/units.ts", "src/topic-names/topic-name.ts"],
+    may: [
+      ...COMMON,
+      "src/commands/command.ts",
+      "src/config/units.ts",
+      "src/schedules/cron.ts",
+      "src/topic-names/topic-name.ts",
+    ],
   },
   { files: "src/protocols/past-rules.ts", may: [...EDGE_VIEW, "src/config/units.ts"] },
   { files: "src/protocols/presence-rules.ts", may: [...EDGE_VIEW, "src/config/units.ts"] },
+  { files: "src/protocols/trace.ts", may: [...COMMON, ...VALUES, "node:http", "npm:zod"] },
   { files: "src/protocols/socket-budget.ts", may: [] },
   { files: "src/protocols/retained-queue.ts", may: EDGE_VIEW },
   {
@@ -365,6 +389,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/overview/",
       "src/repair/",
       "src/replica/",
+      "src/schedules/",
       "src/security/",
       "src/state-machine/",
       "src/store/",

@@ -1,10 +1,18 @@
 /** Reads a publish to `$delayed/SECONDS/topic`, which is published to `topic` after so many seconds. */
 
 import { readMessageProperties } from "../../commands/message-properties.js";
-import { ERROR_CODES } from "../../errors.js";
+import { ERROR_CODES, JangadaError } from "../../errors.js";
 import type { Random } from "../../runtime/random.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
-import { DELAY_RULE, delayMsOf, isDelayKey, KEY_RULE } from "../delay-rules.js";
+import {
+  DELAY_RULE,
+  delayMsOf,
+  isDelayKey,
+  KEY_RULE,
+  scheduleOf,
+  type Timing,
+  timingAt,
+} from "../delay-rules.js";
 import type { MessageFault } from "./packets/publish.js";
 
 export const DELAYED_PREFIX = "$delayed/";
@@ -46,6 +54,28 @@ export function delayKeyOf(properties: Uint8Array): string | MessageFault | null
   const key = keys[0]?.[1];
   if (key === undefined) return null;
   return keys.length === 1 && isDelayKey(key) ? key : BAD_KEY;
+}
+
+/** Adds the schedule in a message's properties to its delay. `nowMs` is the log's time. */
+export function timingOf(
+  { delayMs }: DelayedTopic,
+  properties: Uint8Array,
+  nowMs: number,
+): Timing | MessageFault {
+  const { userProperties } = readMessageProperties(properties);
+  const label = (name: string): string => `the user property jangada-${name}`;
+  const option = (name: string): string | undefined => {
+    const [first, second] = userProperties.filter(([other]) => other === `jangada-${name}`);
+    if (second !== undefined) throw new JangadaError("invalid_request", `${label(name)} is given once`);
+    return first?.[1];
+  };
+  try {
+    const schedule = scheduleOf(option, label, delayMs);
+    return timingAt({ delayMs, atMs: 0, ...(schedule && { schedule }) }, nowMs);
+  } catch (error) {
+    if (!(error instanceof JangadaError)) throw error;
+    return { code: "invalid_request", detail: error.message };
+  }
 }
 
 /** Keys for messages that have none: one random prefix and a count, because drawing a whole key costs many times a publish. */

@@ -1,18 +1,22 @@
 /**
  * The bytes of the commands about delayed publishes, after their code.
  *
- *     delay     key delayMs atMs expiry clientId publish
+ *     delay     key delayMs atMs expiry clientId [0x60 schedule] publish
  *               expiry is 0 for never, else the seconds plus 1; the publish has its own code, and always its topic
  *     cancel    topic key
+ *     recur     count (number dueMs nextMs)...
+ *     schedule  startMs everyMs, or startMs 0 cron zone
  */
 import type { ByteReader } from "../../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../../commands/codec/byte-writer.js";
 import type { CommandCodec, EnvelopeSoFar } from "../../commands/codec/command-codec.js";
 import { PUBLISH_CODEC } from "../topics/codec.js";
-import type { CancelDelayCommand, DelayCommand } from "./commands.js";
+import type { CancelDelayCommand, DelayCommand, RecurCommand, Schedule } from "./commands.js";
 
 /** The expiry of a delayed publish: 32 bits of seconds, plus 1. */
 const EXPIRY_MAX = 2 ** 32;
+/** Stands where the code of the publish would. */
+const HAS_SCHEDULE = 0x60;
 
 export const DELAY_CODEC: CommandCodec<DelayCommand> = {
   code: [0x28],
@@ -29,12 +33,53 @@ export const CANCEL_DELAY_CODEC: CommandCodec<CancelDelayCommand> = {
   read: (reader) => ({ kind: "cancel-delay", topic: reader.sharedText(), key: reader.text() }),
 };
 
+export const RECUR_CODEC: CommandCodec<RecurCommand> = {
+  code: [0x60, 1],
+  write(writer, { occurrences }) {
+    writer.varint(occurrences.length);
+    for (const { number, dueMs, nextMs } of occurrences) {
+      writer.varint(number);
+      writer.varint(dueMs);
+      writer.varint(nextMs);
+    }
+  },
+  read: (reader) => ({
+    kind: "recur",
+    occurrences: reader.list(() => ({
+      number: reader.varint(),
+      dueMs: reader.varint(),
+      nextMs: reader.varint(),
+    })),
+  }),
+};
+
+export function writeSchedule(writer: ByteWriter, schedule: Schedule): void {
+  writer.varint(schedule.startMs);
+  if ("cron" in schedule) {
+    writer.varint(0);
+    writer.text(schedule.cron);
+    writer.text(schedule.zone);
+  } else writer.varint(schedule.everyMs);
+}
+
+export function readSchedule(reader: ByteReader): Schedule {
+  const startMs = reader.varint();
+  const everyMs = reader.varint();
+  return everyMs === 0
+    ? { startMs, cron: reader.sharedText(), zone: reader.sharedText() }
+    : { startMs, everyMs };
+}
+
 function encodeDelay(writer: ByteWriter, command: DelayCommand, { hasDeadline }: EnvelopeSoFar): void {
   writer.text(command.key);
   writer.varint(command.delayMs);
   writer.varint(command.atMs);
   writer.varint(command.expirySeconds === null ? 0 : command.expirySeconds + 1);
   writer.text(command.clientId);
+  if (command.schedule !== undefined) {
+    writer.byte(HAS_SCHEDULE);
+    writeSchedule(writer, command.schedule);
+  }
   // As a publish of the usual shape, so that its codec sees no other and stays fast.
   const { topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = command;
   writer.byte(PUBLISH_CODEC.code[0]);
@@ -53,7 +98,9 @@ function decodeDelay(reader: ByteReader): DelayCommand {
   if (expiry > EXPIRY_MAX) throw reader.malformed("number out of range");
   const expirySeconds = expiry === 0 ? null : expiry - 1;
   const clientId = reader.sharedText();
-  const flags = reader.byte();
+  const next = reader.byte();
+  const schedule = next === HAS_SCHEDULE ? readSchedule(reader) : undefined;
+  const flags = schedule === undefined ? next : reader.byte();
   if ((flags & ~(PUBLISH_CODEC.flagBits ?? 0)) !== PUBLISH_CODEC.code[0])
     throw reader.malformed("a delay without a publish");
   const { topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = PUBLISH_CODEC.read(
@@ -75,5 +122,6 @@ function decodeDelay(reader: ByteReader): DelayCommand {
     atMs,
     expirySeconds,
     clientId,
+    ...(schedule && { schedule }),
   };
 }

@@ -12,6 +12,32 @@ export interface DelayCommand extends Omit<PublishCommand, "kind"> {
   readonly expirySeconds: number | null;
   /** For grants with `%c`; "" over HTTP. The actor's login and this id are checked again when it is due. */
   readonly clientId: string;
+  /** Makes it repeat; `delayMs` and `atMs` then give its first occurrence. Since behaviour 7. */
+  readonly schedule?: Schedule;
+}
+
+export interface CronRule {
+  readonly cron: string;
+  readonly zone: string;
+}
+
+export type Schedule = ({ readonly everyMs: number } | CronRule) & {
+  /** The delay or the time that the publisher asked for. It only tells a repeated registration from a new start. */
+  readonly startMs: number;
+};
+
+export interface Occurrence {
+  /** These two name it, so it does nothing once it is published, or its schedule is cancelled or has other times. */
+  readonly number: number;
+  readonly dueMs: number;
+  /** The following occurrence of a cron expression, by the leader's zone data; 0 for a fixed period. */
+  readonly nextMs: number;
+}
+
+/** Publishes occurrences that are due, and moves their schedules on. Since behaviour 7. */
+export interface RecurCommand {
+  readonly kind: "recur";
+  readonly occurrences: readonly Occurrence[];
 }
 
 /** Beside a `delayMs`, an `atMs` is the node's correction by its wall clock. It adds this much at most, so that a wrong clock does no harm. */
@@ -24,4 +50,4 @@ export interface CancelDelayCommand {
   readonly key: string;
 }
 
-export type DelayingCommand = DelayCommand | CancelDelayCommand;
+export type DelayingCommand = DelayCommand | CancelDelayCommand | RecurCommand;

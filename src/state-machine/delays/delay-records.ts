@@ -1,7 +1,7 @@
 /**
  * The records of delayed publishes, since behaviour 6.
  *
- *     d/<number>   dueMs topic key body
+ *     d/<number>   dueMs topic key body [schedule]
  *     d/0          the next number; missing before the first delayed publish
  *     body         login clientId publisher autoCreate expiry count (flags contentType properties payload)...
  *
@@ -14,7 +14,8 @@ import { ByteWriter } from "../../commands/codec/byte-writer.js";
 import { readLogin, writeLogin } from "../access/codec.js";
 import { openRecord, RECORD_VERSION } from "../records/records.js";
 import { NO_PROPERTIES, type OutgoingMessage } from "../topics/commands.js";
-import type { DelayCommand } from "./commands.js";
+import { readSchedule, writeSchedule } from "./codec.js";
+import type { DelayCommand, Schedule } from "./commands.js";
 
 /** The part of a delayed publish that is needed only when it is due. */
 export interface DelayBody
@@ -28,8 +29,11 @@ export interface DelayRecord {
   readonly key: string;
   /** From `encodeBody`. */
   readonly body: Uint8Array;
+  readonly schedule?: Schedule | undefined;
 }
 
+/** Version of a record with a schedule, since behaviour 7. */
+const RECORD_VERSION_SCHEDULE = 3;
 const QOS_MASK = 0x03;
 const RETAIN = 0x04;
 const scratch = new ByteWriter(16 * 1024);
@@ -68,6 +72,11 @@ export function decodeBody(bytes: Uint8Array, nowMs: number): DelayBody {
   return { login, clientId, publisher, autoCreate, expirySeconds, messages };
 }
 
+/** Reads only the beginning of a body. */
+export function loginIn(body: Uint8Array): Login {
+  return readLogin(new ByteReader(body, "store_corrupt"));
+}
+
 function readMessage(reader: ByteReader, expiresAtMs: number): OutgoingMessage {
   const flags = reader.byte();
   const qos = flags & QOS_MASK;
@@ -80,22 +89,24 @@ function readMessage(reader: ByteReader, expiresAtMs: number): OutgoingMessage {
   return { payload: reader.blob(), contentType, qos, retain, expiresAtMs, properties };
 }
 
-export function encodeDelay(writer: ByteWriter, { dueMs, topic, key, body }: DelayRecord): void {
-  writer.byte(RECORD_VERSION);
+export function encodeDelay(writer: ByteWriter, { dueMs, topic, key, body, schedule }: DelayRecord): void {
+  writer.byte(schedule === undefined ? RECORD_VERSION : RECORD_VERSION_SCHEDULE);
   writer.varint(dueMs);
   writer.text(topic);
   writer.text(key);
   writer.blob(body);
+  if (schedule !== undefined) writeSchedule(writer, schedule);
 }
 
 /** The body is a view of `value`. */
 export function decodeDelay(value: Uint8Array): DelayRecord {
-  const reader = openRecord(value);
+  const reader = openRecord(value, RECORD_VERSION_SCHEDULE);
   const record = {
     dueMs: reader.varint(),
     topic: reader.sharedText(),
     key: reader.text(),
     body: reader.blob(),
+    schedule: value[0] === RECORD_VERSION_SCHEDULE ? readSchedule(reader) : undefined,
   };
   if (record.dueMs === 0) throw reader.malformed("no due time");
   reader.end();

@@ -7,6 +7,7 @@ import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, numberOf, recordKey, type StateRecord } from "../records/records.js";
 import type { Topics } from "../topics/topics.js";
+import type { Schedule } from "./commands.js";
 import { delayCost, delayedTopicCost } from "./costs.js";
 import {
   type DelayBody,
@@ -77,6 +78,25 @@ export class Waiting implements DelayedView {
   }
 }
 
+/** A class of its own, so that a single delay pays for neither field. */
+export class Repeating extends Waiting {
+  readonly schedule: Schedule;
+  /** The next checkpoint will write its record. */
+  isChanged = false;
+
+  constructor(number: number, record: DelayRecord, body: DelayBody, schedule: Schedule) {
+    super(number, record, body);
+    this.schedule = schedule;
+  }
+}
+
+function waitingOf(number: number, record: DelayRecord, body: DelayBody): Waiting {
+  const { schedule } = record;
+  return schedule === undefined
+    ? new Waiting(number, record, body)
+    : new Repeating(number, record, body, schedule);
+}
+
 /** The waiting publishes of one topic, by key. The table's own memory counts to the user of the first. */
 class OfTopic extends Map<string, Waiting> {
   user = "";
@@ -86,6 +106,9 @@ export class Delays {
   /** Messages whose time came, counted by this process and no part of the state. */
   readonly tally = { published: 0, unauthorized: 0, refused: 0 };
   readonly quota: DelayQuota;
+  /** By number. */
+  readonly schedules = new Map<number, Repeating>();
+  readonly dueSchedules = new DueTimes<Repeating>();
   readonly #holdings: Holdings;
   readonly #topics: Pick<Topics, "expect">;
   readonly #byTopic = new Map<string, OfTopic>();
@@ -146,7 +169,7 @@ export class Delays {
     for (const ofTopic of this.#byTopic.values()) yield* ofTopic.values();
   }
 
-  /** 0 when nothing waits. */
+  /** Of the publishes that do not repeat; 0 when none waits. */
   nextDueMs(): number {
     return this.#due.nextMs();
   }
@@ -163,18 +186,34 @@ export class Delays {
     return this.#messages + messages <= factor * messagesMax && this.#bytes + bytes <= factor * bytesMax;
   }
 
-  /** Adds a publish in place of the one with its topic and key. Returns false, having changed nothing, when the quota has no room. */
-  put(record: DelayRecord, body: DelayBody): boolean {
+  /**
+   * Adds a publish in place of the one with its topic and key. Returns false, having changed nothing, when the quota has no room.
+   * A schedule that `continues` the old one keeps its number, so an occurrence that is being proposed still counts.
+   */
+  put(record: DelayRecord, body: DelayBody, continues = false): boolean {
     const replaced = this.find(record.topic, record.key);
     const messages = body.messages.length - (replaced?.count ?? 0);
     const bytes = record.body.byteLength - (replaced?.bodyBytes ?? 0);
     if (!this.hasRoom(messages, bytes, replaced !== undefined)) return false;
+    const continued = continues ? replaced : undefined;
+    const waiting = waitingOf(continued?.number ?? this.#nextNumber, record, body);
+    if (continued === undefined) this.#nextNumber += 1;
+    else {
+      // The record is overwritten instead of removed.
+      waiting.isStored = continued.isStored;
+      continued.isStored = false;
+    }
     if (replaced !== undefined) this.remove(replaced);
-    const waiting = new Waiting(this.#nextNumber, record, body);
-    this.#nextNumber += 1;
     this.#add(waiting);
-    this.#added.push(waiting);
+    this.#store(waiting);
     return true;
+  }
+
+  moveOn(waiting: Repeating, dueMs: number): void {
+    waiting.dueMs = dueMs;
+    this.dueSchedules.changed(waiting);
+    this.#tidySchedules();
+    this.#store(waiting);
   }
 
   remove(waiting: Waiting): void {
@@ -188,7 +227,8 @@ export class Delays {
     this.#count(waiting, -1);
     if (waiting.isStored) this.#removed.push(waiting.number);
     waiting.end();
-    this.#due.tidy(this.all(), this.#size);
+    if (this.schedules.delete(waiting.number)) this.#tidySchedules();
+    else this.#due.tidy(this.#singles(), this.#size);
   }
 
   /** About how many records `writeChanges` has to write. */
@@ -203,6 +243,7 @@ export class Delays {
     out.drain(this.#added, (waiting) => {
       if (waiting.dueMs === 0) return;
       waiting.isStored = true;
+      if (waiting instanceof Repeating) waiting.isChanged = false;
       writeWaiting(out, waiting);
     });
   }
@@ -223,7 +264,7 @@ export class Delays {
     const record = decodeDelay(value);
     if (this.find(record.topic, record.key) !== undefined)
       throw corrupt(`two delayed publishes of one topic and key, ${key} among them`);
-    const waiting = new Waiting(numberOf("d", key), record, decodeBody(record.body, 0));
+    const waiting = waitingOf(numberOf("d", key), record, decodeBody(record.body, 0));
     waiting.isStored = true;
     this.#add(waiting);
     return true;
@@ -245,7 +286,28 @@ export class Delays {
       this.#countTable(topic, table, 1);
     } else ofTopic.set(key, waiting);
     this.#count(waiting, 1);
-    this.#due.changed(waiting);
+    if (waiting instanceof Repeating) {
+      this.schedules.set(waiting.number, waiting);
+      this.dueSchedules.changed(waiting);
+    } else this.#due.changed(waiting);
+  }
+
+  #store(waiting: Waiting): void {
+    if (waiting instanceof Repeating) {
+      if (waiting.isChanged) return;
+      waiting.isChanged = true;
+    }
+    this.#added.push(waiting);
+  }
+
+  *#singles(): Iterable<Waiting> {
+    for (const waiting of this.all()) if (!(waiting instanceof Repeating)) yield waiting;
+  }
+
+  #tidySchedules(): void {
+    // Only the leader takes from the heap. On other nodes this look drops the times that have passed.
+    this.dueSchedules.nextMs();
+    this.dueSchedules.tidy(this.schedules.values(), this.schedules.size);
   }
 
   #count({ topic, user, count, bodyBytes, memoryBytes }: Waiting, sign: 1 | -1): void {

@@ -1,16 +1,25 @@
-/** The parameters `delay`, `at` and `key` of a publish, and the answer to a delayed one. */
+/** The parameters that delay or repeat a publish, and the answer to a delayed one. */
 import { createHash, randomBytes } from "node:crypto";
 import * as z from "zod";
-import type { DelayCommand, PublishCommand } from "../../../commands/command.js";
+import type { DelayCommand, PublishCommand, Schedule } from "../../../commands/command.js";
+import { formatDurationMs } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
-import { DELAY_RULE, delayMsOf, isDelayKey, KEY_RULE } from "../../delay-rules.js";
+import { CRON_RULE, ZONE_RULE } from "../../../schedules/cron.js";
+import {
+  DELAY_RULE,
+  delayMsOf,
+  EVERY_RULE,
+  isDelayKey,
+  KEY_RULE,
+  scheduleOf,
+  type Timing,
+  timingAt,
+} from "../../delay-rules.js";
 import { TIME_RULE, timeOf } from "../../past-rules.js";
 import type { Query } from "./query.js";
 
-export interface Delay {
-  /** One of these two is 0. */
-  readonly delayMs: number;
-  readonly atMs: number;
+/** Either `delayMs` or `atMs` is 0. */
+export interface Delay extends Timing {
   /** `undefined` when the node is to make one. */
   readonly key: string | undefined;
 }
@@ -27,31 +36,71 @@ export const delayQuery = {
     .string()
     .optional()
     .describe(
-      "With `delay` or `at`: replaces the waiting message of this topic and key. Left out, a key is made.",
+      "With `delay` or `at`: replaces the waiting message of this topic and key. Left out, a key is made. `every` and `cron` need one.",
     ),
+  every: z.string().optional().describe(`Repeats the publish. The period is ${EVERY_RULE}.`),
+  cron: z
+    .string()
+    .optional()
+    .describe(`Repeats the publish by the calendar. The expression is ${CRON_RULE}.`),
+  zone: z.string().optional().describe(`With \`cron\`: ${ZONE_RULE}. Left out, it is UTC.`),
 };
 
-export const due = z.int().describe("When it is published, in milliseconds since 1970.");
-export const delayedAnswer = z.object({ topic: z.string(), key: z.string(), due }).meta({ id: "Delayed" });
+export const due = z.int().describe("When it is published next, in milliseconds since 1970.");
+export const scheduleFields = {
+  every: z.string().optional().describe("The period of a schedule, with a unit."),
+  cron: z.string().optional().describe("The expression of a schedule."),
+  zone: z.string().optional().describe("The time zone of `cron`."),
+};
+export const delayedAnswer = z
+  .object({ topic: z.string(), key: z.string(), due, ...scheduleFields })
+  .meta({ id: "Delayed" });
+
+/** The `scheduleFields` of an answer. */
+export function scheduleJson(schedule: Schedule | undefined): {
+  every?: string;
+  cron?: string;
+  zone?: string;
+} {
+  if (schedule === undefined) return {};
+  return "cron" in schedule
+    ? { cron: schedule.cron, zone: schedule.zone }
+    : { every: formatDurationMs(schedule.everyMs) };
+}
 
 /** `null` for a publish that takes effect now. Throws `invalid_request`. */
 export function delayOf(query: Pick<Query, "one">): Delay | null {
   const delay = query.one("delay");
   const at = query.one("at");
-  // Earlier releases ignored ?key=, so alone it is not refused.
-  if (delay === undefined && at === undefined) return null;
   if (delay !== undefined && at !== undefined) throw invalid("give either ?delay= or ?at=, not both");
-  const key = query.one("key");
-  if (key !== undefined && !isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);
   const delayMs = delay === undefined ? 0 : delayMsOf(delay);
   if (delayMs === undefined) throw invalid(`?delay= is ${DELAY_RULE}`);
-  return { delayMs, atMs: at === undefined ? 0 : timeOf("?at=", at), key };
+  const atMs = at === undefined ? 0 : timeOf("?at=", at);
+  const startMs = (delay ?? at) === undefined ? undefined : delayMs + atMs;
+  const schedule = scheduleOf(
+    (name) => query.one(name),
+    (name) => `?${name}=`,
+    startMs,
+  );
+  // Earlier releases ignored ?key=, so alone it is not refused.
+  if (startMs === undefined && schedule === undefined) return null;
+  const key = query.one("key");
+  if (key !== undefined && !isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);
+  if (schedule === undefined) return { delayMs, atMs, key };
+  if (at === undefined) return { delayMs: schedule.startMs, atMs, key, schedule };
+  // The start of 1970 is a natural origin for a period, but 0 stands for no time.
+  return { delayMs, atMs: atMs === 0 && "everyMs" in schedule ? schedule.everyMs : atMs, key, schedule };
 }
 
-/** `expiresSeconds` is 0 for never. */
-export function delayed(publish: PublishCommand, expiresSeconds: number, delay: Delay): DelayCommand {
+/** `expiresSeconds` is 0 for never, and `nowMs` is the log's time. Throws `invalid_request`. */
+export function delayed(
+  publish: PublishCommand,
+  expiresSeconds: number,
+  delay: Delay,
+  nowMs = Date.now(),
+): DelayCommand {
   const { topic, messages, autoCreate, idempotency, publisher, receipt } = publish;
-  const { delayMs, atMs, key = madeKey(idempotency) } = delay;
+  const { key = madeKey(idempotency) } = delay;
   const expirySeconds = expiresSeconds === 0 ? null : expiresSeconds;
   return {
     kind: "delay",
@@ -62,8 +111,7 @@ export function delayed(publish: PublishCommand, expiresSeconds: number, delay: 
     publisher,
     receipt,
     key,
-    delayMs,
-    atMs,
+    ...timingAt(delay, nowMs),
     expirySeconds,
     clientId: "",
   };

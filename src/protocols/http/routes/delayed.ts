@@ -10,7 +10,7 @@ import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { submitted } from "../context.js";
-import { due } from "../request/delay.js";
+import { due, scheduleFields, scheduleJson } from "../request/delay.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
 import { clearDelayedRoute, type Selection, selectionOf, selectionQuery } from "./clear-delayed.js";
 import { count, NO_CONTENT, positive, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
@@ -24,6 +24,7 @@ const waitingSchema = z
     topic: z.string(),
     key: z.string(),
     due,
+    ...scheduleFields,
     count: positive.describe("Its messages: several for a batch."),
     bytes: count.describe("Of the payloads."),
     user: z
@@ -58,11 +59,11 @@ async function firstAfter(
   const rights = gate.rightsOf(login);
   const first = new Leaders<DelayedView>(limit, byDueTime);
   await inTurns(broker.delayed(selection.topic), (waiting) => {
-    const { number, dueMs, topic, key, user, count, payloadBytes } = waiting;
+    const { number, dueMs, topic, key, user, count, payloadBytes, schedule } = waiting;
     if (byDueTime(waiting, after) <= 0 || !selection.has(waiting)) return;
-    // A copy, because the due time of the original is cleared if it is published during the walk.
+    // A copy, because the due time of the original changes if it is published during the walk.
     if (rights.mayWrite(topic) || rights.mayRead(topic))
-      first.offer({ number, dueMs, topic, key, user, count, payloadBytes });
+      first.offer({ number, dueMs, topic, key, user, count, payloadBytes, schedule });
   });
   return first.sorted();
 }
@@ -73,7 +74,8 @@ export const delayedRoutes: readonly Route[] = [
     method: "GET",
     path: "/delayed",
     tag: "messages",
-    summary: "Lists the delayed messages of the topics that the client may read or write, the next due first",
+    summary:
+      "Lists the delayed messages and schedules of the topics that the client may read or write, the next due first",
     requires: "admission",
     query: { ...selectionQuery, ...pageQuery, consistency },
     answer: {
@@ -97,9 +99,17 @@ export const delayedRoutes: readonly Route[] = [
       const rights = context.gate.rightsOf(login);
       const delayed = rows
         .filter(({ topic }) => rights.mayWrite(topic) || rights.mayRead(topic))
-        .map(({ topic, key, dueMs, count, payloadBytes, user }) => {
+        .map(({ topic, key, dueMs, count, payloadBytes, user, schedule }) => {
           const named = user === login.user || rights.mayRead("$SYS/#") ? user : null;
-          return { topic, key, due: dueMs, count, bytes: payloadBytes, user: named };
+          return {
+            topic,
+            key,
+            due: dueMs,
+            ...scheduleJson(schedule),
+            count,
+            bytes: payloadBytes,
+            user: named,
+          };
         });
       return { delayed, next };
     },
@@ -110,7 +120,8 @@ export const delayedRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/delayed",
     tag: "messages",
-    summary: "Cancels the delayed message of a topic and a key; this needs the right to write the topic",
+    summary:
+      "Cancels the delayed message or the schedule of a topic and a key; this needs the right to write the topic",
     requires: "admission",
     query: { topic: z.string().min(1), key: z.string().min(1) },
     answer: NO_CONTENT,

@@ -3,7 +3,7 @@
 import { OPEN_LOGIN } from "../../../access/model.js";
 import { limits } from "../../../limits/limits.js";
 import type { Actor } from "../../access/commands.js";
-import { DEADLINES_SINCE, DELAYS_SINCE } from "../../behaviour.js";
+import { DEADLINES_SINCE, DELAYS_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { PublishCommand } from "../../topics/commands.js";
@@ -12,8 +12,9 @@ import { type Charged, chargedUser } from "../../topics/rules/charged-user.js";
 import { applyPublish, refusalOfNewTopic, takesTurn, withReceipt } from "../../topics/rules/publish.js";
 import type { IdempotencyRecord } from "../../topics/topic-records.js";
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
-import { type DelayBody, decodeBody, encodeBody } from "../delay-records.js";
-import type { Waiting } from "../delays.js";
+import { type DelayBody, decodeBody, encodeBody, loginIn } from "../delay-records.js";
+import { Repeating, type Waiting } from "../delays.js";
+import { continues, nextOnGrid } from "../schedule-times.js";
 
 /** These bound the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
 const DUE_MESSAGES_PER_ENVELOPE_MAX = 2_048;
@@ -28,25 +29,35 @@ const DAY_MS = 86_400_000;
 
 type ActedDelay = DelayCommand & { readonly actor?: Actor };
 
+export function behaviourOfDelay({ schedule }: DelayCommand): number {
+  return schedule === undefined ? DELAYS_SINCE : SCHEDULES_SINCE;
+}
+
 export function applyDelay(state: State, command: ActedDelay, effects: EffectList): CommandResult {
-  if (state.behaviour < DELAYS_SINCE) return UPGRADE_PENDING;
+  if (state.behaviour < behaviourOfDelay(command)) return UPGRADE_PENDING;
   if (!takesTurn(state, command)) return DISPLACED;
   return withReceipt(state, command, effects, delay);
 }
 
 function delay(state: State, command: ActedDelay): CommandResult {
-  const { topic, key, messages, idempotency } = command;
+  const { topic, key, messages, idempotency, schedule } = command;
   const first = firstAnswerTo(state, command);
   if (first !== undefined) {
     if (first.digest !== idempotency?.digest) return { kind: "failed", code: "idempotency_conflict" };
     return { kind: "delayed", topic, key, dueMs: first.firstPosition, count: first.count, replayed: true };
   }
   const { timeMs } = state;
-  const dueMs = dueMsOf(state, command);
+  const firstMs = dueMsOf(state, command);
+  const old = state.delays.find(topic, key);
+  const isContinued =
+    schedule !== undefined &&
+    old instanceof Repeating &&
+    continues(old, { schedule, dueMs: firstMs }, timeMs);
+  const dueMs = isContinued ? old.dueMs : firstMs;
   const refusal = refusalOfDelay(state, command);
   if (refusal !== null) return refusal;
   const body = bodyOf(command);
-  if (!state.delays.put({ dueMs, topic, key, body: encodeBody(body) }, body))
+  if (!state.delays.put({ dueMs, topic, key, body: encodeBody(body), schedule }, body, isContinued))
     return { kind: "failed", code: "delayed_full" };
   const count = messages.length;
   if (idempotency !== null) {
@@ -76,7 +87,9 @@ export function bodyOf(command: ActedDelay): DelayBody {
   return { login, clientId, publisher, autoCreate, expirySeconds, messages };
 }
 
-function dueMsOf(state: State, { delayMs, atMs }: DelayCommand): number {
+function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): number {
+  if (schedule !== undefined && "everyMs" in schedule && delayMs === 0 && atMs > 0)
+    return nextOnGrid(atMs, schedule.everyMs, state.timeMs);
   const endsMs = state.timeMs + state.stretched(delayMs);
   // The node's clock may be far ahead of a cluster that has restarted with an earlier time.
   const isCorrection = delayMs > 0 && state.behaviour >= DEADLINES_SINCE;
@@ -120,7 +133,7 @@ export function publishDue(state: State, effects: EffectList): void {
  * The login is judged by its grants, as that of a session that is away. It need not be admitted any more: a logout, an expired
  * token or a new password must not cancel tomorrow's message.
  */
-function publishWaiting(
+export function publishWaiting(
   state: State,
   { topic, body }: Waiting,
   effects: EffectList,
@@ -144,7 +157,7 @@ function publishWaiting(
 export function dropDelaysOf({ delays }: State, users: ReadonlySet<string>): void {
   if (users.size === 0) return;
   for (const waiting of delays.all()) {
-    if (!users.has(waiting.user) || decodeBody(waiting.body, 0).login.by !== "password") continue;
+    if (!users.has(waiting.user) || loginIn(waiting.body).by !== "password") continue;
     delays.tally.unauthorized += waiting.count;
     delays.remove(waiting);
   }

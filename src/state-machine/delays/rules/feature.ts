@@ -1,15 +1,16 @@
-/** Delayed publishes. */
-import { DELAYS_SINCE } from "../../behaviour.js";
-import { type Feature, NO_GROWTH } from "../../feature.js";
-import { CANCEL_DELAY_CODEC, DELAY_CODEC } from "../codec.js";
+/** Delayed publishes, and schedules, which are those that repeat. */
+import { DELAYS_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
+import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
+import { CANCEL_DELAY_CODEC, DELAY_CODEC, RECUR_CODEC } from "../codec.js";
 import type { DelayingCommand } from "../commands.js";
-import { applyCancelDelay, applyDelay, publishDue } from "./delay-commands.js";
+import { applyCancelDelay, applyDelay, behaviourOfDelay, publishDue } from "./delay-commands.js";
 import { DELAY_GROWTH } from "./growth.js";
+import { applyRecur } from "./recur.js";
 
 export const DELAYS = {
   commands: {
     delay: {
-      since: () => DELAYS_SINCE,
+      since: behaviourOfDelay,
       codec: DELAY_CODEC,
       right: ({ access }, login, { topic, clientId }) =>
         access.rightsOf(login, clientId).mayWrite(topic, clientId),
@@ -24,6 +25,15 @@ export const DELAYS = {
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyCancelDelay,
+    },
+    recur: {
+      since: () => SCHEDULES_SINCE,
+      codec: RECUR_CODEC,
+      right: isAdmin,
+      // The memory of its topics and retained messages was booked with the schedules.
+      growth: { ...NO_GROWTH, disk: () => "takes" },
+      outlivesDeadline: () => false,
+      apply: applyRecur,
     },
   },
   stored: ["delays"],

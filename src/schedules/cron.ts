@@ -1,0 +1,95 @@
+/** The times of a cron expression. They depend on this process's zone data, so the state machine must never ask for them. */
+import { Cron } from "croner";
+import { DAY_MS } from "../config/units.js";
+import { JangadaError } from "../errors.js";
+import type { CronRule } from "../state-machine/delays/commands.js";
+
+/** Each rule completes a sentence that ends in "is". */
+export const CRON_RULE =
+  "minute, hour, day, month and weekday, such as 0 3 * * MON-FRI, with optional seconds before them, or a name such as @daily";
+export const ZONE_RULE = "UTC or the IANA name of a time zone, such as Europe/Berlin";
+
+const CRON_LENGTH_MAX = 255;
+/** The library would also take a date. A `?` stands only for a day, which reveals AWS's six fields: they end with a year. */
+const EXPRESSION = /^(?:@[a-z]+|(?:[\d*,/-]+ ){2,3}[\w*,/?-]+ [\w*,/-]+ [\w*,/?#+-]+)$/i;
+/** Node would also take abbreviations, and reads BST as Bangladesh. */
+const ZONE_NAME = /^(?:UTC|GMT|[a-z]+\/[\w/+-]{1,60})$/i;
+/** No `*` or step before the last three fields. */
+const FIXED_TIME = /^[\d, -]+(?: \S+){3}$/;
+const OPTIONS = { mode: "5-or-6-parts", fixedTimeRule: "no-wildcard", sloppyRanges: true } as const;
+const ANSWERS_MAX = 4_096;
+
+interface Zone {
+  readonly name: string;
+  readonly offsets: Intl.DateTimeFormat;
+}
+
+/** By the name in lower case, so there are no more entries than zones. */
+const zones = new Map<string, Zone>();
+/** The last answer for each rule, since a fleet's schedules share a few. */
+const answers = new Map<string, { readonly afterMs: number; readonly nextMs: number }>();
+
+const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
+
+/** The first occurrence after a time. Throws `invalid_request` for a bad expression, one that never occurs, or an unknown zone. */
+export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): number {
+  const key = `${zone}\n${cron}`;
+  const known = answers.get(key);
+  if (known !== undefined && known.afterMs <= afterMs && afterMs < known.nextMs) return known.nextMs;
+  if (cron.length > CRON_LENGTH_MAX) throw invalid(`cron has at most ${CRON_LENGTH_MAX} characters`);
+  if (!EXPRESSION.test(cron)) throw invalid(`cron is ${CRON_RULE}`);
+  const found = zoneNamed(zone);
+  const nextMs = search(cron, found.name, afterMs);
+  const answer = { afterMs, nextMs: Math.min(nextMs, skippedBeforeMidnight(cron, found, afterMs) ?? nextMs) };
+  if (answers.size >= ANSWERS_MAX) answers.clear();
+  answers.set(key, answer);
+  return answer.nextMs;
+}
+
+function zoneNamed(name: string): Zone {
+  if (!ZONE_NAME.test(name)) throw invalid(`zone is ${ZONE_RULE}`);
+  const known = zones.get(name.toLowerCase());
+  if (known !== undefined) return known;
+  try {
+    const offsets = new Intl.DateTimeFormat("en-US", { timeZone: name, timeZoneName: "longOffset" });
+    const zone = { name: offsets.resolvedOptions().timeZone, offsets };
+    zones.set(name.toLowerCase(), zone);
+    return zone;
+  } catch {
+    throw invalid(
+      `this node does not know the zone ${name}: check its spelling, or update Node if the zone is new`,
+    );
+  }
+}
+
+function search(cron: string, timezone: string, afterMs: number): number {
+  let next: Date | null;
+  try {
+    const place = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
+    next = new Cron(cron, { ...OPTIONS, ...place }).nextRun(new Date(afterMs));
+  } catch (error) {
+    throw invalid(`cron is ${CRON_RULE} (${String(error).replace(/^.*CronPattern: /, "")})`);
+  }
+  if (next === null) throw invalid(`cron ${cron} never occurs: check its day and its month`);
+  return next.getTime();
+}
+
+/**
+ * The library moves a fixed time that the clocks skip to the end of the gap, but drops it if that is on the next day, as in
+ * Greenland. Returns that midnight if the next time of day is such a one.
+ */
+function skippedBeforeMidnight(cron: string, zone: Zone, afterMs: number): number | null {
+  if (zone.name === "UTC" || !FIXED_TIME.test(cron)) return null;
+  const localMs = search(cron, "UTC", afterMs + offsetMs(zone, afterMs));
+  const localMidnightMs = Math.ceil(localMs / DAY_MS) * DAY_MS;
+  const midnightMs = localMidnightMs - offsetMs(zone, localMidnightMs + DAY_MS);
+  const isSkipped =
+    midnightMs + offsetMs(zone, midnightMs - 1) <= localMs &&
+    midnightMs + offsetMs(zone, midnightMs) > localMs;
+  return isSkipped && midnightMs > afterMs ? midnightMs : null;
+}
+
+function offsetMs({ offsets }: Zone, atMs: number): number {
+  const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(offsets.format(atMs)) ?? [];
+  return (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));
+}
