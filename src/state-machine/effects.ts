@@ -56,6 +56,8 @@ export interface Published {
   readonly timestampMs: number;
   /** An Idempotency-Key was seen before: these are the first answer's places, and nothing was appended. */
   readonly replayed: boolean;
+  /** For each write of a transaction, its first offset or its due time. */
+  readonly places?: readonly number[] | undefined;
 }
 
 /** The result of a delayed publish. Its messages get their positions when they are due. */

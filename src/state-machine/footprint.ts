@@ -98,8 +98,12 @@ export function treeCostMax(name: string): number {
   return COSTS.leaf + COSTS.branch * name.split("/").length;
 }
 
-export function keyCost({ key, digest }: { readonly key: string; readonly digest: string }): number {
-  return COSTS.key + textCost(key) + textCost(digest);
+export function keyCost({
+  key,
+  digest,
+  places,
+}: Readonly<{ key: string; digest: string; places?: string }>): number {
+  return COSTS.key + textCost(key) + textCost(digest) + (places === undefined ? 0 : 48 + textCost(places));
 }
 
 export function bodyCost({ payload, properties, contentType }: Body, inlineBytesMax: number): number {

@@ -22,6 +22,7 @@ import { RuleBook } from "./retention/rule-book.js";
 import { SessionBook } from "./session-book.js";
 import { tagOf } from "./sim-disk.js";
 import { TimeBook } from "./time/time-book.js";
+import { TransactionBook } from "./transactions/transaction-book.js";
 import type { World } from "./world.js";
 
 /** Index 1 is the base that every group begins from. */
@@ -46,6 +47,7 @@ export class History {
   readonly tags = new Map<NodeId, string>();
   readonly #world: World;
   readonly #clients: ClientBook;
+  readonly #transactions: TransactionBook;
   readonly #entries: CommittedEntry[] = [];
   readonly #changes = new Map<number, string>();
   readonly #ceilings: Profile["ceilings"];
@@ -68,6 +70,7 @@ export class History {
     this.presences = new PresenceBook(world, this.time);
     this.rules = new RuleBook(world, profile);
     this.#clients = new ClientBook(world, this.machine, this.book);
+    this.#transactions = new TransactionBook(world);
     // A group of one knows its own from the beginning.
     if (voters.length === 1) for (const id of voters) this.tags.set(id, tagOf(id, 0));
   }
@@ -118,7 +121,8 @@ export class History {
     } else {
       const envelope = decodeEnvelope(data.slice());
       const applied = this.machine.apply(envelope, index);
-      if (applied.outcome === "applied") this.#book(...withoutLate(envelope, applied), index);
+      if (applied.outcome === "applied")
+        this.#book(...this.#transactions.applied(...withoutLate(envelope, applied)), index);
       if (applied.isLate) this.#world.counts["late batches"] += 1;
     }
   }

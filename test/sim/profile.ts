@@ -49,6 +49,8 @@ export interface Profile {
   readonly announcesClients: boolean;
   /** With a small `jobsMax`, consumers switch all the time between taking publishes at once and being filled by the leader. */
   readonly ceilings: { readonly jobsMax: number; readonly delayedMessagesMax: number };
+  /** Whether values are edited, and workers publish, in transactions. Short runs have them only where a test or a hunt asks. */
+  readonly hasTransactions: boolean;
   /** Whether the cluster is closed, with users whose rights come and go. The other clients then work by grants to `@anonymous`. */
   readonly hasUsers: boolean;
   /** Whether clients are also served by edges and workers. */
@@ -295,6 +297,7 @@ export function profileOf(
     hasUsers: chance.stream("users").of(length === "short" ? 0.05 : 0.25),
     hasFullDisks: chance.stream("full disks").of(length === "short" ? 0.05 : 0.2),
     packetIds: chance.stream("packet identifiers").pick([31, 65_535]),
+    hasTransactions: length === "long" && chance.stream("transactions").of(0.5),
     retentionBytes: chance.of(0.25) ? chance.whole(300, 3_000) : PLENTY,
     topicRetention: chance.stream("topic retention").of(0.15),
     hasRules: length === "long" && chance.stream("retention rules").of(0.3),

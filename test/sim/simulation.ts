@@ -37,6 +37,7 @@ import type { SimNode } from "./sim-node.js";
 import { ROLES, SimUser } from "./sim-user.js";
 import { Strokes } from "./strokes.js";
 import { SimSubscriber } from "./subscriber.js";
+import { SimEditor } from "./transactions/sim-editor.js";
 import { type Counts, World } from "./world.js";
 
 /**
@@ -163,6 +164,7 @@ class Simulation {
     const admitting = (): Life[] =>
       serving().filter(({ broker }) => broker.access.isClosed === profile.hasUsers);
     const edges = (): Life[] => admitting().filter(({ id }) => isEdge(id));
+    if (profile.hasTransactions) new SimEditor(setting, serving).start();
     if (profile.hasUsers) new SimAdministrator(setting, serving).start();
     if (profile.workers > 0) new SimOperator(setting, members).start();
     if (profile.hasRules) new RuleOperator(setting, serving).start();

@@ -77,6 +77,10 @@ export interface Counts {
   "jobs given up by time": number;
   fills: number;
   "stale receipts": number;
+  transactions: number;
+  "unmet conditions": number;
+  "transactions repeated": number;
+  "fenced workers": number;
   "dead letters": number;
   pushes: number;
   "pushes into an outage": number;
@@ -154,6 +158,10 @@ export const NO_COUNTS: Readonly<Counts> = {
   "jobs given up by time": 0,
   fills: 0,
   "stale receipts": 0,
+  transactions: 0,
+  "unmet conditions": 0,
+  "transactions repeated": 0,
+  "fenced workers": 0,
   "dead letters": 0,
   pushes: 0,
   "pushes into an outage": 0,

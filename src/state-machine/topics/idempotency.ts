@@ -1,3 +1,4 @@
+import type { Published } from "../effects.js";
 import { COSTS, keyCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
@@ -12,7 +13,8 @@ const HOLES_WALKED_MAX = 256;
 /** Holds the keys of all delayed publishes and transactions, each led by its topic's name if it has one, because that topic need not exist yet. No topic has this id. */
 export const DELAYS_TOPIC_ID = 0;
 
-type Answer = Omit<IdempotencyRecord, "topicId" | "key" | "digest" | "user">;
+type Answer = Omit<IdempotencyRecord, "topicId" | "key" | "digest" | "user" | "places"> &
+  Pick<Published, "places">;
 
 export class IdempotencyTable {
   readonly #keysMax: number;
@@ -74,9 +76,12 @@ export class IdempotencyTable {
   remember(topicId: number, key: string, digest: string, answer: Answer, user: string): void {
     const aged = this.#byTopic.get(topicId)?.get(key);
     if (aged !== undefined) this.#forget(aged);
-    const { count, firstPosition, firstOffset, timestampMs } = answer;
+    const { count, firstPosition, firstOffset, timestampMs, places } = answer;
     const entry = { topicId, key, digest, count, firstPosition, firstOffset, timestampMs, user };
-    this.#add(this.#nextNumber, entry);
+    this.#add(
+      this.#nextNumber,
+      places !== undefined && places.length > 1 ? { ...entry, places: places.join() } : entry,
+    );
     this.#nextNumber += 1;
     while (this.#byNumber.size > this.#keysMax) this.#forget(this.#queues.takeSurplus());
   }

@@ -137,10 +137,15 @@ export interface IdempotencyRecord {
   /** The answer's time, which is also when the key began to age. */
   readonly timestampMs: number;
   readonly user: string;
+  /** `Published.places` of a transaction with several writes, joined by commas. With one write, `firstOffset` has its place. */
+  readonly places?: string;
 }
 
+const RECORD_VERSION_PLACES = 8;
+
 export function encodeIdempotency(writer: ByteWriter, record: IdempotencyRecord): void {
-  writer.byte(record.user === "" ? RECORD_VERSION : RECORD_VERSION_USERS);
+  if (record.places !== undefined) writer.byte(RECORD_VERSION_PLACES);
+  else writer.byte(record.user === "" ? RECORD_VERSION : RECORD_VERSION_USERS);
   writer.varint(record.topicId);
   writer.text(record.key);
   writer.text(record.digest);
@@ -148,11 +153,13 @@ export function encodeIdempotency(writer: ByteWriter, record: IdempotencyRecord)
   writer.varint(record.firstPosition);
   writer.varint(record.firstOffset);
   writer.varint(record.timestampMs);
-  if (record.user !== "") writer.text(record.user);
+  if (record.user !== "" || record.places !== undefined) writer.text(record.user);
+  if (record.places !== undefined) writer.text(record.places);
 }
 
 export function decodeIdempotency(value: Uint8Array): IdempotencyRecord {
-  const reader = openUsersRecord(value);
+  const hasPlaces = (value[0] ?? 0) >= RECORD_VERSION_PLACES;
+  const reader = hasPlaces ? openRecord(value, RECORD_VERSION_PLACES) : openUsersRecord(value);
   const record = {
     topicId: reader.varint(),
     key: reader.text(),
@@ -161,10 +168,11 @@ export function decodeIdempotency(value: Uint8Array): IdempotencyRecord {
     firstPosition: reader.varint(),
     firstOffset: reader.varint(),
     timestampMs: reader.varint(),
-    user: readUser(reader, value),
+    user: hasPlaces ? reader.sharedText() : readUser(reader, value),
   };
+  const whole = hasPlaces ? { ...record, places: reader.text() } : record;
   reader.end();
-  return record;
+  return whole;
 }
 
 export interface PastTopic {

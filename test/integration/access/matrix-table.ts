@@ -61,11 +61,16 @@ export const AFTER = table(`
 
 /** The column that decides (of several, any), the status for a permitted client, and the query and body of a request that changes nothing of the matrix. */
 export type RouteRow = readonly [
-  act: Act | readonly Act[] | "public",
+  act: Act | readonly Act[] | { readonly all: readonly Act[] } | "public",
   status: number,
   query?: string,
   body?: unknown,
 ];
+
+export function permits(acts: ReadonlySet<string>, rule: Exclude<RouteRow[0], "public">): boolean {
+  if (typeof rule === "object" && "all" in rule) return rule.all.every((act) => acts.has(act));
+  return [rule].flat().some((act) => acts.has(act));
+}
 
 /** By the names of /openapi.json. TOPIC is a topic of the client's with a retained message; for DELETE, one that does not exist. The same goes for {name}, a consumer of the client's topics. */
 export const ROUTES: Readonly<Record<string, RouteRow>> = {
@@ -94,6 +99,14 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /stream": ["subscribe", 200, "topic=TOPIC"],
   "GET /topics/{topic}/retained": ["retained", 200],
   "GET /topic/retained": ["retained", 200, "topic=TOPIC"],
+  "PATCH /topics/{topic}/retained": [{ all: ["retain", "retained"] }, 200, "", { a: 1 }],
+  "PATCH /topic/retained": [{ all: ["retain", "retained"] }, 200, "topic=TOPIC", { a: 1 }],
+  "POST /transactions": [
+    { all: ["publish", "retained"] },
+    201,
+    "",
+    { if: [{ topic: "TOPIC", absent: false }], publish: [{ topic: "TOPIC", payload: "1" }] },
+  ],
   "GET /topics/{topic}/series": ["history", 200],
   "GET /topic/series": ["history", 200, "topic=TOPIC"],
   "GET /messages": ["history", 200, "topic=TOPIC&last=1"],

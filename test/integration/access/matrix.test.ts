@@ -10,7 +10,7 @@ import { PacketType } from "../../../src/protocols/mqtt/packets/protocol.js";
 import { sample } from "../../support/effort.js";
 import { type Cell, follow, HTTP_PROBES, PROBES, pairOf, TRANSPORTS } from "./matrix-probes.js";
 import { ask, Device, http2Fetch, type Proof, Stage, tokenOf } from "./matrix-stage.js";
-import { ACTS, AFTER, BEFORE, PACKETS, ROUTES } from "./matrix-table.js";
+import { ACTS, AFTER, BEFORE, PACKETS, permits, ROUTES } from "./matrix-table.js";
 
 const CLIENTS = [...BEFORE.keys()];
 const NODES = [1, 2];
@@ -121,13 +121,13 @@ function holdsOver(table: typeof BEFORE, id: number, isHttp2: boolean): void {
             .replace(/\{topic\}|TOPIC/, topic)
             .replace("{id}", "9")
             .replace("{name}", route.startsWith("DELETE") ? "unknown" : name);
-          const sent = body && JSON.parse(JSON.stringify(body).replace("TOPIC", `${kept}/a`));
+          const sent = body && JSON.parse(JSON.stringify(body).replaceAll("TOPIC", `${kept}/a`));
           const answer = await ask(node, proof, request, sent);
           await (route.endsWith("/stream") ? answer.body?.cancel() : answer.arrayBuffer());
           const isPermitted =
             act === "public"
               ? route !== "GET /login" || !BAD_LOGINS.includes(name)
-              : [act].flat().some((one) => table.get(name)!.has(one));
+              : permits(table.get(name)!, act);
           expect.soft(answer.status, `${name}: ${route}`).toBe(isPermitted ? status : refusal);
         }
       }),

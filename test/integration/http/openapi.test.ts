@@ -105,6 +105,7 @@ it("has every route of the contract", () => {
       "GET /topic",
       "GET /topic/messages",
       "GET /topic/retained",
+      ...["PATCH /topic/retained", "PATCH /topics/{topic}/retained", "POST /transactions"],
       "GET /topic/series",
       "GET /topic/stream",
       "GET /topics/{topic}",
@@ -166,6 +167,8 @@ describe("a publish", () => {
     expect(parameters).toEqual(
       [
         "header Idempotency-Key",
+        "header If-Match",
+        "header If-None-Match",
         "header Jangada-Correlation-Data",
         "header Jangada-Response-Topic",
         "header Jangada-User-Property",
@@ -333,5 +336,6 @@ it("the answers are of the shapes that it describes", async () => {
   );
   const promoted = await fetch(`${host.url}/cluster/members/4/promote`, { method: "POST" });
   expect(await keys(promoted)).toEqual(keysOf("MemberId"));
-  expect(await keys(await fetch(`${host.url}/nope`))).toEqual(keysOf("Problem"));
+  const only412 = ["part", "topic", "version"];
+  expect([...(await keys(await fetch(`${host.url}/nope`))), ...only412].sort()).toEqual(keysOf("Problem"));
 });

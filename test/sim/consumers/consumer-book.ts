@@ -10,6 +10,7 @@ import {
   type Envelope,
   type PutConsumerCommand,
   SEEK_LATEST,
+  type TransactionCommand,
 } from "../../../src/commands/command.js";
 import { readMessageProperties } from "../../../src/commands/message-properties.js";
 import type { Delivery } from "../../../src/consumers/consumers.js";
@@ -104,6 +105,7 @@ export class ConsumerBook implements Moment {
     const origin = `${envelope.origin}/${envelope.incarnation}`;
     for (const [at, command] of envelope.commands.entries()) {
       const result = results[at]!;
+      if (command.kind === "transaction") this.#fenced(command, result, origin);
       if (result.kind === "failed") continue;
       if (command.kind === "put-consumer" || command.kind === "change-access")
         this.#unsure(results.slice(at));
@@ -214,6 +216,20 @@ export class ConsumerBook implements Moment {
     else if (result.kind === "leased") this.#leased(command.consumer, result.leases);
     else if (command.kind === "ack" && result.kind === "acked")
       this.#ack(model, command, result.stale, origin);
+  }
+
+  #fenced({ conditions, done }: TransactionCommand, result: CommandResult, origin: string): void {
+    const isHeld = [...conditions, ...done].every((it) => {
+      if ("topic" in it) return true;
+      const model = this.#live.get(it.consumer);
+      const ack = { ...it, outcome: "extend", afterMs: null, reason: "" } as const;
+      return model?.isPushed === false && model.workOf(ack, origin) !== null;
+    });
+    if (!isHeld) this.world.counts["fenced workers"] += 1;
+    this.world.check(
+      isHeld !== (result.kind === "failed" && result.code === "lease_lost"),
+      () => `a worker ${isHeld ? "is refused although it holds" : "publishes without holding"} its job`,
+    );
   }
 
   #unsure(later: readonly CommandResult[]): void {

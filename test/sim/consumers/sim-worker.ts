@@ -4,17 +4,23 @@
  */
 
 import { type Login, NO_LOGIN } from "../../../src/access/model.js";
+import { immediateWrite } from "../../../src/commands/command.js";
 import type { Answer, Delivery } from "../../../src/consumers/consumers.js";
+import { parseReceipt } from "../../../src/consumers/receipt.js";
 import { JangadaError } from "../../../src/errors.js";
 import { type Consumer, mayPull } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
 import { CONSUMER } from "../lull/waiters.js";
+import { publishOf } from "../order/writer.js";
 import type { Setting } from "../setting.js";
+import { transactionOf } from "../transactions/sim-editor.js";
+import { VALUES } from "../transactions/transaction-book.js";
 import { alwaysFails } from "./sim-endpoint.js";
 
 /** A user whose rights come and go. */
 const USER = "screen1";
+const RESULTS = `${VALUES}results`;
 const REQUESTS_MAX = 4;
 const OUTCOMES = ["done", "done", "done", "done", "retry", "retry", "extend", "dead", "release"] as const;
 
@@ -31,6 +37,7 @@ export class SimWorker {
   readonly #chance: Chance;
   readonly #nodes: () => readonly Life[];
   readonly #requests = new Set<Request>();
+  #results = 0;
 
   constructor(name: string, setting: Setting, nodes: () => readonly Life[]) {
     this.name = name;
@@ -106,10 +113,26 @@ export class SimWorker {
     const answers = deliveries.map((delivery) => this.#answerTo(delivery));
     const workMs = this.isCalm ? 0 : chance.around(profile.whimMs * chance.pick([0.1, 0.1, 3]));
     world.after(workMs, () => {
+      if (profile.hasTransactions && !this.isCalm && chance.of(0.4)) this.#publish(chance.pick(deliveries));
       this.#ack(name, answers);
       const again = deliveries.filter((_, at) => answers[at]?.outcome === "extend" || chance.of(0.1));
       if (again.length > 0) this.#work(name, again);
     });
+  }
+
+  /** A result while the job is held, or together with its end. A result is a job too, and has no result of its own. */
+  #publish({ receipt, message }: Delivery): void {
+    const lives = this.#nodes();
+    if (lives.length === 0 || message.topic.name === RESULTS) return;
+    const { number: job, ...rest } = parseReceipt(receipt);
+    const list = this.#chance.of(0.5) || alwaysFails(message) ? "conditions" : "done";
+    this.#results += 1;
+    const writes = [immediateWrite(publishOf(RESULTS, `result-${this.name}-${this.#results}`), null)];
+    this.#chance
+      .pick(lives)
+      .submit(transactionOf({ [list]: [{ ...rest, job }], writes }), ({ kind }) =>
+        this.#setting.world.tell(this.name, `a result with ${receipt} in ${list} -> ${kind}`),
+      );
   }
 
   #answerTo({ receipt, message }: Delivery): Answer {

@@ -20,6 +20,7 @@ import {
 import { PRESENCE } from "./presence-mutants.js";
 import { PROMISES } from "./promise-mutants.js";
 import { RETENTION } from "./retention-mutants.js";
+import { TRANSACTIONS } from "./transaction-mutants.js";
 import { WORK } from "./work-mutants.js";
 
 const ENGINE = "node_modules/@coaty/consensus.raft/ported";
@@ -580,6 +581,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...BRIDGES,
   ...PRESENCE,
   ...RETENTION,
+  ...TRANSACTIONS,
   ...FEED,
   ...PROMISES,
 ];

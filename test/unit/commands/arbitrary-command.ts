@@ -311,6 +311,26 @@ const retentionCommand: fc.Arbitrary<Command> = fc.oneof(
   }),
 );
 
+const heldJob = fc.record({ tag: text, consumer: safeNumber, job: safeNumber, lease: safeNumber });
+const versions = fc.option(fc.array(fc.record({ position: safeNumber, tag: text }), few));
+
+const transactionCommand = fc.record({
+  kind: fc.constant("transaction"),
+  conditions: fc.array(fc.oneof(heldJob, fc.record({ topic: text, versions, isNegated: fc.boolean() })), few),
+  writes: fc.array(
+    fc.oneof(
+      delayCommand.filter(({ kind }) => kind === "delay"),
+      fc
+        .tuple(publish, fc.record({ expirySeconds: fc.option(seconds), patchedBytesMax: safeNumber }))
+        .map(([command, more]) => ({ ...command, ...more, idempotency: null })),
+    ),
+    few,
+  ),
+  done: fc.array(heldJob, few),
+  idempotency: fc.option(fc.record({ key: text, digest: text })),
+  clientId: text,
+}) as fc.Arbitrary<Command>;
+
 export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: publish, weight: 5 },
   {
@@ -337,6 +357,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: consumerCommand, weight: 8 },
   { arbitrary: delayCommand, weight: 2 },
   { arbitrary: presenceCommand, weight: 3 },
+  { arbitrary: transactionCommand, weight: 2 },
   { arbitrary: accessCommand, weight: 2 },
   { arbitrary: retentionCommand, weight: 3 },
   { arbitrary: fc.record({ kind: fc.constant("delete-topic"), topic: text }), weight: 1 },

@@ -9,7 +9,7 @@ import type { Failed, Published } from "../../../state-machine/effects.js";
 import { assertMet } from "../access/requirement.js";
 import { despiteLag, pulledConsumer } from "../consumers/consumer-access.js";
 import { type HttpContext, loginOf } from "../context.js";
-import { eventId, timestamp } from "../message/envelope.js";
+import { eventId, offset, timestamp } from "../message/envelope.js";
 import { commit, payloadBytesOf } from "../publish/commit.js";
 import { errorOf } from "../publish/conditions.js";
 import { chargeRate, withinRate } from "../publish/publish-guard.js";
@@ -20,6 +20,7 @@ import {
   tooManyParts,
   transactionSchema,
 } from "../publish/transaction-body.js";
+import { delayedAnswer } from "../request/delay.js";
 import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
 import { type Json, type Route, route, WRITE_ERRORS } from "./route.js";
 
@@ -27,13 +28,7 @@ const committed = z
   .object({
     timestamp,
     published: z
-      .array(
-        z.object({
-          topic: z.string(),
-          id: eventId.optional().describe("The event id, which is the version of a retained message."),
-          key: z.string().optional().describe("In place of `id`, for a delayed message."),
-        }),
-      )
+      .array(z.union([z.object({ topic: z.string(), id: eventId, offset }), delayedAnswer]))
       .describe("In the order of `publish`."),
   })
   .meta({ id: "Committed" });
@@ -75,11 +70,11 @@ function answerOf(broker: Broker, { writes }: Parts, result: Published): Json<ty
   let position = result.firstPosition;
   return {
     timestamp: result.timestampMs,
-    published: writes.map((it) =>
-      it.kind === "delay"
-        ? { topic: it.topic, key: it.key }
-        : { topic: it.topic, id: broker.eventId(position++) },
-    ),
+    published: writes.map((write, nth) => {
+      const place = result.places?.[nth] ?? 0;
+      if (write.kind === "delay") return { topic: write.topic, key: write.key, due: place };
+      return { topic: write.topic, id: broker.eventId(position++), offset: place };
+    }),
   };
 }
 

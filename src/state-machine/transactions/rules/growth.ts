@@ -11,6 +11,9 @@ import { type ImmediateWrite, isPatch, type TransactionCommand, type Write } fro
 import { retainedOf } from "./conditions.js";
 import { firstAnswerTo } from "./transact.js";
 
+/** See `IdempotencyRecord.places`. */
+const PLACE_BYTES_MAX = 16;
+
 export const TRANSACTION_GROWTH: GrowthRules<TransactionCommand> = {
   disk: ({ writes }) =>
     writes.some((write) => write.kind !== "publish" || PUBLISH_GROWTH.disk(write) === "takes")
@@ -54,6 +57,7 @@ function rulesOf(state: State, write: Write): GrowthRules<Write> {
 
 function memoryOf(state: State, { writes, idempotency }: TransactionCommand): Growth | null {
   let bytes = idempotency === null || state.idempotency.isFull ? 0 : keyCost(idempotency);
+  if (idempotency !== null && writes.length > 1) bytes += PLACE_BYTES_MAX * writes.length;
   let isLasting = false;
   for (const write of writes) {
     const growth = rulesOf(state, write).memory(state, write);

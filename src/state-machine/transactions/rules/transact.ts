@@ -54,7 +54,11 @@ function transact(state: State, command: Acted, effects: EffectList, envelope: E
   const topic = writes[0]?.topic ?? "";
   // A repeat would fail its own condition, since the first try has changed the version.
   const first = firstAnswerTo(state, command);
-  if (first !== undefined) return repeated(topic, first, idempotency?.digest ?? "");
+  if (first !== undefined) {
+    const result = repeated(topic, first, idempotency?.digest ?? "");
+    const places = first.places?.split(",").map(Number) ?? writes.map(() => first.firstOffset);
+    return result.kind === "published" ? { ...result, places } : result;
+  }
   const unmet = firstUnmet(state, command);
   if (unmet !== null) return unmet;
   const steps: Step[] = [];
@@ -67,18 +71,11 @@ function transact(state: State, command: Acted, effects: EffectList, envelope: E
   if (refusal !== null) return refusal;
 
   const firstPosition = state.nextPosition;
-  const [ofFirst] = steps.map((step) =>
-    step.kind === "publish" ? applyPublish(state, step, effects) : applyDelay(state, step, effects),
-  );
-  const firstOffset = ofFirst?.kind === "published" ? ofFirst.firstOffset : 0;
-  const result = published(
-    topic,
-    state.nextPosition - firstPosition,
-    firstPosition,
-    firstOffset,
-    state.timeMs,
-    false,
-  );
+  const places = steps.map((step) => placeOf(applyStep(state, step, effects)));
+  const count = state.nextPosition - firstPosition;
+  const result = Object.assign(published(topic, count, firstPosition, places[0] ?? 0, state.timeMs, false), {
+    places,
+  });
   for (const { consumer, job, lease } of command.done) {
     const acks = [{ job, lease, outcome: "done", afterMs: null, reason: "" }] as const;
     CONSUMERS.commands.ack.apply(state, { kind: "ack", consumer, acks }, effects, envelope);
@@ -92,6 +89,15 @@ function transact(state: State, command: Acted, effects: EffectList, envelope: E
       chargedUser(state, command),
     );
   return result;
+}
+
+function applyStep(state: State, step: Step, effects: EffectList): CommandResult {
+  return step.kind === "publish" ? applyPublish(state, step, effects) : applyDelay(state, step, effects);
+}
+
+function placeOf(result: CommandResult): number {
+  if (result.kind === "delayed") return result.dueMs;
+  return result.kind === "published" ? result.firstOffset : 0;
 }
 
 /** The plain command for a write. The transaction has dealt with its epoch and its receipt. */

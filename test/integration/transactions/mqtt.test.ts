@@ -1,0 +1,123 @@
+/** Conditions and versions for MQTT.js, and the rights that conditions need in both protocols. */
+import type { IClientOptions, IClientPublishOptions } from "mqtt";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { Api } from "../consumers/api.js";
+import { as, PASSWORD } from "../http/access/closed-host.js";
+import { mqttAt } from "../tls/support.js";
+
+let node: TestNode;
+let root: Api;
+beforeAll(async () => {
+  node = await startTestNode();
+  root = new Api(node.url, as("root"));
+  await root.do("POST /access/users", { name: "root", password: PASSWORD, groups: ["@admins"] });
+});
+afterAll(() => node.close());
+
+const ABSENT = { "jangada-if-none-match": "*" };
+const versionOf = async (topic: string) => (await root.do(`GET /topic/retained?topic=${topic}`)).id;
+
+async function device(options: IClientOptions = {}) {
+  const client = await mqttAt(`mqtt://${node.node.mqtt}`, {
+    username: "root",
+    password: PASSWORD,
+    ...options,
+  });
+  const got: object[] = [];
+  let answer = {};
+  client.on("message", (_topic, _payload, { properties }) => got.push({ ...properties?.userProperties }));
+  client.on("packetreceive", (packet) => {
+    if (packet.cmd !== "puback" && packet.cmd !== "pubrec") return;
+    const { reasonString: text, userProperties } = packet.properties ?? {};
+    answer = { reason: packet.reasonCode, text, version: userProperties?.["jangada-version"] };
+  });
+  const put = async (
+    topic: string,
+    text: string,
+    userProperties: Record<string, string>,
+    more: IClientPublishOptions = {},
+  ) => {
+    await client
+      .publishAsync(topic, text, { qos: 1, retain: true, properties: { userProperties }, ...more })
+      .catch(() => null);
+    return answer;
+  };
+  return { client, got, put };
+}
+
+it.each([
+  [1, 0],
+  [2, 0],
+  [2, 60],
+] as const)("answers with the version at QoS %i in a session of %i s", async (qos, sessionExpiryInterval) => {
+  const { put } = await device({ properties: { sessionExpiryInterval } });
+  const topic = `lock/${qos}/${sessionExpiryInterval}`;
+  const taken = await put(topic, "1", ABSENT, { qos });
+  const version = await versionOf(topic);
+  expect(taken).toEqual({ reason: 0, version });
+  expect(await put(topic, "2", ABSENT, { qos })).toMatchObject({ reason: 0x83, version });
+  expect(await put(topic, "", { "jangada-if-match": version }, { qos })).toEqual({ reason: 0, version: "" });
+  expect(await put(topic, "3", { "jangada-if-match": version }, { qos })).toMatchObject({
+    reason: 0x83,
+    version: "",
+  });
+});
+
+it("gives versions only to a subscriber that asks, and conditions to none", async () => {
+  const plain = await device({ properties: { requestProblemInformation: false } });
+  const asking = await device({ properties: { userProperties: { "jangada-versions": "true" } } });
+  expect(await plain.put("v", "1", { ...ABSENT, own: "1" })).toEqual({ reason: 0 });
+  const first = await versionOf("v");
+  for (const { client } of [plain, asking]) await client.subscribeAsync("v", { qos: 1 });
+  await plain.put("v", "2", { "jangada-if-match": first });
+  const second = await versionOf("v");
+  await root.publish("v", "not retained");
+  await expect
+    .poll(() => asking.got)
+    .toEqual([{ own: "1", "jangada-version": first }, { "jangada-version": second }, {}]);
+  await expect.poll(() => plain.got).toEqual([{ own: "1" }, {}, {}]);
+});
+
+it("ignores no condition", async () => {
+  const { put } = await device();
+  const refused = (cause: string) => ({ reason: 0x83, text: expect.stringContaining(cause) });
+  expect(await put("bad", "1", { "jangada-if-match": "3" })).toEqual(refused("not a version"));
+  expect(await put("bad", "1", ABSENT, { retain: false })).toEqual(refused("retain flag"));
+  expect(await put("$delayed/1/bad", "1", ABSENT)).toEqual(refused("$delayed"));
+  const will = {
+    topic: "bad",
+    payload: Buffer.from("1"),
+    retain: true,
+    properties: { userProperties: ABSENT },
+  };
+  await expect(device({ will })).rejects.toMatchObject({ code: 0x83 });
+  expect((await root.ask("GET /topics/bad")).status).toBe(404);
+});
+
+it("a condition needs the right to read, and a receipt the right to pull", async () => {
+  await root.do("POST /access/users", { name: "blind", password: PASSWORD });
+  await root.do("POST /access/grants", { to: "blind", rights: ["write"], filter: "#" });
+  await root.do("POST /access/grants", { to: "blind", rights: ["read"], filter: "own/%c" });
+  const { put } = await device({ username: "blind", clientId: "b1" });
+  expect(await put("secret", "1", ABSENT)).toEqual({
+    reason: 0x87,
+    text: expect.stringContaining("right to read"),
+  });
+  expect(await put("own/b1", "1", ABSENT)).toMatchObject({ reason: 0 });
+  await root.add("jobs");
+  await root.publish("jobs/1", "1");
+  const [{ receipt } = { receipt: "" }] = await root.pull("jobs");
+  const blind = new Api(node.url, { ...as("blind"), "If-None-Match": "*" });
+  // The second request on a connection takes the shortcut.
+  for (const _ of [1, 2])
+    expect((await blind.ask("POST /topics/secret/messages?retain=true", "1")).status).toBe(403);
+  for (const list of ["if", "done"])
+    expect(
+      (
+        await new Api(node.url, as("blind")).ask("POST /transactions", {
+          [list]: [{ consumer: "jobs", receipt }],
+        })
+      ).status,
+    ).toBe(403);
+});

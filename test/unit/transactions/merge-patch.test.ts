@@ -1,0 +1,93 @@
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { JsonFault, mergePatch, readPatch } from "../../../src/state-machine/transactions/merge-patch.js";
+
+const merge = (document: string | undefined, patch: string): string =>
+  mergePatch(document === undefined ? undefined : Buffer.from(document), readPatch(Buffer.from(patch)));
+
+const isObject = (value: unknown): value is object =>
+  typeof value === "object" && value !== null && !Array.isArray(value);
+
+/** On parsed values, by RFC 7396, 2. */
+function naive(target: unknown, patch: unknown): unknown {
+  if (!isObject(patch)) return patch;
+  const fields = new Map(isObject(target) ? Object.entries(target) : []);
+  for (const [name, value] of Object.entries(patch)) {
+    if (value === null) fields.delete(name);
+    else fields.set(name, naive(fields.get(name), value));
+  }
+  return Object.fromEntries(fields);
+}
+
+const { value } = fc.letrec((tie) => ({
+  value: fc.oneof({ maxDepth: 4 }, fc.jsonValue({ maxDepth: 1 }), {
+    weight: 3,
+    arbitrary: fc.dictionary(fc.constantFrom("a", "b", "", '"', "é\n", "7"), tie("value")),
+  }),
+}));
+const json = fc
+  .tuple(value, fc.constantFrom("", " ", "\r\t"))
+  .map(([it, space]) => JSON.stringify(it, null, space));
+
+it("agrees with the RFC on parsed values", () => {
+  fc.assert(
+    fc.property(json, json, (document, patch) => {
+      expect(JSON.parse(merge(document, patch))).toEqual(naive(JSON.parse(document), JSON.parse(patch)));
+    }),
+    { numRuns: 1_000 },
+  );
+});
+
+it("takes exactly the texts that JSON.parse takes", () => {
+  const faultOf = (read: () => unknown): unknown => {
+    try {
+      return void read();
+    } catch (error) {
+      return error;
+    }
+  };
+  fc.assert(
+    fc.property(
+      json,
+      fc.nat(),
+      fc.nat(2),
+      fc.constantFrom("", ...'{}[]",:\\0.eE-+u\n\0'),
+      (text, n, cut, put) => {
+        const at = n % text.length;
+        const changed = text.slice(0, at) + put + text.slice(at + cut);
+        const expected = faultOf(() => JSON.parse(changed)) && expect.any(JsonFault);
+        expect([faultOf(() => merge(changed, "{}")), faultOf(() => merge("{}", changed))]).toEqual([
+          expected,
+          expected,
+        ]);
+      },
+    ),
+    { numRuns: 2_000 },
+  );
+});
+
+it.each([
+  ['{"id":12345678901234567890,"t":21.0}', '{"n":1e999}', '{"id":12345678901234567890,"t":21.0,"n":1e999}'],
+  ['{"9":1,"2":1}', '{"1":1}', '{"9":1,"2":1,"1":1}'],
+  ['{"\\u00e9":1}', '{"é":2}', '{"\\u00e9":2}'],
+  ["{}", '{"__proto__":{"a":1}}', '{"__proto__":{"a":1}}'],
+  ['\ufeff{"a":null}\r\n', '\ufeff{"b":[null]}\n', '{"a":null,"b":[null]}'],
+  [undefined, '{"a":{"b":null},"c":null}', '{"a":{}}'],
+])("keeps the text of %j with %j", (document, patch, result) => {
+  expect(merge(document, patch)).toBe(result);
+});
+
+it.each([
+  ["[".repeat(1_000_000), "{}", "nested more than 128"],
+  ["{}", '{"a":'.repeat(100_000), "nested more than 128"],
+  ["{}", `{${'"a":1,'.repeat(20_000)}"a":1}`, "more than 20000 fields"],
+  ['{"a":1,"a":2}', '{"a":3}', "repeats the name"],
+  ['{"a":NaN}', "{}", "character 6 is unexpected"],
+])("refuses case %#", (document, patch, text) => {
+  expect(() => merge(document, patch)).toThrow(text);
+});
+
+it("passes over the longest strings and numbers", () => {
+  const long = `"a":"${"\\n".repeat(500_000)}","b":${"1".repeat(8_000_000)}`;
+  expect(merge(`{${long}}`, '{"c":1}') === `{${long},"c":1}`).toBe(true);
+});
