@@ -121,6 +121,9 @@ class Stage {
 
   /** In place, as a disk does it, so that a snapshot's link to the file is damaged too. */
   async flip(id: string, text: string, folder = "messages"): Promise<void> {
+    // A snapshot that was replaced is removed in the background.
+    if (folder === "snapshots")
+      await expect.poll(() => readdirSync(join(this.root, id, "groups/0", folder))).toHaveLength(1);
     const path = this.files(id, folder).find((name) => readFileSync(name).includes(text))!;
     const file = await open(path, "r+");
     await file.write(Buffer.from([text.charCodeAt(0) ^ 1]), 0, 1, readFileSync(path).indexOf(text));
