@@ -33,7 +33,7 @@ const SLOW = [
   "test/integration/overview/**/*.test.ts",
   "test/integration/sse/slow-readers.test.ts",
   "test/integration/webhooks/processes.test.ts",
-  "test/sim/{edges,modes,presence,retention-rules,shrink,sim,sim-of-many,users,work}.test.ts",
+  "test/sim/{edges,modes,presence,retention-rules,shrink,sim,sim-of-many,transactions,users,work}.test.ts",
   "test/unit/cluster/log/{disk,snapshot}-faults.test.ts",
   "test/unit/cluster/transport/strangers.test.ts",
   "test/unit/contracts/{log-store,message-store,transport}.test.ts",

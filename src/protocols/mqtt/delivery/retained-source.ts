@@ -290,7 +290,7 @@ export class RetainedSource {
 
   #offerOfPast({ progress }: Pass, stored: StoredMessage, match: Match, isRetained: boolean): boolean {
     const { position } = stored;
-    const message = stamped(this.#options, stored, match);
+    const message = stamped(this.#options, this.#sender.outbox.encoder, stored, match);
     return this.#sender.offer({
       progress,
       position,

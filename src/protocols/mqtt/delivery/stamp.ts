@@ -3,7 +3,6 @@ import type { Broker } from "../../../broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import { Property } from "../packets/properties.js";
-import type { DeliveryOptions } from "./context.js";
 import { type EncodedPublishes, PublishEncoder } from "./publish-encoder.js";
 import type { AliasUse } from "./publish-packet.js";
 
@@ -11,7 +10,8 @@ export const VERSION_PROPERTY = "jangada-version";
 
 /** The message with its time and event id after the publisher's properties; unchanged if they would make it too large for the client. */
 export function stamped(
-  { context, level, packetBytesMax, wantsVersions }: DeliveryOptions,
+  { context, packetBytesMax }: Readonly<{ context: { broker: Broker }; packetBytesMax: number }>,
+  encoder: PublishEncoder,
   message: StoredMessage,
   match: Match,
 ): StoredMessage {
@@ -21,7 +21,7 @@ export function stamped(
     pair("jangada-timestamp", String(message.timestampMs)) + pair("jangada-id", id),
   );
   if (packetBytesMax === Number.POSITIVE_INFINITY) return copy;
-  const head = context.encoders[wantsVersions ? "versioned" : level].head(copy, match, false, null, 0);
+  const head = encoder.head(copy, match, false, null, 0);
   return head.length + copy.payload.length <= packetBytesMax ? copy : message;
 }
 

@@ -14,10 +14,10 @@ import { versionOf } from "../../version-rules.js";
 import { consumerParams } from "../consumers/consumer-access.js";
 import type { HttpContext } from "../context.js";
 import { envelopeSchema } from "../message/envelope.js";
+import { EXPIRES_SECONDS_MAX, publishQuery } from "../publish/publish-target.js";
+import { contentOfFields } from "../publish/records.js";
 import { type Delay, delayed, delayOf, delayQuery } from "../request/delay.js";
 import { assertWritable } from "../request/topic-path.js";
-import { EXPIRES_SECONDS_MAX, publishQuery } from "./publish-target.js";
-import { contentOfFields } from "./records.js";
 
 const job = z.strictObject({ consumer: consumerParams.name, receipt: z.string() });
 

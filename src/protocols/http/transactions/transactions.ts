@@ -10,19 +10,13 @@ import { assertMet } from "../access/requirement.js";
 import { despiteLag, pulledConsumer } from "../consumers/consumer-access.js";
 import { type HttpContext, loginOf } from "../context.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
-import { commit, payloadBytesOf } from "../publish/commit.js";
 import { errorOf } from "../publish/conditions.js";
 import { chargeRate, withinRate } from "../publish/publish-guard.js";
-import {
-  type NamedJob,
-  type Parts,
-  partsOf,
-  tooManyParts,
-  transactionSchema,
-} from "../publish/transaction-body.js";
 import { delayedAnswer } from "../request/delay.js";
 import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
-import { type Json, type Route, route, WRITE_ERRORS } from "./route.js";
+import { type Json, type Route, route, WRITE_ERRORS } from "../routes/route.js";
+import { commit, payloadBytesOf } from "./commit.js";
+import { type NamedJob, type Parts, partsOf, tooManyParts, transactionSchema } from "./transaction-body.js";
 
 const committed = z
   .object({
