@@ -161,6 +161,8 @@ export interface Broker {
   holdList(length: number): (() => void) | null;
 
   topic(name: string): TopicView | undefined;
+  /** Whether a publish to the topic with this idempotency key would be a repeat. */
+  knowsKey(topic: string, key: string): boolean;
 
   /** The retained messages that match, oldest first; expired ones left out, unless they are asked for. */
   retained(filters: FilterSet, expiredToo?: boolean): readonly StoredMessage[];

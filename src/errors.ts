@@ -52,6 +52,10 @@ export const ERROR_CODES = {
     "the job is finished or its lease has ended, so nothing was changed; stop working on it, and extend leases in time",
   delayed_not_found:
     "no delayed message waits under that topic and key: it was published or cancelled; GET /delayed lists them",
+  no_reply:
+    "no reply came in time, and the request is not delivered any more, though it may have been; check that a responder is subscribed and answers to the Response Topic, name its own topic in ?reply=, or allow a longer ?timeout=",
+  client_not_connected:
+    "no MQTT client with that id is connected, so nothing was published; try again when it is back",
   not_found: "there is nothing at this path; GET /openapi.json lists the routes",
   method_not_allowed: "the path exists but not with this method",
   upgrade_required:

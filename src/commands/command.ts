@@ -7,6 +7,7 @@ import type { AccessCommand, Actor } from "../state-machine/access/commands.js";
 import type { ConsumerCommand } from "../state-machine/consumers/commands.js";
 import type { DelayingCommand } from "../state-machine/delays/commands.js";
 import type { PresenceCommand } from "../state-machine/presence/commands.js";
+import type { ReplyCommand } from "../state-machine/requests/commands.js";
 import type { RetentionCommand } from "../state-machine/retention/commands.js";
 import type { SessionCommand } from "../state-machine/sessions/commands.js";
 import type { StreamCommand } from "../state-machine/stream/commands.js";
@@ -17,6 +18,7 @@ export * from "../state-machine/access/commands.js";
 export * from "../state-machine/consumers/commands.js";
 export * from "../state-machine/delays/commands.js";
 export * from "../state-machine/presence/commands.js";
+export * from "../state-machine/requests/commands.js";
 export * from "../state-machine/retention/commands.js";
 export * from "../state-machine/sessions/commands.js";
 export * from "../state-machine/stream/commands.js";
@@ -32,6 +34,7 @@ export type Command = { readonly actor?: Actor } & (
   | ConsumerCommand
   | PresenceCommand
   | RetentionCommand
+  | ReplyCommand
   | TransactionCommand
 );
 

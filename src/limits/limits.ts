@@ -212,6 +212,13 @@ const httpLimits = {
   httpKeepAliveMs: 620_000,
   /** Large responses that clients have not read yet, all connections together. */
   httpAnswerBytesMax: 64 * MIB,
+  /** Requests that wait for their replies at one process, and for how long. Node's fetch gives up after five minutes. */
+  waitingRequestsMax: 10_000,
+  requestTimeoutMsMax: 240_000,
+  /** The replies that each process remembers for repeats of their requests. */
+  recentReplyBytesMax: 4 * MIB,
+  /** The value by which a reply is matched with its request, as JSON. */
+  matchedFieldBytesMax: 1 * KIB,
   /** Backups that a node sends at a time, and how long one may stall: it keeps deleted messages on the disk. */
   backupsMax: 4,
   backupStallMs: 120_000,

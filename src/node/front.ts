@@ -176,10 +176,16 @@ export class Front {
       this.listener,
     );
     edges.push(mqtt, http);
-    parts.lifecycle.onPause = () => sendAway(mqtt, http);
+    const { requests } = backing.serving;
+    metrics.gauge("requests_waiting", "HTTP requests that wait for a reply", () => requests.size);
+    parts.lifecycle.onPause = () => {
+      sendAway(mqtt, http);
+      requests.abandon(PAUSED);
+    };
     parts.lifecycle.onCutOff = (reason) => {
       mqtt.sendAway(reason);
       http.sendAway(reason);
+      requests.abandon(reason);
     };
     this.#wired = { mqtt, http, gate: shared.gate, passwords };
     return this.#wired;
@@ -244,6 +250,7 @@ export class Front {
       broker,
       consumers: serving.consumers.pulls,
       presences: serving.presences,
+      requests: serving.requests,
       checkDestination: (url: string, field: string) =>
         checkDestination(url, systemAddresses(config.pushNetworks), field),
       gate,

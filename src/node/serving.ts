@@ -17,6 +17,7 @@ import { MemoryWatch, type MemoryWatchOptions } from "../replica/memory-watch.js
 import type { ReplicaOptions } from "../replica/replica.js";
 import { Submitter, type SubmitterOptions } from "../replica/submitter.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
+import { Requests } from "../requests/requests.js";
 import { StallWatch } from "../runtime/stall-watch.js";
 import { DEADLINES_SINCE } from "../state-machine/behaviour.js";
 import { isEdge, isSameOwner, nodeOf } from "../state-machine/effects.js";
@@ -54,6 +55,7 @@ export interface Serving {
   readonly memory: MemoryWatch;
   readonly consumers: ConsumerService;
   readonly presences: Presences;
+  readonly requests: Requests;
   readonly contact: ContactWatch;
   /** `nowMs` gives the log's time. */
   readonly clock: LogClock;
@@ -100,6 +102,7 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
   const broker = createBroker(ports, upstream, { ...parts, sessions });
   const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
   const presences = new Presences({ broker, clock, logger, autoCreate: config.autoCreate });
+  const requests = new Requests(broker, clock);
   const contact = new ContactWatch({
     ...ports,
     ...upstream,
@@ -113,10 +116,12 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     contact,
     consumers,
     presences,
-    listener: listenerOf(ports, upstream, { ...parts, sessions }, { consumers, presences }),
+    requests,
+    listener: listenerOf(ports, upstream, { ...parts, sessions }, { consumers, presences, requests }),
     closingSteps: [
       () => consumers.stop(),
       () => presences.stop(),
+      () => requests.abandon("the node is stopping"),
       () => submitter.abandon("shutting_down"),
       () => brokers.stop(),
       () => parts.stalls.stop(),
@@ -207,7 +212,7 @@ function listenerOf(
   { config, lifecycle }: ServingPorts,
   { replica }: Upstream,
   { brokers, submitter, sessions, clock }: Parts,
-  { consumers, presences }: Pick<Serving, "consumers" | "presences">,
+  { consumers, presences, requests }: Pick<Serving, "consumers" | "presences" | "requests">,
 ): StateListener {
   const onForgotten = (): void => {
     // An edge can submit nothing until it is admitted again, and is told once more then.
@@ -220,6 +225,7 @@ function listenerOf(
     onEffect: (effect) => {
       brokers.happened(effect);
       if ("owner" in effect) sessions.happened(effect);
+      else if (effect.kind === "replied") requests.replied(effect.topic, effect.reply);
       else if (effect.kind !== "holds-released") consumers.happened(effect);
       else if (isSameOwner(effect.of, sessions.owner)) onForgotten();
     },

@@ -136,6 +136,10 @@ export class LocalBroker implements Broker, Management {
     return topic === undefined ? undefined : this.#view(topic);
   }
 
+  knowsKey(topic: string, key: string): boolean {
+    return this.#options.replica.machine.knowsKey(topic, key);
+  }
+
   topics(prefix: string, after: string | null, limit: number): readonly TopicView[] {
     return this.#options.replica.machine.listTopics(prefix, after, limit).map((topic) => this.#view(topic));
   }
@@ -345,6 +349,8 @@ export class LocalBroker implements Broker, Management {
   #mayBeGivenUp(command: Command, login: Login | undefined): boolean {
     if ((command.kind === "publish" || command.kind === "delay") && command.publisher !== 0) return false;
     if (command.kind === "transaction" && command.clientId !== "") return false;
+    // A late reply undoes nothing, and one of QoS 0 would not come again.
+    if (command.kind === "reply") return false;
     if (login === undefined && command.kind !== "open-session") return false;
     return (this.#options.stalls?.unreadMs() ?? 0) > limits.submitPatienceMs;
   }

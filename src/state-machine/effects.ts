@@ -31,6 +31,9 @@ export interface StoredMessage {
   readonly publisher: number;
 }
 
+/** The answer to a request, as its caller gets it. */
+export type Reply = Pick<StoredMessage, "payload" | "contentType" | "properties">;
+
 /** Sessions have lower numbers. */
 const CLIENT_NUMBER_MIN = 2 ** 48;
 
@@ -146,6 +149,8 @@ export type Effect =
     }
   /** The group has taken this process for dead, and has released its holds on presences or passes over its pulls. */
   | { readonly kind: "holds-released"; readonly of: SessionOwner }
+  /** For the requests that wait on this topic, at any process. */
+  | { readonly kind: "replied"; readonly topic: string; readonly reply: Reply }
   /** The consumer of this number was made, changed in any way, or deleted. */
   | { readonly kind: "consumer-changed"; readonly consumer: number };
 
@@ -288,6 +293,10 @@ export class EffectList {
 
   displaced(displaced: Displaced): void {
     this.#effects.push({ kind: "session-displaced", ...displaced });
+  }
+
+  replied(topic: string, reply: Reply): void {
+    this.#effects.push({ kind: "replied", topic, reply });
   }
 
   /** The effect follows all messages so far, so that its listener finds them stored. */

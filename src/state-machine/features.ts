@@ -7,6 +7,7 @@ import { CONSUMERS } from "./consumers/rules/feature.js";
 import { DELAYS } from "./delays/rules/feature.js";
 import type { CommandRules, Feature, StoredName } from "./feature.js";
 import { PRESENCE } from "./presence/rules/feature.js";
+import { REQUESTS } from "./requests/rules/feature.js";
 import { RETENTION } from "./retention/rules/feature.js";
 import { SESSIONS } from "./sessions/rules/feature.js";
 import { SHARES } from "./shares/rules/feature.js";
@@ -28,6 +29,7 @@ const TABLE = [
   PRESENCE,
   RETENTION,
   TRANSACTIONS,
+  REQUESTS,
 ] as const;
 
 type Listed = (typeof TABLE)[number];

@@ -66,6 +66,18 @@ function isClientTopic(name: string): boolean {
   return name.startsWith(CLIENTS_PREFIX) && levels(name) === 2 && isPlausible(name) && !isWildcard(name);
 }
 
+export const REPLY_PREFIX = "$reply/";
+
+/** Whether a publish to this name is the reply to a request. No such topic ever exists. */
+export function isReplyTopic(name: string): boolean {
+  return name.charCodeAt(0) === DOLLAR && /^\$reply\/[\w-]{1,64}$/.test(name);
+}
+
+/** A topic or a path as logs may show it: a reader of the log could otherwise answer the request. */
+export function withoutReplySecret(text: string): string {
+  return text.replace(/((?:\$|%24)reply(?:\/|%2F))[\w-]+/gi, "$1...");
+}
+
 export const DEAD_PREFIX = "$dead/";
 
 export function isConsumerName(name: string): boolean {

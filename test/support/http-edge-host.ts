@@ -15,6 +15,7 @@ import {
   type HttpEdgeOptions,
 } from "../../src/protocols/http/server/server.js";
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
+import { Requests } from "../../src/requests/requests.js";
 import { systemClock } from "../../src/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/runtime/logger.js";
 import { createMetrics } from "../../src/runtime/metrics.js";
@@ -91,6 +92,7 @@ export async function startHttpHost(
     overview,
     consumers: NO_CONSUMERS,
     presences: new Presences({ broker, autoCreate: true, clock, logger }),
+    requests: new Requests(broker, clock),
     checkDestination: async () => undefined,
     gate: plainGate(broker, clock),
     backup: async () => undefined,

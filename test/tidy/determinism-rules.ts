@@ -12,6 +12,7 @@ export const DETERMINISTIC = [
   "src/commands/",
   "src/consumers/",
   "src/presence/",
+  "src/requests/",
   "src/topic-names/",
   "src/topics/",
   "src/replica/",

@@ -16,6 +16,7 @@ import type { DamageControl } from "../../overview/damage.js";
 import type { Meters } from "../../overview/meters.js";
 import type { Overview } from "../../overview/overview.js";
 import type { Presences } from "../../presence/presences.js";
+import type { Requests } from "../../requests/requests.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import type { EdgeMetrics, Metrics } from "../../runtime/metrics.js";
@@ -82,6 +83,7 @@ export interface NodeServices {
   readonly broker: Broker & Management;
   readonly consumers: ConsumerPort;
   readonly presences: Pick<Presences, "hold">;
+  readonly requests: Pick<Requests, "send" | "abandon">;
   /** Rejects with `invalid_request` for an address that is malformed or may not be pushed to. A name that has no address now passes. */
   readonly checkDestination: (url: string, field: string) => Promise<void>;
   readonly gate: Gate;

@@ -31,6 +31,9 @@ export const STATUS_BY_CODE = {
   precondition_failed: 412,
   lease_lost: 412,
   delayed_not_found: 404,
+  // Not 408, which browsers repeat, nor 504, at which proxies repeat the request or take the node for dead.
+  no_reply: 424,
+  client_not_connected: 409,
   not_found: 404,
   method_not_allowed: 405,
   upgrade_required: 426,

@@ -4,9 +4,11 @@
  */
 
 import type { Write } from "../../commands/command.js";
+import { replyCommand } from "../../commands/command.js";
 import { ERROR_CODES } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
+import { isReplyTopic } from "../../topic-names/topic-name.js";
 import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";
@@ -45,7 +47,7 @@ const RECEIVED: PublishAnswer = Object.freeze({ reason: Reason.Success, reasonSt
 const ACK_OVERHEAD_BYTES = 16;
 const VERSIONED_ACK_BYTES_MAX = 72;
 
-/** The meaning of a topic name in a PUBLISH: a topic, a delayed one, or the reason why it takes no publishes. */
+/** The meaning of a topic name in a PUBLISH: a topic or that of a reply, a delayed one, or the reason why it takes no publishes. */
 type Target = string | DelayedTopic | MessageFault;
 
 /** These refusals pass in time. 3.1.1 has no negative acknowledgement, so its client is disconnected and keeps the message. */
@@ -174,13 +176,13 @@ export class Publisher {
     if (alias === 0) {
       const topic = topics.read(bytes, topicStart, topicEnd, this.#lastTopic);
       this.#lastTopic = topic ?? "";
-      return topic ?? delayedTopicOf(bytes.toString("utf8", topicStart, topicEnd));
+      return topic ?? specialTargetOf(bytes.toString("utf8", topicStart, topicEnd));
     }
     this.#aliases ??= new Map();
     const isNamed = topicStart !== topicEnd;
     const topic = isNamed
       ? (topics.read(bytes, topicStart, topicEnd) ??
-        delayedTopicOf(bytes.toString("utf8", topicStart, topicEnd)))
+        specialTargetOf(bytes.toString("utf8", topicStart, topicEnd)))
       : this.#aliases.get(alias);
     // MQTT-3.3.2-9
     if (alias > limits.topicAliasesMax)
@@ -212,7 +214,7 @@ export class Publisher {
       return { code: "payload_too_large", detail };
     }
     if (isOverRate) return RATE_LIMITED;
-    return access.rights.mayWrite(topic, id) ? null : NOT_AUTHORIZED;
+    return access.rights.mayWrite(topic, id) || isReplyTopic(topic) ? null : NOT_AUTHORIZED;
   }
 
   /** False for a duplicate (4.3.3). Duplicates of a kept session are submitted, because the state machine detects them. */
@@ -279,18 +281,22 @@ export class Publisher {
     const { context, session, access } = this.#client;
     const { payload, contentType, qos, retain, expirySeconds, properties, packetId } = packet;
     const expiresAtMs = expirySeconds === null ? 0 : context.broker.nowMs() + expirySeconds * 1000;
+    // Payload and properties are views of the received chunk: `submit` copies them before it returns.
+    const message = { payload, contentType, qos, retain, expiresAtMs, properties };
     context.broker.submit(
-      {
-        kind: "publish",
-        topic,
-        // Payload and properties are views of the received chunk: `submit` copies them before it returns.
-        messages: [{ payload, contentType, qos, retain, expiresAtMs, properties }],
-        autoCreate: context.autoCreate,
-        idempotency: null,
-        publisher: session.number,
-        epoch: session.epoch,
-        receipt: qos === 2 && session.isKept ? { epoch: session.epoch, packetId } : null,
-      },
+      // A reply needs no receipt at QoS 2, because its caller takes only the first copy.
+      isReplyTopic(topic)
+        ? replyCommand(topic, message)
+        : {
+            kind: "publish",
+            topic,
+            messages: [message],
+            autoCreate: context.autoCreate,
+            idempotency: null,
+            publisher: session.number,
+            epoch: session.epoch,
+            receipt: qos === 2 && session.isKept ? { epoch: session.epoch, packetId } : null,
+          },
       this.#window.open(answerType(qos), packetId, payload.length, topic),
       access.login,
     );
@@ -387,6 +393,11 @@ export class Publisher {
     const { session, context } = this.#client;
     return session.isKept ? context.broker.session(session.number)?.incoming : undefined;
   }
+}
+
+/** The meaning of a well-formed name that is no topic. */
+function specialTargetOf(name: string): Target {
+  return isReplyTopic(name) ? name : delayedTopicOf(name);
 }
 
 function answerType(qos: 0 | 1 | 2): AckType | 0 {

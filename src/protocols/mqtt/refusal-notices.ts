@@ -8,6 +8,7 @@ import type { Broker } from "../../broker.js";
 import type { ClientEvents } from "../../overview/clients/events.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
+import { withoutReplySecret } from "../../topic-names/topic-name.js";
 import type { Connection } from "./connection.js";
 import { encodeConnack } from "./packets/connack.js";
 import type { ConnectFields, ConnectPacket } from "./packets/connect.js";
@@ -99,10 +100,11 @@ const REFUSED = {
 export function logRefused(
   { context, connection, id: clientId, access }: RefusedClient,
   code: RefusalCode,
-  facts: RefusedFacts,
+  given: RefusedFacts,
   kind: keyof typeof REFUSED,
 ): void {
   const { user } = access.login;
+  const facts = given.topic === undefined ? given : { ...given, topic: withoutReplySecret(given.topic) };
   const text = REFUSED[kind];
   context.refusalLog.warn(
     `${code} ${text} ${clientId}`,

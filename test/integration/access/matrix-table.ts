@@ -89,6 +89,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "POST /topic/messages": ["publish", 201, "topic=TOPIC", 1],
   "POST /topics/{topic}/records": ["publish", 201, "", { payload: "1" }],
   "POST /topic/records": ["publish", 201, "topic=TOPIC", { payload: "1" }],
+  "POST /topics/{topic}/requests": ["publish", 424, "timeout=1ms", 1],
+  "POST /topic/requests": ["publish", 424, "topic=TOPIC&timeout=1ms", 1],
   "GET /delayed": ["connect", 200],
   "DELETE /delayed/all": ["connect", 200, "topic=TOPIC"],
   "DELETE /delayed": ["publish", 404, "topic=TOPIC&key=unknown"],

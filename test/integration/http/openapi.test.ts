@@ -73,6 +73,7 @@ it("has every route of the contract", () => {
       "POST /backup",
       ...["GET /damage", "POST /damage/check", "POST /damage/give-up"],
       ...["POST /topics/{topic}/records", "POST /topic/records"],
+      ...["POST /topics/{topic}/requests", "POST /topic/requests"],
       "POST /tickets",
       ...["GET /login", "POST /login", "POST /logout", "GET /access", "PUT /access", "POST /access/import"],
       ...["GET", "POST", "PATCH", "DELETE"].map((method) => `${method} /access/users`),

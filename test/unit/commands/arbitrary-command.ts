@@ -358,6 +358,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: delayCommand, weight: 2 },
   { arbitrary: presenceCommand, weight: 3 },
   { arbitrary: transactionCommand, weight: 2 },
+  { arbitrary: fc.record({ kind: fc.constant("reply"), topic: text, message: outgoingMessage }), weight: 1 },
   { arbitrary: accessCommand, weight: 2 },
   { arbitrary: retentionCommand, weight: 3 },
   { arbitrary: fc.record({ kind: fc.constant("delete-topic"), topic: text }), weight: 1 },

@@ -8,6 +8,7 @@ import type { Login } from "../../../access/model.js";
 import type { ErrorCode } from "../../../errors.js";
 import type { Clock } from "../../../runtime/clock.js";
 import type { Logger } from "../../../runtime/logger.js";
+import { withoutReplySecret } from "../../../topic-names/topic-name.js";
 import type { RequestHead } from "../request/request-head.js";
 import { pathOf } from "../request/topic-path.js";
 
@@ -19,7 +20,7 @@ export type Actor = Pick<Login, "user" | "issuer"> & { readonly by: Login["by"] 
 
 function factsOf({ headers, method, socket, url = "" }: RequestHead, { user, by, issuer }: Actor): object {
   return {
-    act: `${method} ${pathOf(url)}`,
+    act: `${method} ${withoutReplySecret(pathOf(url))}`,
     user,
     by,
     issuer: issuer || undefined,

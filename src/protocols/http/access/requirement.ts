@@ -2,6 +2,7 @@
 import type { Login } from "../../../access/model.js";
 import { JangadaError, LOGIN_ENDED } from "../../../errors.js";
 import type { Gate } from "../../../security/gate.js";
+import { isReplyTopic } from "../../../topic-names/topic-name.js";
 
 /** Each requirement with its description in /openapi.json. */
 export const REQUIREMENTS = {
@@ -37,7 +38,7 @@ export function assertMet(gate: Gate, login: Login, requirement: Requirement, to
 function isMet(gate: Gate, login: Login, requirement: Requirement, topic: string): boolean {
   switch (requirement) {
     case "write":
-      return gate.rightsOf(login).mayWrite(topic);
+      return gate.rightsOf(login).mayWrite(topic) || (isReplyTopic(topic) && gate.admits(login));
     case "read":
       return gate.rightsOf(login).mayRead(topic);
     case "nothing":

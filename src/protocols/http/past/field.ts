@@ -28,6 +28,11 @@ export function fieldPathOf(text: string | undefined): FieldPath {
       "invalid_request",
       `?field= ${cause}: it is ${FIELD_RULE}, or left out for a plain number`,
     );
+  return parseFieldPath(text, invalid);
+}
+
+/** Throws the error that `invalid` makes of a cause such as "is empty". */
+export function parseFieldPath(text: string, invalid: (cause: string) => JangadaError): FieldPath {
   if (text === "") throw invalid("is empty");
   if (text.length > PATH_LENGTH_MAX) throw invalid(`has more than ${PATH_LENGTH_MAX} characters`);
   const path: string[] = [];

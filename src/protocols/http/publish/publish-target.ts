@@ -2,6 +2,7 @@
 
 import * as z from "zod";
 import { JangadaError } from "../../../errors.js";
+import { isReplyTopic } from "../../../topic-names/topic-name.js";
 import { checkedEventName, type Marks } from "../message/marks.js";
 import { type Delay, delayOf, delayQuery } from "../request/delay.js";
 import { flag, flagAlias, Query } from "../request/query.js";
@@ -20,6 +21,8 @@ export interface PublishTarget {
   readonly json: string;
   /** Whether `json` has as many bytes as characters. */
   readonly isAscii: boolean;
+  /** See `isReplyTopic`. */
+  readonly isReply: boolean;
   readonly retain: boolean;
   /** 0 for never. */
   readonly expiresSeconds: number;
@@ -78,6 +81,7 @@ export function publishTargetOf(url: string): PublishTarget {
     name,
     json,
     isAscii: Buffer.byteLength(json) === json.length,
+    isReply: isReplyTopic(name),
     retain: query.flag("retain", "retained"),
     expiresSeconds: query.integer("expires", 1, EXPIRES_SECONDS_MAX) ?? 0,
     qos: qosOf(query),
@@ -112,7 +116,8 @@ export class PublishTargets {
     const known = this.#known.get(url);
     if (known !== undefined) return known;
     const target = publishTargetOf(url);
-    if (url.length <= TARGET_LENGTH_MAX) {
+    // The URL of a reply comes once, and would displace those that come again.
+    if (url.length <= TARGET_LENGTH_MAX && !target.isReply) {
       if (this.#known.size >= TARGETS_MAX) this.#known.clear();
       this.#known.set(url, target);
     }

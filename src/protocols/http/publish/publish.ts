@@ -2,17 +2,18 @@
  * POST /topics/:topic/messages, from Node's server or from the shortcut: the body is the payload as it came, the answer is one
  * hand-built string, and nothing in between is parsed, validated by schema or copied. fastify only routes a new URL.
  * POST /topics/:topic/records is a batch whose lines are parsed (records.ts).
+ * POST /topics/:topic/requests is a publish that is answered by its reply (open-requests.ts).
  */
 
 import { isUtf8 } from "node:buffer";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import * as z from "zod";
 import type { Login } from "../../../access/model.js";
-import type {
-  Command,
-  OutgoingMessage,
-  PublishCommand,
-  VersionCondition,
+import {
+  type Command,
+  type OutgoingMessage,
+  type PublishCommand,
+  replyCommand,
+  type VersionCondition,
 } from "../../../commands/command.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
@@ -20,21 +21,22 @@ import type { CommandResult, Delayed, Published } from "../../../state-machine/e
 import { isPrintable } from "../../../topic-names/topic-name.js";
 import { type HttpContext, refuse } from "../context.js";
 import { refuseUnread } from "../linger.js";
-import { eventId, offset, timestamp } from "../message/envelope.js";
 import { type Marks, marksOf, withMarks } from "../message/marks.js";
 import { isUtf16, splitLines } from "../message/ndjson.js";
-import { propertiesOf, propertyHeaderSchemas } from "../message/properties.js";
+import { propertiesOf } from "../message/properties.js";
 import { type Problem, problemOf, problemOfError } from "../problem.js";
 import { announcedLength, sendContinue } from "../request/body.js";
-import { delayed, delayedAnswer } from "../request/delay.js";
-import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
+import { delayed } from "../request/delay.js";
+import { checkedKey, digestOf, keyOf } from "../request/idempotency-key.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
-import { topicParams } from "../request/topic-path.js";
-import { binary, count, type Operation, positive, WRITE_ERRORS } from "../routes/route.js";
-import { conditionalWrite, conditionHeaders, conditionsOf, errorOf } from "./conditions.js";
+import type { Operation } from "../routes/route.js";
+import { conditionalWrite, conditionsOf, errorOf } from "./conditions.js";
+import { OpenRequests } from "./open-requests.js";
+import { PUBLISH, PUBLISH_RECORDS, REQUEST } from "./operations.js";
 import { type AskedPublish, PublishGuard } from "./publish-guard.js";
-import { type PublishTarget, PublishTargets, publishQuery, publishTargetOf } from "./publish-target.js";
+import { type PublishTarget, PublishTargets, publishTargetOf } from "./publish-target.js";
 import { contentOfRecord, type MessageContent } from "./records.js";
+import { type RequestTarget, requestTargetOf } from "./request-target.js";
 
 const NDJSON = /^application\/x-ndjson\s*(?:;|$)/i;
 /** Lines get no content type: checking for JSON would add half to the cost of publishing them. */
@@ -52,12 +54,16 @@ interface Head {
   readonly properties: Uint8Array;
   readonly conditions: readonly VersionCondition[];
   readonly isBatch: boolean;
+  /** `null` unless the publish waits for a reply. */
+  readonly requested: RequestTarget | null;
 }
 
 /** A publish in progress. */
 interface Exchange extends AskedPublish {
   readonly response: WholeResponse;
   readonly head: Head;
+  /** Submits and answers a request that waits for a reply. */
+  readonly sendRequest?: (command: PublishCommand, body: Buffer) => void;
 }
 
 /** A publish whose body has not been read. */
@@ -91,7 +97,7 @@ function checkedContentType(header: string): string {
 }
 
 /** For the digest of an idempotency key. */
-function optionsOf({ target, contentType, properties, conditions }: Head): unknown[] {
+function optionsOf({ target, contentType, properties, conditions, requested }: Head): unknown[] {
   const { name, retain, expiresSeconds, qos } = target;
   const parts: unknown[] = [name, contentType, retain, expiresSeconds, qos];
   // Omitted when empty, so that digests stored by older releases still match.
@@ -99,6 +105,8 @@ function optionsOf({ target, contentType, properties, conditions }: Head): unkno
   if (target.delay !== null) parts.push(target.delay);
   if (target.marks !== null) parts.push(target.marks);
   if (conditions.length > 0) parts.push(conditions);
+  // Without the timeout, so that a repeat can ask for the time that is left.
+  if (requested !== null) parts.push([requested.reply, requested.match]);
   return parts;
 }
 
@@ -115,7 +123,16 @@ function assertConditional({ retain, delay, acknowledged }: PublishTarget): void
     );
 }
 
+function replyOf({ topic, messages: [message, another] }: PublishCommand, isPlain: boolean): Command {
+  if (message !== undefined && another === undefined && isPlain) return replyCommand(topic, message);
+  throw new JangadaError(
+    "invalid_request",
+    "a reply is one message, without a delay or a condition; send several lines with a Content-Type other than application/x-ndjson",
+  );
+}
+
 function commandOf(publish: PublishCommand, { target, conditions }: Head): Command {
+  if (target.isReply) return replyOf(publish, target.delay === null && conditions.length === 0);
   if (conditions.length > 0) return conditionalWrite(publish, conditions, target.expiresSeconds);
   return target.delay === null ? publish : delayed(publish, target.expiresSeconds, target.delay);
 }
@@ -165,11 +182,13 @@ export class PublishRoute {
   readonly #context: HttpContext;
   readonly #targets = new PublishTargets();
   readonly #guard: PublishGuard;
+  readonly #requests: OpenRequests;
   #lastType = { header: "", checked: "" };
 
   constructor(context: HttpContext) {
     this.#context = context;
     this.#guard = new PublishGuard(context);
+    this.#requests = new OpenRequests(context);
   }
 
   /** Whether this very URL was a publish a short time ago, and so is spelled as routes know it. */
@@ -183,9 +202,9 @@ export class PublishRoute {
   }
 
   /** Serves one request to the end. Never throws. */
-  handle(request: IncomingMessage, response: ServerResponse, hasRecords = false): void {
+  handle(request: IncomingMessage, response: ServerResponse, operation: Operation = PUBLISH): void {
     try {
-      const head = this.#headOf(request, hasRecords);
+      const head = this.#headOf(request, operation);
       const length = announcedLength(request) ?? 0;
       const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
       const exchange = {
@@ -197,7 +216,8 @@ export class PublishRoute {
         reads: head.conditions.length > 0,
       };
       // A pipelined publish stands in line: the body of the one before it may be unread, and an empty body needs no reading.
-      const login = response.socket === null ? undefined : this.#guard.admitNow(exchange);
+      const login =
+        response.socket === null || head.requested !== null ? undefined : this.#guard.admitNow(exchange);
       if (login === undefined) this.#readLater(exchange);
       else this.#read(exchange, login);
     } catch (error) {
@@ -211,7 +231,7 @@ export class PublishRoute {
     if (!this.isPublish(request) || body.length > this.#context.payloadBytesMax) return false;
     let head: Head;
     try {
-      head = this.#headOf(request, false);
+      head = this.#headOf(request, PUBLISH);
     } catch {
       return false;
     }
@@ -232,9 +252,24 @@ export class PublishRoute {
   #readLater(exchange: UnreadExchange): void {
     this.#guard.admitLater(
       exchange,
-      (login) => new Promise((over) => this.#read(exchange, login, over)),
+      async (login) => {
+        const { requested } = exchange.head;
+        const admitted = requested === null ? exchange : await this.#admitRequest(exchange, login, requested);
+        await new Promise<void>((over) => this.#read(admitted, login, over));
+      },
       (error) => refuseUnread(this.#context, exchange.request, exchange.response, this.#problemOf(error)),
     );
+  }
+
+  async #admitRequest(
+    exchange: UnreadExchange,
+    login: Login,
+    target: RequestTarget,
+  ): Promise<UnreadExchange> {
+    const { request, response, topic, head } = exchange;
+    const asked = { request, response, login, topic, target };
+    await this.#requests.admit(asked, head.key && keyOf(login, head.key));
+    return { ...exchange, sendRequest: (command, body) => this.#requests.send(asked, command, body) };
   }
 
   /** Calls `over` when the publish is submitted or refused. */
@@ -260,9 +295,11 @@ export class PublishRoute {
     sendContinue(request, response, bytesMax);
   }
 
-  #headOf(request: RequestHead, hasRecords: boolean): Head {
+  #headOf(request: RequestHead, operation: Operation): Head {
     const { url = "" } = request;
-    const target = hasRecords ? publishTargetOf(url) : this.#targets.of(url);
+    const hasRecords = operation === PUBLISH_RECORDS;
+    const target = operation === PUBLISH ? this.#targets.of(url) : publishTargetOf(url);
+    const requested = operation === REQUEST ? requestTargetOf(url, target.name) : null;
     const contentType = hasRecords ? RECORDS_TYPE : this.#contentTypeOf(request);
     const key = checkedKey(request);
     const properties = propertiesOf(request);
@@ -274,7 +311,8 @@ export class PublishRoute {
       key,
       properties,
       conditions,
-      isBatch: hasRecords || (contentType !== "" && NDJSON.test(contentType)),
+      isBatch: hasRecords || (requested === null && contentType !== "" && NDJSON.test(contentType)),
+      requested,
     };
   }
 
@@ -309,11 +347,13 @@ export class PublishRoute {
       // Counted now: the socket may have lost its address by the commit.
       const address = exchange.request.socket.remoteAddress ?? "?";
       this.#context.meters.ofHttpPublisher(login.user, address).received(messages.length, payloadBytes);
-      this.#context.broker.submit(
-        commandOf(command, head),
-        (result) => this.#done(exchange, payloadBytes, result),
-        login,
-      );
+      if (exchange.sendRequest !== undefined) exchange.sendRequest(command, body);
+      else
+        this.#context.broker.submit(
+          commandOf(command, head),
+          (result) => this.#done(exchange, payloadBytes, result),
+          login,
+        );
       if (target.acknowledged || response.headersSent) return;
       this.#send(exchange, 202, "", false);
     } catch (error) {
@@ -405,84 +445,3 @@ export class PublishRoute {
     refuse(this.#context, response, problem);
   }
 }
-
-// The descriptions of both routes, for /openapi.json and for unknown parameters.
-
-const published = z.object({ topic: z.string(), id: eventId, offset, timestamp }).meta({ id: "Published" });
-const publishedBatch = z
-  .object({
-    topic: z.string(),
-    count: positive,
-    firstId: eventId,
-    lastId: eventId,
-    firstOffset: offset,
-    lastOffset: offset,
-  })
-  .meta({ id: "PublishedBatch" });
-const publishedRecords = z
-  .object({ topic: z.string(), ids: z.array(eventId), firstOffset: offset, timestamp: count })
-  .meta({ id: "PublishedRecords" });
-const QUEUED = { status: 202, description: "Queued." };
-
-export const PUBLISH: Operation = {
-  operationId: "publish",
-  method: "POST",
-  path: "/topics/:topic/messages",
-  tag: "messages",
-  summary: "Publishes the body, or a batch of lines that are committed together",
-  requires: "write",
-  params: topicParams,
-  query: publishQuery,
-  headers: { ...keyHeader, ...conditionHeaders, ...propertyHeaderSchemas },
-  body: {
-    // First, so that the page at /docs has a field to type in.
-    "text/plain": z.string().describe("The payload."),
-    "*/*": binary.describe("The payload, kept byte for byte with its content type."),
-    "application/x-ndjson": z
-      .string()
-      .describe(
-        "One payload a line, up to 10,000. A payload may be anything, JSON or not, and is kept without a content type; blank lines are left out.",
-      ),
-  },
-  answers: [
-    {
-      status: 201,
-      description: "Committed.",
-      body: z.xor([published, publishedBatch, delayedAnswer]),
-      headers: replayedHeader,
-    },
-    QUEUED,
-  ],
-  errors: [
-    "invalid_topic",
-    "topic_not_found",
-    "idempotency_conflict",
-    "precondition_failed",
-    "batch_too_large",
-    "too_many_topics",
-    "retained_full",
-    "retention_full",
-    "delayed_full",
-    "upgrade_pending",
-    ...WRITE_ERRORS,
-  ],
-};
-
-export const PUBLISH_RECORDS: Operation = {
-  ...PUBLISH,
-  operationId: "publishRecords",
-  path: "/topics/:topic/records",
-  summary: "Publishes records, each with its own type and properties; they are committed together",
-  headers: { ...keyHeader, ...conditionHeaders },
-  body: {
-    "application/x-ndjson": z
-      .string()
-      .describe(
-        "One record of the history a line, up to 10,000. Its id, topic, offset and timestamp are ignored.",
-      ),
-  },
-  answers: [
-    { status: 201, description: "Committed.", body: z.xor([publishedRecords, delayedAnswer]) },
-    QUEUED,
-  ],
-};

@@ -8,6 +8,7 @@ import * as z from "zod";
 import { ERROR_CODES, JangadaError } from "../../../errors.js";
 import {
   consumerOfDeadTopic,
+  isReplyTopic,
   isStoredName,
   isTopicFilter,
   isTopicName,
@@ -19,6 +20,7 @@ export const TOPICS_PREFIX = "/topics/";
 const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set([
   "messages",
   "records",
+  "requests",
   "retained",
   "series",
   "stream",
@@ -133,7 +135,7 @@ export function assertWritable(name: string): void {
 /** The topic of a request target that publishes. Throws `invalid_topic`. */
 export function topicNameOf(url: string): string {
   const name = topicSegment(url);
-  assertWritable(name);
+  if (!isReplyTopic(name)) assertWritable(name);
   return name;
 }
 
@@ -162,7 +164,7 @@ export function topicFilterOf(url: string): string {
 }
 
 /** The endings of a topic's paths. */
-const PARTS = ["", "/messages", "/records", "/retained", "/series", "/stream"] as const;
+const PARTS = ["", "/messages", "/records", "/requests", "/retained", "/series", "/stream"] as const;
 /** Before `PARTS` when the topic is in the query. */
 const IN_QUERY = "/topic";
 

@@ -15,7 +15,8 @@ import { type HttpContext, loginOf, originProblem } from "../context.js";
 import { refuseUnread } from "../linger.js";
 import { PastReads } from "../past/past-reads.js";
 import { type Problem, problemOf, problemOfError } from "../problem.js";
-import { PUBLISH, PUBLISH_RECORDS, PublishRoute } from "../publish/publish.js";
+import { PUBLISH, PUBLISHING } from "../publish/operations.js";
+import { PublishRoute } from "../publish/publish.js";
 import { ACCEPTED_CODINGS, sendContinue } from "../request/body.js";
 import { isLarge } from "../request/json-body.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
@@ -314,10 +315,10 @@ function answerUnrouted(
 }
 
 function addPublishRoutes(app: FastifyInstance, publish: PublishRoute): void {
-  for (const operation of [PUBLISH, PUBLISH_RECORDS]) {
+  for (const operation of PUBLISHING) {
     const takeOver = (request: FastifyRequest, reply: FastifyReply): void => {
       reply.hijack();
-      publish.handle(request.raw, reply.raw, operation === PUBLISH_RECORDS);
+      publish.handle(request.raw, reply.raw, operation);
     };
     const config = { operation, requires: operation.requires, guardsItself: true };
     // Taken over before fastify reads the body; the handler is there because a route has to have one.
@@ -346,7 +347,7 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
       ofOneUser: limits.httpReadsAtOnce,
     }),
     // Built at the first request, so that a start does not wait for it.
-    openApi: () => (openApi ??= openApiText([PUBLISH, PUBLISH_RECORDS, ...ROUTES])),
+    openApi: () => (openApi ??= openApiText([...PUBLISHING, ...ROUTES])),
   };
   for (const route of ROUTES) {
     const member = isPassedOn(route, edge.member) ? edge.member : undefined;

@@ -51,6 +51,8 @@ const TOO_MANY_WAIT = problemOf(
 const IS_AN_EDGE = "this is an edge, and only a member feeds edges: name members in --edge-of";
 /** How long answers may take once the edge is told to stop. */
 const STOP_GRACE_MS = 2_000;
+/** The part of it in which requests may still get their replies. */
+const REPLY_GRACE_MS = 1_000;
 const STOP_POLL_MS = 20;
 
 class NodeHttpEdge implements HttpEdge {
@@ -139,7 +141,8 @@ class NodeHttpEdge implements HttpEdge {
     this.#streams.close();
     this.#webSockets.close();
     this.#context.edgeGate?.close();
-    const { clock } = this.#context;
+    const { clock, requests } = this.#context;
+    const cancelReplies = clock.after(REPLY_GRACE_MS, () => requests.abandon("the node is stopping"));
     const closeUnused = (): void => this.#listener.closeIdle();
     const cancelPoll = clock.every(STOP_POLL_MS, closeUnused);
     const cancelGrace = clock.after(STOP_GRACE_MS, () => {
@@ -148,6 +151,7 @@ class NodeHttpEdge implements HttpEdge {
     });
     closeUnused();
     await this.#listener.ended();
+    cancelReplies();
     cancelPoll();
     cancelGrace();
   }

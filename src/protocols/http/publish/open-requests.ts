@@ -1,0 +1,193 @@
+/** The HTTP side of requests that wait for their replies: their rights, their places within the limits, and their answers. */
+import { randomUUID } from "node:crypto";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Login } from "../../../access/model.js";
+import type { OutgoingMessage, PublishCommand } from "../../../commands/command.js";
+import { buildMessageProperties, readMessageProperties } from "../../../commands/message-properties.js";
+import { JangadaError } from "../../../errors.js";
+import { fairRoom, GROWTH_SHARE } from "../../../limits/fair-share.js";
+import { limits } from "../../../limits/limits.js";
+import { fieldValueAt } from "../../../requests/json-field.js";
+import { replyTopicOf } from "../../../requests/reply-topic.js";
+import type { Caller, RequestOutcome } from "../../../requests/requests.js";
+import type { MatchedField } from "../../../requests/topic-reply.js";
+import { clientTopicOf } from "../../../topic-names/topic-name.js";
+import { assertMet, refusal } from "../access/requirement.js";
+import { type HttpContext, refuse } from "../context.js";
+import { problemOf, problemOfError } from "../problem.js";
+import { replyHeaders } from "./reply-headers.js";
+import type { RequestTarget } from "./request-target.js";
+
+/** Some devices take Correlation Data of only this length. It is text, since many responders decode it for their logs. */
+const CORRELATION_BYTES = 16;
+
+export interface AskedRequest {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  readonly login: Login;
+  readonly topic: string;
+  readonly target: RequestTarget;
+}
+
+/** 122 random bits. Node draws UUIDs in bulk, which makes them far cheaper than `randomBytes`. */
+const secret = (): string => randomUUID().replaceAll("-", "");
+
+function addressed(message: OutgoingMessage, responseTopic: string): OutgoingMessage {
+  const own = readMessageProperties(message.properties);
+  if (own.responseTopic !== "")
+    throw new JangadaError(
+      "invalid_request",
+      "the node sets the Response Topic of a request: leave Jangada-Response-Topic out, or name the topic in ?reply=",
+    );
+  const correlationData = own.correlationData ?? Buffer.from(secret().slice(-CORRELATION_BYTES));
+  return { ...message, properties: buildMessageProperties({ ...own, responseTopic, correlationData }) };
+}
+
+function matchedField({ match: path }: RequestTarget, body: Uint8Array): MatchedField | null {
+  if (path === null) return null;
+  const value = fieldValueAt(body, path);
+  if (value !== null) return { path, value };
+  throw new JangadaError(
+    "invalid_request",
+    `the body must be JSON with a number or a string of up to ${limits.matchedFieldBytesMax} bytes in the field that ?match= names`,
+  );
+}
+
+export class OpenRequests {
+  readonly #context: HttpContext;
+  readonly #openByUser = new Map<string, number>();
+  #open = 0;
+
+  constructor(context: HttpContext) {
+    this.#context = context;
+  }
+
+  /** The checks that may have to wait, and so come before the body is read. `key` is the idempotency key as it is stored. */
+  async admit(asked: AskedRequest, key: string | undefined): Promise<void> {
+    const { broker, cluster, gate, guard } = this.#context;
+    const { request, login, topic, target } = asked;
+    await guard.admit(request, () => this.#assertRights(asked));
+    await gate.usage.withRoom(
+      login.user,
+      gate.rightsOf(login).limits,
+      { connections: 1, subscriptions: 0 },
+      () => this.#takePlace(asked),
+    );
+    const { client } = target;
+    if (client === null || broker.sessionOf(client)?.owner) return;
+    // The client may have just connected to a node that is ahead of this one.
+    await cluster.readBarrier();
+    // The first attempt of a repeat may be what made the device restart.
+    if (broker.sessionOf(client)?.owner || (key !== undefined && broker.knowsKey(topic, key))) return;
+    throw new JangadaError("client_not_connected");
+  }
+
+  /** Publishes the request, and answers it in the end. Throws a refusal. */
+  send(asked: AskedRequest, command: PublishCommand, body: Uint8Array): void {
+    const { requests, isStopping } = this.#context;
+    const { response, target } = asked;
+    if (isStopping()) throw new JangadaError("shutting_down");
+    if (response.destroyed) return;
+    const responseTopic = target.reply ?? replyTopicOf(secret(), command.idempotency !== null);
+    const messages = command.messages.map((message) => addressed(message, responseTopic));
+    const caller = this.#callerOf(asked, matchedField(target, body), body.length);
+    response.once("close", requests.send({ ...command, messages }, caller));
+  }
+
+  #callerOf(asked: AskedRequest, field: MatchedField | null, payloadBytes: number): Caller {
+    const { metrics } = this.#context;
+    const { login, response, target } = asked;
+    return {
+      login,
+      field,
+      timeoutMs: target.timeoutMs,
+      published({ replayed }) {
+        if (!replayed) {
+          metrics.messagesIn.inc(1);
+          metrics.bytesIn.inc(payloadBytes);
+        } else if (!response.headersSent) response.setHeader("Idempotent-Replayed", "true");
+      },
+      done: (outcome) => this.#answer(asked, outcome),
+    };
+  }
+
+  #assertRights({ login, topic, target: { reply, client } }: AskedRequest): void {
+    const { gate } = this.#context;
+    assertMet(gate, login, "write", topic);
+    if (reply !== null) assertMet(gate, login, "read", reply);
+    if (client === null) return;
+    const rights = gate.rightsOf(login);
+    const presence = clientTopicOf(client);
+    if (rights.mayRead(presence) || rights.mayRead("$SYS/#")) return;
+    const remedy = `leave ?client= out, or have the right to read ${JSON.stringify(presence)} granted`;
+    throw refusal(login, "ask whether that client is connected", remedy);
+  }
+
+  /** Counts the request until its response closes. Throws if there is no room. */
+  #takePlace({ login, response }: AskedRequest): void {
+    const { broker, gate } = this.#context;
+    const { user } = login;
+    // A destroyed response emits no further `close`.
+    if (response.destroyed) return;
+    const account = gate.usage.of(user, gate.rightsOf(login).limits);
+    if (!account.hasRoom("connections", 1))
+      throw new JangadaError(
+        "quota_exceeded",
+        `the user's limit of connections on this node is ${account.limits.connections}, and a request that waits counts as one: send fewer at a time, or have the limit raised`,
+      );
+    const use = { max: limits.waitingRequestsMax, used: this.#open, held: this.#openByUser.get(user) ?? 0 };
+    if (use.used >= use.max || (!gate.isOpen && fairRoom(use, GROWTH_SHARE) < 1))
+      throw new JangadaError(
+        "overloaded",
+        "too many requests wait for their replies at this node: try again later, or shorten their ?timeout=",
+      );
+    const lack = broker.lackOfMemory(user);
+    if (lack !== null) throw new JangadaError("memory_full", lack);
+    const count = (more: number): void => {
+      account.connections += more;
+      this.#open += more;
+      const held = (this.#openByUser.get(user) ?? 0) + more;
+      if (held === 0) this.#openByUser.delete(user);
+      else this.#openByUser.set(user, held);
+    };
+    count(1);
+    response.once("close", () => count(-1));
+  }
+
+  /** Runs while an entry is applied, so it must not throw. */
+  #answer(asked: AskedRequest, outcome: RequestOutcome): void {
+    const context = this.#context;
+    const { request, response } = asked;
+    if (context.isStopping()) response.shouldKeepAlive = false;
+    if (outcome.kind === "failed") {
+      refuse(context, response, problemOf(outcome.code, outcome.detail));
+      return;
+    }
+    try {
+      const { reply } = outcome;
+      // A right may have ended during the wait.
+      this.#assertRights(asked);
+      this.#countAnswer(response, reply.payload.length);
+      response.writeHead(200, { ...replyHeaders(reply), ...context.cors.headersOf(request) });
+      // A view would keep its whole entry in memory until the caller has read it.
+      response.end(Buffer.from(reply.payload));
+      context.metrics.messagesOut.inc(1);
+      context.metrics.bytesOut.inc(reply.payload.length);
+    } catch (error) {
+      if (!(error instanceof JangadaError)) context.logger.error({ err: error }, "a request failed");
+      refuse(context, response, problemOfError(error));
+    }
+  }
+
+  /** `overloaded` would tell the caller that nothing was done. */
+  #countAnswer(response: ServerResponse, bytes: number): void {
+    try {
+      this.#context.answers.count(response, bytes);
+    } catch {
+      throw new JangadaError(
+        "outcome_unknown",
+        "the reply came, but too many large answers of this node have not been read yet; ask again with the same Idempotency-Key",
+      );
+    }
+  }
+}

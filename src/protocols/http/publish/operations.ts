@@ -1,0 +1,128 @@
+/** The descriptions of the routes that publish, for /openapi.json and for unknown parameters. */
+import * as z from "zod";
+import { eventId, offset, timestamp } from "../message/envelope.js";
+import { PropertyHeader, propertyHeaderSchemas } from "../message/properties.js";
+import { delayedAnswer } from "../request/delay.js";
+import { keyHeader, replayedHeader } from "../request/idempotency-key.js";
+import { topicParams } from "../request/topic-path.js";
+import { binary, count, type Operation, positive, WRITE_ERRORS } from "../routes/route.js";
+import { conditionHeaders } from "./conditions.js";
+import { publishQuery } from "./publish-target.js";
+import { requestQuery } from "./request-target.js";
+
+const published = z.object({ topic: z.string(), id: eventId, offset, timestamp }).meta({ id: "Published" });
+const publishedBatch = z
+  .object({
+    topic: z.string(),
+    count: positive,
+    firstId: eventId,
+    lastId: eventId,
+    firstOffset: offset,
+    lastOffset: offset,
+  })
+  .meta({ id: "PublishedBatch" });
+const publishedRecords = z
+  .object({ topic: z.string(), ids: z.array(eventId), firstOffset: offset, timestamp: count })
+  .meta({ id: "PublishedRecords" });
+const QUEUED = { status: 202, description: "Queued." };
+
+const payloadBody = {
+  // First, so that the page at /docs has a field to type in.
+  "text/plain": z.string().describe("The payload."),
+  "*/*": binary.describe("The payload, kept byte for byte with its content type."),
+};
+
+export const PUBLISH: Operation = {
+  operationId: "publish",
+  method: "POST",
+  path: "/topics/:topic/messages",
+  tag: "messages",
+  summary: "Publishes the body, or a batch of lines that are committed together",
+  requires: "write",
+  params: topicParams,
+  query: publishQuery,
+  headers: { ...keyHeader, ...conditionHeaders, ...propertyHeaderSchemas },
+  body: {
+    ...payloadBody,
+    "application/x-ndjson": z
+      .string()
+      .describe(
+        "One payload a line, up to 10,000. A payload may be anything, JSON or not, and is kept without a content type; blank lines are left out.",
+      ),
+  },
+  answers: [
+    {
+      status: 201,
+      description: "Committed.",
+      body: z.xor([published, publishedBatch, delayedAnswer]),
+      headers: replayedHeader,
+    },
+    QUEUED,
+  ],
+  errors: [
+    "invalid_topic",
+    "topic_not_found",
+    "idempotency_conflict",
+    "precondition_failed",
+    "batch_too_large",
+    "too_many_topics",
+    "retained_full",
+    "retention_full",
+    "delayed_full",
+    "upgrade_pending",
+    ...WRITE_ERRORS,
+  ],
+};
+
+export const PUBLISH_RECORDS: Operation = {
+  ...PUBLISH,
+  operationId: "publishRecords",
+  path: "/topics/:topic/records",
+  summary: "Publishes records, each with its own type and properties; they are committed together",
+  headers: { ...keyHeader, ...conditionHeaders },
+  body: {
+    "application/x-ndjson": z
+      .string()
+      .describe(
+        "One record of the history a line, up to 10,000. Its id, topic, offset and timestamp are ignored.",
+      ),
+  },
+  answers: [
+    { status: 201, description: "Committed.", body: z.xor([publishedRecords, delayedAnswer]) },
+    QUEUED,
+  ],
+};
+
+const { [PropertyHeader.ResponseTopic]: _setByNode, ...requestProperties } = propertyHeaderSchemas;
+
+export const REQUEST: Operation = {
+  ...PUBLISH,
+  operationId: "request",
+  path: "/topics/:topic/requests",
+  summary: "Publishes the body with a Response Topic, and answers with the reply",
+  query: requestQuery,
+  headers: { ...keyHeader, ...requestProperties },
+  body: payloadBody,
+  answers: [
+    {
+      status: 200,
+      description: "The reply. Its properties come as headers, unless they are longer than 4 KiB.",
+      body: { "*/*": binary.describe("The reply's payload, with its content type.") },
+      headers: { ...replayedHeader, ...propertyHeaderSchemas },
+    },
+  ],
+  errors: [
+    "no_reply",
+    "client_not_connected",
+    "invalid_topic",
+    "topic_not_found",
+    "idempotency_conflict",
+    "quota_exceeded",
+    "too_many_topics",
+    "retention_full",
+    "upgrade_pending",
+    ...WRITE_ERRORS,
+  ],
+};
+
+export const PUBLISHING: readonly Operation[] = [PUBLISH, PUBLISH_RECORDS, REQUEST];

@@ -1,0 +1,97 @@
+/** The URL of a request that waits for its reply, beyond what it has in common with a publish. */
+import * as z from "zod";
+import { parseDurationMs } from "../../../config/units.js";
+import { ERROR_CODES, JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import { isTopicName } from "../../../topic-names/topic-name.js";
+import { FIELD_RULE, type FieldPath, parseFieldPath } from "../past/field.js";
+import { Query } from "../request/query.js";
+import { assertWritable } from "../request/topic-path.js";
+import { publishQuery } from "./publish-target.js";
+
+const TIMEOUT_SECONDS_DEFAULT = 10;
+const TIMEOUT_SECONDS_MAX = limits.requestTimeoutMsMax / 1_000;
+
+export interface RequestTarget {
+  readonly timeoutMs: number;
+  /** `null` where the node makes the Response Topic. */
+  readonly reply: string | null;
+  readonly match: FieldPath | null;
+  readonly client: string | null;
+}
+
+/** Describes the parameters that `requestTargetOf` and `publishTargetOf` read. */
+export const requestQuery = {
+  timeout: z
+    .number()
+    .positive()
+    .max(TIMEOUT_SECONDS_MAX)
+    .default(TIMEOUT_SECONDS_DEFAULT)
+    .describe(
+      "Seconds to wait for the reply, after which the request is not delivered. A unit works too: `500ms`.",
+    ),
+  reply: z
+    .string()
+    .optional()
+    .describe(
+      "For a device that answers on a topic of its own: the next message there is the reply. Needs the right to read it.",
+    ),
+  match: z
+    .string()
+    .optional()
+    .describe(`With \`reply\`: ${FIELD_RULE}. The reply has the request's value there.`),
+  client: z
+    .string()
+    .optional()
+    .describe(
+      "Fails at once unless an MQTT client with this id is connected. Needs the right to read `$clients/ID`.",
+    ),
+  qos: publishQuery.qos,
+  event: publishQuery.event,
+};
+
+/** Refused, not ignored: a command that was meant for later must not go out now. */
+const ONLY_OF_PUBLISHES = Object.keys(publishQuery).filter((name) => !(name in requestQuery));
+
+const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
+
+function timeoutMsOf(query: Query): number {
+  const timeoutMs = parseDurationMs(query.one("timeout") ?? `${TIMEOUT_SECONDS_DEFAULT}`, 1_000) ?? 0;
+  if (timeoutMs > 0 && timeoutMs <= limits.requestTimeoutMsMax) return Math.ceil(timeoutMs);
+  throw invalid(
+    `?timeout= is a number of seconds above 0 and up to ${TIMEOUT_SECONDS_MAX}, or has a unit, as in 500ms`,
+  );
+}
+
+function replyOf(query: Query, topic: string): string | null {
+  const reply = query.one("reply") ?? null;
+  // In a query, the wildcard + arrives as a space.
+  if (reply !== null && (!isTopicName(reply) || reply.split("/").includes(" ")))
+    throw new JangadaError("invalid_topic", `?reply= is one topic; ${ERROR_CODES.invalid_topic}`);
+  if (reply === topic)
+    throw invalid(
+      "?reply= is the request's own topic, where the next request would pass for the reply: name another",
+    );
+  return reply;
+}
+
+function matchOf(query: Query): FieldPath | null {
+  const match = query.one("match");
+  if (match === undefined) return null;
+  if (query.one("reply") === undefined)
+    throw invalid("?match= needs ?reply=, the topic on which the device answers");
+  return parseFieldPath(match, (cause) => invalid(`?match= ${cause}: it is ${FIELD_RULE}`));
+}
+
+/** Throws `invalid_topic` or `invalid_request`. */
+export function requestTargetOf(url: string, topic: string): RequestTarget {
+  assertWritable(topic);
+  const query = new Query(url);
+  const unfit = ONLY_OF_PUBLISHES.find((name) => query.all(name).some((value) => value !== "false"));
+  if (unfit !== undefined)
+    throw invalid(
+      `a request is published at once and expires with its ?timeout=: leave ?${unfit}= out, or publish to /topic/messages`,
+    );
+  const client = query.one("client") === undefined ? null : query.required("client");
+  return { timeoutMs: timeoutMsOf(query), reply: replyOf(query, topic), match: matchOf(query), client };
+}

@@ -1,0 +1,17 @@
+/**
+ * The bytes of a reply, after its code.
+ *
+ *     reply     topic message
+ */
+import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import { decodeMessage, encodeMessage } from "../topics/message-codec.js";
+import { type ReplyCommand, replyCommand } from "./commands.js";
+
+export const REPLY_CODEC: CommandCodec<ReplyCommand> = {
+  code: [0x58, 0x01],
+  write(writer, { topic, message }) {
+    writer.text(topic);
+    encodeMessage(writer, message);
+  },
+  read: (reader) => replyCommand(reader.text(), decodeMessage(reader)),
+};
