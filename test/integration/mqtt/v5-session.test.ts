@@ -124,6 +124,33 @@ describe("a client that comes back", () => {
     await again.expectNothing();
   });
 
+  it.each([1, 2] as const)(
+    "gets no message of QoS %d that expired while its packet waited for a commit",
+    async (qos) => {
+      await lose(client);
+      await publish(publisher, "a/1", "short", { properties: "02 00 00 00 02" });
+      publisher.send(publishPacket("a/2", "long", { id: 9, qos, properties: "02 00 00 00 0a" }));
+      await publisher.expect(qos === 1 ? "40 02 00 09" : "50 02 00 09");
+      await publish(publisher, "a/3", "lasting");
+      const { broker } = server;
+      broker.timeMs += 3_000;
+      // The packets wait for the report that the first message was passed over.
+      const submit = broker.submit.bind(broker);
+      broker.submit = (command, ...rest) => {
+        if (command.kind === "progress") broker.timeMs += 10_000;
+        submit(command, ...rest);
+      };
+      const again = await resumed();
+      await again.expect(publishPacket("a/3", "lasting", { id: 3 }));
+      if (qos === 2) {
+        await again.expect("62 02 00 02");
+        again.send("70 02 00 02");
+      }
+      again.send("40 02 00 03");
+      await until(() => broker.sessionOf("sleeper")?.live.through === 3);
+    },
+  );
+
   it("in the middle of a connection takes it over, with all that it holds (MQTT-3.1.4-3)", async () => {
     await publish(publisher, "a/1", "one");
     await client.expect(publishPacket("a/1", "one", { id: 1 }));

@@ -22,10 +22,10 @@ import type { Backlog } from "../../../overview/lags.js";
 import type { SharedItem, StoredMessage } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
-import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
+import { type DeliveryOptions, presentSession } from "./context.js";
 import { Exchanges } from "./exchanges.js";
 import { type LiveOwner, LiveSource } from "./live-source.js";
-import { Outbox } from "./outbox.js";
+import { Outbox, type OutboxOwner } from "./outbox.js";
 import { type RetainedOwner, RetainedSource, type WantedPast } from "./retained-source.js";
 import { Sender } from "./sender.js";
 import { SharedSource } from "./shared-source.js";
@@ -35,7 +35,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 const NONE = -1;
 
 /** A session without subscriptions and open exchanges needs no delivery before it subscribes; unless it is kept, no `resume` either. */
-export class Delivery implements Pump, LiveOwner, RetainedOwner {
+export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
   /** Takes the client's acknowledgements. `pump` is to be called when their chunk is read. */
   readonly exchanges: Exchanges;
   readonly #options: DeliveryOptions;
@@ -102,6 +102,11 @@ export class Delivery implements Pump, LiveOwner, RetainedOwner {
     this.#outbox.flush();
     this.#live.pump();
     if (this.#shared !== null && !this.#keepsOrder) this.#pumpSharesAfterLive();
+  }
+
+  expired(packetId: number): void {
+    const { table } = this.#outbox;
+    this.exchanges.reporter.abandon(table.exchangeAt(table.find(packetId)));
   }
 
   /** Live messages above this position have to wait. */

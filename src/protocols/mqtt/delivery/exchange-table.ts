@@ -125,7 +125,7 @@ export class ExchangeTable {
     const bySource = new Map<number, OpenExchange[]>();
     const add = (slot: number): void => {
       if (this.stageAt(slot) === Stage.Done) return;
-      const exchange = this.#exchangeAt(slot);
+      const exchange = this.exchangeAt(slot);
       const others = bySource.get(exchange.source);
       if (others === undefined) bySource.set(exchange.source, [exchange]);
       else others.push(exchange);
@@ -205,7 +205,7 @@ export class ExchangeTable {
     return this.#details.size === 0 ? undefined : this.#details.get(this.#idAt(slot));
   }
 
-  #exchangeAt(slot: number): OpenExchange {
+  exchangeAt(slot: number): OpenExchange {
     const stage = this.stageAt(slot);
     const details = this.#detailsAt(slot);
     return {

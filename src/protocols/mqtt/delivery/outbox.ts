@@ -27,6 +27,8 @@ export interface Packet {
   readonly head: Buffer;
   readonly payload: Uint8Array;
   readonly length: number;
+  /** That of the message, if the packet has to wait; otherwise 0. */
+  readonly expiresAtMs: number;
 }
 
 interface Held {
@@ -37,11 +39,16 @@ interface Held {
   readonly report: number;
 }
 
+export interface OutboxOwner extends Pump {
+  /** The message of this exchange has expired while its packet waited, and is not sent. */
+  expired(packetId: number): void;
+}
+
 export class Outbox {
   readonly encoder: PublishEncoder;
   readonly table: ExchangeTable;
   readonly #options: DeliveryOptions;
-  readonly #delivery: Pump;
+  readonly #delivery: OutboxOwner;
   /** Made for the first message of QoS 1 or 2. */
   #line: LineWindow | null = null;
   readonly #stream: StreamWindow;
@@ -56,7 +63,7 @@ export class Outbox {
   #releases: number[] = [];
   #isClosed = false;
 
-  constructor(options: DeliveryOptions, delivery: Pump) {
+  constructor(options: DeliveryOptions, delivery: OutboxOwner) {
     const { context, level, receiveMax, topicAliasMax } = options;
     this.#options = options;
     this.#delivery = delivery;
@@ -93,7 +100,11 @@ export class Outbox {
   encode(message: StoredMessage, match: Match, isRetained: boolean, packetId: number): Packet | null {
     const { packetBytesMax, context } = this.#options;
     const retain = isRetained || (message.retain && match.retainAsPublished);
-    const alias = this.#aliases?.use(message.topic.name) ?? null;
+    const mayExpire =
+      message.expiresAtMs !== 0 && (this.#held.length > 0 || this.#mustWait(packetId, this.#awaitedReport));
+    const expiresAtMs = mayExpire ? message.expiresAtMs : 0;
+    // Later packets would rely on the alias of one that is never sent.
+    const alias = mayExpire ? null : (this.#aliases?.use(message.topic.name) ?? null);
     const { payload, topic } = message;
     const headBytesMax = packetBytesMax - payload.length;
     let head = this.encoder.head(message, match, retain, alias, packetId);
@@ -102,7 +113,8 @@ export class Outbox {
       // Retry without the alias: its three bytes lengthen the first packet of a topic, and every packet of a very short name.
       else head = this.encoder.head(message, match, retain, null, packetId);
     }
-    if (head.length <= headBytesMax) return { head, payload, length: head.length + payload.length };
+    if (head.length <= headBytesMax)
+      return { head, payload, length: head.length + payload.length, expiresAtMs };
     context.metrics.dropped("packet_too_large", 1);
     return null;
   }
@@ -179,13 +191,22 @@ export class Outbox {
     return this.#line;
   }
 
+  #mustWait(packetId: number, report: number): boolean {
+    if (report > this.#committedReport || (packetId !== 0 && this.#window <= 0)) return true;
+    return this.#options.outlet.backlogBytes >= this.#stream.bytesMax;
+  }
+
   #letGo(): void {
     for (let first = this.#held[0]; first !== undefined; first = this.#held[0]) {
       const { packet, packetId, report } = first;
-      if (report > this.#committedReport || (packetId !== 0 && this.#window <= 0)) return;
-      if (this.#options.outlet.backlogBytes >= this.#stream.bytesMax) return;
+      if (this.#mustWait(packetId, report)) return;
       this.#held.shift();
       this.#heldBytes -= packet.length;
+      // The wait for a commit may have lasted a whole election.
+      if (packet.expiresAtMs !== 0 && packet.expiresAtMs <= this.#options.context.broker.nowMs()) {
+        if (packetId !== 0) this.#delivery.expired(packetId);
+        continue;
+      }
       if (packetId !== 0) {
         this.table.sent(packetId, packet.length);
         this.#ensureLine().sent(packetId);
