@@ -12,7 +12,7 @@ import { isReplyTopic } from "../../topic-names/topic-name.js";
 import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";
-import { type DelayedTopic, delayedTopicOf, delayKeyOf } from "./delayed-topic.js";
+import { type DelayedTopic, delayedTopicOf, delayKeyOf, timingOf } from "./delayed-topic.js";
 import type { ClientSession } from "./delivery/context.js";
 import { VERSION_PROPERTY } from "./delivery/stamp.js";
 import type { ClientAccess } from "./login.js";
@@ -303,9 +303,15 @@ export class Publisher {
     this.#applyBackpressure();
   }
 
-  #submitDelayed(packet: PublishPacket, { topic, delayMs }: DelayedTopic, key: string): void {
+  #submitDelayed(packet: PublishPacket, target: DelayedTopic, key: string): void {
     const { context, session, access, id } = this.#client;
     const { payload, contentType, qos, retain, expirySeconds, properties, packetId } = packet;
+    const { topic } = target;
+    const timing = timingOf(target, properties, context.broker.nowMs());
+    if ("code" in timing) {
+      this.#refuse(packet, topic, payload.length, timing);
+      return;
+    }
     context.broker.submit(
       {
         kind: "delay",
@@ -317,8 +323,7 @@ export class Publisher {
         epoch: session.epoch,
         receipt: qos === 2 && session.isKept ? { epoch: session.epoch, packetId } : null,
         key,
-        delayMs,
-        atMs: 0,
+        ...timing,
         expirySeconds,
         clientId: id,
       },
