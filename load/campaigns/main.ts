@@ -29,6 +29,11 @@ await launch("campaign", {
     "mosquitto's bridge and ours under the same lines and events; needs mosquitto",
   ),
   jobs: here("jobs", "workers that pull from a consumer while they and the leader are killed"),
+  linearizable: here(
+    "linearizable",
+    "conditional writes and transactions under faults, checked by Porcupine; needs Go and Linux",
+  ),
+  transfers: here("transfers", "jobs that move amounts between values, while workers freeze and leaders die"),
   crowd: here("crowd", "thousands of clients that arrive and return at once"),
   memory: here("memory", "nodes whose memory fills"),
   "full-disk": here("full-disk", "nodes whose disks fill; needs root on Linux"),

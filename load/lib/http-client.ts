@@ -64,13 +64,15 @@ export class HttpConnection {
   }
 }
 
+export type Request = Parameters<HttpConnection["ask"]>;
+
 /** A topic's path: `/topics/<encoded name>`. */
 export function topicPath(topic: string): string {
   return `/topics/${encodeURIComponent(topic)}`;
 }
 
 /** One request on a connection of its own. */
-export function askOnce(address: Address, ...asked: Parameters<HttpConnection["ask"]>): Promise<Answer> {
+export function askOnce(address: Address, ...asked: Request): Promise<Answer> {
   const connection = new HttpConnection(address);
   return connection.ask(...asked).finally(() => connection.close());
 }

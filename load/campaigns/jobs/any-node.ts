@@ -1,5 +1,5 @@
 /** A client that knows all nodes, and takes a request to the next one when a node is dead or has no leader. */
-import { HttpConnection } from "../../lib/http-client.js";
+import { type Answer, HttpConnection, type Request } from "../../lib/http-client.js";
 import type { Address } from "../../lib/server.js";
 import { delay } from "../../lib/support.js";
 import { messageOf } from "../harness/campaign.js";
@@ -19,11 +19,8 @@ export class AnyNode {
     this.#connections = nodes.map((node) => new HttpConnection(node));
   }
 
-  /** Begins at the node `first`. `sentAtMs` is the start of the request that succeeded. Rejects for a refusal that will not pass. */
-  async ask<Shape>(
-    first: number,
-    ...request: Parameters<HttpConnection["ask"]>
-  ): Promise<{ readonly json: Shape; readonly sentAtMs: number }> {
+  /** Begins at the node `first`. `sentAtMs` is the start of the request that got the final answer. */
+  async insist(first: number, request: Request): Promise<Answer & { readonly sentAtMs: number }> {
     const endMs = monotonicMs() + PATIENCE_MS;
     for (let at = first; ; at++) {
       const sentAtMs = monotonicMs();
@@ -31,11 +28,19 @@ export class AnyNode {
         (await this.#connections[at % this.#connections.length]
           ?.ask(...request)
           .catch((error) => ({ status: 0, body: messageOf(error) }))) ?? {};
-      if (status >= 200 && status < 300) return { json: JSON.parse(body) as Shape, sentAtMs };
-      if (![0, 503, 504].includes(status) || sentAtMs > endMs)
-        throw new Error(`${request[0]} ${request[1]}: ${status} ${body}`);
+      if (![0, 503, 504].includes(status) || sentAtMs > endMs) return { status, body, sentAtMs };
       await delay(PAUSE_MS);
     }
+  }
+
+  /** Like `insist`, but rejects for a refusal. */
+  async ask<Shape>(
+    first: number,
+    ...request: Request
+  ): Promise<{ readonly json: Shape; readonly sentAtMs: number }> {
+    const { status, body, sentAtMs } = await this.insist(first, request);
+    if (status >= 200 && status < 300) return { json: JSON.parse(body) as Shape, sentAtMs };
+    throw new Error(`${request[0]} ${request[1]}: ${status} ${body}`);
   }
 
   close(): void {

@@ -11,7 +11,7 @@ import { PATIENCE_MS } from "./stage.js";
 export const KINDS = ["kill", "pause", "cut", "one-way", "restart", "kill-worker", "wipe"] as const;
 export type Kind = (typeof KINDS)[number];
 const SURVIVED: readonly Kind[] = ["pause", "cut", "one-way"];
-const ROLES = ["leader", "follower", "edge"] as const;
+export const ROLES = ["leader", "follower", "edge"] as const;
 /** Of pauses and cuts. They end before a command's deadline, after it, and after a node has sent its clients away. */
 const HOLDS_MS = [4_000, 12_000, 18_000] as const;
 /** A quick restart may go unnoticed. */
@@ -63,7 +63,7 @@ export class Faults {
     const victim = this.#victimOf(kind, leader);
     const role = victim === leader ? "leader" : victim.isEdge ? "edge" : "follower";
     log(`${kind}: ${role} ${victim.id}, while node ${site.edge.memberId} feeds the edge`);
-    await this.#perform(kind, victim);
+    await this.perform(kind, victim);
     log("  healed");
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
   }
@@ -81,7 +81,8 @@ export class Faults {
     );
   }
 
-  async #perform(kind: Kind, victim: ClusterNode): Promise<void> {
+  /** Resolves when the fault has healed. */
+  async perform(kind: Kind, victim: ClusterNode): Promise<void> {
     const { site, random, report, onStarted } = this.#options;
     switch (kind) {
       case "kill":

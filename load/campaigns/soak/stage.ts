@@ -5,7 +5,13 @@
 import type { Account } from "../../lib/accounts.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { JSON_BODY } from "../../lib/consumer-api.js";
-import { type Answer, type HistoryRecord, HttpConnection, topicPath } from "../../lib/http-client.js";
+import {
+  type Answer,
+  type HistoryRecord,
+  HttpConnection,
+  type Request,
+  topicPath,
+} from "../../lib/http-client.js";
 import type { Address } from "../../lib/server.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import { messageOf, pick, type Report } from "../harness/campaign.js";
@@ -41,7 +47,7 @@ export interface StageOptions {
   readonly isLong: boolean;
 }
 
-export type Request = Parameters<HttpConnection["ask"]>;
+export type { Request };
 
 /** Longer than a fault and the longest back-off after it, also on a busy machine. */
 export const PATIENCE_MS = 120_000;

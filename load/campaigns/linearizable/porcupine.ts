@@ -1,0 +1,29 @@
+/** Builds and runs checker/, which gives our model and histories to Porcupine. Go fetches the version that go.mod and go.sum name. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { runCommand } from "../../lib/commands.js";
+import { findProgram, repositoryRoot } from "../../lib/paths.js";
+import type { Operation } from "./history.js";
+
+export interface Checked {
+  readonly file: string;
+  /** `Unknown` if the time ran out. */
+  readonly verdict: "Ok" | "Illegal" | "Unknown";
+}
+
+export type Check = (name: string, operations: readonly Operation[]) => Promise<Checked>;
+
+/** Tests the model first. The program and the histories are written to `directory`, and each check has `seconds`. */
+export async function buildChecker(directory: string, seconds: number): Promise<Check> {
+  if (findProgram("go") === null) throw new Error("the checker needs Go 1.21 or newer: put `go` on the PATH");
+  const source = join(repositoryRoot(), "load/campaigns/linearizable/checker");
+  const program = join(directory, "checker");
+  await runCommand("go", "-C", source, "test");
+  await runCommand("go", "-C", source, "build", "-buildvcs=false", "-o", program);
+  return async (name, operations) => {
+    const file = join(directory, `${name}.json`);
+    writeFileSync(file, JSON.stringify(operations));
+    const printed = await runCommand(program, `${seconds.toFixed(9)}s`, file);
+    return { file, verdict: printed.trim() as Checked["verdict"] };
+  };
+}

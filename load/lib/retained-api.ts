@@ -1,0 +1,128 @@
+/** Retained values, their conditions and transactions, as a program uses them over plain HTTP and MQTT 5. */
+import { deepStrictEqual } from "node:assert";
+import type { MqttClient } from "mqtt";
+import type { IPubackPacket, IPubrecPacket, Packet } from "mqtt-packet";
+import { JSON_BODY } from "./consumer-api.js";
+import type { Answer, HistoryRecord, Request } from "./http-client.js";
+
+export type Ask = (request: Request) => Promise<Answer>;
+export type Expectation = { readonly version: string } | { readonly absent: boolean };
+
+export interface Held {
+  readonly consumer: string;
+  readonly receipt: string;
+}
+
+export interface Transaction {
+  readonly if?: readonly (Held | ({ readonly topic: string } & Expectation))[];
+  readonly publish?: readonly {
+    readonly topic: string;
+    readonly payload: string;
+    readonly retain?: boolean;
+  }[];
+  readonly done?: readonly Held[];
+}
+
+export interface Committed {
+  readonly published: readonly { readonly topic: string; readonly id: string }[];
+}
+
+/** The body of a 412. */
+export interface Conflict {
+  readonly code: "precondition_failed" | "lease_lost";
+  readonly topic?: string;
+  readonly version?: string | null;
+  readonly part?: string;
+}
+
+export const CONFLICT = 412;
+export const MQTT_CONFLICT = 0x83;
+
+function headersOf(expected: Expectation | undefined): Record<string, string> {
+  if (expected === undefined) return {};
+  if ("version" in expected) return { "if-match": `"${expected.version}"` };
+  return { [expected.absent ? "if-none-match" : "if-match"]: "*" };
+}
+
+export function reading(topic: string, query = ""): Request {
+  return ["GET", `/topic/retained?topic=${topic}${query}`];
+}
+
+/** An empty payload clears the value. */
+export function writing(topic: string, payload: string, expected?: Expectation, query = ""): Request {
+  const headers = { "content-type": "text/plain", ...headersOf(expected) };
+  return ["POST", `/topic/messages?topic=${topic}&retain=true${query}`, payload, headers];
+}
+
+export function patching(topic: string, patch: string, expected?: Expectation): Request {
+  const headers = { "content-type": "application/merge-patch+json", ...headersOf(expected) };
+  return ["PATCH", `/topic/retained?topic=${topic}`, patch, headers];
+}
+
+export function committing(transaction: Transaction): Request {
+  return ["POST", "/transactions", JSON.stringify(transaction), JSON_BODY];
+}
+
+/** A transaction that changes nothing. */
+export const IDLE_TRANSACTION = committing({ if: [{ topic: "none", absent: true }] });
+
+/** The request with an Idempotency-Key of its own. */
+export function repeatable([method, path, body, headers]: Request): Request {
+  return [method, path, body, { ...headers, "idempotency-key": crypto.randomUUID() }];
+}
+
+/** Throws for another status. */
+export function bodyOf<Shape = HistoryRecord>(answer: Answer, status: number): Shape {
+  if (answer.status !== status)
+    throw new Error(`expected ${status}, but got ${answer.status} ${answer.body}`);
+  return JSON.parse(answer.body || "null") as Shape;
+}
+
+/** Throws unless the answer is a 412 with these fields. */
+export function expectConflict(answer: Answer, expected: Partial<Conflict>): void {
+  const conflict = bodyOf<Conflict>(answer, CONFLICT);
+  deepStrictEqual(conflict, { ...conflict, ...expected });
+}
+
+/** Rejects if the topic has no retained message. */
+export async function readValue(ask: Ask, topic: string): Promise<{ version: string; payload: string }> {
+  const { id, payload = "" } = bodyOf(await ask(reading(topic)), 200);
+  return { version: id, payload };
+}
+
+export interface MqttAnswer {
+  /** Below 0x80 for a stored message. */
+  readonly reasonCode: number;
+  readonly reason: string;
+  readonly version: string | null;
+}
+
+/** One write at a time for each client. Resolves with `null` if the connection ends first. */
+export function writeOverMqtt(
+  client: MqttClient,
+  { topic, payload, qos = 1 }: { readonly topic: string; readonly payload: string; readonly qos?: 1 | 2 },
+  expected: Expectation,
+): Promise<MqttAnswer | null> {
+  const userProperties =
+    "version" in expected
+      ? { "jangada-if-match": expected.version }
+      : { [expected.absent ? "jangada-if-none-match" : "jangada-if-match"]: "*" };
+  return new Promise((resolve) => {
+    const end = (answer: MqttAnswer | null): void => {
+      client.off("packetreceive", onPacket).off("close", onClose);
+      resolve(answer);
+    };
+    const onClose = (): void => end(null);
+    const onPacket = (packet: Packet): void => {
+      if (packet.cmd === "puback" || packet.cmd === "pubrec") end(answerIn(packet));
+    };
+    client.on("packetreceive", onPacket).on("close", onClose);
+    // The library's callback has neither the PUBREC nor the properties of a refusal.
+    client.publish(topic, payload, { qos, retain: true, properties: { userProperties } }, () => undefined);
+  });
+}
+
+function answerIn({ reasonCode = 0, properties }: IPubackPacket | IPubrecPacket): MqttAnswer {
+  const version = properties?.userProperties?.["jangada-version"];
+  return { reasonCode, reason: properties?.reasonString ?? "", version: version ? String(version) : null };
+}
