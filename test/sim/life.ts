@@ -9,6 +9,7 @@ import type { Presences } from "../../src/presence/presences.js";
 import type { LocalBroker } from "../../src/replica/local-broker.js";
 import type { Replica } from "../../src/replica/replica.js";
 import type { Done } from "../../src/replica/submitter.js";
+import type { Requests } from "../../src/requests/requests.js";
 import type { MessageStore } from "../../src/store/message-store.js";
 import type { Scope } from "./event-queue.js";
 import type { Setting } from "./setting.js";
@@ -23,6 +24,7 @@ export interface Life {
   readonly broker: LocalBroker;
   readonly consumers: ConsumerPort;
   readonly presences: Presences;
+  readonly requests: Requests;
   /** Its clients may use it. */
   readonly isServing: boolean;
   /** It is the only member of its group, so it is never behind and never cut off. */

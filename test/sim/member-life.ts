@@ -19,6 +19,7 @@ import type { LocalBroker } from "../../src/replica/local-broker.js";
 import type { Replica } from "../../src/replica/replica.js";
 import type { StorageSpace } from "../../src/replica/storage.js";
 import type { Done } from "../../src/replica/submitter.js";
+import type { Requests } from "../../src/requests/requests.js";
 import type { MessageStore, ReadPage } from "../../src/store/message-store.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { Scope } from "./event-queue.js";
@@ -42,6 +43,7 @@ export class MemberLife implements Life {
   readonly broker: LocalBroker;
   readonly consumers: ConsumerPort;
   readonly presences: Presences;
+  readonly requests: Requests;
   readonly feeds: Feeds;
   isServing = false;
   /** It listens, which a paused member does too. */
@@ -77,6 +79,7 @@ export class MemberLife implements Life {
     this.feeds = member.feeds;
     this.broker = serving.broker;
     this.consumers = serving.consumers.pulls;
+    this.requests = serving.requests;
     this.presences = serving.presences;
     this.#watchEntries();
     if (profile.hasRules) this.#watchRetention();

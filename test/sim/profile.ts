@@ -43,6 +43,8 @@ export interface Profile {
   readonly hasBridge: boolean;
   /** Whether publishes are delayed. */
   readonly hasDelays: boolean;
+  /** Callers that wait for replies, each with a responder. */
+  readonly callers: number;
   /** About how many tabs hold presences at a time. */
   readonly tabs: number;
   /** Whether `$clients/` is turned on, and now and then off again. Only with tabs. */
@@ -288,6 +290,7 @@ export function profileOf(
     clients: chance.whole(0, 3),
     ...roamersOf(chance.stream("roamers")),
     ...workOf(chance.stream("work"), length),
+    callers: length === "long" && chance.stream("callers").of(0.4) ? 2 : 0,
     ...presenceOf(chance.stream("presence"), length),
     ...edgesOf(chance.stream("edges"), length, pace.strokeMs),
     ...lullsOf(chance.stream("lulls"), length),

@@ -26,6 +26,7 @@ import { SimTabs } from "./presence/sim-tabs.js";
 import { type Length, mqttFilterOf, type Profile, profileOf, type Size } from "./profile.js";
 import { Publisher } from "./publisher.js";
 import { Reader } from "./reader.js";
+import { Caller } from "./requests/caller.js";
 import { RuleOperator } from "./retention/rule-operator.js";
 import { Roamer } from "./roamer.js";
 import { type Seams, SOUND } from "./seams.js";
@@ -110,7 +111,16 @@ class Simulation {
   readonly #nemesis: Nemesis;
   readonly #publishers: readonly Publisher[];
   readonly #subscribers: readonly SimSubscriber[];
-  readonly #clients: readonly (SessionClient | Roamer | SimUser | SimWorker | Device | Mover | Writer)[];
+  readonly #clients: readonly (
+    | SessionClient
+    | Roamer
+    | SimUser
+    | SimWorker
+    | Caller
+    | Device
+    | Mover
+    | Writer
+  )[];
   /** Those of the clients that are in a share. */
   readonly #members: readonly Roamer[];
   readonly #readers: readonly Reader[];
@@ -188,6 +198,7 @@ class Simulation {
       ...named("c", profile.clients).map((name) => new SessionClient(name, setting, admitting)),
       ...named("o", profile.roamers).map((name) => new Roamer(name, setting, admitting, null)),
       ...this.#members,
+      ...named("q", profile.callers).map((name) => new Caller(name, setting, admitting)),
       ...named("w", profile.workers).map((name) => new SimWorker(name, setting, serving)),
       ...named("d", profile.hasEdges ? DEVICES : 0).map((name) => new Device(name, setting, edges)),
       ...(profile.hasUsers ? ROLES.map((role) => new SimUser(role, setting, admitting)) : []),

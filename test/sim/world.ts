@@ -100,6 +100,9 @@ export interface Counts {
   "holds lost with their node": number;
   "held again by a node taken for dead": number;
   "tabs ended by a revocation": number;
+  "requests answered": number;
+  "repeated requests answered": number;
+  "requests without a reply": number;
   "clients announced": number;
   "removed by a rule's age": number;
   "removed by a rule's last": number;
@@ -181,6 +184,9 @@ export const NO_COUNTS: Readonly<Counts> = {
   "holds lost with their node": 0,
   "held again by a node taken for dead": 0,
   "tabs ended by a revocation": 0,
+  "requests answered": 0,
+  "repeated requests answered": 0,
+  "requests without a reply": 0,
   "clients announced": 0,
   "removed by a rule's age": 0,
   "removed by a rule's last": 0,

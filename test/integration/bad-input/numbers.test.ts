@@ -88,10 +88,12 @@ describe("numbers in queries", () => {
       "POST /topic/messages?qos",
       "POST /topic/records?expires",
       "POST /topic/records?qos",
+      "POST /topic/requests?qos",
       "POST /topics/a/messages?expires",
       "POST /topics/a/messages?qos",
       "POST /topics/a/records?expires",
       "POST /topics/a/records?qos",
+      "POST /topics/a/requests?qos",
     ]);
   });
 

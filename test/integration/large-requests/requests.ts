@@ -50,6 +50,8 @@ export function operationsOf(openApi: string): Operation[] {
 
 /** The value that asks for most. Callers differ in their choices, and the first makes none that it need not. */
 function greediest({ name, required, schema }: Parameter, caller: number): unknown {
+  // No device answers here.
+  if (name === "timeout") return 0.1;
   if (schema.enum !== undefined)
     return schema.enum[(caller % (schema.enum.length + Number(!required))) - Number(!required)];
   if (schema.type === "integer" && name !== "offset") return schema.maximum;

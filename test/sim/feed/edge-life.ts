@@ -12,6 +12,7 @@ import type { Presences } from "../../../src/presence/presences.js";
 import type { MqttEdge } from "../../../src/protocols/mqtt/server.js";
 import type { LocalBroker } from "../../../src/replica/local-broker.js";
 import type { Done } from "../../../src/replica/submitter.js";
+import type { Requests } from "../../../src/requests/requests.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import type { Chance } from "../chance.js";
@@ -44,6 +45,7 @@ export class EdgeLife implements Life {
   readonly broker: LocalBroker;
   readonly consumers: ConsumerPort;
   readonly presences: Presences;
+  readonly requests: Requests;
   readonly isAlone = false;
   isServing = false;
   wallOffsetMs = 0;
@@ -88,6 +90,7 @@ export class EdgeLife implements Life {
     this.replica = core.mirror;
     this.broker = core.serving.broker;
     this.consumers = core.serving.consumers.pulls;
+    this.requests = core.serving.requests;
     this.presences = core.serving.presences;
     watchEffects(setting, this, core.serving);
     setting.history.proposals.watch(core.serving, core.uplink);

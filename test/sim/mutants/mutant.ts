@@ -130,6 +130,11 @@ export function withTabs(more: Partial<Profile> = {}): Conditions {
   return { profile: { ...WORK, workers: 0, hasDelays: false, hasUsers: false, tabs: 4, ...more } };
 }
 
+/** Callers and their responders. */
+export function calling(more: Partial<Profile> = {}): Conditions {
+  return withTabs({ tabs: 0, callers: 2, hostileMs: 2_000, strokeMs: 400, ...more });
+}
+
 /** Edges and a worker, which are struck often, while their members are mostly left alone. */
 export function withEdges(more: Partial<Profile> = {}, edges: Partial<EdgesProfile> = {}): Conditions {
   return {

@@ -19,6 +19,7 @@ import {
 } from "./mutant.js";
 import { PRESENCE } from "./presence-mutants.js";
 import { PROMISES } from "./promise-mutants.js";
+import { REQUESTS } from "./request-mutants.js";
 import { RETENTION } from "./retention-mutants.js";
 import { TRANSACTIONS } from "./transaction-mutants.js";
 import { WORK } from "./work-mutants.js";
@@ -580,6 +581,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...WORK,
   ...BRIDGES,
   ...PRESENCE,
+  ...REQUESTS,
   ...RETENTION,
   ...TRANSACTIONS,
   ...FEED,

@@ -1,0 +1,65 @@
+/**
+ * Requests at every node, to a responder that moves between nodes and has no grant for `$reply/`. Each reply is the caller's own, and a
+ * request that is repeated under its key is published once.
+ */
+import { connect } from "mqtt";
+import { SLOTS } from "../site.js";
+import { counterIn, type Feature, type Request, type Stage } from "../stage.js";
+
+const TOPIC = "requests/asked";
+/** Its requests are answered on a topic of the responder's own. */
+const OLD_TOPIC = "requests/old/asked";
+const OLD_REPLIES = "requests/old/replies";
+const STAY_MS = 5_000;
+
+export async function begin(stage: Stage): Promise<Feature> {
+  const device = await stage.addUser("responder");
+  await stage.grant(device.name, ["read"], "requests/#");
+  await stage.grant(device.name, ["write"], OLD_REPLIES);
+  const seen = new Set<string>();
+  for (const topic of [TOPIC, OLD_TOPIC])
+    await stage.follow(topic, (payload) => {
+      if (seen.has(payload)) stage.report("doubled", `the request ${payload} was published twice`);
+      seen.add(payload);
+    });
+  stage.repeat(0, async () => {
+    const { host, port } = stage.anyNode().mqtt;
+    const client = connect({
+      host,
+      port,
+      protocolVersion: 5,
+      username: device.name,
+      password: device.password,
+      reconnectPeriod: 0,
+    });
+    client.on("error", () => undefined);
+    client.on("connect", () => client.subscribe([TOPIC, OLD_TOPIC], { qos: 1 }));
+    client.on("message", (_topic, payload, { properties }) =>
+      client.publish(properties?.responseTopic ?? "", payload, { qos: 1 }),
+    );
+    await stage.rest(STAY_MS);
+    client.end(true);
+  });
+  const work: Record<string, number> = {};
+  let unanswered = 0;
+  for (const slot of SLOTS) {
+    const answered = counterIn(work, `answered at slot ${slot}`);
+    stage.repeat(300, async (number) => {
+      const id = `${slot}-${number}`;
+      const body = JSON.stringify({ id });
+      const query = number % 2 === 0 ? TOPIC : `${OLD_TOPIC}&reply=${OLD_REPLIES}&match=id`;
+      const request: Request = [
+        "POST",
+        `/topic/requests?timeout=2&topic=${query}`,
+        body,
+        { "idempotency-key": id },
+      ];
+      const own = [stage.nodeAt(slot)];
+      const answer = await stage.insist(request, () => stage.http(own.pop()));
+      if (answer.status === 424) unanswered += 1;
+      else if (answer.status === 200 && answer.body === body) answered();
+      else stage.report("wrong_answer", `the request ${id} got ${answer.status} ${answer.body}`);
+    });
+  }
+  return { work: () => ({ ...work }), figures: () => ({ unanswered }) };
+}

@@ -1,0 +1,46 @@
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { fieldValueAt } from "../../../src/requests/json-field.js";
+
+const at = (text: string, ...path: string[]): string | null => fieldValueAt(Buffer.from(text), path);
+const idOf = (written: string): string | null => at(`{"id":${written}}`, "id");
+
+it("gives the same text for equal values, and only for those", () => {
+  const classes = [
+    ["1500", "1500.0", "1.5e3", "15E+2", "150000e-2"],
+    ["0", "-0", "0.00"],
+    ["0.015", "15e-3"],
+    ['"é/"', '"\\u00e9\\/"'],
+    ...["15", "1050", "-1500", '"1500"', '""', "9007199254740992", "9007199254740993"].map((it) => [it]),
+  ].map((equal) => [...new Set(equal.map(idOf))]);
+  expect(classes.filter(({ length }) => length > 1)).toEqual([]);
+  expect(new Set([null, ...classes.flat()]).size).toBe(classes.length + 1);
+});
+
+it("finds nothing but a whole string or number at the path", () => {
+  for (const written of ["null", "true", "{}", "[1]", "nan", "", '"\\x"', `"${"x".repeat(2_000)}"`])
+    expect(idOf(written), written).toBeNull();
+  for (const text of ["", "7", '{"id":12', '{"a":{"id":1}}', '{"i":1,"idx":1}', '["id",1]', "[".repeat(1e5)])
+    expect(at(text, "id")).toBeNull();
+});
+
+it("reads past what firmware adds to JSON", () => {
+  expect(at('\ufeff {"t":-inf,"\\u0069d":7}\0', "id")).toBe(idOf("7"));
+});
+
+it("finds a field among any other values, and in a cut payload no other value", () => {
+  const id = fc.oneof(fc.string({ unit: "binary" }), fc.double({ noNaN: true, noDefaultInfinity: true }));
+  fc.assert(
+    fc.property(fc.jsonValue(), fc.string({ unit: "binary" }), id, fc.nat(), (other, key, value, number) => {
+      const text = JSON.stringify(
+        { other, list: [other, { [`${key}x`]: other, [key]: value }] },
+        null,
+        number % 3,
+      );
+      const expected = idOf(JSON.stringify(value));
+      expect(expected).not.toBeNull();
+      expect(at(text, "list", "1", key)).toBe(expected);
+      expect([null, expected]).toContain(at(text.slice(0, number % text.length), "list", "1", key));
+    }),
+  );
+});

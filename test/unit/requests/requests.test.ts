@@ -1,0 +1,83 @@
+import { describe, expect, it, onTestFinished } from "vitest";
+import { replyCommand } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { limits } from "../../../src/limits/limits.js";
+import { RecentReplies } from "../../../src/requests/recent-replies.js";
+import { Requests } from "../../../src/requests/requests.js";
+import { REQUESTS_SINCE } from "../../../src/state-machine/behaviour.js";
+import { call, said } from "../../integration/requests/stage.js";
+import { HttpTestBroker, startHttpHost } from "../../support/http-edge-host.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { until } from "../../support/until.js";
+import { encodeEnvelope } from "../commands/arbitrary-command.js";
+import { readGolden } from "../golden/read-golden.js";
+
+const BODY = { payload: Buffer.from("ok"), contentType: "a/b", properties: Buffer.from([9, 0, 1, 0x37]) };
+const REPLY = replyCommand("$reply/n1", { ...BODY, qos: 1, retain: false, expiresAtMs: 0 });
+
+it("a reply keeps its bytes", () => {
+  const golden = readGolden("reply-v7.txt").get("reply")!;
+  const envelope = decodeEnvelope(golden);
+  expect(envelope.commands).toEqual([REPLY]);
+  expect(Buffer.from(encodeEnvelope({ ...envelope, commands: [REPLY] }))).toEqual(golden);
+});
+
+it("the latest replies are remembered, within their limit", () => {
+  const recent = new RecentReplies();
+  const topics = Array.from({ length: 100 }, (_, nth) => `$reply/k${nth}`);
+  for (const topic of topics)
+    recent.add(topic, { ...BODY, payload: Buffer.alloc(limits.recentReplyBytesMax / 21) });
+  recent.add("$reply/khuge", { ...BODY, payload: Buffer.alloc(limits.recentReplyBytesMax) });
+  expect([...topics, "$reply/khuge"].filter((topic) => recent.get(topic))).toEqual(topics.slice(-20));
+});
+
+describe("over a broker that the test controls", () => {
+  async function hosted(behaviour = REQUESTS_SINCE) {
+    const broker = new HttpTestBroker(undefined, behaviour);
+    const clock = new ManualClock();
+    const requests = new Requests(broker, clock);
+    const host = await startHttpHost({ requests }, broker);
+    onTestFinished(() => host.close());
+    return { broker, clock, requests, host };
+  }
+
+  it("requests and replies are refused until all members know them", async () => {
+    const { broker, host } = await hosted(REQUESTS_SINCE - 1);
+    expect(await said(call(host, "now"))).toBe("503 upgrade_pending");
+    expect(broker.commands).toEqual([]);
+    expect(broker.machine.supports(REPLY)).toBe(false);
+  });
+
+  it("no_reply waits for the expiry by the log's time, and tells of a missing commit", async () => {
+    const { broker, clock, requests, host } = await hosted();
+    broker.holdCommits();
+    const asked = call(host, "now", "timeout=1");
+    await until(() => requests.size === 1);
+    broker.timeMs += 950;
+    clock.advance(1_000);
+    expect(requests.size).toBe(1);
+    broker.timeMs += 50;
+    clock.advance(50);
+    expect(await (await asked).json()).toMatchObject({
+      code: "no_reply",
+      detail: expect.stringContaining("before the cluster confirmed"),
+    });
+  });
+
+  it("a node that lags catches up before it calls a client absent", async () => {
+    const { broker, requests, host } = await hosted();
+    host.cluster.readBarrier = async () => {
+      broker.performElsewhere("2", {
+        kind: "open-session",
+        clientId: "dev-7",
+        cleanStart: true,
+        expirySeconds: 0,
+        will: null,
+      });
+    };
+    const asked = said(call(host, "now", "client=dev-7"));
+    await until(() => broker.head === 1);
+    requests.abandon("the test is over");
+    expect(await asked).toBe("504 outcome_unknown");
+  });
+});
