@@ -71,6 +71,7 @@ const EDGE_VIEW = [
   "src/consumers/sender.ts",
   "src/overview/",
   "src/presence/",
+  "src/requests/",
   "src/security/",
   ...EDGES_SHARE,
   "src/store/message-store.ts",
@@ -176,6 +177,21 @@ export const IMPORT_TABLE: readonly Row[] = [
     ],
   },
 
+  {
+    files: "src/requests/",
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "src/access/",
+      "src/broker.ts",
+      "src/commands/",
+      "src/state-machine/behaviour.ts",
+      "src/state-machine/effects.ts",
+      "src/topic-names/topic-name.ts",
+      "src/topics/filter-set.ts",
+      "src/topics/subscriber.ts",
+    ],
+  },
   { files: "src/presence/", may: [...COMMON, RUNTIME, "src/access/", "src/broker.ts"] },
 
   // The calendar, which the machine must not know, and the leader's task that proposes occurrences.
@@ -417,6 +433,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/consumers/",
       "src/node/ports.ts",
       "src/presence/",
+      "src/requests/",
       "src/runtime/stall-watch.ts",
       "src/state-machine/behaviour.ts",
       "src/state-machine/effects.ts",
