@@ -12,3 +12,17 @@ export function delayOf(
   const delay = { key, delayMs: 1_000, atMs: 0, expirySeconds: null, clientId: "" };
   return { ...publishOf(topic, key, {}, message), kind: "delay", ...delay, ...changes };
 }
+
+/** First due after one period. */
+export function everyOf(
+  topic: string,
+  key: string,
+  everyMs: number,
+  message: Partial<OutgoingMessage> = {},
+): DelayCommand {
+  return delayOf(topic, key, { delayMs: everyMs, schedule: { everyMs, startMs: everyMs } }, message);
+}
+
+export function cronOf(topic: string, key: string, cron: string, firstMs: number, startMs = 0): DelayCommand {
+  return delayOf(topic, key, { delayMs: 0, atMs: firstMs, schedule: { cron, zone: "UTC", startMs } });
+}

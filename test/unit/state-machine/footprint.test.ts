@@ -10,7 +10,7 @@ import { TopicTable } from "../../../src/store/messages/topic-table.js";
 import { collect } from "../../support/garbage.js";
 import { put } from "../consumers/script.js";
 import { holdOf } from "../presence/script.js";
-import { delayOf } from "./delay-script.js";
+import { cronOf, delayOf } from "./delay-script.js";
 import { Driver, START_MS } from "./driver.js";
 import { name, open, publish, subscribe, willOf } from "./fleet-commands.js";
 
@@ -45,6 +45,7 @@ const LOADS: Record<string, (n: number) => Command[]> = {
   "a key for each topic": (n) => [publish(name(n), {}, `key-${n}`)],
   "delayed messages": (n) => [delayOf(name(n % 10), `key-of-the-message-${n}`)],
   "large delayed messages": (n) => [delayOf(name(n % 10), `key-${n}`, {}, { payload: new Uint8Array(600) })],
+  schedules: (n) => [cronOf(name(n % 10), `key-${n}`, `${n % 60} ${n % 23} * * *`, 1_800_000_000_000)],
   sessions: (n) => [open(n)],
   "sessions of ten subscriptions": (n) => [
     open(n),

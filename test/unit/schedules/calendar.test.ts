@@ -1,0 +1,36 @@
+/** A leader that lacks a time zone. */
+import { expect, it } from "vitest";
+import type { CallHandler } from "../../../cluster/calls.js";
+import { Calendar, type CalendarOptions } from "../../../src/schedules/calendar.js";
+import { nextOccurrence } from "../../../src/schedules/cron.js";
+import { type Line, loggerInto } from "../../integration/tls/support.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+it("warns while no member knows the zone, and then takes the times from one that does", async () => {
+  const lines: Line[] = [];
+  const handlers = new Map<string, CallHandler>();
+  const member = (id: string, own: CalendarOptions["own"]): Calendar =>
+    new Calendar({
+      own,
+      peers: () => ["old", "new"],
+      clock: new ManualClock(),
+      logger: loggerInto(lines),
+      calls: {
+        handle: (_method, handler) => void handlers.set(id, handler),
+        call: async (to, _method, params) => ({
+          params: {},
+          bytes: new Uint8Array(),
+          ...(await handlers.get(to)!(id, params, new Uint8Array())),
+        }),
+      },
+    });
+  const leader = member("leader", nextOccurrence);
+  member("old", nextOccurrence);
+  const rule = { cron: "* * * * *", zone: "Moon/Tycho" };
+  expect(leader.next(rule, 1)).toBeNull();
+  await expect.poll(() => JSON.stringify(lines)).toContain("no running member knows its time zone");
+  member("new", ({ cron }, afterMs) => nextOccurrence({ cron, zone: "UTC" }, afterMs));
+  await expect.poll(() => leader.next(rule, 1)).toBe(60_000);
+  expect(leader.next(rule, 60_000)).toBe(120_000);
+  await expect.poll(() => leader.next(rule, 6_000_000)).toBe(6_060_000);
+});

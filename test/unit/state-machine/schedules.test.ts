@@ -1,0 +1,167 @@
+/** Schedules in the state machine, since behaviour 7. */
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import type { Command, DelayCommand } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { recordsOf } from "../../support/kept-records.js";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { readGolden } from "../golden/read-golden.js";
+import { cronOf, delayOf, everyOf } from "./delay-script.js";
+import { appended, Driver, START_MS } from "./driver.js";
+
+const EVERY = everyOf("t", "k", 1_000);
+const cron = (firstMs: number, startMs = 0): DelayCommand =>
+  cronOf("t", "k", "* * * * * *", START_MS + firstMs, startMs);
+const anchored = (ms: number): DelayCommand => ({
+  ...EVERY,
+  delayMs: 0,
+  atMs: START_MS + ms,
+  schedule: { everyMs: 1_000, startMs: START_MS + ms },
+});
+const CANCEL: Command = { kind: "cancel-delay", topic: "t", key: "k" };
+
+function started(...commands: Command[]): Driver {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", behaviour: 7 }, ...commands);
+  return driver;
+}
+
+/** The next occurrence of everything that waits. */
+function recur({ machine }: Driver): Command {
+  const occurrences = [...machine.delayed()].map(({ number, dueMs }) => ({
+    number,
+    dueMs,
+    nextMs: dueMs + 1_000,
+  }));
+  return { kind: "recur", occurrences };
+}
+
+function at(driver: Driver, ms: number, ...commands: Command[]) {
+  driver.timeMs = START_MS + ms;
+  return appended(driver.apply(...commands));
+}
+
+const dueOf = ({ machine }: Driver): number[] => [...machine.delayed()].map(({ dueMs }) => dueMs - START_MS);
+
+it("is refused until its behaviour is adopted", () => {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", behaviour: 6 });
+  for (const command of [EVERY, cron(1), recur(driver)]) {
+    expect(driver.machine.supports(command)).toBe(false);
+    expect(driver.result(command)).toMatchObject({ code: "upgrade_pending" });
+  }
+});
+
+describe.each([
+  ["a period", EVERY],
+  ["a cron expression", cron(1_000)],
+])("an occurrence of %s", (_, schedule) => {
+  it("is published once and not early, and its expiry counts from then", () => {
+    const driver = started({ ...schedule, expirySeconds: 5 });
+    const command = recur(driver);
+    expect(at(driver, 999, command)).toEqual([]);
+    expect(at(driver, 1_300, command, command)).toMatchObject([{ expiresAtMs: START_MS + 6_300 }]);
+    driver.checkpoint();
+    driver.restart();
+    expect([at(driver, 9_000, command), dueOf(driver)]).toEqual([[], [2_000]]);
+  });
+
+  it.each([
+    [[CANCEL]],
+    [[CANCEL, cron(1_000)]],
+    [[delayOf("t", "k")]],
+    [[cronOf("t", "k", "@daily", START_MS + 1_000)]],
+  ])("does nothing to a cancelled or replaced schedule (%#)", (commands) => {
+    const driver = started(schedule);
+    expect(at(driver, 1_000, ...commands, recur(driver))).toEqual([]);
+  });
+
+  it("has the newest body of a schedule that was registered again meanwhile", () => {
+    const driver = started(schedule);
+    const again = { ...schedule, messages: delayOf("t", "new").messages };
+    expect(at(driver, 1_000, again, recur(driver))).toMatchObject([{ payload: Buffer.from("new") }]);
+  });
+});
+
+it("a period keeps its grid over a restore and an outage", () => {
+  const driver = started(EVERY);
+  driver.checkpoint();
+  driver.restart();
+  driver.machine.leaveCluster();
+  driver.startAgain("1");
+  expect([at(driver, 77_400, recur(driver)).length, dueOf(driver)]).toEqual([1, [78_000]]);
+});
+
+it.each([
+  ["the same period keeps its time", EVERY, 900, EVERY, 1_000],
+  ["the same period keeps a late occurrence", EVERY, 5_500, EVERY, 1_000],
+  ["another period starts anew", EVERY, 900, everyOf("t", "k", 2_000), 2_900],
+  ["a past time gives the grid", EVERY, 900, anchored(-7_700), 1_300],
+  ["the next time of the grid keeps a late occurrence", anchored(1_000), 5_500, anchored(6_000), 1_000],
+  ["a later time postpones", anchored(1_000), 900, anchored(6_000), 6_000],
+  ["the same expression keeps a late occurrence", cron(1_000), 5_500, cron(6_000), 1_000],
+  ["a slow registration repeats no occurrence", cron(2_000), 1_100, cron(1_000, 5), 2_000],
+  ["a later start postpones an expression", cron(1_000), 900, cron(6_000, 5_000), 6_000],
+])("registered again: %s", (_, first, ms, second, dueMs) => {
+  const driver = started(first);
+  expect([at(driver, ms, second), dueOf(driver)]).toEqual([[], [dueMs]]);
+});
+
+it("the records give the same machine, whatever happens between the slices of a checkpoint", () => {
+  const command = fc
+    .tuple(
+      fc.constantFrom<Command>(EVERY, cron(1_000), delayOf("t", "k"), CANCEL),
+      fc.constantFrom("a", "b", "c"),
+    )
+    .map(([one, key]) => ({ ...one, key }));
+  const steps = fc.array(fc.oneof(command, fc.constantFrom("time", "slice")), { maxLength: 60, size: "max" });
+  fc.assert(
+    fc.property(steps, (all) => {
+      const driver = started();
+      const records = new Map<string, Uint8Array>();
+      const slice = (): boolean => {
+        const { changes, isLast } = driver.machine.takeSomeChanges(3);
+        for (const { key, value } of changes) value === null ? records.delete(key) : records.set(key, value);
+        return isLast;
+      };
+      for (const [nth, step] of all.entries()) {
+        if (step === "slice") slice();
+        else at(driver, 300 * nth, step === "time" ? recur(driver) : step);
+      }
+      while (!slice());
+      const [kept, loaded] = [driver.machine, Machine.load(recordsOf(records))].map((machine) => [
+        machine.stateHash(),
+        machine.size.memoryBytes,
+        machine.schedules.nextDueMs(),
+      ]);
+      expect(loaded).toEqual(kept);
+    }),
+  );
+});
+
+describe("the formats", () => {
+  const golden = readGolden("schedules-v7.txt");
+  const schedules = [
+    ["every", EVERY],
+    ["cron", cron(1_000)],
+  ] as const;
+
+  it.each([...schedules, ["recur", recur(started(cron(1_000)))] as const])(
+    "keep the command %s",
+    (name, command) => {
+      const bytes = golden.get(name)!;
+      expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(bytes);
+      expect(Buffer.from(encodeEnvelope(decodeEnvelope(bytes)))).toEqual(bytes);
+    },
+  );
+
+  it.each(schedules)("keep the record of %s", (name, command) => {
+    const driver = started(command);
+    driver.checkpoint();
+    const record = driver.records().find(({ key }) => key === "d/00000001");
+    expect(Buffer.from(record!.value)).toEqual(golden.get(`${name}-record`));
+    driver.restart();
+    expect([...driver.machine.delayed()]).toMatchObject([{ schedule: command.schedule }]);
+  });
+});
