@@ -46,8 +46,12 @@ export function splitLines(body: Buffer, linesMax: number): Buffer[] | null {
 }
 
 /** Reports trimmed messages between two ids; messages of other topics in that range follow. */
-export function gapLine(after: string, resumedAt: string): string {
-  return `{"gap":{"after":"${after}","resumedAt":"${resumedAt}"}}\n`;
+export function gapLine(after: string, resumedAt: string, nothingLeft = false): string {
+  return `{"gap":${gapJson(after, resumedAt, nothingLeft)}}\n`;
+}
+
+export function gapJson(after: string, resumedAt: string, nothingLeft: boolean): string {
+  return JSON.stringify({ after, resumedAt, ...(nothingLeft && { nothingLeft }) });
 }
 
 /** Follows the last message of a stream with `until=end`; `id` is the cursor for which a node answers 204. */

@@ -11,7 +11,7 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { BatchEncoder } from "../../../topics/subscriber.js";
 import { asBuffer, envelopeJson } from "../message/envelope.js";
 import { isEventName, marksOf } from "../message/marks.js";
-import { BLANK_LINE, deletedLine, endLine, gapLine } from "../message/ndjson.js";
+import { BLANK_LINE, deletedLine, endLine, gapJson, gapLine } from "../message/ndjson.js";
 import { BatchBuffer, chunkOfWritten, type SharedBytes } from "./chunked.js";
 import { withEndToCome } from "./cursor.js";
 
@@ -86,9 +86,9 @@ export function heartbeat(id: string, place = idOnly): string {
  * Reports trimmed messages between two ids. With `movesOn` none is left, and the client's last id becomes `resumedAt`.
  * Without it, messages of other topics in that range follow.
  */
-export function gapEvent(after: string, resumedAt: string, movesOn: boolean): string {
+export function gapEvent(after: string, resumedAt: string, movesOn: boolean, nothingLeft = false): string {
   const id = movesOn ? `id: ${resumedAt}\n` : "";
-  return `event: gap\n${id}data: {"after":"${after}","resumedAt":"${resumedAt}"}\n\n`;
+  return `event: gap\n${id}data: ${gapJson(after, resumedAt, nothingLeft)}\n\n`;
 }
 
 /** The topic was deleted; the stream ends after this. */
@@ -195,8 +195,8 @@ export interface StreamFormat {
   place(id: string): string;
   /** Retained messages, before the stream. As events they carry no id: the reader's last id must not go back to theirs. */
   retained(messages: readonly StoredMessage[]): EncodedBatch;
-  /** `movesOn`: nothing is left between the two ids (a stream of one topic). */
-  gap(after: string, resumedAt: string, movesOn: boolean): string;
+  /** `movesOn`: nothing is left between the two ids (a stream of one topic). `nothingLeft`: nor after them. */
+  gap(after: string, resumedAt: string, movesOn: boolean, nothingLeft?: boolean): string;
   deleted(topic: string): string;
   end(topic: string, id: string): string;
 }
@@ -246,7 +246,7 @@ const lineFrame: Frame = {
   heartbeat: () => BLANK_LINE,
   opening: BLANK_LINE,
   place: () => "",
-  gap: gapLine,
+  gap: (after, resumedAt, _movesOn, nothingLeft) => gapLine(after, resumedAt, nothingLeft),
   deleted: deletedLine,
   renewal: "",
   end: endLine,

@@ -17,6 +17,7 @@ import type { RetainedQueue } from "../../retained-queue.js";
 import { chunkOf, type SharedBytes } from "./chunked.js";
 import { withEndReached, withRetainedToCome } from "./cursor.js";
 import type { Outlet } from "./outlet.js";
+import type { Removal } from "./removal.js";
 import type { End, StreamFormat } from "./stream-formats.js";
 
 /** Retained messages in one page, and pages in one turn of the event loop. */
@@ -36,8 +37,10 @@ export interface StreamOptions {
   readonly filters: FilterSet;
   /** Retained messages that come first; empty when none were asked for. */
   readonly retained: RetainedQueue;
-  /** `null` starts at the earliest kept message, and reports no gap before it. */
+  /** `null` starts at the earliest kept message, and reports no gap before it unless it has `removal`. */
   readonly startId: string | null;
+  /** Only with `until=end`; see `removalOf`. */
+  readonly removal: ((after: number) => Removal) | null;
   /** The reader's id, if a restore or a recovery lost that part of the stream. */
   readonly lostId?: string | undefined;
   readonly connectedAtMs: number;
@@ -140,10 +143,12 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   gap(after: number, resumedAt: number): void {
-    const { eventId, filters, format, startId } = this.#options;
-    if (startId === null && !this.#hasBegun) return;
+    const { eventId, filters, format, removal, startId } = this.#options;
+    const removed = removal?.(after) ?? "none";
+    if (startId === null && !this.#hasBegun && removed === "none") return;
+    const nothingLeft = removed === "all" && this.#retainedEnd === null;
     const movesOn = filters.exactTopic !== null;
-    this.#write(chunkOf(format.gap(eventId(after), eventId(resumedAt), movesOn)));
+    this.#write(chunkOf(format.gap(eventId(after), eventId(resumedAt), movesOn, nothingLeft)));
   }
 
   topicDeleted(): void {

@@ -19,6 +19,7 @@ import { accountWithRoom, keptFilters, readableFilters, takePlace } from "../acc
 import type { HttpContext } from "../context.js";
 import { outletOf } from "./outlet.js";
 import { PresenceWatch, type WatchedStream } from "./presence-watch.js";
+import { removalOf } from "./removal.js";
 import { EventStream, HEARTBEATS_PER_PERIOD } from "./stream.js";
 import type { StreamFormat } from "./stream-formats.js";
 import type { StreamPlan } from "./stream-plan.js";
@@ -96,7 +97,7 @@ export class EventStreams {
     const retained = new RetainedQueue(broker);
     const asOf = plan.retained === "older" && typeof start === "number" ? start : broker.head;
     if (plan.retained !== "none") retained.add(filters.filters, asOf);
-    const after = start === "live" ? null : start === "earliest" ? 0 : start;
+    const after = this.#cursorOf(plan, filters);
     const stream: EventStream = new EventStream({
       id,
       response,
@@ -106,6 +107,7 @@ export class EventStreams {
       filters,
       retained,
       startId: start === "earliest" ? null : broker.eventId(after ?? broker.head),
+      removal: plan.end === null ? null : (position) => removalOf(broker, filters, position),
       lostId: plan.lostId,
       connectedAtMs: clock.nowMs(),
       soon: (task) => void clock.soon(task),
@@ -140,6 +142,12 @@ export class EventStreams {
     this.#log.arrived(stream.view(), {});
     stream.open(subscription, { ...extraHeaders, ...streamHeaders(format, login) });
     return true;
+  }
+
+  /** `null` for live. Where `last` or `since` found nothing because all was removed, a stream with `until=end` starts before the gap. */
+  #cursorOf({ start, past, end }: StreamPlan, filters: FilterSet): number | null {
+    if (past !== null && end !== null && removalOf(this.#context.broker, filters, 0) === "all") return 0;
+    return start === "live" ? null : start === "earliest" ? 0 : start;
   }
 
   #watched(stream: EventStream, presence: StreamPresence): WatchedStream {
