@@ -11,7 +11,7 @@ const COUNTED_ALIKE =
   /^jangada_(?:wills|shared_messages_dropped|delayed_messages_due|wall_clock_jumps)_total/;
 /** A gauge that is in neither of the next two lists is that of the node's own process, as the replicated ones must be. */
 const SUMMED =
-  /^(?:jangada_(?:commands_pending|topic_brokers|subscriptions|queued_|connections|user_)|process_(?:\w+_memory|heap)_bytes|nodejs_(?:heap|external|active))/;
+  /^(?:jangada_(?:commands_pending|requests_waiting|topic_brokers|subscriptions|queued_|connections|user_)|process_(?:\w+_memory|heap)_bytes|nodejs_(?:heap|external|active))/;
 /** Each process has its own limit for these, so the worst one tells how near the trouble is. */
 const HIGHEST =
   /^(?:jangada_(?:lag_messages|memory_used_bytes|memory_full)|process_open_fds|nodejs_eventloop)/;
