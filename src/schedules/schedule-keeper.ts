@@ -144,6 +144,8 @@ export class ScheduleKeeper {
       const number = front.next().value ?? 0;
       const found = schedules.byNumber(number);
       const due = found !== undefined && found.dueMs <= nowMs ? found : null;
+      // A node's time can fall back between two of its terms as the leader.
+      if (found !== undefined && due === null) schedules.putBack(found);
       const isSlowed = due !== null && (this.#accountOf(due)?.waitMs ?? 0) > 0;
       slowed = isSlowed ? slowed + 1 : 0;
       if (isSlowed) fronts.delete(user);

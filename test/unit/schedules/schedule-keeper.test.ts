@@ -120,3 +120,11 @@ it("skips the occurrences without a right, and ends with its user", () => {
   clock.advance(2_000);
   expect([secondsOf("ann"), [...driver.machine.delayed()]]).toEqual([[3, 4], []]);
 });
+
+it("keeps the schedules that were in line when its time fell back", () => {
+  const { clock, of } = leading(...manyOfAnn(2_000, 60_000));
+  clock.advance(60_000);
+  clock.jump(-5_000);
+  clock.advance(6_000);
+  expect(of("ann")).toHaveLength(2_000);
+});

@@ -35,6 +35,7 @@ export interface SchedulesView {
   nextDueMs(): number;
   /** Gives each due time at least once. */
   takeDue(nowMs: number): Repeating | undefined;
+  putBack(schedule: Repeating): void;
   exceedsBudget(schedule: Repeating): boolean;
 }
 
@@ -44,6 +45,7 @@ export function schedulesOf(state: State): SchedulesView {
     byNumber: (number) => schedules.get(number),
     nextDueMs: () => dueSchedules.nextMs(),
     takeDue: (nowMs) => dueSchedules.take(nowMs),
+    putBack: (schedule) => dueSchedules.changed(schedule),
     exceedsBudget: (schedule) => exceedsBudget(state, schedule),
   };
 }
