@@ -22,6 +22,8 @@ export interface Fact {
 }
 
 const ID_PREFIX = "sim/";
+/** The identity of every message of a schedule begins with this. The delay book checks how often it comes. */
+export const REPEATED = "later-again-";
 export const CLIENTS = "$clients/";
 
 /** A message carries its identity where the broker does not look. */
@@ -55,7 +57,8 @@ function isOfMachine({ contentType, payload }: StoredMessage): boolean {
 function nameOf(message: StoredMessage): string {
   if (isOfMachine(message)) return `${message.position} ${Buffer.from(message.payload)}`;
   // The other broker sends again what has no PUBACK.
-  if (isFromBridge(message)) return `${identityOf(message)} at ${message.position}`;
+  if (isFromBridge(message) || identityOf(message).startsWith(REPEATED))
+    return `${identityOf(message)} at ${message.position}`;
   // A dead letter has the body of its original. The consumer book checks that it is not one too many.
   return isDeadLetter(message) ? `letter ${message.position}` : identityOf(message);
 }

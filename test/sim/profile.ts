@@ -45,6 +45,8 @@ export interface Profile {
   readonly hasDelays: boolean;
   /** Callers that wait for replies, each with a responder. */
   readonly callers: number;
+  /** With `hasDelays`: whether some of them repeat. */
+  readonly hasSchedules: boolean;
   /** About how many tabs hold presences at a time. */
   readonly tabs: number;
   /** Whether `$clients/` is turned on, and now and then off again. Only with tabs. */
@@ -253,11 +255,11 @@ function edgesOf(chance: Chance, length: Length, strokeMs: number): Pick<Profile
 }
 
 /**
- * An MQTT client knows a message by its identity. The messages of presences have none, and those of a bridge may be stored twice,
+ * An MQTT client knows a message by its identity. The messages of presences have none, and those of a bridge or a schedule may be stored twice,
  * so it does not ask for them.
  */
-export function mqttFilterOf({ tabs, hasBridge }: Profile, filter: string): string {
-  return (tabs > 0 || hasBridge) && filter === "#" ? "keep/#" : filter;
+export function mqttFilterOf({ tabs, hasBridge, hasDelays, hasSchedules }: Profile, filter: string): string {
+  return (tabs > 0 || hasBridge || (hasDelays && hasSchedules)) && filter === "#" ? "keep/#" : filter;
 }
 
 /** Whether the group is one node, and stays so. */
@@ -296,6 +298,7 @@ export function profileOf(
     ...lullsOf(chance.stream("lulls"), length),
     wrongClocks: chance.stream("clocks").of(0.3) ? "any" : "minority",
     fellsLeadersOnly: false,
+    hasSchedules: length === "long" && chance.stream("schedules").of(0.6),
     hasBridge: length === "long" && chance.stream("bridge").of(0.3),
     hasUsers: chance.stream("users").of(length === "short" ? 0.05 : 0.25),
     hasFullDisks: chance.stream("full disks").of(length === "short" ? 0.05 : 0.2),

@@ -92,6 +92,10 @@ export interface Counts {
   "sessions of a bridge taken over": number;
   "delayed publishes": number;
   "delays replaced": number;
+  "occurrences of periods": number;
+  "occurrences of cron": number;
+  "stale occurrences": number;
+  "schedules registered again": number;
   "delays cancelled": number;
   "delayed without the right": number;
   "presences ended": number;
@@ -176,6 +180,10 @@ export const NO_COUNTS: Readonly<Counts> = {
   "sessions of a bridge taken over": 0,
   "delayed publishes": 0,
   "delays replaced": 0,
+  "occurrences of periods": 0,
+  "occurrences of cron": 0,
+  "stale occurrences": 0,
+  "schedules registered again": 0,
   "delays cancelled": 0,
   "delayed without the right": 0,
   "presences ended": 0,

@@ -1,9 +1,11 @@
 /**
  * Delayed publishes as the committed log has them, in a model that shares no code with the product. Each is published by the first
  * entry at or after its due time, unless it was replaced or cancelled before or its user has lost the right. No other is.
+ * A schedule is published by the first command that names its present occurrence after that is due.
  */
 
-import type { Command, DelayCommand, Envelope } from "../../../src/commands/command.js";
+import { isDeepStrictEqual } from "node:util";
+import type { Command, DelayCommand, Envelope, Occurrence } from "../../../src/commands/command.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import type { AccessBook } from "../access-book.js";
 import { identityOf, isDeadLetter } from "../ledger.js";
@@ -17,6 +19,8 @@ interface Waiting {
   readonly command: DelayCommand;
   readonly user: string;
   readonly dueMs: number;
+  readonly number: number;
+  readonly occurrences: number;
 }
 
 export class DelayBook {
@@ -29,6 +33,7 @@ export class DelayBook {
   readonly #waiting = new Map<string, Waiting>();
   /** The due time that each Idempotency-Key was first answered with. */
   readonly #answered = new Map<string, number>();
+  #lastNumber = 0;
   #timeMs = 0;
   #behaviour = 1;
 
@@ -46,10 +51,20 @@ export class DelayBook {
     return `the delayed publish ${first[0]}, due ${first[1].dueMs - this.#timeMs} ms after the last entry`;
   }
 
+  /** `undefined` if nothing waits under the key. */
+  occurrencesOf(topic: string, key: string): number | undefined {
+    return this.#waiting.get(`${topic} ${key}`)?.occurrences;
+  }
+
   /** The access book must not have seen the envelope yet: what is due comes before its commands. */
   applied({ timeMs, commands }: Envelope, { results, effects }: Applied): void {
     this.#timeMs = Math.max(this.#timeMs, timeMs);
-    const expected = this.#takeDue().join(", ");
+    const due = this.#takeDue();
+    for (const [at, command] of commands.entries()) {
+      if (command.kind === "recur") due.push(...command.occurrences.flatMap((it) => this.#recur(it)));
+      else this.#command(command, results[at]!);
+    }
+    const expected = due.join(", ");
     const published = effects
       .flatMap((effect) => (effect.kind === "append" ? effect.messages : []))
       .filter((message) => !isDeadLetter(message) && identityOf(message).startsWith(DELAYED))
@@ -59,7 +74,6 @@ export class DelayBook {
       published === expected,
       () => `delayed: [${published}] appear where [${expected}] are due`,
     );
-    for (const [at, command] of commands.entries()) this.#command(command, results[at]!);
   }
 
   /** From behaviour 7 on, no node's clock makes a delay more than about 100 ms longer. */
@@ -69,22 +83,55 @@ export class DelayBook {
   }
 
   #takeDue(): string[] {
-    const timeMs = this.#timeMs;
-    const { counts } = this.#world;
-    const due = [...this.#waiting].filter(([, { dueMs }]) => dueMs <= timeMs);
-    return due
+    return [...this.#waiting]
+      .filter(([, { command, dueMs }]) => command.schedule === undefined && dueMs <= this.#timeMs)
       .sort(([, a], [, b]) => a.dueMs - b.dueMs)
-      .flatMap(([key, { command, user }]) => {
-        const { topic, messages, expirySeconds } = command;
+      .flatMap(([key, waiting]) => {
         this.#waiting.delete(key);
-        const { version } = this.#access;
-        // What was delayed while the cluster was open goes by the grants of `@anonymous`, which cover everything.
-        const hasRight = user === "" || this.#access.permitsAt(version, user, "write", topic);
-        counts[hasRight ? "delayed publishes" : "delayed without the right"] += 1;
-        const expiresAtMs =
-          expirySeconds === null ? 0 : this.#time.begins(`the life of ${key}`, 1_000 * expirySeconds);
-        return hasRight ? messages.map((message) => describe(message, topic, timeMs, expiresAtMs)) : [];
+        return this.#publish(key, waiting);
       });
+  }
+
+  #publish(key: string, { command: { topic, messages, expirySeconds }, user }: Waiting): string[] {
+    // What was delayed while the cluster was open goes by the grants of `@anonymous`, which cover everything.
+    const hasRight = user === "" || this.#access.permitsAt(this.#access.version, user, "write", topic);
+    this.#world.counts[hasRight ? "delayed publishes" : "delayed without the right"] += 1;
+    const expiresAtMs =
+      expirySeconds === null ? 0 : this.#time.begins(`the life of ${key}`, 1_000 * expirySeconds);
+    return hasRight ? messages.map((message) => describe(message, topic, this.#timeMs, expiresAtMs)) : [];
+  }
+
+  #recur({ number, dueMs, nextMs }: Occurrence): string[] {
+    const world = this.#world;
+    const found = [...this.#waiting].find(([, it]) => it.number === number && it.dueMs === dueMs);
+    const schedule = found?.[1].command.schedule;
+    if (found === undefined || schedule === undefined || dueMs > this.#timeMs) {
+      world.counts["stale occurrences"] += 1;
+      return [];
+    }
+    const [key, waiting] = found;
+    const isCron = "cron" in schedule;
+    // The simulator's expressions are steps of seconds.
+    const periodMs = isCron ? 1_000 * Number.parseInt(schedule.cron.slice(2), 10) : schedule.everyMs;
+    let followingMs = dueMs;
+    while (followingMs <= this.#timeMs) followingMs += periodMs;
+    world.check(
+      !isCron || (nextMs % periodMs === 0 && nextMs > dueMs && nextMs <= followingMs),
+      () => `delayed: ${key} goes on at ${nextMs}, and not at ${followingMs}`,
+    );
+    world.counts[isCron ? "occurrences of cron" : "occurrences of periods"] += 1;
+    this.#waiting.set(key, {
+      ...waiting,
+      dueMs: isCron ? nextMs : followingMs,
+      occurrences: waiting.occurrences + 1,
+    });
+    return this.#publish(key, waiting);
+  }
+
+  /** The schedule that the command registers again. */
+  #sameSchedule(key: string, { schedule }: DelayCommand): Waiting | undefined {
+    const old = this.#waiting.get(key);
+    return schedule !== undefined && isDeepStrictEqual(old?.command.schedule, schedule) ? old : undefined;
   }
 
   #command(command: Command, result: CommandResult): void {
@@ -115,13 +162,17 @@ export class DelayBook {
       return;
     }
     const firstMs = this.#answered.get(command.idempotency?.key ?? "");
-    const dueMs = firstMs ?? this.#dueMs(key, command);
+    const same = this.#sameSchedule(key, command);
+    const dueMs = firstMs ?? same?.dueMs ?? this.#dueMs(key, command);
     world.check(result.dueMs === dueMs, () => `delayed: ${key} is due at ${result.dueMs}, not at ${dueMs}`);
     if (firstMs !== undefined) return;
     if (command.idempotency !== null) this.#answered.set(command.idempotency.key, dueMs);
     if (this.#waiting.delete(key)) world.counts["delays replaced"] += 1;
     else world.check(!isFull, () => `delayed: ${key} is taken beyond the quota`);
-    this.#waiting.set(key, { command, user: command.actor?.login?.user ?? "", dueMs });
+    if (same === undefined) this.#lastNumber += 1;
+    else world.counts["schedules registered again"] += 1;
+    const { number = this.#lastNumber, occurrences = 0 } = same ?? {};
+    this.#waiting.set(key, { command, user: command.actor?.login?.user ?? "", dueMs, number, occurrences });
   }
 }
 

@@ -7,6 +7,7 @@ import type { Life } from "../life.js";
 import type { Setting } from "../setting.js";
 import { ALWAYS, PASSING } from "../sim-user.js";
 import { DELAYED } from "./delay-book.js";
+import { SimScheduler } from "./sim-scheduler.js";
 
 const TOPICS = [ALWAYS, PASSING, "temp/a"];
 const KEYS = ["hall", "door"];
@@ -17,6 +18,7 @@ export class SimDelayer {
   readonly #setting: Setting;
   readonly #chance: Chance;
   readonly #nodes: () => readonly Life[];
+  readonly #scheduler: SimScheduler | null;
   #number = 0;
   /** The last one with an Idempotency-Key. */
   #repeatable: DelayCommand | null = null;
@@ -25,6 +27,7 @@ export class SimDelayer {
     this.#setting = setting;
     this.#chance = setting.world.chance.stream("delayer");
     this.#nodes = nodes;
+    this.#scheduler = setting.profile.hasSchedules ? new SimScheduler(setting, nodes) : null;
   }
 
   start(): void {
@@ -41,6 +44,7 @@ export class SimDelayer {
   probed(life: Life): () => boolean {
     const { history, profile } = this.#setting;
     const command = { ...this.#delay(life, ALWAYS), delayMs: 5 * profile.whimMs, atMs: 0 };
+    this.#scheduler?.windUp();
     let isAnswered = false;
     life.submit(command, () => {
       isAnswered = true;
@@ -50,6 +54,7 @@ export class SimDelayer {
 
   #act(life: Life): void {
     const chance = this.#chance;
+    this.#scheduler?.act(life);
     const topic = chance.pick(TOPICS);
     if (chance.of(0.2)) life.submit({ kind: "cancel-delay", topic, key: chance.pick(KEYS) }, () => undefined);
     else if (this.#repeatable !== null && chance.of(0.1)) this.#send(life, this.#repeatable);

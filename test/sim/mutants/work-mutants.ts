@@ -1,4 +1,4 @@
-/** The bugs that are planted in consumers, pushes and delays. */
+/** The bugs that are planted in consumers, pushes, delays and schedules. */
 import { consuming, delaying, edit, type Mutant } from "./mutant.js";
 
 const MACHINE = "dist/src/state-machine";
@@ -258,4 +258,75 @@ const DELAYS: readonly Mutant[] = [
   },
 ];
 
-export const WORK: readonly Mutant[] = [...CONSUMERS, ...PUSHES, ...DELAYS];
+const SCHEDULES: readonly Mutant[] = [
+  {
+    name: "schedules: an occurrence that two leaders proposed comes twice",
+    rule: "each occurrence is published once",
+    nodes: 3,
+    conditions: delaying({ hasSchedules: true }),
+    edits: edit(`${MACHINE}/delays/rules/recur.js`, "waiting.dueMs !== dueMs", "false"),
+    shows: /appear where/,
+  },
+  {
+    name: "schedules: a period counts from the publish",
+    rule: "a period does not drift",
+    nodes: 1,
+    conditions: delaying({ hasSchedules: true }),
+    edits: edit(
+      `${MACHINE}/delays/rules/recur.js`,
+      "nextOnGrid(dueMs, schedule.everyMs, timeMs)",
+      "timeMs + schedule.everyMs",
+    ),
+    shows: /appear where|is due at/,
+  },
+  {
+    name: "schedules: all missed occurrences are made up for",
+    rule: "one late message follows an outage",
+    nodes: 1,
+    conditions: delaying({ hasSchedules: true }),
+    edits: edit(
+      `${MACHINE}/delays/rules/recur.js`,
+      "nextOnGrid(dueMs, schedule.everyMs, timeMs)",
+      "dueMs + schedule.everyMs",
+    ),
+    shows: /appear where|is due at/,
+  },
+  {
+    name: "schedules: registering again starts the period anew",
+    rule: "the same schedule keeps its next occurrence",
+    nodes: 1,
+    conditions: delaying({ hasSchedules: true }),
+    edits: edit(`${MACHINE}/delays/schedule-times.js`, "before.startMs === schedule.startMs", "false"),
+    shows: /is due at/,
+  },
+  {
+    name: "schedules: a checkpoint keeps an occurrence that has come",
+    rule: "each occurrence is published once",
+    nodes: 1,
+    conditions: delaying({ hasSchedules: true }),
+    edits: edit(`${MACHINE}/delays/delays.js`, "waiting.isChanged = false;", ";"),
+    shows: /another state|was seen before/,
+  },
+  {
+    name: "schedules: the leader skips a time of a cron expression",
+    rule: "no occurrence is dropped",
+    nodes: 1,
+    conditions: delaying({ hasSchedules: true }),
+    edits: edit(
+      "dist/src/schedules/schedule-keeper.js",
+      "calendar.next(schedule, nowMs)",
+      "calendar.next(schedule, nowMs + 1000)",
+    ),
+    shows: /goes on at/,
+  },
+  {
+    name: "schedules: a new schedule does not wake the leader",
+    rule: "an occurrence is published when it is due",
+    nodes: 1,
+    conditions: delaying({ hasSchedules: true }),
+    edits: edit("dist/src/node/upkeep.js", "schedules.wake();", ""),
+    shows: /comes by itself/,
+  },
+];
+
+export const WORK: readonly Mutant[] = [...CONSUMERS, ...PUSHES, ...DELAYS, ...SCHEDULES];

@@ -16,6 +16,7 @@ import { ACK_OUTCOMES, ENDPOINT_STATES } from "../../../src/commands/command.js"
 import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
+import { withSchedules } from "./arbitrary-delays.js";
 
 const safeNumber = fc.maxSafeNat();
 const payload = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
@@ -355,7 +356,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   },
   { arbitrary: sessionCommand, weight: 10 },
   { arbitrary: consumerCommand, weight: 8 },
-  { arbitrary: delayCommand, weight: 2 },
+  { arbitrary: withSchedules(delayCommand), weight: 3 },
   { arbitrary: presenceCommand, weight: 3 },
   { arbitrary: transactionCommand, weight: 2 },
   { arbitrary: fc.record({ kind: fc.constant("reply"), topic: text, message: outgoingMessage }), weight: 1 },

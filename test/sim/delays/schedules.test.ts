@@ -1,0 +1,25 @@
+/** Simulated lives with schedules, beside the usual faults. */
+import { expect, test } from "vitest";
+import { sample } from "../../support/effort.js";
+import { delaying } from "../mutants/mutant.js";
+import { type RunResult, run } from "../simulation.js";
+import { SLICE_TIMEOUT_MS, total, violations } from "../slice.js";
+
+const WAYS = ["occurrences of periods", "occurrences of cron", "schedules registered again"] as const;
+
+test("each occurrence comes once, and every schedule goes on after the faults", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
+  const results: RunResult[] = [];
+  for (let seed = 1; seed <= sample(6, 100); seed += 1)
+    results.push(
+      await run({
+        length: "short",
+        seed,
+        nodes: seed % 2 === 0 ? 3 : 1,
+        ...delaying({ hasSchedules: true }),
+      }),
+    );
+  expect(violations(results)).toEqual([]);
+  expect(WAYS.filter((way) => total(results, way) === 0)).toEqual([]);
+});

@@ -1,0 +1,90 @@
+/** Registers schedules at any node, mostly the same ones again, and replaces and cancels them. The delay book judges the log. */
+import { type DelayCommand, NO_PROPERTIES } from "../../../src/commands/command.js";
+import { type Timing, timingAt } from "../../../src/protocols/delay-rules.js";
+import type { Chance } from "../chance.js";
+import { contentTypeOf, payloadOf, REPEATED } from "../ledger.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+
+const TOPIC = "timed/jobs";
+const KEYS = ["poll", "sweep", "report"];
+
+export class SimScheduler {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #nodes: () => readonly Life[];
+  readonly #timings = new Map<string, Timing>();
+  #number = 0;
+
+  constructor(setting: Setting, nodes: () => readonly Life[]) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream("scheduler");
+    this.#nodes = nodes;
+  }
+
+  act(life: Life): void {
+    const chance = this.#chance;
+    const key = chance.pick(KEYS);
+    const timing = (chance.of(0.9) && this.#timings.get(key)) || this.#timing();
+    this.#timings.set(key, timing);
+    if (chance.of(0.05)) this.#cancel(life, key);
+    else life.submit(this.#command(life, key, timing), () => undefined);
+  }
+
+  /** Cancels each schedule once it has occurred twice more. One that stands still is left, and the delay book lacks its end. */
+  windUp(): void {
+    const { world, history, profile } = this.#setting;
+    const countOf = (key: string): number | undefined => history.delays.occurrencesOf(TOPIC, key);
+    for (const key of KEYS) {
+      const goal = (countOf(key) ?? 0) + 2;
+      const look = (): void => {
+        const count = countOf(key);
+        const lives = this.#nodes();
+        if (count === undefined) return;
+        if (count >= goal && lives.length > 0) this.#cancel(this.#chance.pick(lives), key);
+        world.after(profile.whimMs, look);
+      };
+      look();
+    }
+  }
+
+  #cancel(life: Life, key: string): void {
+    life.submit({ kind: "cancel-delay", topic: TOPIC, key }, () => undefined);
+  }
+
+  #timing(): Timing {
+    const chance = this.#chance;
+    const whims = chance.pick([1, 2, 5]);
+    const everyMs = this.#setting.profile.whimMs * whims;
+    const delayMs = whims === 2 ? 0 : everyMs;
+    if (chance.of(0.6)) return { delayMs, atMs: 0, schedule: { everyMs, startMs: delayMs } };
+    const cron = `*/${chance.pick([1, 1, 2])} * * * * *`;
+    return {
+      delayMs: 0,
+      atMs: 0,
+      schedule: { cron, zone: chance.pick(["UTC", "Asia/Kolkata"]), startMs: 0 },
+    };
+  }
+
+  #command(life: Life, key: string, timing: Timing): DelayCommand {
+    this.#number += 1;
+    const name = `${REPEATED}${this.#number}`;
+    const body = {
+      payload: payloadOf(name, this.#chance.pick([20, 20, 900])),
+      contentType: contentTypeOf(name),
+    };
+    return {
+      kind: "delay",
+      topic: TOPIC,
+      key,
+      messages: [{ ...body, qos: 1, retain: false, expiresAtMs: 0, properties: NO_PROPERTIES }],
+      ...timingAt(timing, life.broker.nowMs()),
+      expirySeconds: this.#chance.of(0.1) ? 1 : null,
+      idempotency: null,
+      autoCreate: true,
+      clientId: "",
+      publisher: 0,
+      receipt: null,
+    };
+  }
+}
