@@ -85,8 +85,14 @@ export class ScheduleKeeper {
     this.#isProposing = true;
     submit({ kind: "recur", occurrences }, () => {
       this.#isProposing = false;
-      for (const { number, dueMs } of occurrences)
-        if (machine().schedules.byNumber(number)?.dueMs === dueMs) this.#retryLater(number);
+      const { schedules } = machine();
+      for (const { number, dueMs, nextMs } of occurrences) {
+        const left = schedules.byNumber(number);
+        if (left?.dueMs !== dueMs) continue;
+        // The proposal was outdated. After a fixed pause it could just miss its next time again.
+        if (nextMs > 0 && nextMs <= clock.nowMs()) schedules.putBack(left);
+        else this.#retryLater(number);
+      }
       this.wake();
     });
   }

@@ -105,7 +105,12 @@ export class DelayBook {
     const world = this.#world;
     const found = [...this.#waiting].find(([, it]) => it.number === number && it.dueMs === dueMs);
     const schedule = found?.[1].command.schedule;
-    if (found === undefined || schedule === undefined || dueMs > this.#timeMs) {
+    if (
+      found === undefined ||
+      schedule === undefined ||
+      dueMs > this.#timeMs ||
+      ("cron" in schedule && nextMs <= this.#timeMs)
+    ) {
       world.counts["stale occurrences"] += 1;
       return [];
     }
@@ -116,13 +121,13 @@ export class DelayBook {
     let followingMs = dueMs;
     while (followingMs <= this.#timeMs) followingMs += periodMs;
     world.check(
-      !isCron || (nextMs % periodMs === 0 && nextMs > dueMs && nextMs <= followingMs),
+      !isCron || nextMs === followingMs,
       () => `delayed: ${key} goes on at ${nextMs}, and not at ${followingMs}`,
     );
     world.counts[isCron ? "occurrences of cron" : "occurrences of periods"] += 1;
     this.#waiting.set(key, {
       ...waiting,
-      dueMs: isCron ? nextMs : followingMs,
+      dueMs: followingMs,
       occurrences: waiting.occurrences + 1,
     });
     return this.#publish(key, waiting);

@@ -280,7 +280,7 @@ const SCHEDULES: readonly Mutant[] = [
     shows: /appear where|is due at/,
   },
   {
-    name: "schedules: all missed occurrences are made up for",
+    name: "schedules: a period cannot pass over the times that it missed",
     rule: "one late message follows an outage",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),

@@ -20,7 +20,7 @@ it("warns while no member knows the zone, and then takes the times from one that
         call: async (to, _method, params) => ({
           params: {},
           bytes: new Uint8Array(),
-          ...(await handlers.get(to)!(id, params, new Uint8Array())),
+          ...(await handlers.get(to)!(id, params)),
         }),
       },
     });

@@ -84,6 +84,11 @@ describe.each([
   });
 });
 
+it("a proposal that has outlasted its next time makes no second late message", () => {
+  const driver = started(cron(1_000));
+  expect([at(driver, 2_000, recur(driver)), dueOf(driver)]).toEqual([[], [1_000]]);
+});
+
 it("a period keeps its grid over a restore and an outage", () => {
   const driver = started(EVERY);
   driver.checkpoint();

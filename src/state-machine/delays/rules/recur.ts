@@ -15,7 +15,8 @@ export function applyRecur(state: State, { occurrences }: RecurCommand, effects:
     if (waiting === undefined || waiting.dueMs !== dueMs || dueMs > timeMs) continue;
     const { schedule } = waiting;
     const followingMs = "cron" in schedule ? nextMs : nextOnGrid(dueMs, schedule.everyMs, timeMs);
-    if (followingMs <= dueMs || exceedsBudget(state, waiting)) continue;
+    // A proposal that waited until its next time had passed would make a second late message. The leader proposes anew.
+    if (followingMs <= timeMs || exceedsBudget(state, waiting)) continue;
     delays.tally[publishWaiting(state, waiting, effects)] += waiting.count;
     delays.moveOn(waiting, followingMs);
   }
