@@ -1,4 +1,4 @@
-/** The delayed messages that wait, the next due first. */
+/** The delayed messages and schedules that wait, the next due first. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
@@ -13,6 +13,12 @@ import { type Delayed, work } from "./api.js";
 import { LookUp } from "./look-up.js";
 import { FirstCommands, spanOf, usePaged } from "./parts.js";
 
+/** `null` for a message that is published once. */
+function ruleOf({ every, cron, zone }: Delayed): string | null {
+  if (every !== undefined) return `every ${every}`;
+  return cron === undefined ? null : `${cron} (${zone})`;
+}
+
 const COLUMNS: readonly Column<Delayed>[] = [
   { name: "Topic", cell: ({ topic }) => <Name text={topic} href={hashOf("topics", { topic })} /> },
   { name: "Due", cell: ({ due }) => (due > Date.now() ? `in ${spanOf(due - Date.now())}` : "now") },
@@ -20,6 +26,7 @@ const COLUMNS: readonly Column<Delayed>[] = [
     name: "At",
     cell: ({ due }) => new Date(due).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" }),
   },
+  { name: "Repeats", cell: (row) => <Name text={ruleOf(row) ?? "-"} /> },
   { name: "Key", cell: ({ key }) => <Name text={key} /> },
   { name: "User", cell: ({ user }) => <Name text={user || "-"} /> },
   {
@@ -43,18 +50,25 @@ export function DelayedMessages({ filter, identity }: DelayedProps): VNode {
   );
   const actions: Column<Delayed> = {
     name: "Actions",
-    cell: (row) =>
-      mayWriteTopic(identity, row.topic) && (
-        <ConfirmButton
-          label="Cancel"
-          sure="Cancel the message"
-          keep="Keep it"
-          question={`Cancel the message to ${row.topic} with the key ${row.key}? It will never be published.`}
-          onSure={() =>
-            runAction(() => work.cancel(row), `cancelled the message to ${row.topic}`).then(refresh)
-          }
-        />
-      ),
+    cell: (row) => {
+      const [what, outcome] =
+        ruleOf(row) === null
+          ? ["message", "It will never be published."]
+          : ["schedule", "It will not be published again."];
+      return (
+        mayWriteTopic(identity, row.topic) && (
+          <ConfirmButton
+            label="Cancel"
+            sure={`Cancel the ${what}`}
+            keep="Keep it"
+            question={`Cancel the ${what} to ${row.topic} with the key ${row.key}? ${outcome}`}
+            onSure={() =>
+              runAction(() => work.cancel(row), `cancelled the ${what} to ${row.topic}`).then(refresh)
+            }
+          />
+        )
+      );
+    },
   };
   const writable = topicToWrite(identity);
   const hasNone = filter === "" && isFirst && answer?.rows.length === 0;
