@@ -9,7 +9,7 @@ import {
   type Job,
 } from "../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf } from "../state-machine/effects.js";
-import { judge, readJobs } from "./job-reader.js";
+import { hasExpired, judge, readJobs } from "./job-reader.js";
 import { ackOf, beforeRetry, type ConsumerParts, printable, submit } from "./parts.js";
 import type { PushOutcome, PushSender } from "./sender.js";
 
@@ -226,7 +226,13 @@ export class PushRun {
     const { destination, ackWaitMs: timeoutMs } = consumer.settings;
     const push = { ...verdict, attempt: lease.attempt, consumer: consumer.name, destination, timeoutMs };
     return new Promise((resolve) => {
-      const cancel = sender.send(push, (outcome) => resolve(this.#verdictOn(consumer, outcome)));
+      // Connecting may take seconds.
+      const onConnected = (): void => {
+        if (!hasExpired(parts, verdict.message)) return;
+        cancel();
+        resolve("skip");
+      };
+      const cancel = sender.send({ ...push, onConnected }, (outcome) => resolve(this.#verdictOn(consumer, outcome)));
       this.#busy.set(lease.number, () => {
         cancel();
         resolve(null);

@@ -11,6 +11,8 @@ export interface Push extends Omit<Delivery, "receipt" | "isAlone"> {
   readonly timeoutMs: number;
   /** The date in the signature, which endpoints compare with their clock. Without it the sender's own clock gives it. */
   readonly sentAtMs?: number;
+  /** Called when the push has a connection, never before `send` has returned. If this cancels the push, nothing is sent on it. */
+  readonly onConnected?: () => void;
 }
 
 /** A reason is shown to operators and stored in dead letters, so it must hold no secret. */

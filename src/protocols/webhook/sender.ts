@@ -1,6 +1,6 @@
 /** Takes a consumer's messages to its address: one request for each push, within its time, whatever the endpoint does. */
 import type { ClientRequest, IncomingMessage } from "node:http";
-import type { PushOutcome, PushSender } from "../../consumers/sender.js";
+import type { Push, PushOutcome, PushSender } from "../../consumers/sender.js";
 import { type Cancel, TIMER_MS_MAX } from "../../runtime/clock.js";
 import { Connecting, type ConnectParts } from "./connect.js";
 import { readDestination } from "./destination.js";
@@ -26,7 +26,7 @@ export function createWebhookSender(parts: SenderParts): PushSender {
     send(push, done) {
       try {
         const request = requestOf(push, parts.forms, push.sentAtMs ?? parts.clock.nowMs());
-        const call = new Call(parts, pool, request, Math.min(push.timeoutMs, TIMER_MS_MAX), done);
+        const call = new Call(parts, pool, request, push, done);
         return () => call.cancel();
       } catch (error) {
         // The error's message might quote the destination.
@@ -45,6 +45,7 @@ class Call {
   readonly #pool: Pool;
   readonly #request: WebhookRequest;
   readonly #timeoutMs: number;
+  readonly #onConnected: Push["onConnected"];
   readonly #done: (outcome: PushOutcome) => void;
   readonly #connecting: Connecting;
   readonly #timers: Cancel[] = [];
@@ -57,13 +58,15 @@ class Call {
     parts: SenderParts,
     pool: Pool,
     request: WebhookRequest,
-    timeoutMs: number,
+    push: Pick<Push, "timeoutMs" | "onConnected">,
     done: (outcome: PushOutcome) => void,
   ) {
+    const timeoutMs = Math.min(push.timeoutMs, TIMER_MS_MAX);
     this.#parts = parts;
     this.#pool = pool;
     this.#request = request;
     this.#timeoutMs = timeoutMs;
+    this.#onConnected = push.onConnected;
     this.#done = done;
     this.#connecting = new Connecting(request.url, parts, Math.min(CONNECT_MS_MAX, timeoutMs / 2));
     this.#asked = this.#ask();
@@ -93,6 +96,7 @@ class Call {
     const asked = this.#pool.post(this.#request, this.#connecting);
     let interim = 0;
     return asked
+      .on("socket", () => this.#onConnected?.())
       .on("response", (answer) => this.#read(answer))
       .on("upgrade", (answer, socket) => {
         socket.destroy();

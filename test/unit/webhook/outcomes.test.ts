@@ -18,6 +18,14 @@ const CHUNKED = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
 const LARGE = { message: { ...MESSAGE, payload: Buffer.alloc(16 << 20, "a") } };
 const saying = (kind: string, cause: string) => ({ kind, reason: expect.stringContaining(cause) });
 
+it("a push that is cancelled as it gets its connection sends no byte", async () => {
+  const heard = vi.fn();
+  const { url, sockets } = await rawEndpoint(heard);
+  const cancel = testSender().sender.send(pushTo(url, { onConnected: () => cancel() }), heard);
+  await until(() => sockets[0]?.destroyed === true);
+  expect(heard).not.toHaveBeenCalled();
+});
+
 describe("an answer", () => {
   it.each([
     ["done", [200, 202, 204, 299]],

@@ -1,0 +1,13 @@
+/** The commands of docs/requests.md in one shell. They need mosquitto's clients. */
+import { expect, it } from "vitest";
+import { readText } from "../../tidy/source.js";
+import { commandsIn } from "./doc-commands.js";
+import { Shell } from "./shell.js";
+
+it("the commands do what the page says", { timeout: 120_000 }, async () => {
+  const shell = await Shell.open();
+  const commands = commandsIn(readText("docs/requests.md")).map(({ text }) => text);
+  const printed = await shell.type(["npx jangada serve", ...commands]);
+  expect(printed).toContain("rebooting");
+  expect(printed).toContain('{"id":41,"result":true}');
+});
