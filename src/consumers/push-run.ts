@@ -232,7 +232,9 @@ export class PushRun {
         cancel();
         resolve("skip");
       };
-      const cancel = sender.send({ ...push, onConnected }, (outcome) => resolve(this.#verdictOn(consumer, outcome)));
+      const cancel = sender.send({ ...push, onConnected }, (outcome) =>
+        resolve(this.#verdictOn(consumer, outcome)),
+      );
       this.#busy.set(lease.number, () => {
         cancel();
         resolve(null);

@@ -67,6 +67,16 @@ export function clientBytesOf(
   return ofClients + Math.max(0, sockets - clients) * otherSocket + tlsSockets * tls;
 }
 
+/** The measured heap of a request that waits for its reply, beside its socket. */
+export const WAITING_REQUEST_BYTES = 6 * KIB;
+/** Callers of devices that are away must leave room for those devices to return. */
+const WAITING_REQUESTS_SHARE = 0.25;
+
+export function waitingRequestsWithin(memory: GivenMemory): number {
+  const bytes = WAITING_REQUEST_BYTES + CLIENT_COSTS.otherSocket;
+  return Math.floor((WAITING_REQUESTS_SHARE * memoryLimitOf(memory)) / bytes);
+}
+
 /** The parts of a `FilterSet` that decide its cost. */
 interface Filters {
   readonly asked: readonly unknown[];

@@ -4,7 +4,7 @@ import type { ServeConfig } from "../config/config.js";
 import { isLoopback } from "../config/hosts.js";
 import { readClusterSecret } from "../config/secret-file.js";
 import { assertInvariant, PAUSED } from "../errors.js";
-import { limits } from "../limits/limits.js";
+import { limits, waitingRequestsWithin } from "../limits/limits.js";
 import { ClientEvents, eventBytesWithin } from "../overview/clients/events.js";
 import type { ConnectedClient, Edge } from "../protocols/edge.js";
 import type { NodeFacts, NodeServices } from "../protocols/http/context.js";
@@ -251,6 +251,7 @@ export class Front {
       consumers: serving.consumers.pulls,
       presences: serving.presences,
       requests: serving.requests,
+      waitingRequestsMax: Math.min(limits.waitingRequestsMax, waitingRequestsWithin(givenMemory())),
       checkDestination: (url: string, field: string) =>
         checkDestination(url, systemAddresses(config.pushNetworks), field),
       gate,

@@ -1,6 +1,6 @@
 /** Wires the overview to the core, the edges and the peers. Nothing is decided here. */
 
-import { clientBytesOf, limits, spareHeapBytesOf } from "../limits/limits.js";
+import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../limits/limits.js";
 import { nodeCeiling, stateCeilings } from "../overview/ceilings.js";
 import { ClientFinder } from "../overview/clients/finder.js";
 import { NodeClients } from "../overview/clients/node-clients.js";
@@ -77,7 +77,11 @@ export function startMonitoring(
   const { metrics } = parts;
   const { links, machine, allEdges } = sources;
   serving.memory.clientBytesOf = (user) => clientBytesOfUser(front, user);
-  serving.memory.clientBytes = () => clientBytes(front) + serving.brokers.filterBytes + front.usage.passBytes;
+  serving.memory.clientBytes = () =>
+    clientBytes(front) +
+    serving.brokers.filterBytes +
+    front.usage.passBytes +
+    serving.requests.size * WAITING_REQUEST_BYTES;
   const meters = new Meters(clock);
   const overview = createOverview(parts, serving, sources, front, meters);
   const shared = { links, meters, lags: overview.lags, clients: () => clientsOf(front) };

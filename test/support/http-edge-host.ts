@@ -93,6 +93,7 @@ export async function startHttpHost(
     consumers: NO_CONSUMERS,
     presences: new Presences({ broker, autoCreate: true, clock, logger }),
     requests: new Requests(broker, clock),
+    waitingRequestsMax: 100,
     checkDestination: async () => undefined,
     gate: plainGate(broker, clock),
     backup: async () => undefined,

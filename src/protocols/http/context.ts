@@ -84,6 +84,7 @@ export interface NodeServices {
   readonly consumers: ConsumerPort;
   readonly presences: Pick<Presences, "hold">;
   readonly requests: Pick<Requests, "send" | "abandon">;
+  readonly waitingRequestsMax: number;
   /** Rejects with `invalid_request` for an address that is malformed or may not be pushed to. A name that has no address now passes. */
   readonly checkDestination: (url: string, field: string) => Promise<void>;
   readonly gate: Gate;

@@ -166,6 +166,16 @@ describe("pushing", () => {
     expect([node.consumer.size, node.clock.nextTimerMs]).toEqual([0, null]);
   });
 
+  it("passes over a message that expires while its connection is made", async () => {
+    const node = await pushing();
+    await node.run(publish("jobs/a", { expiresAtMs: START_MS + 1 }), ...jobs("a", "b"));
+    await node.pass(1);
+    for (const call of [...node.calls]) call.onConnected?.();
+    await node.run();
+    expect(await node.answer(DONE)).toBe("3#1 2#1");
+    expect(node.consumer).toMatchObject({ size: 0, downSinceMs: 0, counts: { done: 2 } });
+  });
+
   it("backs off in an outage, tries one message at a time, and spends no attempts", async () => {
     const node = await pushing("a", "b");
     expect(await node.answer(DOWN)).toBe("1#1 2#1");

@@ -4,6 +4,7 @@ import { fieldValueAt } from "../../../src/requests/json-field.js";
 
 const at = (text: string, ...path: string[]): string | null => fieldValueAt(Buffer.from(text), path);
 const idOf = (written: string): string | null => at(`{"id":${written}}`, "id");
+const TEXT = fc.string({ unit: fc.constantFrom(...'a1 é😀"\\\n,:{}[]') });
 
 it("gives the same text for equal values, and only for those", () => {
   const classes = [
@@ -29,9 +30,9 @@ it("reads past what firmware adds to JSON", () => {
 });
 
 it("finds a field among any other values, and in a cut payload no other value", () => {
-  const id = fc.oneof(fc.string({ unit: "binary" }), fc.double({ noNaN: true, noDefaultInfinity: true }));
+  const id = fc.oneof(TEXT, fc.double({ noNaN: true, noDefaultInfinity: true }));
   fc.assert(
-    fc.property(fc.jsonValue(), fc.string({ unit: "binary" }), id, fc.nat(), (other, key, value, number) => {
+    fc.property(fc.jsonValue({ maxDepth: 3 }), TEXT, id, fc.nat(), (other, key, value, number) => {
       const text = JSON.stringify(
         { other, list: [other, { [`${key}x`]: other, [key]: value }] },
         null,

@@ -36,7 +36,7 @@ describe("over a broker that the test controls", () => {
     const broker = new HttpTestBroker(undefined, behaviour);
     const clock = new ManualClock();
     const requests = new Requests(broker, clock);
-    const host = await startHttpHost({ requests }, broker);
+    const host = await startHttpHost({ requests, waitingRequestsMax: 3 }, broker);
     onTestFinished(() => host.close());
     return { broker, clock, requests, host };
   }
@@ -62,6 +62,18 @@ describe("over a broker that the test controls", () => {
       code: "no_reply",
       detail: expect.stringContaining("before the cluster confirmed"),
     });
+  });
+
+  it("only so many requests wait, large headers count, and their places come back", async () => {
+    const { broker, requests, host } = await hosted();
+    for (const round of [1, 2]) {
+      const asked = [call(host, ""), call(host, "", "", { headers: { large: "x".repeat(5_000) } })].map(said);
+      await until(() => requests.size === 2);
+      expect(await said(call(host, ""))).toBe("503 overloaded");
+      expect(broker.publishes).toHaveLength(2 * round);
+      requests.abandon("the round is over");
+      await Promise.all(asked);
+    }
   });
 
   it("a node that lags catches up before it calls a client absent", async () => {

@@ -21,6 +21,10 @@ import type { RequestTarget } from "./request-target.js";
 /** Some devices take Correlation Data of only this length. It is text, since many responders decode it for their logs. */
 const CORRELATION_BYTES = 16;
 
+/** A request keeps its URL and headers while it waits, so it takes one more place for each so many bytes of them. */
+const HEAD_BYTES_PER_PLACE = 4_096;
+const HEADER_OVERHEAD_BYTES = 64;
+
 export interface AskedRequest {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
@@ -31,6 +35,13 @@ export interface AskedRequest {
 
 /** 122 random bits. Node draws UUIDs in bulk, which makes them far cheaper than `randomBytes`. */
 const secret = (): string => randomUUID().replaceAll("-", "");
+
+function placesOf({ url = "", headers }: IncomingMessage): number {
+  let bytes = url.length;
+  for (const [name, value = ""] of Object.entries(headers))
+    bytes += HEADER_OVERHEAD_BYTES + name.length + String(value).length;
+  return Math.ceil(bytes / HEAD_BYTES_PER_PLACE);
+}
 
 function addressed(message: OutgoingMessage, responseTopic: string): OutgoingMessage {
   const own = readMessageProperties(message.properties);
@@ -55,8 +66,8 @@ function matchedField({ match: path }: RequestTarget, body: Uint8Array): Matched
 
 export class OpenRequests {
   readonly #context: HttpContext;
-  readonly #openByUser = new Map<string, number>();
-  #open = 0;
+  readonly #placesByUser = new Map<string, number>();
+  #places = 0;
 
   constructor(context: HttpContext) {
     this.#context = context;
@@ -124,8 +135,8 @@ export class OpenRequests {
   }
 
   /** Counts the request until its response closes. Throws if there is no room. */
-  #takePlace({ login, response }: AskedRequest): void {
-    const { broker, gate } = this.#context;
+  #takePlace({ login, request, response }: AskedRequest): void {
+    const { broker, gate, waitingRequestsMax: max } = this.#context;
     const { user } = login;
     // A destroyed response emits no further `close`.
     if (response.destroyed) return;
@@ -135,20 +146,21 @@ export class OpenRequests {
         "quota_exceeded",
         `the user's limit of connections on this node is ${account.limits.connections}, and a request that waits counts as one: send fewer at a time, or have the limit raised`,
       );
-    const use = { max: limits.waitingRequestsMax, used: this.#open, held: this.#openByUser.get(user) ?? 0 };
-    if (use.used >= use.max || (!gate.isOpen && fairRoom(use, GROWTH_SHARE) < 1))
+    const places = placesOf(request);
+    const use = { max, used: this.#places, held: this.#placesByUser.get(user) ?? 0 };
+    if (use.used + places > max || (!gate.isOpen && fairRoom(use, GROWTH_SHARE) < places))
       throw new JangadaError(
         "overloaded",
         "too many requests wait for their replies at this node: try again later, or shorten their ?timeout=",
       );
     const lack = broker.lackOfMemory(user);
     if (lack !== null) throw new JangadaError("memory_full", lack);
-    const count = (more: number): void => {
-      account.connections += more;
-      this.#open += more;
-      const held = (this.#openByUser.get(user) ?? 0) + more;
-      if (held === 0) this.#openByUser.delete(user);
-      else this.#openByUser.set(user, held);
+    const count = (sign: 1 | -1): void => {
+      account.connections += sign;
+      this.#places += sign * places;
+      const held = (this.#placesByUser.get(user) ?? 0) + sign * places;
+      if (held === 0) this.#placesByUser.delete(user);
+      else this.#placesByUser.set(user, held);
     };
     count(1);
     response.once("close", () => count(-1));
