@@ -19,6 +19,7 @@ import type { Stored, StoredTopics } from "../harness/checker.js";
 import { History, keyInPayload } from "../harness/history.js";
 import { checkStores, readStore } from "../harness/inspect.js";
 import { httpPublisher, publishOne } from "../harness/publishers.js";
+import { PREFIX, Transactions } from "./transactions.js";
 
 const TOPIC = "orders";
 const PATIENCE_MS = 60_000;
@@ -102,6 +103,7 @@ interface Scene {
   /** Resolves when the publishers have ended. */
   readonly stopLoad: () => Promise<unknown>;
   readonly readers: Readers;
+  readonly transactions: Transactions;
   cluster: Cluster;
 }
 
@@ -117,11 +119,13 @@ function moreMessages({ history }: Scene): Promise<void> {
   return waitForMore(MESSAGES, [["acknowledged", () => history.acknowledgedCount]], PATIENCE_MS);
 }
 
-/** The sessions, and the topics that the load does not change. */
+/** The sessions, and the topics that neither the load nor the transactions change. */
 async function inventoryAt({ http }: ClusterNode): Promise<string[]> {
   const list = async (what: string): Promise<Record<string, unknown>[]> =>
     JSON.parse((await askOnce(http, "GET", `/${what}`)).body)[what];
-  const topics = (await list("topics")).filter(({ name }) => name !== TOPIC);
+  const topics = (await list("topics")).filter(
+    ({ name }) => name !== TOPIC && !String(name).startsWith(PREFIX),
+  );
   return [
     ...topics.map(({ name, messages, bytes }) => `${name} ${messages} ${bytes}`),
     ...(await list("sessions")).map(({ clientId }) => `session ${clientId}`),
@@ -129,7 +133,10 @@ async function inventoryAt({ http }: ClusterNode): Promise<string[]> {
 }
 
 /** Every node must have the inventory and one history, with all acknowledged messages under their old ids and offsets. */
-async function check({ cluster, history, readers }: Scene, inventory: readonly string[]): Promise<void> {
+async function check(
+  { cluster, history, readers, transactions }: Scene,
+  inventory: readonly string[],
+): Promise<void> {
   for (const node of cluster.nodes) await publishOne(node.http, history, "new", TOPIC);
   assert.equal(await cluster.waitUntilEqual(PATIENCE_MS), null);
   assert(inventory.includes("session kept"));
@@ -143,6 +150,7 @@ async function check({ cluster, history, readers }: Scene, inventory: readonly s
     `  nodes: ${cluster.nodes.length}, each with the same topics, sessions and ${history.acknowledgedCount} acknowledged ids`,
   );
   console.log(`  ${await readers.check(stores.get(1)?.get(TOPIC) ?? [])}`);
+  console.log(`  ${await transactions.check(cluster)}`);
 }
 
 async function flipBits(path: string): Promise<void> {
@@ -167,6 +175,7 @@ async function restore(scene: Scene, size: number, from: "leader" | "follower"):
   const [promised, begunMs] = [history.acknowledgedCount, performance.now()];
   console.log(`  ${await jangada("backup", file, "--url", urlOf(source))}`);
   const meanwhile = `${secondsSince(begunMs)}, beside ${history.acknowledgedCount - promised} publishes`;
+  await scene.transactions.goBeyondBackup(cluster);
   await moreMessages(scene);
   await scene.stopLoad();
   const failures = history.attempted - history.acknowledgedCount;
@@ -229,6 +238,7 @@ async function play(
     const { status, body } = await askOnce(cluster.node(1).http, "POST", path, noise(250_000));
     assert.equal(status, 201, body);
   }
+  const transactions = await Transactions.begin(cluster);
   const history = new History();
   let goesOn = true;
   const plan = { history, topics: [TOPIC], goOn: () => goesOn };
@@ -239,7 +249,7 @@ async function play(
     goesOn = false;
     return Promise.all(load);
   };
-  const scene: Scene = { directory, cluster, readers, history, stopLoad };
+  const scene: Scene = { directory, cluster, readers, transactions, history, stopLoad };
   try {
     await moreMessages(scene);
     await scenario(scene);

@@ -17,6 +17,7 @@ import { admitMortal, Crowd } from "./crowd.js";
 import { OpenJobs } from "./open-jobs.js";
 import { Presence } from "./presence.js";
 import { Rules } from "./rules.js";
+import { Transactions } from "./transactions.js";
 
 const WORKS = "works";
 /** The leader asks all members every second. */
@@ -182,7 +183,12 @@ class Round {
     await presence.begin();
     const rules = new Rules(this.#cluster, (detail) => this.#crowd.report(detail));
     await rules.begin();
-    if (order === "edges-first") for (const edge of this.#cluster.edges) await this.#replace(edge, false);
+    const transactions = new Transactions(this.#cluster);
+    await transactions.begin();
+    for (const edge of order === "edges-first" ? this.#cluster.edges : []) {
+      await this.#replace(edge, false);
+      await transactions.expectRefusal(edge);
+    }
     const killedAt = order === "killed" ? Math.floor(random() * NODES) : -1;
     const left = new Set(this.#cluster.nodes);
     for (let step = 0; left.size > 0; step++) {
@@ -192,6 +198,7 @@ class Round {
       if (left.size > 0) {
         await consumers.tryMidway(node);
         await rules.expectRefusal(node);
+        await transactions.expectRefusal(node);
         this.#options.log(`  ${await presence.expectNothing(node)}`);
         await this.#crowd.waitForProgress(BETWEEN);
         for (const { id, running } of left)
@@ -204,6 +211,7 @@ class Round {
     }
     if (order === "edges-last") {
       await rules.expectRefusal(await this.#cluster.leader());
+      await transactions.expectRefusal(await this.#cluster.leader());
       await this.#replaceLastEdges();
     }
     const behaviour = await adoptedBehaviour(this.#cluster.nodes);
@@ -213,6 +221,7 @@ class Round {
     await consumers.use();
     await presence.use();
     await rules.use();
+    await transactions.use();
     await openJobs.release();
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
     // Whether it works or refuses: it may harm nothing.
@@ -220,10 +229,9 @@ class Round {
     await this.#admitOlder();
     await this.#crowd.stopLoad();
     await this.#crowd.check();
-    this.#options.log(`  ${await consumers.check()}`);
-    this.#options.log(`  ${await presence.check()}`);
-    this.#options.log(`  ${await rules.check()}`);
-    this.#options.log(`  ${await openJobs.check()}`);
+    // The schedules end first, because the check of the delays waits until none is left.
+    for (const feature of [transactions, consumers, presence, rules, openJobs])
+      this.#options.log(`  ${await feature.check()}`);
   }
 
   /** Each older edge holds the upgrade back, also while its member restarts. The last one is killed, and so never says that it leaves. */

@@ -1,0 +1,162 @@
+/** Clients that race at any node: for a counter, for a lock that expires, with patches of one document, and for jobs whose leases run out. */
+import type { Pulled } from "../../../lib/consumer-api.js";
+import {
+  type Ask,
+  bodyOf,
+  CONFLICT,
+  committing,
+  patching,
+  readValue,
+  repeatable,
+  writing,
+} from "../../../lib/retained-api.js";
+import { delay } from "../../../lib/support.js";
+import { audit, countFenced, type Entry, type Outcome, resultsIn } from "../../transfers/audit.js";
+import { Bank } from "../../transfers/bank.js";
+import { type Feature, isPassing, type Stage } from "../stage.js";
+import { expectWaited } from "../timetable.js";
+
+const RIVALS = ["a", "b"] as const;
+/** Of the lock, and of a job's lease. */
+const HOLD_SECONDS = 3;
+const OVERSLEEP_MS = (HOLD_SECONDS + 1) * 1000;
+
+export async function begin(stage: Stage): Promise<Feature> {
+  const ask: Ask = (request) => stage.insist(request);
+  const parts = await Promise.all([counter, lock, patches, jobs].map((part) => part(stage, ask)));
+  return {
+    work: () => Object.assign({}, ...parts.map((part) => part.work())),
+    figures: () => Object.assign({}, ...parts.map((part) => part.figures?.())),
+    check: async () => void (await Promise.all(parts.map((part) => part.check?.()))),
+  };
+}
+
+/** Of two writes with one version exactly one succeeds, and the log has each number once. */
+async function counter(stage: Stage, ask: Ask): Promise<Feature> {
+  const topic = "transactions/counter";
+  let [stored, increments] = [-1, 0];
+  await stage.follow(topic, (payload) => {
+    if (Number(payload) !== stored + 1)
+      stage.report("wrong_answer", `the counter went from ${stored} to ${payload}`);
+    stored = Number(payload);
+  });
+  await stage.publish(topic, "0", "?retain=true");
+  stage.repeat(600, async () => {
+    const { version, payload } = await readValue(ask, topic);
+    const increment = writing(topic, String(Number(payload) + 1), { version });
+    const answers = await Promise.all(RIVALS.map(() => ask(repeatable(increment))));
+    const statuses = answers.map(({ status }) => status).sort();
+    if (String(statuses) !== `201,${CONFLICT}`)
+      stage.report("wrong_answer", `two writes with the version ${version} got ${statuses}`);
+    increments += 1;
+  });
+  return {
+    work: () => ({ increments }),
+    check: () => stage.until(`the counter is ${increments}`, () => stored === increments),
+  };
+}
+
+/** The lock passes on only when it is released or has expired, and in the log each guarded write belongs to the last holder. */
+async function lock(stage: Stage, ask: Ask): Promise<Feature> {
+  const [topic, guarded] = ["transactions/lock/holder", "transactions/lock/guarded"];
+  let [writes, expired, refused] = [0, 0, 0];
+  // A holder's name is the time at which it asked for the lock.
+  let holder = "";
+  await stage.follow("transactions/lock/#", (payload, from) => {
+    if (from === guarded) {
+      if (payload !== holder) stage.report("forbidden", `${payload} wrote, while the holder was "${holder}"`);
+      writes += 1;
+      return;
+    }
+    if (payload !== "" && holder !== "") {
+      expectWaited(stage.report, "the lock was taken over", Number(holder), HOLD_SECONDS * 1000);
+      expired += 1;
+    }
+    holder = payload;
+  });
+  let holds = 0;
+  const hold = async (): Promise<void> => {
+    const payload = String(performance.now());
+    const taken = await ask(
+      repeatable(writing(topic, payload, { absent: true }, `&expires=${HOLD_SECONDS}`)),
+    );
+    if (taken.status === CONFLICT) return;
+    const version = bodyOf(taken, 201).id;
+    if (++holds % 8 === 0) await delay(OVERSLEEP_MS);
+    const write = committing({ if: [{ topic, version }], publish: [{ topic: guarded, payload }] });
+    for (const request of [write, writing(topic, "", { version })]) {
+      const answer = await ask(repeatable(request));
+      if (answer.status === CONFLICT) refused += 1;
+      else bodyOf(answer, 201);
+    }
+  };
+  for (const _ of RIVALS) stage.repeat(800, hold);
+  return {
+    work: () => ({ "writes under the lock": writes }),
+    figures: () => ({ "locks expired": expired, "writes of former holders refused": refused }),
+  };
+}
+
+/** Each client counts in a field of its own, so each document in the log differs from the last by one step in one field. */
+async function patches(stage: Stage, ask: Ask): Promise<Feature> {
+  const topic = "transactions/shadow";
+  let last: Readonly<Record<string, number>> = {};
+  let [stored, acknowledged] = [0, 0];
+  await stage.follow(topic, (payload) => {
+    const next: typeof last = JSON.parse(payload);
+    const steps = RIVALS.map((field) => (next[field] ?? 0) - (last[field] ?? 0));
+    if (String(steps.sort()) !== "0,1")
+      stage.report("wrong_answer", `a patch made ${payload} of ${JSON.stringify(last)}`);
+    last = next;
+    stored += 1;
+  });
+  for (const field of RIVALS) {
+    stage.repeat(800, async (number) => {
+      bodyOf(await ask(repeatable(patching(topic, JSON.stringify({ [field]: number + 1 })))), 200);
+      acknowledged += 1;
+    });
+  }
+  return {
+    work: () => ({ patches: acknowledged }),
+    check: () => stage.until(`${acknowledged} patches are stored`, () => stored === acknowledged),
+  };
+}
+
+/** The jobs of `campaign transfers`. Now and then a worker sleeps beyond its lease. */
+async function jobs(stage: Stage, ask: Ask): Promise<Feature> {
+  const bank = new Bank("transactions", 8);
+  const path = `/consumers/${bank.consumer}`;
+  const settings = { ackWaitSeconds: HOLD_SECONDS, maxAttempts: 100, backoffSeconds: [1] };
+  await stage.manage("PUT", path, { ...settings, filters: [bank.jobs], as: stage.login.name });
+  await bank.open(ask);
+  const journal: Entry[] = [];
+  const outcomes: Outcome[] = [];
+  let [published, committed] = [0, 0];
+  await stage.follow(bank.journal, (payload) => journal.push(JSON.parse(payload)));
+  stage.repeat(1_500, async (job) => {
+    await stage.publish(bank.jobs, String(job));
+    published += 1;
+  });
+  const work = async (): Promise<void> => {
+    const answer = await stage.tryAt(stage.http(), ["POST", `${path}/pull?max=1&wait=1`]);
+    for (const job of isPassing(answer) ? [] : bodyOf<Pulled>(answer, 200).messages) {
+      if (job.attempt === 1 && Number(job.payload) % 11 === 5) await delay(OVERSLEEP_MS);
+      const outcome = await bank.work(ask, job);
+      outcomes.push(outcome);
+      if (outcome.isCommitted) committed += 1;
+    }
+  };
+  for (const _ of RIVALS) stage.repeat(200, work);
+  return {
+    work: () => ({ transfers: committed }),
+    figures: () => ({ "results of replaced workers refused": countFenced(journal, outcomes) }),
+    async check() {
+      await stage.until("all transfers are done", () =>
+        work().then(() => resultsIn(journal).length >= published),
+      );
+      const balances = await bank.balances(ask);
+      for (const { kind, detail } of audit({ published, journal, balances, outcomes }))
+        stage.report(kind, detail);
+    },
+  };
+}
