@@ -10,6 +10,7 @@ import type { Settings } from "./rounds.js";
 const SIZES = [
   "subs",
   "windows",
+  "writers",
   "bytes",
   "devices",
   "connections",

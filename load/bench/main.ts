@@ -16,6 +16,10 @@ await launch("bench", {
   ),
   fleet: comparison("pairs,share,broadcast,streams", "up to 18,000 clients that each send little"),
   cluster: comparison("cluster", "three nodes beside NATS JetStream, where installed"),
+  conditional: comparison(
+    "conditional",
+    "conditional writes on three nodes, beside the key-value store of NATS",
+  ),
   consumers: comparison(
     "pulling,idle-consumers,waiting-pull",
     "workers beside NATS JetStream, idle consumers, a waiting pull",
@@ -29,6 +33,7 @@ await launch("bench", {
   "catch-up": here("catch-up", "elections and a publisher's waits while a member returns 400 MiB behind"),
   bridge: here("bridge", "a backlog drained by a bridge, beside the bridge of mosquitto"),
   dashboard: here("dashboard/main", "the tree of 200,000 topics in Chromium, and what it costs a busy node"),
+  requests: here("requests", "a request's latency beside a publish's, on one node and on three"),
   past: here("past", "the last ten messages of a store, and of one ten times as large"),
   history: here("history/main", "the size of 20 million readings, reading them, and a fleet beside that"),
   stalled: here("stalled/main", "2,000 subscribers, where stalled ones must not slow the others"),

@@ -34,6 +34,7 @@ await launch("campaign", {
     "conditional writes and transactions under faults, checked by Porcupine; needs Go and Linux",
   ),
   transfers: here("transfers", "jobs that move amounts between values, while workers freeze and leaders die"),
+  requests: here("requests", "10,000 requests to a Paho responder while leaders die; needs paho-mqtt"),
   crowd: here("crowd", "thousands of clients that arrive and return at once"),
   memory: here("memory", "nodes whose memory fills"),
   "full-disk": here("full-disk", "nodes whose disks fill; needs root on Linux"),

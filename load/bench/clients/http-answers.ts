@@ -19,20 +19,27 @@ function answerEnd(text: string, headEnd: number): number {
   return lastChunkAt < 0 ? -1 : lastChunkAt + LAST_CHUNK.length;
 }
 
+export const statusOf = (answer: string): number => Number(answer.slice(9, 12));
+
 /** Cuts the answers of one connection out of its bytes. */
 export class AnswerReader {
   #rest = "";
 
   /** Takes bytes as latin1 text; returns the statuses of the answers that are now complete. */
   feed(text: string): number[] {
+    return this.take(text).map(statusOf);
+  }
+
+  /** Like `feed`, but returns the whole answers. */
+  take(text: string): string[] {
     this.#rest += text;
-    const statuses: number[] = [];
+    const answers: string[] = [];
     for (;;) {
       const headEnd = this.#rest.indexOf(HEAD_END);
       if (headEnd < 0 && this.#rest.length > HEAD_BYTES_MAX) throw new Error("an answer's head has no end");
       const end = headEnd < 0 ? -1 : answerEnd(this.#rest, headEnd);
-      if (end < 0) return statuses;
-      statuses.push(Number(this.#rest.slice(9, 12)));
+      if (end < 0) return answers;
+      answers.push(this.#rest.slice(0, end));
       this.#rest = this.#rest.slice(end);
     }
   }

@@ -6,6 +6,7 @@ import { newOverOld, type Row, tableOf } from "../report.js";
 import type { Settings } from "../rounds.js";
 import { grants, logins } from "./access.js";
 import { cluster } from "./cluster.js";
+import { conditional } from "./conditional.js";
 import { idleConsumers, pulling, waitingPull } from "./consumers.js";
 import { broadcast, pairs, share, streams } from "./fleet.js";
 import { http } from "./http.js";
@@ -27,6 +28,7 @@ export const PARTS = {
   "mqtt-fanout": fanout,
   "mqtt-qos1": qos1,
   cluster,
+  conditional,
   "mqtt-qos2": qos2,
   pulling,
   "idle-consumers": idleConsumers,

@@ -17,7 +17,7 @@ import { judgeAnswers, type Store } from "../stores/store.js";
 
 const COLUMNS: Columns = { rate: "publishes/s", ...LATENCY, cpuEach: "processor each", ...CPU };
 /** Servers still write and compact after a run. */
-const SETTLE_MS = 300;
+export const SETTLE_MS = 300;
 let runs = 0;
 
 function publishing(settings: Settings, payloadBytes: number, window: number): Measure<Store> {

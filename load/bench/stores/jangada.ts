@@ -1,12 +1,13 @@
 /** The cluster under test with its default configuration: every commit is fsynced on a quorum before it is acknowledged. */
 import { type ConsumerView, JSON_BODY } from "../../lib/consumer-api.js";
 import { askOnce, HttpConnection, readHistory, topicPath } from "../../lib/http-client.js";
+import { IDLE_TRANSACTION } from "../../lib/retained-api.js";
 import type { Address, Server } from "../../lib/server.js";
 import { waitUntil } from "../../lib/support.js";
 import { sequenceIn, WARM_UP_BASE } from "../clients/sequence.js";
 import { type Build, builds, type Contestant, freePorts, type Group, HOST } from "../contestants.js";
 import type { Settings } from "../rounds.js";
-import { at, judgeStored, NODES, type Queue, type Store } from "./store.js";
+import { at, type Buckets, judgeStored, NODES, type Queue, type Store } from "./store.js";
 
 const LEADER_MS = 20_000;
 /** Up to here the whole history is read, on every node; above it, the topic's own count is taken. */
@@ -95,6 +96,35 @@ export function jangadaStore(settings: Settings): Contestant<Store>[] {
         const proof = await prove(servers, channel, acknowledged);
         // The figures would be those of a follower.
         return proof === "ok" && (await leaderOf(servers)) !== leader ? "THE LEADER CHANGED" : proof;
+      },
+    };
+  });
+}
+
+/** Three nodes, with the writers on the leader. A key is a topic below the bucket's name. */
+export function jangadaBuckets(settings: Settings, protocol: "mqtt" | "http"): Contestant<Buckets>[] {
+  return builds(settings, `, ${protocol.toUpperCase()}`, async (group, build) => {
+    const servers = await startThree(group, build);
+    // A new cluster refuses conditions until it has heard that all members know them.
+    for (const { http } of servers)
+      await group.until(async () => (await askOnce(http, ...IDLE_TRANSACTION)).status === 201);
+    let leader = 0;
+    return {
+      protocol,
+      async route() {
+        leader = await leaderOf(servers);
+        return at(servers, leader)[protocol];
+      },
+      async prove(bucket, keys, writes) {
+        const stored = async ({ http }: Server): Promise<number> => {
+          let sum = 0;
+          for (let key = 0; key < keys; key++)
+            sum += (await askJson<TopicView>(http, topicPath(`${bucket}/${key}`)))?.nextOffset ?? 0;
+          return sum;
+        };
+        return (await leaderOf(servers)) === leader
+          ? judgeStored(servers, stored, writes)
+          : "THE LEADER CHANGED";
       },
     };
   });

@@ -3,16 +3,18 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import {
   AckPolicy,
+  DiscardPolicy,
   type JetStreamManager,
   jetstreamManager,
   StorageType,
+  type StreamConfig,
   type StreamInfo,
 } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import type { Address } from "../../lib/server.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import { type Contestant, freePorts, type Group, HOST, installed } from "../contestants.js";
-import { at, judgeStored, NODES, type Queue, type Store } from "./store.js";
+import { at, type Buckets, judgeStored, NODES, type Queue, type Store } from "./store.js";
 
 const CURRENT_MS = 10_000;
 const REQUEST_MS = 10_000;
@@ -58,16 +60,21 @@ async function ask<Answer>(
 }
 
 /** Resolves with the name of the stream's leader. */
-async function createStream(node: Address, name: string): Promise<string> {
-  const config = { name, subjects: [name], storage: StorageType.File, num_replicas: NODES };
+async function createStream(node: Address, name: string, more: Partial<StreamConfig> = {}): Promise<string> {
+  const config = { name, subjects: [name], storage: StorageType.File, num_replicas: NODES, ...more };
   const { cluster } = await ask(node, ({ streams }) => streams.add(config));
   if (cluster?.leader === undefined) throw new Error("the stream has no leader");
   return cluster.leader;
 }
 
-async function prove(node: Address, channel: string, acknowledged: number): Promise<string> {
+async function prove(
+  node: Address,
+  channel: string,
+  acknowledged: number,
+  count: "messages" | "last_seq" = "messages",
+): Promise<string> {
   const info = (): Promise<StreamInfo> => ask(node, ({ streams }) => streams.info(channel));
-  const counted = await judgeStored([node], async () => (await info()).state.messages, acknowledged);
+  const counted = await judgeStored([node], async () => (await info()).state[count], acknowledged);
   const areCurrent = async (): Promise<boolean> =>
     (await info()).cluster?.replicas?.filter(({ current }) => current).length === NODES - 1;
   const proof = (await waitUntil(areCurrent, CURRENT_MS, 200)) ? counted : "A REPLICA IS BEHIND";
@@ -108,6 +115,28 @@ export function nats(): Contestant<Store> {
     route: async (channel) => named(nodes, await createStream(at(nodes, 0), channel)),
     prove: (channel, acknowledged) => prove(at(nodes, 0), channel, acknowledged),
   }));
+}
+
+/**
+ * A key-value bucket is a stream with these settings. By default it removes a key's old value at each write, which Jangada does not
+ * have to do, so `keepsAll` measures it without that work too.
+ */
+export function natsBuckets(keepsAll: boolean): Contestant<Buckets> {
+  const configOfBucket = (bucket: string): Partial<StreamConfig> => ({
+    subjects: [`$KV.${bucket}.>`],
+    max_msgs_per_subject: keepsAll ? -1 : 1,
+    discard: DiscardPolicy.New,
+    allow_direct: true,
+    allow_rollup_hdrs: true,
+    deny_delete: true,
+  });
+  const contestant = contestantOf<Buckets>((nodes) => ({
+    protocol: "nats",
+    route: async (bucket) =>
+      named(nodes, await createStream(at(nodes, 0), `KV_${bucket}`, configOfBucket(bucket))),
+    prove: (bucket, _, writes) => prove(at(nodes, 0), `KV_${bucket}`, writes, "last_seq"),
+  }));
+  return { ...contestant, name: `${contestant.name}, ${keepsAll ? "all values kept" : "key-value"}` };
 }
 
 /** The defaults of its consumers are those of Jangada's: 1,000 open messages, for 30 seconds each. */

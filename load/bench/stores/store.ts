@@ -25,6 +25,15 @@ export interface Queue {
   prove(channel: string, jobs: number): Promise<string>;
 }
 
+/** Servers that keep a version with each value. */
+export interface Buckets {
+  readonly protocol: Protocol | "http";
+  /** Makes the bucket where that is needed, and gives the node that leads it. */
+  route: Store["route"];
+  /** "ok" when the bucket's keys, which are numbered from 0, have taken exactly that many writes together, or the fault. */
+  prove(bucket: string, keys: number, writes: number): Promise<string>;
+}
+
 export function at<T>(list: readonly T[], index: number): T {
   const value = list[index];
   if (value === undefined) throw new Error(`there is no element ${index}`);

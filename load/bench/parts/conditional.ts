@@ -1,0 +1,54 @@
+/** Writes that name the version which they replace, on three nodes. */
+import { delay } from "../../lib/support.js";
+import type { ConditionalArgs, ConditionalReport } from "../loaders/conditional.js";
+import { CPU, LATENCY } from "../report.js";
+import { contest, type Measure, type Part, runLoader, type Settings, timing } from "../rounds.js";
+import { jangadaBuckets } from "../stores/jangada.js";
+import { natsBuckets } from "../stores/nats.js";
+import type { Buckets } from "../stores/store.js";
+import { SETTLE_MS } from "./cluster.js";
+
+let runs = 0;
+
+function writing(settings: Settings, writers: number): Measure<Buckets> {
+  return async ({ protocol, route, prove }, group) => {
+    const bucket = `run-${runs++}`;
+    const args: ConditionalArgs = {
+      ...(await route(bucket)),
+      ...timing(settings, group),
+      protocol,
+      bucket,
+      writers,
+    };
+    const { figures, acknowledged } = await runLoader<ConditionalReport>("conditional", args);
+    const proof = await prove(bucket, writers, acknowledged);
+    await delay(SETTLE_MS);
+    return { ...figures, proof };
+  };
+}
+
+export const conditional: Part = {
+  title: "Conditional writes on three nodes",
+  columns: { rate: "writes/s", ...LATENCY, cpuEach: "processor each", ...CPU },
+  note: "Each writer has a key and a connection to the leader of its own, and names the version from its last answer. All servers have three replicas and sync before they answer. No writer uses a client library. Proof: a stale version is refused for every key, and exactly the acknowledged writes are stored.",
+  run(settings) {
+    // An older build may ignore the conditions.
+    const ours = { ...settings, old: undefined };
+    return contest(settings, {
+      contestants: [
+        ...jangadaBuckets(ours, "mqtt"),
+        ...jangadaBuckets(ours, "http"),
+        natsBuckets(false),
+        natsBuckets(true),
+      ],
+      // V8 compiles a commit's code only after some thousands.
+      warmUp: writing({ ...settings, seconds: 3 * settings.seconds }, 4),
+      works: settings.given
+        .numbers("writers", [1, 64])
+        .map(
+          (writers) =>
+            [writers === 1 ? "1 writer" : `${writers} writers`, writing(settings, writers)] as const,
+        ),
+    });
+  },
+};
