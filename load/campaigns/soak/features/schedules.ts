@@ -1,0 +1,68 @@
+/** Two schedules that are registered again and again at any node. They keep their times, none comes twice, and a cancelled one stops. */
+import { type HistoryRecord, topicPath } from "../../../lib/http-client.js";
+import { delay } from "../../../lib/support.js";
+import { ResumingStream } from "../../harness/follower.js";
+import { counterIn, type Feature, type Stage } from "../stage.js";
+
+const PERIOD_MS = 2_000;
+const RULES = {
+  every: `every=${PERIOD_MS}ms`,
+  cron: `cron=*/${PERIOD_MS / 1_000}+*+*+*+*+*&zone=Asia/Kolkata`,
+};
+
+export async function begin(stage: Stage): Promise<Feature> {
+  const work: Record<string, number> = {};
+  const checks = [await keep(stage, "every", work), await keep(stage, "cron", work)];
+  return {
+    work: () => ({ ...work }),
+    check: async () => void (await Promise.all(checks.map((check) => check()))),
+  };
+}
+
+/** Returns the last check. */
+async function keep(
+  stage: Stage,
+  kind: keyof typeof RULES,
+  work: Record<string, number>,
+): Promise<() => Promise<void>> {
+  const { report } = stage;
+  const topic = `schedules/${kind}`;
+  const register = async (): Promise<number> =>
+    (await stage.ask<{ due: number }>(["POST", `${topicPath(topic)}/messages?key=k&${RULES[kind]}`, "tick"]))
+      .due;
+  const firstMs = await register();
+  const count = counterIn(work, `occurrences of ${kind}`);
+  let lastSlot = -1;
+  let isCancelled = false;
+  const take = ({ payload, timestamp }: HistoryRecord): void => {
+    if (isCancelled) report("phantom", `${topic} came after it was cancelled`);
+    isCancelled ||= payload === "cancelled";
+    // An attempt without an answer may have begun the schedule earlier.
+    if (isCancelled || Number(timestamp) < firstMs) return;
+    const slot = Math.floor((Number(timestamp) - firstMs) / PERIOD_MS);
+    if (slot <= lastSlot) report("doubled", `${topic} came twice in period ${slot}`);
+    lastSlot = slot;
+    count();
+  };
+  await stage.open(
+    new ResumingStream({
+      path: `${topicPath(topic)}/stream?format=json&from=earliest`,
+      addressAt: () => stage.http(),
+      onEvent: ({ event = "message", data }) =>
+        event === "message" ? take(JSON.parse(data)) : report("gap", `${topic}: event ${event}: ${data}`),
+      onRefused: (detail) => {
+        if (!detail.endsWith("answered 408")) report("wrong_answer", detail);
+      },
+    }),
+  );
+  stage.repeat(700, async () => {
+    const offMs = ((await register()) - firstMs) % PERIOD_MS;
+    if (offMs !== 0) report("wrong_answer", `${topic} has drifted by ${offMs} ms`);
+  });
+  return async () => {
+    await stage.remove(`/delayed?topic=${topic}&key=k`);
+    await stage.publish(topic, "cancelled");
+    await stage.until("the last message of a schedule's topic has come", () => isCancelled);
+    await delay(2 * PERIOD_MS);
+  };
+}
