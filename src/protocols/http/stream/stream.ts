@@ -144,11 +144,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   gap(after: number, resumedAt: number): void {
     const { eventId, filters, format, removal, startId } = this.#options;
-    const removed = removal?.(after) ?? "none";
+    // A reader with a retained end has the outcome, and does not wait in vain.
+    const removed = removal === null || this.#retainedEnd !== null ? "none" : removal(after);
     if (startId === null && !this.#hasBegun && removed === "none") return;
-    const nothingLeft = removed === "all" && this.#retainedEnd === null;
     const movesOn = filters.exactTopic !== null;
-    this.#write(chunkOf(format.gap(eventId(after), eventId(resumedAt), movesOn, nothingLeft)));
+    this.#write(chunkOf(format.gap(eventId(after), eventId(resumedAt), movesOn, removed === "all")));
   }
 
   topicDeleted(): void {

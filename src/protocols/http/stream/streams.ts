@@ -97,7 +97,7 @@ export class EventStreams {
     const retained = new RetainedQueue(broker);
     const asOf = plan.retained === "older" && typeof start === "number" ? start : broker.head;
     if (plan.retained !== "none") retained.add(filters.filters, asOf);
-    const after = this.#cursorOf(plan, filters);
+    const after = this.#cursorOf(plan, filters, retained);
     const stream: EventStream = new EventStream({
       id,
       response,
@@ -145,8 +145,14 @@ export class EventStreams {
   }
 
   /** `null` for live. Where `last` or `since` found nothing because all was removed, a stream with `until=end` starts before the gap. */
-  #cursorOf({ start, past, end }: StreamPlan, filters: FilterSet): number | null {
-    if (past !== null && end !== null && removalOf(this.#context.broker, filters, 0) === "all") return 0;
+  #cursorOf({ start, past, end }: StreamPlan, filters: FilterSet, retained: RetainedQueue): number | null {
+    if (
+      past !== null &&
+      end !== null &&
+      retained.isEmpty &&
+      removalOf(this.#context.broker, filters, 0) === "all"
+    )
+      return 0;
     return start === "live" ? null : start === "earliest" ? 0 : start;
   }
 
