@@ -5,35 +5,48 @@ import { Exchange, type Request } from "./exchange.js";
 import type { Nodes } from "./nodes.js";
 import { fullJitterMs, retrying } from "./retry.js";
 
-const TIMEOUT_MS = 60_000;
+export const TIMEOUT_MS = 60_000;
 const FIRST_WAIT_MS_MAX = 250;
 const USER_LIMITS: ReadonlySet<string> = new Set(["rate_limited", "quota_exceeded"]);
+
+interface Attempts {
+  readonly signal?: AbortSignal | undefined;
+  readonly pauseMsMax?: number;
+  /** Ends the attempts at a failure that would otherwise be retried. */
+  readonly isFinal?: (failure: JangadaError) => boolean;
+}
 
 /**
  * The JSON of the first successful answer; `undefined` without a body. No attempt starts after `timeoutMs`.
  * Throws the signal's reason on abort, else `JangadaError`, whose `mayBeDone` covers all attempts.
  */
-export function ask(
+export function ask(nodes: Nodes, request: Request & Attempts, timeoutMs = TIMEOUT_MS): Promise<unknown> {
+  return atAnyNode(nodes, (node) => askAt(node, request), request, timeoutMs);
+}
+
+/** As `ask`, for an answer that `attemptAt` reads in its own way. */
+export function atAnyNode<Result>(
   nodes: Nodes,
-  request: Request & { readonly pauseMsMax?: number },
-  timeoutMs = TIMEOUT_MS,
-): Promise<unknown> {
+  attemptAt: (node: URL) => Promise<Result>,
+  { signal, pauseMsMax, isFinal }: Attempts,
+  timeoutMs: number,
+): Promise<Result> {
   const endsAt = performance.now() + timeoutMs;
   let node = nodes.current;
-  const askCurrent = (): Promise<unknown> => {
+  const askCurrent = (): Promise<Result> => {
     node = nodes.current;
-    return askAt(node, request);
+    return attemptAt(node);
   };
   const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
     // One node's Retry-After does not delay trying the others, unless it is about the user's limits.
     const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
     const wantedMs = (isHeeded ? (failure.retryAfterMs ?? 0) : 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
-    const ms = Math.min(wantedMs, request.pauseMsMax ?? wantedMs);
-    if (!isRetryable(failure) || performance.now() + ms >= endsAt) return undefined;
+    const ms = Math.min(wantedMs, pauseMsMax ?? wantedMs);
+    if (!isRetryable(failure) || isFinal?.(failure) || performance.now() + ms >= endsAt) return undefined;
     nodes.leave(node);
     return ms;
   };
-  return retrying(askCurrent, { waitMs }, request.signal);
+  return retrying(askCurrent, { waitMs }, signal);
 }
 
 /** One attempt at one node. */

@@ -11,27 +11,34 @@ import {
   delayedIn,
   delayQuery,
   isDelayed,
+  isScheduled,
   type NoDelay,
 } from "./delays.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
 import { type HistoryOptions, historyRecords, retainedMessages } from "./history.js";
 import { type Identity, identityAt, logIn, logOut } from "./login.js";
-import { checkedRecord, TopicMessage } from "./message.js";
+import { TopicMessage } from "./message.js";
 import { Nodes } from "./nodes.js";
 import { page } from "./page.js";
 import type { Presence } from "./presences.js";
 import {
   type BatchOptions,
+  type CallOptions,
+  jsonOf,
   type Payload,
+  type Published,
   type PublishOptions,
+  publishedIn,
   publishLines,
   publishOne,
 } from "./publishing.js";
+import { type Reply, type RequestOptions, request } from "./requesting.js";
+import { type ReplyOptions, type RequestHandler, type RespondOptions, respond } from "./responding.js";
 import { RetentionRules } from "./retention.js";
 import { type Series, type SeriesOptions, seriesIn, seriesRequest } from "./series.js";
 import { shaped } from "./shape.js";
-import { orUnsupported } from "./stream-options.js";
+import { orUnsupported, refuseEndlessWait } from "./stream-options.js";
 import {
   type PresencesOptions,
   type Subscribed,
@@ -40,18 +47,27 @@ import {
 } from "./subscribing.js";
 import { createTicket, type Ticket, type TicketOptions } from "./tickets.js";
 import { type Cancellable, Topics } from "./topics.js";
+import {
+  type Ask,
+  type Committed,
+  type Conditional,
+  commit,
+  onlyResult,
+  type Transaction,
+  transactionRequest,
+} from "./transactions.js";
+import {
+  type Change,
+  type PatchOptions,
+  readRetained,
+  sendPatch,
+  type Updated,
+  type UpdateOptions,
+  update,
+} from "./values.js";
 
 /** How the client logs in. A web page without a token or a password uses the cookie of `logIn`. */
 export interface ClientOptions extends Omit<Credentials, "isTicket"> {}
-
-/** The position of a published message. */
-export interface Published {
-  readonly topic: string;
-  readonly id: string;
-  readonly offset: number;
-  /** Commit time, milliseconds since 1970. */
-  readonly timestamp: number;
-}
 
 /** The positions of messages that were committed together. */
 export interface PublishedBatch {
@@ -81,7 +97,7 @@ export class Jangada {
     this.#nodes = new Nodes([nodes ?? page.location?.origin ?? "http://127.0.0.1:8080"].flat());
     this.#hasAddresses = nodes !== undefined;
     this.#credentials = checkedCredentials(options);
-    this.retention = new RetentionRules((request) => this.#ask(request));
+    this.retention = new RetentionRules(this.#ask);
     this.topics = new Topics(this.#nodes, this.#credentials);
   }
 
@@ -100,30 +116,28 @@ export class Jangada {
     return identityAt(this.#nodes, { credentials: this.#credentials, signal });
   }
 
-  /** Stores a message that is published when it is due, exactly once. Throws `JangadaError`. */
+  /** Stores a message that is published exactly once when it is due, or at each time of a schedule. Throws `JangadaError`. */
   publish(topic: string, payload: Payload, options: PublishOptions & DelayOptions): Promise<Delayed>;
   /**
    * Publishes a message, and resolves once it is on the disks of a majority. Retries never publish it twice.
    * Throws `JangadaError`.
    */
-  publish(topic: string, payload: Payload, options?: PublishOptions & NoDelay): Promise<Published>;
+  publish(
+    topic: string,
+    payload: Payload,
+    options?: PublishOptions & Conditional & NoDelay,
+  ): Promise<Published>;
   async publish(
     topic: string,
     payload: Payload,
-    options: PublishOptions & (DelayOptions | NoDelay) = {},
+    options: PublishOptions & Conditional & (DelayOptions | NoDelay) = {},
   ): Promise<Published | Delayed> {
+    if ("ifVersion" in options || isScheduled(options))
+      return onlyResult(await this.transaction({ publish: [{ ...options, topic, payload }] }, options));
     const request = { ...(await publishOne(payload, options)), path: topicPath(topic, "/messages") };
     if (isDelayed(options)) return this.#publishLater(topic, request, options);
     await this.#checkMarks(topic, options);
-    return shaped<Published>(
-      await ask(this.#nodes, { ...request, credentials: this.#credentials }, options.timeoutMs),
-      {
-        topic: "string",
-        id: "string",
-        offset: "number",
-        timestamp: "number",
-      },
-    );
+    return publishedIn(await this.#ask(request, options.timeoutMs));
   }
 
   /** Stores payloads that are published together when they are due. Throws `JangadaError`. */
@@ -146,24 +160,26 @@ export class Jangada {
     payloads: readonly Payload[],
     options: BatchOptions & (DelayOptions | NoDelay) = {},
   ): Promise<PublishedBatch | Delayed> {
+    if ("ifVersion" in options || isScheduled(options))
+      throw new JangadaError(
+        "invalid_request",
+        "a batch takes no condition and no schedule: use transaction",
+      );
     const request = { ...publishLines(payloads, options), path: topicPath(topic, "/messages") };
     if (isDelayed(options)) return this.#publishLater(topic, request, options);
     await this.#checkMarks(topic, options);
-    return shaped<PublishedBatch>(
-      await ask(this.#nodes, { ...request, credentials: this.#credentials }, options.timeoutMs),
-      {
-        topic: "string",
-        count: "number",
-        firstId: "string",
-        lastId: "string",
-        firstOffset: "number",
-        lastOffset: "number",
-      },
-    );
+    return shaped<PublishedBatch>(await this.#ask(request, options.timeoutMs), {
+      topic: "string",
+      count: "number",
+      firstId: "string",
+      lastId: "string",
+      firstOffset: "number",
+      lastOffset: "number",
+    });
   }
 
   /**
-   * Cancels a delayed message. Resolves with false if none waits under this topic and key. Throws `JangadaError`, with
+   * Cancels a delayed message or a schedule. Resolves with false if none waits under this topic and key. Throws `JangadaError`, with
    * `mayBeDone` if the message is gone and a lost answer leaves open whether this call removed it.
    */
   async cancelDelayed(topic: string, key: string, { signal }: Cancellable = {}): Promise<boolean> {
@@ -197,7 +213,7 @@ export class Jangada {
   ): AsyncGenerator<TopicMessage, void, void> {
     for await (const item of this.#subscription(filters, options).items()) {
       if (item.kind === "message") yield new TopicMessage(item.record, item.id === undefined);
-      else if (item.kind === "gap") options.onGap?.(item.gap);
+      else if (item.kind === "gap") (options.onGap ?? refuseEndlessWait)(item.gap);
     }
   }
 
@@ -242,17 +258,67 @@ export class Jangada {
     return retainedMessages((path, query) => this.#get(path, query, signal), filters);
   }
 
-  /** A topic's retained message, if it has one. */
-  async retained(topic: string, { signal }: Cancellable = {}): Promise<TopicMessage | undefined> {
-    const path = topicPath(topic, "/retained");
-    try {
-      const record = await this.#get(path, {}, signal);
-      return new TopicMessage(checkedRecord(record), true);
-    } catch (failure) {
-      const isNone = failure instanceof JangadaError && /^(topic|retained)_not_found$/.test(failure.code);
-      if (isNone) return undefined;
-      throw failure;
-    }
+  /** A topic's retained message with its `version`, if it has one. */
+  retained(topic: string, options: Cancellable = {}): Promise<TopicMessage | undefined> {
+    return readRetained(this.#ask, topic, options);
+  }
+
+  /** Removes a topic's retained message. Throws `JangadaError`, such as `precondition_failed`. */
+  clear(topic: string, options: Conditional & CallOptions = {}): Promise<Published> {
+    return this.publish(topic, "", { ...options, retain: true });
+  }
+
+  /** Merges `changes` into a topic's retained JSON (RFC 7396), and resolves with the result. Throws `JangadaError`. */
+  async patch(topic: string, changes: object, options: PatchOptions = {}): Promise<TopicMessage> {
+    // Any other patch would replace the whole value.
+    if (typeof changes !== "object" || changes === null || Array.isArray(changes))
+      throw new JangadaError("invalid_request", "a patch is an object with the fields to change");
+    return new TopicMessage(await sendPatch(this.#ask, topic, jsonOf(changes), options), true);
+  }
+
+  /**
+   * Replaces a topic's retained JSON value by the result of `change`, exactly once. `change` runs again whenever another
+   * writer was faster. Throws what `change` throws, and `JangadaError`.
+   */
+  update<Value>(topic: string, change: Change<Value>, options: UpdateOptions = {}): Promise<Updated<Value>> {
+    return update(this.#ask, topic, change, options);
+  }
+
+  /** Does all of its parts, once, or none. Throws `JangadaError`, whose `part` names the one that failed. */
+  async transaction(parts: Transaction, options: CallOptions = {}): Promise<Committed> {
+    return commit(this.#ask, await transactionRequest(parts, options), options.timeoutMs);
+  }
+
+  /**
+   * Publishes a request at most once, and resolves with its reply. Throws `JangadaError`, such as `no_reply`; with
+   * `mayBeDone`, a responder may have carried the request out.
+   */
+  request(topic: string, payload: Payload = "", options: RequestOptions = {}): Promise<Reply> {
+    return request(this.#nodes, this.#credentials, topic, payload, options);
+  }
+
+  /**
+   * Answers each request under the filters with the result of `handler`, until `signal` is aborted. Throws `JangadaError`
+   * if the subscription is refused for good.
+   */
+  respond(
+    filters: string | readonly string[],
+    handler: RequestHandler,
+    options: RespondOptions = {},
+  ): Promise<void> {
+    return respond(this.subscribe(filters, options), handler, this.reply.bind(this), options);
+  }
+
+  /** Answers one request, which came as a message or as a job. Throws `JangadaError`. */
+  async reply(
+    { responseTopic, correlationData }: TopicMessage,
+    payload: Payload,
+    options: ReplyOptions = {},
+  ): Promise<void> {
+    if (responseTopic === undefined)
+      throw new JangadaError("invalid_request", "the message is not a request: it has no responseTopic");
+    const publish = await publishOne(payload, { ...options, ...(correlationData && { correlationData }) });
+    await this.#ask({ ...publish, path: topicPath(responseTopic, "/messages") }, options.timeoutMs);
   }
 
   async #publishLater(
@@ -264,9 +330,7 @@ export class Jangada {
     if (!this.#knowsDelays) await checkDelays((key) => this.#cancel(topic, key, signal, timeoutMs));
     this.#knowsDelays = true;
     const query = { ...request.query, ...delayQuery(options) };
-    return delayedIn(
-      await ask(this.#nodes, { ...request, query, credentials: this.#credentials }, timeoutMs),
-    );
+    return delayedIn(await this.#ask({ ...request, query }, timeoutMs));
   }
 
   #cancel(topic: string, key: string, signal: AbortSignal | undefined, timeoutMs?: number): Promise<unknown> {
@@ -285,9 +349,8 @@ export class Jangada {
     return this.#ask({ method: "GET", path, query, signal });
   }
 
-  #ask(request: Request): Promise<unknown> {
-    return ask(this.#nodes, { ...request, credentials: this.#credentials });
-  }
+  readonly #ask: Ask = (request, timeoutMs) =>
+    ask(this.#nodes, { ...request, credentials: this.#credentials }, timeoutMs);
 
   #subscription(subscribed: Subscribed, options: SubscribeOptions): Subscription {
     const client = { nodes: this.#nodes, credentials: this.#credentials, hasAddresses: this.#hasAddresses };

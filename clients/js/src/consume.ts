@@ -2,13 +2,17 @@
 import { ask, askAt } from "./ask.js";
 import type { Credentials } from "./credentials.js";
 import { Crew } from "./crew.js";
+import type { Delayed, DelayOptions, NoDelay } from "./delays.js";
 import { isRetryable, JangadaError } from "./errors.js";
 import { ANSWER_MS_MAX } from "./exchange.js";
 import type { ConnectionState } from "./follow.js";
+import { JobCalls } from "./job-calls.js";
 import { TopicMessage } from "./message.js";
 import type { Nodes } from "./nodes.js";
+import type { Payload, Published, PublishOptions } from "./publishing.js";
 import { consumerPath, type HeldJob, type JobSource, pulling } from "./pulling.js";
 import { fullJitterMs } from "./retry.js";
+import type { Ask, Conditional, Transaction } from "./transactions.js";
 
 export interface ConsumeOptions {
   /** How many jobs are pulled at a time (1), up to 1,000. More is faster, but other workers cannot take those that wait here. */
@@ -18,6 +22,8 @@ export interface ConsumeOptions {
   /** A node serves the loop, or has failed; the loop goes on by itself. */
   readonly onConnection?: (state: ConnectionState) => void;
 }
+
+export type DoneOptions = Omit<Transaction, "done">;
 
 export interface RetryOptions {
   /** The wait before the next attempt, in place of the consumer's `backoffSeconds`; at most 7 days. */
@@ -39,18 +45,40 @@ export class Job extends TopicMessage {
   readonly attempt: number;
   /** Aborted when the lease turns out to be lost, so that long work can stop. */
   readonly signal: AbortSignal;
-  readonly #answer: HeldJob["answer"];
+  readonly #calls: JobCalls;
 
-  constructor({ record, attempt, lost, answer }: HeldJob) {
+  constructor({ record, attempt, lost }: HeldJob, calls: JobCalls) {
     super(record);
     this.attempt = attempt;
     this.signal = lost;
-    this.#answer = answer;
+    this.#calls = calls;
   }
 
-  /** The job is finished and never comes again. */
-  done(): Promise<boolean> {
-    return this.#answer({ outcome: "done" });
+  /** Stores a delayed message or a schedule, if this worker still has the job. */
+  publish(topic: string, payload: Payload, options: PublishOptions & DelayOptions): Promise<Delayed>;
+  /**
+   * Publishes a message if this worker still has the job. Otherwise it throws `lease_lost` and aborts `signal`. A job's
+   * publishes and its answer are sent in the order of the calls.
+   */
+  publish(
+    topic: string,
+    payload: Payload,
+    options?: PublishOptions & Conditional & NoDelay,
+  ): Promise<Published>;
+  publish(
+    topic: string,
+    payload: Payload,
+    options: PublishOptions & Conditional & (DelayOptions | NoDelay) = {},
+  ): Promise<Published | Delayed> {
+    return this.#calls.publish({ ...options, topic, payload });
+  }
+
+  /**
+   * The job is finished and never comes again. The messages of `publish` are part of the same transaction, so they are
+   * published exactly once. If that throws, as with `precondition_failed`, the job still needs an answer.
+   */
+  done(options?: DoneOptions): Promise<boolean> {
+    return options === undefined ? this.#calls.answer({ outcome: "done" }) : this.#calls.finish(options);
   }
 
   /** The job comes again later, or becomes a dead letter if this was its last attempt. */
@@ -61,12 +89,12 @@ export class Job extends TopicMessage {
       return Promise.reject(new JangadaError("invalid_request", rule));
     }
     const seconds = afterSeconds === undefined ? undefined : Number(afterSeconds);
-    return this.#answer({ outcome: "retry", afterSeconds: seconds, reason: textOf(reason) });
+    return this.#calls.answer({ outcome: "retry", afterSeconds: seconds, reason: textOf(reason) });
   }
 
   /** The job becomes a dead letter now, whatever attempts it has left. */
   dead({ reason }: Pick<RetryOptions, "reason"> = {}): Promise<boolean> {
-    return this.#answer({ outcome: "dead", reason: textOf(reason) });
+    return this.#calls.answer({ outcome: "dead", reason: textOf(reason) });
   }
 }
 
@@ -122,5 +150,13 @@ export async function* consume(
       return retryInMs;
     },
   };
-  for await (const held of pulling(source, signal)) yield new Job(held);
+  const askAsWorker: Ask = (request, timeoutMs) => ask(nodes, { ...request, credentials }, timeoutMs);
+  for await (const held of pulling(source, signal)) {
+    const calls = new JobCalls(held, name, askAsWorker, signal);
+    try {
+      yield new Job(held, calls);
+    } finally {
+      await calls.leave();
+    }
+  }
 }

@@ -4,7 +4,7 @@ import { JangadaError } from "./errors.js";
 import { shaped } from "./shape.js";
 import { unsupported } from "./stream-options.js";
 
-export type DelayOptions = (
+type Start =
   | {
       /** Seconds, or a time with a unit such as `"10m"`. */
       readonly delay: number | string;
@@ -14,16 +14,35 @@ export type DelayOptions = (
       /** A date, milliseconds since 1970, or RFC 3339 with a zone. A time that has passed means now. */
       readonly at: Date | number | string;
       readonly delay?: undefined;
+    };
+
+type Schedule =
+  | {
+      /** Repeats the message at this interval: seconds, or a time with a unit such as `"1h"`. */
+      readonly every: number | string;
+      readonly cron?: undefined;
+      readonly zone?: undefined;
     }
+  | {
+      /** Repeats the message at the times of a cron expression, such as `"0 3 * * *"`. */
+      readonly cron: string;
+      /** The time zone of `cron`, such as `"Europe/Berlin"` (UTC). */
+      readonly zone?: string;
+      readonly every?: undefined;
+    };
+
+type Without<Options> = { readonly [Name in keyof Options & string]?: undefined };
+
+/** Beside a schedule, `delay` or `at` is its earliest time. */
+export type DelayOptions = (
+  | (Start & Without<Schedule>)
+  | (Schedule & (Start | Without<Start>) & { readonly key: string })
 ) & {
-  /** Replaces the waiting message of this topic and key. By default the node makes a key. */
+  /** Replaces the waiting message of this topic and key. A schedule needs one; for a delay the node can make it. */
   readonly key?: string;
 };
 
-export interface NoDelay {
-  readonly delay?: undefined;
-  readonly at?: undefined;
-}
+export type NoDelay = Without<Start> & Without<Schedule>;
 
 /** A message that waits. It gets its id and offset when it is due. */
 export interface Delayed {
@@ -34,19 +53,36 @@ export interface Delayed {
   readonly due: number;
 }
 
+/** A `zone` alone counts too, so that it is refused and the message is not published at once. */
+export function isScheduled({
+  every,
+  cron,
+  zone,
+}: { readonly [Name in keyof Schedule & string]?: unknown }): boolean {
+  return every !== undefined || cron !== undefined || zone !== undefined;
+}
+
 export function isDelayed<Options extends DelayOptions | NoDelay>(
   options: Options,
 ): options is Options & DelayOptions {
-  return options.delay !== undefined || options.at !== undefined;
+  return options.delay !== undefined || options.at !== undefined || isScheduled(options);
 }
 
-export function delayQuery({ delay, at, key }: DelayOptions): Query {
+export function delayQuery({ delay, at, key, every, cron, zone }: DelayOptions): Query {
+  if (zone !== undefined && cron === undefined) throw new JangadaError("invalid_request", "zone needs cron");
   return {
-    // A tiny number would be written with an exponent.
-    delay: typeof delay === "number" ? `${Math.ceil(delay * 1_000)}ms` : delay,
+    delay: durationOf(delay),
     at: at instanceof Date ? at.getTime() : typeof at === "number" ? Math.ceil(at) : at,
     key,
+    every: durationOf(every),
+    cron,
+    zone,
   };
+}
+
+/** In milliseconds, since a tiny number of seconds would be written with an exponent. */
+function durationOf(time: number | string | undefined): string | undefined {
+  return typeof time === "number" ? `${Math.ceil(time * 1_000)}ms` : time;
 }
 
 /** Of a key that no waiting message has. */

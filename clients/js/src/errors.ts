@@ -16,12 +16,23 @@ export type ClientErrorCode =
   | "unsupported"
   /** A delayed message was published at once. */
   | "delay_ignored"
+  /** Retention has removed all that a subscription with `until` was to read. */
+  | "no_longer_kept"
+  /** The reply to a request reports an error. */
+  | "responder_failed"
   /** The reason of a job's `signal`. */
   | "lease_lost"
   /** The arguments cannot be sent as a request. */
   | "invalid_request";
 
-export interface JangadaErrorDetails {
+/** What a node says about a condition that did not hold. */
+interface FailedPart {
+  readonly topic?: string | undefined;
+  readonly version?: string | null | undefined;
+  readonly part?: string | undefined;
+}
+
+export interface JangadaErrorDetails extends FailedPart {
   readonly status?: number | undefined;
   readonly retryAfterMs?: number | undefined;
   readonly mayBeDone?: boolean;
@@ -40,6 +51,12 @@ export class JangadaError extends Error {
    * repeat.
    */
   readonly mayBeDone: boolean;
+  /** With `precondition_failed`: the topic whose condition did not hold. */
+  readonly topic: string | undefined;
+  /** With `precondition_failed`: that topic's current version, or `null` if it has no retained message. */
+  readonly version: string | null | undefined;
+  /** The part of a transaction that failed, such as `if[1]` or `done[0]`. */
+  readonly part: string | undefined;
 
   constructor(code: string, message: string, details: JangadaErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
@@ -48,7 +65,22 @@ export class JangadaError extends Error {
     this.status = details.status;
     this.retryAfterMs = details.retryAfterMs;
     this.mayBeDone = details.mayBeDone ?? false;
+    this.topic = details.topic;
+    this.version = details.version;
+    this.part = details.part;
   }
+}
+
+export function hasCode(failure: unknown, ...codes: readonly string[]): boolean {
+  return failure instanceof JangadaError && codes.includes(failure.code);
+}
+
+export function withUnknownOutcome(failure: JangadaError): JangadaError {
+  return new JangadaError(failure.code, failure.message, {
+    ...failure,
+    cause: failure.cause,
+    mayBeDone: true,
+  });
 }
 
 /**
@@ -81,12 +113,15 @@ export function retryAfterMsIn(header: string | null | undefined): number | unde
 }
 
 /** Reads problem+json (RFC 9457) as far as it is there. */
-export function problemIn(text: string): { readonly code?: string; readonly detail?: string } {
+export function problemIn(text: string): FailedPart & { readonly code?: string; readonly detail?: string } {
   try {
-    const { code, detail }: Readonly<Record<string, unknown>> = JSON.parse(text);
+    const { code, detail, topic, version, part }: Readonly<Record<string, unknown>> = JSON.parse(text);
     return {
       ...(typeof code === "string" ? { code } : {}),
       ...(typeof detail === "string" ? { detail } : {}),
+      ...(typeof topic === "string" ? { topic } : {}),
+      ...(typeof version === "string" || version === null ? { version } : {}),
+      ...(typeof part === "string" ? { part } : {}),
     };
   } catch {
     return {};

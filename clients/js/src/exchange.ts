@@ -88,15 +88,24 @@ export class Exchange {
     }
   }
 
-  /** The answer's text in chunks. The timeout applies between chunks. Throws `JangadaError`. */
-  async *textOf({ body }: Response, silenceMsMax?: number): AsyncGenerator<string, void, void> {
+  /** The answer's body in chunks. The timeout applies between chunks. Throws `JangadaError`. */
+  async *bytesOf(
+    { body }: Response,
+    silenceMsMax?: number,
+  ): AsyncGenerator<Uint8Array<ArrayBuffer>, void, void> {
     const reader = body?.getReader();
-    const decoder = new TextDecoder();
     while (reader !== undefined) {
       const { done, value } = await this.receive(reader.read(), silenceMsMax);
       if (done) break;
-      yield decoder.decode(value, { stream: true });
+      yield value;
     }
+  }
+
+  /** The same as text. */
+  async *textOf(response: Response, silenceMsMax?: number): AsyncGenerator<string, void, void> {
+    const decoder = new TextDecoder();
+    for await (const chunk of this.bytesOf(response, silenceMsMax))
+      yield decoder.decode(chunk, { stream: true });
     yield decoder.decode();
   }
 
@@ -154,8 +163,9 @@ function neverArrived(failure: unknown): boolean {
 }
 
 function problemOf({ status, headers }: Response, text: string, isWrite: boolean): JangadaError {
-  const { code = `http_${status}`, detail = `the node answered ${status}` } = problemIn(text);
+  const { code = `http_${status}`, detail = `the node answered ${status}`, ...failed } = problemIn(text);
   return new JangadaError(code, detail, {
+    ...failed,
     status,
     retryAfterMs: retryAfterMsIn(headers.get("retry-after")),
     // A gateway that lost its node, or a node that lost its leader, does not know the outcome of a write.

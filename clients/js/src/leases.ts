@@ -1,5 +1,5 @@
 /** The jobs that a worker holds: extends their leases until they are answered, and sends the answers in batches. */
-import { isRetryable, JangadaError } from "./errors.js";
+import { hasCode, isRetryable, JangadaError } from "./errors.js";
 import type { MessageRecord } from "./message.js";
 import { pause } from "./retry.js";
 import { shaped } from "./shape.js";
@@ -36,10 +36,12 @@ export interface Lease {
   readonly attempt: number;
   /** Its lease has run out before, so it may be the job that crashes workers. */
   readonly isAlone: boolean;
-  /** Aborted when an extension finds the receipt stale. */
+  /** Aborted when an extension or a transaction finds the receipt stale. */
   readonly lost: AbortController;
   /** The result of its first answer. */
   counted?: Promise<boolean>;
+  /** A transaction with its `done` is under way, so a stale receipt may mean success. */
+  isFinishing?: boolean;
 }
 
 interface Batch {
@@ -54,7 +56,7 @@ const BATCH_ANSWERS_MAX = 250;
 /** A node keeps no more of a reason. */
 const REASON_LENGTH_MAX = 500;
 /** Two extensions may fail before a lease ends. */
-const EXTENSIONS_PER_LEASE = 3;
+export const EXTENSIONS_PER_LEASE = 3;
 /** Also a long lease is extended this often, so that the worker soon learns of a seek or a removal. */
 const EXTEND_MS_MAX = 10_000;
 const ANSWER_MS_MIN = 1_000;
@@ -121,6 +123,23 @@ export class Leases {
     return lease.counted;
   }
 
+  /** Answers by a transaction, which `commit` sends. The lease is extended meanwhile, and goes on if that throws. */
+  async finish(lease: Lease, commit: () => Promise<unknown>): Promise<void> {
+    lease.isFinishing = true;
+    try {
+      await commit();
+      lease.counted = Promise.resolve(true);
+      this.drop(lease);
+    } finally {
+      lease.isFinishing = false;
+    }
+  }
+
+  lose(lease: Lease): void {
+    this.drop(lease);
+    lease.lost.abort(new JangadaError("lease_lost", "the job's lease has ended: another worker may get it"));
+  }
+
   /** Gives back what is still held, and resolves when all answers have arrived or failed. */
   async giveBack(): Promise<void> {
     for (const lease of this.#held) void this.answer(lease, GIVE_BACK);
@@ -132,7 +151,7 @@ export class Leases {
       const acks: Acks = {};
       const stale = this.#sent.then(async () => {
         if (this.#filling?.acks === acks) this.#filling = undefined;
-        return staleIn(await this.#sendAnswers(acks));
+        return staleIn(await throughOutage(() => this.#send(acks), this.#isOver));
       });
       this.#sent = stale.catch(() => undefined);
       this.#filling = { acks, stale, size: 0 };
@@ -144,18 +163,6 @@ export class Leases {
     batch.acks[outcome] = entries;
     batch.size += 1;
     return batch.stale;
-  }
-
-  /** Time without a leader does not count against a lease, so an answer is worth sending however late it is. */
-  async #sendAnswers(acks: Acks): Promise<unknown> {
-    for (;;) {
-      try {
-        return await this.#send(acks);
-      } catch (failure) {
-        if (!(failure instanceof JangadaError && isRetryable(failure)) || this.#isOver()) throw failure;
-        await pause(ANSWER_AGAIN_MS, undefined);
-      }
-    }
   }
 
   #plan(): void {
@@ -185,19 +192,23 @@ export class Leases {
     const stale = await this.#send({ extend }, extension)
       .then(staleIn)
       // After any other failure the leases may still hold, and the next extension tries again.
-      .catch((failure: unknown) => new Set<unknown>(isGone(failure) ? extend : []));
-    for (const lease of leases) {
-      if (!stale.has(lease.receipt) || !this.#held.has(lease)) continue;
-      this.drop(lease);
-      lease.lost.abort(
-        new JangadaError("lease_lost", "the job's lease has ended: another worker may get it"),
-      );
-    }
+      .catch((failure: unknown) => new Set<unknown>(hasCode(failure, "consumer_not_found") ? extend : []));
+    for (const lease of leases)
+      if (stale.has(lease.receipt) && this.#held.has(lease) && !lease.isFinishing) this.lose(lease);
   }
 }
 
-function isGone(failure: unknown): boolean {
-  return failure instanceof JangadaError && failure.code === "consumer_not_found";
+/** Time without a leader does not count against a lease, so an answer is worth sending however late it is. */
+export async function throughOutage(send: () => Promise<unknown>, isOver: () => boolean): Promise<unknown> {
+  for (;;) {
+    try {
+      return await send();
+    } catch (failure) {
+      // An upgrade can take days, and waits for an operator who has to be told.
+      if (!isRetryable(failure) || failure.code === "upgrade_pending" || isOver()) throw failure;
+      await pause(ANSWER_AGAIN_MS, undefined);
+    }
+  }
 }
 
 function staleIn(answer: unknown): ReadonlySet<unknown> {

@@ -43,6 +43,8 @@ export class TopicMessage {
   readonly retain: boolean;
   /** The message was sent as its topic's retained message, not as a new one. */
   readonly isRetained: boolean;
+  /** For conditions: the `id` of a retained message. `null` for one that clears its topic's, or is not retained. */
+  readonly version: string | null;
   readonly #text: string | undefined;
   readonly #base64: string;
 
@@ -60,6 +62,7 @@ export class TopicMessage {
     this.event = eventOf(record);
     this.end = record.end ?? propertyOf(record, "jangada-end") === "true";
     this.isRetained = isRetained;
+    this.version = (this.retain || isRetained) && (record.payload || record.payloadBase64) ? id : null;
     this.#text = record.payload;
     this.#base64 = record.payloadBase64 ?? "";
   }
@@ -96,7 +99,7 @@ export function eventOf(record: Partial<MessageRecord>): string | undefined {
   return record.event ?? (stored === undefined || NO_NAME.test(stored) ? undefined : stored);
 }
 
-function propertyOf({ userProperties }: Partial<MessageRecord>, wanted: string): string | undefined {
+export function propertyOf({ userProperties }: Partial<MessageRecord>, wanted: string): string | undefined {
   return userProperties?.find(([name]) => name === wanted)?.[1];
 }
 

@@ -1,11 +1,26 @@
 /** Turns a payload and its options into a request. Pure, except for reading files. */
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
+import { shaped } from "./shape.js";
 
 /** Text, bytes and files are sent unchanged, anything else as JSON (`application/json`). */
 export type Payload = string | number | boolean | object | null;
 
-export interface PublishOptions {
+/** The position of a published message. */
+export interface Published {
+  readonly topic: string;
+  readonly id: string;
+  readonly offset: number;
+  /** Commit time, milliseconds since 1970. */
+  readonly timestamp: number;
+}
+
+/** Throws `bad_answer`. */
+export function publishedIn(answer: unknown): Published {
+  return shaped<Published>(answer, { topic: "string", id: "string", offset: "number", timestamp: "number" });
+}
+
+export interface MessageOptions {
   /** Keeps the message for later subscribers; an empty payload deletes the topic's retained message. */
   readonly retain?: boolean;
   /** The message's name, by which an `EventSource` can listen. */
@@ -25,6 +40,9 @@ export interface PublishOptions {
   /** The topic for a response, which should carry `correlationData` back. */
   readonly responseTopic?: string;
   readonly correlationData?: Uint8Array;
+}
+
+export interface CallOptions {
   /**
    * A repeat with the same key publishes nothing. Each call generates a key for its own retries; pass one to
    * make separate calls idempotent too.
@@ -36,6 +54,8 @@ export interface PublishOptions {
   readonly timeoutMs?: number;
 }
 
+export interface PublishOptions extends MessageOptions, CallOptions {}
+
 /** A batch has no media type: each payload is a line of text. */
 export type BatchOptions = Omit<PublishOptions, "contentType">;
 
@@ -43,6 +63,8 @@ export type BatchOptions = Omit<PublishOptions, "contentType">;
 export type Publish = Omit<Request, "path">;
 
 const KEY_BYTES = 16;
+/** A whole payload as the arguments of one call would overflow the stack. */
+const ARGUMENTS_MAX = 8_192;
 const LINES_TYPE = "application/x-ndjson";
 /** A line of its own that nodes do not leave out as blank. */
 const ONE_LINE = /^(?=.*[^ \t])[^\n]*[^\r\n]$/;
@@ -87,9 +109,7 @@ function publish(
     correlationData,
     signal,
   } = options;
-  const headers: Record<string, string> = {
-    "idempotency-key": headerOf(options.idempotencyKey ?? randomKey()),
-  };
+  const headers = keyHeader(options);
   if (contentType !== undefined && contentType !== "") headers["content-type"] = headerOf(contentType);
   if (userProperties.length > 0) {
     const pairs = userProperties.map((pair) => pair.map(encodeURIComponent).join("="));
@@ -106,13 +126,17 @@ function publish(
   };
 }
 
+export function keyHeader({ idempotencyKey }: CallOptions): Record<string, string> {
+  return { "idempotency-key": headerOf(idempotencyKey ?? randomKey()) };
+}
+
 interface Written {
   readonly bytes: Uint8Array<ArrayBuffer>;
   /** The payload's default media type. */
   readonly type?: string;
 }
 
-async function written(payload: Payload): Promise<Written> {
+export async function written(payload: Payload): Promise<Written> {
   if (payload instanceof Blob) {
     return { bytes: new Uint8Array(await payload.arrayBuffer()), type: payload.type };
   }
@@ -123,7 +147,7 @@ async function written(payload: Payload): Promise<Written> {
 /** `undefined` unless the payload is text or bytes. */
 function bytesOf(payload: Payload): Uint8Array<ArrayBuffer> | undefined {
   if (typeof payload === "string") return asBytes(payload);
-  if (payload instanceof ArrayBuffer) return new Uint8Array(payload);
+  if (payload instanceof ArrayBuffer) return new Uint8Array(payload).slice();
   if (!ArrayBuffer.isView(payload)) return undefined;
   return new Uint8Array(payload.buffer, payload.byteOffset, payload.byteLength).slice();
 }
@@ -132,9 +156,13 @@ function asBytes(text: string): Uint8Array<ArrayBuffer> {
   return new TextEncoder().encode(text);
 }
 
-function jsonOf(payload: Payload): string {
+export function jsonOf(payload: Payload): string {
   // JSON.stringify accepts bytes and files but loses their content.
-  const isJsonValue = bytesOf(payload) === undefined && !(payload instanceof Blob);
+  const isJsonValue = !(
+    payload instanceof Blob ||
+    payload instanceof ArrayBuffer ||
+    ArrayBuffer.isView(payload)
+  );
   let cause: unknown;
   try {
     const json: string | undefined = isJsonValue ? JSON.stringify(payload) : undefined;
@@ -147,8 +175,11 @@ function jsonOf(payload: Payload): string {
   throw new JangadaError("invalid_request", message, { cause });
 }
 
-function base64Of(bytes: Uint8Array): string {
-  return btoa(String.fromCharCode(...bytes));
+export function base64Of(bytes: Uint8Array): string {
+  let binary = "";
+  for (let at = 0; at < bytes.length; at += ARGUMENTS_MAX)
+    binary += String.fromCharCode(...bytes.subarray(at, at + ARGUMENTS_MAX));
+  return btoa(binary);
 }
 
 /**
@@ -166,6 +197,6 @@ function headerOf(text: string): string {
 }
 
 /** Not crypto.randomUUID, which pages have on https and localhost alone. */
-function randomKey(): string {
+export function randomKey(): string {
   return base64Of(crypto.getRandomValues(new Uint8Array(KEY_BYTES)));
 }

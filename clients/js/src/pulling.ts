@@ -1,7 +1,7 @@
 /** A worker's loop: pulls a consumer's jobs across lost connections, and holds their leases while it has them. */
 import { Crew, type Turn } from "./crew.js";
 import { JangadaError } from "./errors.js";
-import { type Answer, GIVE_BACK, type Lease, Leases, type SendAcks } from "./leases.js";
+import { type Answer, EXTENSIONS_PER_LEASE, GIVE_BACK, type Lease, Leases, type SendAcks } from "./leases.js";
 import { checkedRecord } from "./message.js";
 import { pause } from "./retry.js";
 import { shaped } from "./shape.js";
@@ -21,16 +21,20 @@ export interface JobSource {
 }
 
 /** A job in the hands of the loop's body. */
-export interface HeldJob extends Pick<Lease, "record" | "attempt"> {
+export interface HeldJob extends Pick<Lease, "record" | "receipt" | "attempt"> {
   readonly lost: AbortSignal;
   /** Resolves with false for a stale receipt. */
   answer(answer: Answer): Promise<boolean>;
+  /** Answers by a transaction, which `commit` sends. */
+  finish(commit: () => Promise<unknown>): Promise<void>;
+  /** A node has refused the receipt. */
+  lose(): void;
   /** The job keeps its lease, but nothing works on it, so no other loop needs to wait for it. */
   setAside(): void;
 }
 
 /** Below the 30 s after which many proxies end a silent request. */
-const WAIT_SECONDS = 25;
+const WAIT_SECONDS_MAX = 25;
 /** A node that stops, or a proxy, may end each wait at once. */
 const EMPTY_PULL_MS_MIN = 250;
 const LEFT: Answer = { outcome: "retry", reason: "the worker left its loop without an answer" };
@@ -60,12 +64,15 @@ export async function* pulling(source: JobSource, signal?: AbortSignal): AsyncGe
         if (isOver()) return;
         if (!leases.has(lease)) continue;
         inHand = lease;
-        const { record, attempt, lost } = lease;
+        const { record, receipt, attempt, lost } = lease;
         yield {
           record,
+          receipt,
           attempt,
           lost: lost.signal,
           answer: (answer) => leases.answer(lease, answer),
+          finish: (commit) => leases.finish(lease, commit),
+          lose: () => leases.lose(lease),
           setAside: turn.end,
         };
         inHand = undefined;
@@ -111,13 +118,14 @@ async function* pulls(
   const isOver = (): boolean => signal?.aborted === true;
   let isOpen = false;
   let failures = 0;
+  let waitSeconds = 0;
   while (!isOver()) {
     const startMs = performance.now();
     const wasOpen = isOpen;
     let pull: Pull;
     try {
       // The first pull at a node does not wait, so that the caller learns at once that the node serves it.
-      pull = pullIn(await crew.pull(() => source.pull(wasOpen ? WAIT_SECONDS : 0), signal));
+      pull = pullIn(await crew.pull(() => source.pull(wasOpen ? waitSeconds : 0), signal));
     } catch (failure) {
       if (isOver()) return;
       if (!(failure instanceof JangadaError)) throw failure;
@@ -128,6 +136,7 @@ async function* pulls(
     }
     isOpen = true;
     failures = 0;
+    waitSeconds = waitSecondsFor(pull);
     if (!wasOpen) source.onOpen();
     if (pull.pulled.length > 0) {
       yield pull;
@@ -136,6 +145,15 @@ async function* pulls(
     source.onEmpty?.();
     if (wasOpen) await pause(Math.max(0, startMs + EMPTY_PULL_MS_MIN - performance.now()), signal);
   }
+}
+
+/**
+ * The pulls of a frozen worker must end before its leases do. Otherwise each of its idle loops would get the job in turn,
+ * and use up the attempts while a healthy worker waits.
+ */
+function waitSecondsFor({ ackWaitSeconds }: Pull): number {
+  const leftAtExtension = ackWaitSeconds - ackWaitSeconds / EXTENSIONS_PER_LEASE;
+  return Math.min(WAIT_SECONDS_MAX, Math.max(1, Math.floor(leftAtExtension)));
 }
 
 /** Throws `bad_answer`. */

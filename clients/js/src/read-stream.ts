@@ -141,8 +141,13 @@ function itemsOf({ event = "message", id, data }: EventSourceMessage): StreamIte
     case "message":
       return [{ kind: "message", id, record: checkedRecord(objectIn(data)) }];
     case "gap": {
-      const { after, resumedAt } = objectIn(data);
-      return [{ kind: "gap", id, gap: { after: String(after), resumedAt: String(resumedAt) } }];
+      const { after, resumedAt, nothingLeft } = objectIn(data);
+      const gap = {
+        after: String(after),
+        resumedAt: String(resumedAt),
+        ...(nothingLeft === true && { nothingLeft }),
+      };
+      return [{ kind: "gap", id, gap }];
     }
     case "deleted":
     case "end":

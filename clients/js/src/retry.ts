@@ -1,5 +1,5 @@
 /** Trying again: the loop, and backoff with full jitter so that clients do not all return at once. */
-import { JangadaError } from "./errors.js";
+import { JangadaError, withUnknownOutcome } from "./errors.js";
 
 export interface RetryPolicy {
   /** The wait in milliseconds after failed attempt number `attempt` (from 1), or `undefined` to give up. */
@@ -29,10 +29,6 @@ export async function retrying<Result>(
       await pause(ms, signal);
     }
   }
-}
-
-function withUnknownOutcome({ code, message, status, retryAfterMs, cause }: JangadaError): JangadaError {
-  return new JangadaError(code, message, { status, retryAfterMs, cause, mayBeDone: true });
 }
 
 const CEILING_MS_MAX = 10_000;

@@ -5,6 +5,8 @@ import type { MessageRecord } from "./message.js";
 export interface Gap {
   readonly after: string;
   readonly resumedAt: string;
+  /** With `until: "end"`: the topic has no later message, so its end may be among the removed ones. */
+  readonly nothingLeft?: boolean;
 }
 
 /** `id`, if present, is the reader's cursor after the item. Items can be posted to other tabs. */

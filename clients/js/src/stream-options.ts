@@ -1,6 +1,7 @@
 /** What a stream may ask for beside its filters, and the check against a node that ignores it. Pure. */
 import type { Query } from "./address.js";
-import { JangadaError } from "./errors.js";
+import { hasCode, JangadaError } from "./errors.js";
+import type { Gap } from "./stream-item.js";
 
 export interface PastOptions {
   /** Begins with the last so many stored messages, oldest first. An event id to start after is stronger. */
@@ -65,13 +66,21 @@ export function checkApplied(query: Query, header: string | null | undefined): v
   if (ignored !== undefined) throw unsupported(`"${ignored}"`);
 }
 
+export const NO_LONGER_KEPT =
+  "retention has removed the topic's messages, and its end may have been among them";
+
+/** Throws `no_longer_kept` where `until` would wait for an end that may be gone. */
+export function refuseEndlessWait({ nothingLeft }: Gap): void {
+  if (nothingLeft) throw new JangadaError("no_longer_kept", NO_LONGER_KEPT);
+}
+
 export function unsupported(what: string): JangadaError {
   return new JangadaError("unsupported", `the node is too old for ${what}: upgrade all nodes`);
 }
 
-/** For `catch`: an older node does not have the route. */
+/** For `catch`: an older node does not have the route, or not with this method. */
 export function orUnsupported(what: string): (failure: unknown) => never {
   return (failure) => {
-    throw failure instanceof JangadaError && failure.code === "not_found" ? unsupported(what) : failure;
+    throw hasCode(failure, "not_found", "method_not_allowed") ? unsupported(what) : failure;
   };
 }

@@ -1,7 +1,7 @@
 /** The client in a real browser: ten tabs that follow one topic, through one connection, and what becomes of them when tabs and nodes go. */
 import type { Server as HttpServer } from "node:http";
 import type { BrowserContext, Page } from "playwright-core";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { Jangada, type SubscribeOptions } from "../../../clients/js/src/index.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
@@ -154,3 +154,21 @@ it("a page publishes a job with a delay, and works it off", async () => {
   expect(outcome).toEqual(["later", true]);
   await page.close();
 });
+
+it("50 tabs that update one value at once lose no change", async () => {
+  const tabs: Page[] = [];
+  for (let count = 0; count < 50; count += 1) {
+    const tab = await browser.newPage();
+    onTestFinished(() => tab.close());
+    await tab.goto(pages.origin);
+    await tab.evaluate(
+      `import("@jangada/client").then(({ Jangada }) => { globalThis.jangada = new Jangada("${urlOf(server)}"); })`,
+    );
+    tabs.push(tab);
+  }
+  const race = `jangada.update("likes", (n = 0) => n + 1).then(({ value }) => value)`;
+  const values = await Promise.all(tabs.map((tab) => tab.evaluate(race)));
+  expect(new Set(values)).toEqual(new Set(tabs.map((_, nth) => nth + 1)));
+  const stale = `jangada.patch("likes", {}, { ifVersion: null }).catch(({ version }) => version)`;
+  expect(await tabs[0]!.evaluate(stale)).toBe((await client.retained("likes"))?.version);
+}, 300_000);

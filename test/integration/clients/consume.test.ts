@@ -32,6 +32,13 @@ async function nextOf(jobs: AsyncGenerator<Job, void>): Promise<Job> {
 const stateOf = (name: string) => askConsumer(node.url, name);
 const refused = (status: number, code: string) => answer(status, { code, detail: code });
 
+it("a pull ends before a lease can, so that a frozen worker does not get its own job again", async () => {
+  const empty = (ackWaitSeconds: number) => answer(200, { messages: [], ackWaitSeconds });
+  const { url, asked } = await playNode(empty(3), empty(600), refused(403, "not_authorized"));
+  await expect(new Jangada(url).consume("c").next()).rejects.toThrow("not_authorized");
+  expect(asked.map((target) => target.split("wait=")[1])).toEqual(["0", "2", "25"]);
+});
+
 describe("a job", () => {
   it("is done, retried or given up, and only its first answer counts", async () => {
     await queue("answers", ["good", "flaky", "bad"], { order: "topic", backoffSeconds: [600] });

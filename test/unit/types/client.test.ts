@@ -86,3 +86,14 @@ it("a failure says more once its code is known to be there", () => {
   expectTypeOf<JangadaError["code"]>().toBeString();
   expectTypeOf<JangadaError["status"]>().toEqualTypeOf<number | undefined>();
 });
+
+it("an update has the type of its value, and a schedule needs its key", () => {
+  expectTypeOf(
+    async () => (await client.update<number>("a", (n = 0) => n + 1)).value,
+  ).returns.resolves.toEqualTypeOf<number | undefined>();
+  expectTypeOf(() =>
+    client.publish("a", "b", { every: "1h", key: "k" }),
+  ).returns.resolves.toEqualTypeOf<Delayed>();
+  // @ts-expect-error No key.
+  void (() => client.publish("a", "b", { every: "1h" }));
+});

@@ -1,0 +1,109 @@
+/** Publishes a request and waits for its reply. A request is a command, so it is repeated only if it certainly was not published. */
+import { atAnyNode } from "./ask.js";
+import type { Credentials } from "./credentials.js";
+import { hasCode, JangadaError, withUnknownOutcome } from "./errors.js";
+import { ANSWER_MS_MAX, Exchange, type Request } from "./exchange.js";
+import type { Nodes } from "./nodes.js";
+import { type Payload, type PublishOptions, publishOne } from "./publishing.js";
+import { orUnsupported } from "./stream-options.js";
+
+export interface RequestOptions
+  extends Pick<PublishOptions, "contentType" | "userProperties" | "qos" | "signal"> {
+  /** How long to wait for the reply (10), up to 240. After that the request is not delivered any more. */
+  readonly timeoutSeconds?: number;
+  /** For a device without MQTT 5: the next message of this topic is the reply. */
+  readonly reply?: string;
+  /** With `reply`: only a message whose JSON has the same value in this field as the request. */
+  readonly match?: string;
+  /** Fails at once with `client_not_connected` unless this MQTT client is connected. */
+  readonly client?: string;
+}
+
+export const REPLY_SECONDS = 10;
+/** The user property by which a responder says that it has no result, and why. */
+export const ERROR_PROPERTY = "jangada-error";
+
+/** The answer to a request. Its payload is bytes; `text()` and `json()` read them. */
+export class Reply {
+  readonly contentType: string | undefined;
+  readonly userProperties: readonly (readonly [name: string, value: string])[];
+  readonly #bytes: Uint8Array<ArrayBuffer>;
+
+  /** Throws `responder_failed` for a reply that reports an error. */
+  constructor(bytes: Uint8Array<ArrayBuffer>, header: (name: string) => string | null | undefined) {
+    this.#bytes = bytes;
+    this.contentType = header("content-type") ?? undefined;
+    this.userProperties = (header("jangada-user-property")?.split(",") ?? []).map((pair) => {
+      const [name = "", value = ""] = pair.trim().split("=").map(decodeURIComponent);
+      return [name, value];
+    });
+    const error = this.userProperties.find(([name]) => name === ERROR_PROPERTY);
+    if (error !== undefined) throw new JangadaError("responder_failed", error[1], { mayBeDone: true });
+  }
+
+  bytes(): Uint8Array<ArrayBuffer> {
+    return this.#bytes.slice();
+  }
+
+  /** Invalid UTF-8 becomes U+FFFD. */
+  text(): string {
+    return new TextDecoder().decode(this.#bytes);
+  }
+
+  /** Throws `SyntaxError`. */
+  json(): unknown {
+    return JSON.parse(this.text());
+  }
+}
+
+/** Some proxies answer 503 also when they lose a node that has taken the request. */
+export function mayBePublished({ code, mayBeDone }: JangadaError): boolean {
+  return mayBeDone || /^(no_reply|internal|http_5\d\d)$/.test(code);
+}
+
+export async function request(
+  nodes: Nodes,
+  credentials: Credentials,
+  topic: string,
+  payload: Payload,
+  options: RequestOptions,
+): Promise<Reply> {
+  const { timeoutSeconds = REPLY_SECONDS, reply, match, client, signal } = options;
+  if (!(Number.isFinite(timeoutSeconds) && timeoutSeconds > 0))
+    throw new JangadaError("invalid_request", "timeoutSeconds is a number above 0");
+  // With an idempotency key, because a browser repeats a POST by itself when a reused connection breaks.
+  const publish = await publishOne(payload, options);
+  const endsAt = performance.now() + timeoutSeconds * 1_000;
+  const attempt = async (node: URL): Promise<Reply> => {
+    // Refused attempts count against the time, so that a command does not run long after it was given.
+    const leftMs = Math.max(1, Math.ceil(endsAt - performance.now()));
+    const query = { ...publish.query, topic, timeout: `${leftMs}ms`, reply, match, client };
+    const answerMsMax = leftMs + ANSWER_MS_MAX;
+    try {
+      return await replyAt(node, { ...publish, path: "topic/requests", query, answerMsMax, credentials });
+    } catch (failure) {
+      if (!(failure instanceof JangadaError && mayBePublished(failure))) throw failure;
+      // This call ends here, but the next one should not meet the same dead node.
+      if (!hasCode(failure, "no_reply", "responder_failed")) nodes.leave(node);
+      throw withUnknownOutcome(failure);
+    }
+  };
+  const isFinal = ({ mayBeDone }: JangadaError): boolean => mayBeDone;
+  return atAnyNode(nodes, attempt, { signal, isFinal }, timeoutSeconds * 1_000).catch(
+    orUnsupported("requests"),
+  );
+}
+
+async function replyAt(node: URL, asked: Request): Promise<Reply> {
+  const exchange = new Exchange(node, asked);
+  try {
+    const response = await exchange.begin();
+    const chunks: Uint8Array<ArrayBuffer>[] = [];
+    for await (const chunk of exchange.bytesOf(response)) chunks.push(chunk);
+    return new Reply(new Uint8Array(await new Blob(chunks).arrayBuffer()), (name) =>
+      response.headers.get(name),
+    );
+  } finally {
+    exchange.end();
+  }
+}

@@ -1,0 +1,31 @@
+/** A load balancer in front of a real node, which does to each write what the test says. */
+import { type SeenRequest, node as standIn } from "../cli/support.js";
+
+/** `pass` sends the request to the node. Without a result, the client's connection is cut. */
+export type Handling = (pass: () => Promise<Response>, request: SeenRequest) => Promise<Response | undefined>;
+
+/** It ends with the test. */
+export function balancer(url: string, handle: Handling): ReturnType<typeof standIn> {
+  return standIn(async (request, response) => {
+    const { method, body } = request;
+    const headers = Object.entries(request.headers)
+      .filter(([name]) => /^(content-type|idempotency-key|if-|jangada-)/.test(name))
+      .map(([name, value]): [string, string] => [name, String(value)]);
+    const pass = () =>
+      fetch(url + request.url, { method, headers, body: body.length > 0 ? new Uint8Array(body) : null });
+    const answer = await (method === "GET" ? pass() : handle(pass, request)).catch(() => undefined);
+    if (answer === undefined) response.destroy();
+    else response.writeHead(answer.status).end(await answer.text());
+  });
+}
+
+/** Loses the first answer for each idempotency key, after the node has done the work. */
+export function losingFirstAnswers(): Handling {
+  const keys = new Set<unknown>([undefined]);
+  return async (pass, { headers }) => {
+    const answer = await pass();
+    if (keys.has(headers["idempotency-key"])) return answer;
+    keys.add(headers["idempotency-key"]);
+    return undefined;
+  };
+}

@@ -1,0 +1,105 @@
+/** `request`, `respond` and `reply`, at a real node and at played ones. */
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
+import { Jangada, type RequestHandler, type RespondOptions } from "../../../clients/js/src/index.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { addConsumer } from "./consumer-admin.js";
+import { answer, hangUp, playNode } from "./played-node.js";
+
+let node: TestNode;
+let client: Jangada;
+beforeAll(async () => {
+  node = await startTestNode();
+  client = new Jangada(node.url);
+});
+afterAll(() => node.close());
+
+const PATIENT = { timeoutSeconds: 60 };
+
+function responder(topic: string, handler: RequestHandler, options: RespondOptions = {}): Promise<unknown> {
+  const stop = new AbortController();
+  return new Promise((onConnection) => {
+    const responding = client.respond(topic, handler, { ...options, signal: stop.signal, onConnection });
+    onTestFinished(() => {
+      stop.abort();
+      return responding;
+    });
+  });
+}
+
+it("each caller gets its own reply, byte for byte", async () => {
+  await responder("echo/+", (request) => request.bytes());
+  const sent = Array.from({ length: 30 }, (_, nth) => new Uint8Array(nth).fill(255));
+  const replies = await Promise.all(sent.map((bytes) => client.request("echo/é &", bytes, PATIENT)));
+  expect(replies.map((reply) => reply.bytes())).toEqual(sent);
+});
+
+it("a responder outlasts a poisoned request, and keeps the cause to itself", async () => {
+  const onError = vi.fn();
+  await responder("json", (request) => request.json(), { onError });
+  await client.publish("json", "not a request");
+  await expect(client.request("json", "{", PATIENT)).rejects.toMatchObject({
+    code: "responder_failed",
+    message: "the responder failed; its log has the cause",
+  });
+  const reply = await client.request("json", { a: 1 }, PATIENT);
+  expect([reply.json(), reply.contentType]).toEqual([{ a: 1 }, "application/json"]);
+  expect(onError).toHaveBeenCalledExactlyOnceWith(expect.any(SyntaxError), expect.anything());
+});
+
+it("a full responder refuses a request instead of running it late", async () => {
+  const running: (() => void)[] = [];
+  await responder("full", () => new Promise<void>((resolve) => running.push(resolve)), { maxOpen: 1 });
+  const first = client.request("full", 1, PATIENT);
+  await expect.poll(() => running.length).toBe(1);
+  await expect(client.request("full", 2, PATIENT)).rejects.toThrow("busy");
+  running[0]!();
+  expect([(await first).text(), running.length]).toEqual(["", 1]);
+});
+
+it("a worker replies to a job", async () => {
+  await addConsumer(node.url, "calls");
+  const reply = client.request("calls/a", "", PATIENT);
+  const userProperties = [
+    ["a=,", "é, %"],
+    ["b", ""],
+  ] as const;
+  for await (const job of client.consume("calls")) {
+    await client.reply(job, "ok", { userProperties });
+    await job.done();
+    break;
+  }
+  expect((await reply).userProperties).toEqual(userProperties);
+});
+
+it("an unanswered request is published once, and one for an absent client never", async () => {
+  await expect(client.request("quiet", 1, { client: "gone" })).rejects.toMatchObject({
+    code: "client_not_connected",
+    mayBeDone: false,
+  });
+  await expect(client.request("quiet", 1, { timeoutSeconds: 1.5 })).rejects.toMatchObject({
+    code: "no_reply",
+    mayBeDone: true,
+  });
+  expect((await client.topics.get("quiet")).nextOffset).toBe(1);
+});
+
+it.each([
+  ["unreachable", hangUp],
+  ["outcome_unknown", answer(504, { code: "outcome_unknown" })],
+  ["http_502", answer(502)],
+  ["http_503", answer(503)],
+])("a request is repeated after a refusal, but not after %s", async (code, deed) => {
+  const { url, asked } = await playNode(answer(503, { code: "no_leader" }), deed);
+  await expect(new Jangada(url).request("a", 1, PATIENT)).rejects.toMatchObject({ code, mayBeDone: true });
+  expect(asked).toHaveLength(2);
+});
+
+it("the client waits as long as the node does", async () => {
+  const { url } = await playNode((request, response) => {
+    vi.advanceTimersByTime(PATIENT.timeoutSeconds * 1_000);
+    answer(200, "late")(request, response);
+  });
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"], shouldAdvanceTime: true });
+  onTestFinished(() => void vi.useRealTimers());
+  expect((await new Jangada(url).request("a", 1, PATIENT)).text()).toBe("late");
+});

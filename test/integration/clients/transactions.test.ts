@@ -1,0 +1,236 @@
+/** Conditions, patches, updates, schedules and the transactions of jobs, at a real node. */
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { Jangada, type Job } from "../../../clients/js/src/index.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { balancer, losingFirstAnswers } from "./balancer.js";
+import { addConsumer, askConsumer } from "./consumer-admin.js";
+import { answer, hangUp, playNode, stream } from "./played-node.js";
+
+let node: TestNode;
+let client: Jangada;
+beforeAll(async () => {
+  node = await startTestNode();
+  client = new Jangada(node.url);
+});
+afterAll(() => node.close());
+
+async function textsOf(topic: string): Promise<string[]> {
+  const texts: string[] = [];
+  for await (const message of client.history([topic])) texts.push(message.text());
+  return texts;
+}
+
+const increment = (n = 0): number => n + 1;
+const INVALID = { code: "invalid_request" };
+
+describe("a condition", () => {
+  it("guards a publish, a patch and a clearing, and its error has the current version", async () => {
+    const topic = "house/é &=?/heat";
+    await expect(client.clear(topic, { ifVersion: "*" })).rejects.toMatchObject({ version: null });
+    const { id, offset } = await client.publish(topic, { a: 1, b: 2 }, { retain: true, ifVersion: null });
+    expect(await client.retained(topic)).toMatchObject({
+      version: id,
+      offset,
+      contentType: "application/json",
+    });
+    const patched = await client.patch(topic, { a: null, c: "é" }, { ifVersion: id });
+    expect(patched.json()).toEqual({ b: 2, c: "é" });
+    const failed = { code: "precondition_failed", topic, version: patched.version, mayBeDone: false };
+    for (const ifVersion of [id, null]) {
+      await expect(client.patch(topic, {}, { ifVersion })).rejects.toMatchObject(failed);
+      await expect(client.clear(topic, { ifVersion })).rejects.toMatchObject(failed);
+    }
+    await client.clear(topic, { ifVersion: patched.version });
+    const versions: unknown[] = [];
+    for await (const { version } of client.history(topic)) versions.push(version);
+    expect(versions).toEqual([id, patched.id, null]);
+  });
+
+  it("that is written wrongly never becomes a plain write", async () => {
+    for (const call of [
+      () => client.publish("wrong", 1, { retain: true, ifVersion: undefined as never }),
+      () => client.publish("wrong", 1, { ifVersion: null }),
+      () => client.publish("wrong", 1, { zone: "UTC" } as never),
+      () => client.publishBatch("wrong", [1], { ifVersion: null } as never),
+      () => client.patch("wrong", '{"a":1}' as never),
+      () => client.transaction({ when: [], publish: [{ topic: "wrong", payload: 1 }] } as never),
+      () => client.update("wrong", () => Number.NaN),
+    ])
+      await expect(call()).rejects.toMatchObject(INVALID);
+    expect(await textsOf("wrong")).toEqual([]);
+  });
+
+  it("or a schedule goes only to routes that an older node refuses", async () => {
+    const old = await playNode((request, response) =>
+      (request.method === "PATCH"
+        ? answer(405, { code: "method_not_allowed" })
+        : answer(404, { code: "not_found" }))(request, response),
+    );
+    const early = new Jangada(old.url);
+    for (const call of [
+      () => early.clear("a", { ifVersion: "*" }),
+      () => early.publish("a", 1, { every: 60, key: "k" }),
+      () => early.patch("a", {}),
+    ])
+      await expect(call()).rejects.toMatchObject({
+        code: "unsupported",
+        message: expect.stringContaining("upgrade all nodes"),
+      });
+    expect(old.asked).toEqual(["/transactions", "/transactions", "/topic/retained?topic=a"]);
+  });
+
+  it("keeps the version in its error after a lost answer", async () => {
+    const failed = { code: "precondition_failed", version: "7-a", part: "if[0]" };
+    const { url } = await playNode(hangUp, answer(412, failed));
+    await expect(new Jangada(url).clear("a", { ifVersion: null })).rejects.toMatchObject(failed);
+  });
+});
+
+it("a transaction carries the largest payload and all options, or names the part that failed", async () => {
+  const payload = Uint8Array.from({ length: 1024 * 1024 }, (_, nth) => nth);
+  const options = {
+    contentType: "a/b",
+    event: "e",
+    end: true,
+    retain: true,
+    responseTopic: "r",
+    correlationData: Uint8Array.of(255),
+  };
+  const publish = [
+    { topic: "all/a", payload, ...options },
+    { topic: "all/b", payload: 1, at: new Date(Date.now() + 3_600_000), key: "k" },
+  ];
+  const parts = {
+    if: [
+      { topic: "all/b", absent: true },
+      { topic: "all/a", version: null },
+    ],
+    publish,
+  };
+  const { published } = await client.transaction(parts);
+  const stored = (await client.retained("all/a"))!;
+  expect(published).toMatchObject([{ id: stored.id }, { key: "k", due: expect.any(Number) }]);
+  expect(stored).toMatchObject(options);
+  expect(Buffer.from(stored.bytes()).equals(payload)).toBe(true);
+  await expect(client.transaction(parts)).rejects.toMatchObject({ part: "if[1]", version: stored.id });
+});
+
+it("a schedule repeats until it is cancelled, and follows its zone", async () => {
+  await client.publish("tick", "t", { every: 1, delay: 0, key: "k" });
+  await expect.poll(async () => (await textsOf("tick")).length).toBeGreaterThan(1);
+  expect(await client.cancelDelayed("tick", "k")).toBe(true);
+  const { due } = await client.publish("night", "n", { cron: "0 3 * * *", zone: "Asia/Kolkata", key: "k" });
+  expect(new Date(due).toISOString()).toContain("T21:30:00");
+});
+
+it("a subscription does not wait in silence for an end that may be removed", async () => {
+  const gap = { after: "0-a", resumedAt: "9-a", nothingLeft: true };
+  const { url } = await playNode(stream(`event: gap\ndata: ${JSON.stringify(gap)}\n\n`));
+  await expect(new Jangada(url).subscribe("a").next()).rejects.toMatchObject({ code: "no_longer_kept" });
+});
+
+describe("update", () => {
+  it("creates, keeps and clears a value", async () => {
+    const made = await client.update("word", () => "");
+    expect(await client.update("word", () => undefined)).toEqual({ value: "", version: made.version });
+    await expect(client.update("word", () => Promise.reject(new Error("mine")))).rejects.toThrow("mine");
+    expect(await client.update("word", () => null)).toEqual({ value: undefined, version: null });
+    expect(await textsOf("word")).toEqual(['""', ""]);
+    await client.publish("word", "ON", { retain: true });
+    await expect(client.update("word", increment)).rejects.toThrow("is not JSON: change it with");
+  });
+
+  it("counts each of 50 racing clients once, though each loses an answer", async () => {
+    const { url } = await balancer(node.url, losingFirstAnswers());
+    const all = Array.from({ length: 50 }, (_, nth) => nth + 1);
+    const results = await Promise.all(all.map(() => new Jangada(url).update("count", increment)));
+    expect(new Set(results.map(({ value }) => value))).toEqual(new Set(all));
+    expect(await textsOf("count")).toEqual(all.map(String));
+  });
+
+  it("takes effect once if a held-up write arrives when the value is absent again", async () => {
+    const passes: (() => Promise<Response>)[] = [];
+    const { url } = await balancer(node.url, async (pass) => {
+      if (passes.push(pass) === 1) return void (await client.publish("again", 10, { retain: true }));
+      if (passes.length === 3) await client.clear("again").then(passes[0]);
+      return pass();
+    });
+    expect(await new Jangada(url).update("again", increment)).toMatchObject({ value: 1 });
+    expect(await textsOf("again")).toEqual(["10", "", "1"]);
+  });
+
+  it("gives up when its time is over", async () => {
+    const outrun = async () => (await client.publish("outrun", 0, { retain: true })).offset;
+    await expect(client.update("outrun", outrun, { timeoutMs: 50 })).rejects.toMatchObject({
+      code: "precondition_failed",
+    });
+  });
+});
+
+describe("a job", () => {
+  async function jobOf(
+    name: string,
+    url = node.url,
+    settings = {},
+  ): Promise<{ job: Job; leave: () => Promise<void> }> {
+    await addConsumer(node.url, name, settings);
+    await client.publish(`${name}/a`, "x");
+    const jobs = new Jangada(url).consume(name);
+    const leave = async (): Promise<void> => void (await jobs.return());
+    onTestFinished(leave);
+    return { job: (await jobs.next()).value as Job, leave };
+  }
+
+  it("publishes once and in order without awaiting, and is not acknowledged again", async () => {
+    const { url, seen } = await balancer(node.url, losingFirstAnswers());
+    const { job, leave } = await jobOf("order", url);
+    for (const word of [new Blob(["w0"]), "w1", "w2"]) void job.publish("out/order", word);
+    const answers = [
+      job.done({ publish: [{ topic: "out/order", payload: "end" }] }),
+      job.done(),
+      job.retry(),
+    ];
+    await leave();
+    expect(await textsOf("out/order")).toEqual(["w0", "w1", "w2", "end"]);
+    expect(await Promise.all(answers)).toEqual([true, true, true]);
+    await expect(job.publish("out/order", "late")).rejects.toMatchObject(INVALID);
+    expect(seen.filter(({ url, body }) => url.endsWith("/ack") && !body.includes("extend"))).toEqual([]);
+    expect(await askConsumer(node.url, "order")).toMatchObject({ done: 1, retried: 0, lag: 0 });
+  });
+
+  it.each([
+    ["PATCH", { seek: "latest" }],
+    ["DELETE", undefined],
+  ])("that a %s of its consumer took away publishes nothing, and aborts its signal", async (method, body) => {
+    const { job } = await jobOf(method);
+    await askConsumer(node.url, method, method, body);
+    await expect(job.publish("out/lost", 1)).rejects.toMatchObject({ code: "lease_lost" });
+    expect(job.signal.reason.code).toBe("lease_lost");
+    expect(await job.done({ publish: [{ topic: "out/lost", payload: 2 }] })).toBe(false);
+    expect(await textsOf("out/lost")).toEqual([]);
+  });
+
+  it("is not done behind a failed publish or with a failed condition, and can still be answered", async () => {
+    const { job } = await jobOf("hole");
+    const calls = await Promise.allSettled([job.publish("out/#", 1), job.publish("out/hole", 2), job.done()]);
+    expect(calls).toMatchObject(Array(3).fill({ reason: { code: "invalid_topic" } }));
+    const publish = [{ topic: "out/hole", payload: 3 }];
+    await expect(job.done({ if: [{ topic: "none", absent: false }], publish })).rejects.toMatchObject({
+      part: "if[0]",
+    });
+    expect(await job.done({ publish })).toBe(true);
+    expect(await textsOf("out/hole")).toEqual(["3"]);
+  });
+
+  it("does not take its own finish for a lost lease", async () => {
+    let stale = 0;
+    const { url } = await balancer(node.url, async (pass, request) => {
+      const passed = await pass();
+      if ((await passed.clone().text()).includes('"stale":["')) stale += 1;
+      if (request.url === "/transactions") await expect.poll(() => stale).toBeGreaterThan(1);
+      return passed;
+    });
+    const { job } = await jobOf("own", url, { ackWaitSeconds: 3 });
+    expect([await job.done({ publish: [] }), job.signal.aborted]).toEqual([true, false]);
+  });
+});
