@@ -26,6 +26,7 @@ import { history } from "./past/history.js";
 import { series } from "./past/series.js";
 import { presence } from "./presence.js";
 import { pub } from "./pub/pub.js";
+import { request } from "./request.js";
 import { retention } from "./retention.js";
 import { serve } from "./serve/serve.js";
 import { sessions } from "./sessions.js";
@@ -77,6 +78,7 @@ const COMMANDS: readonly CliCommand[] = [
   serve,
   pub,
   sub,
+  request,
   history,
   series,
   topics,

@@ -38,12 +38,12 @@ const verbs: Verbs<DelayedOptions> = {
 export const delayed: CliCommand = {
   name: "delayed",
   usage: "delayed ls|rm|clear [TOPIC KEY]",
-  summary: "list and cancel delayed messages",
+  summary: "list and cancel delayed messages and schedules",
   options,
   verbs,
   details: () => `Subcommands:
-  delayed ls [FILTER]      list waiting messages with topic, key, due time and size, soonest first
-  delayed rm TOPIC KEY     cancel a waiting message
+  delayed ls [FILTER]      list topic, key, next due time, size and any schedule, soonest first
+  delayed rm TOPIC KEY     cancel a waiting message, or end a schedule
   delayed clear [FILTER]   count those of a filter or a user (--of); --yes cancels them
 
 ${optionsHelp(options)}`,
@@ -68,9 +68,12 @@ export function cancelDelayed(base: URL, topic: string, key: string): Promise<st
 
 async function list(base: URL, [filter]: readonly string[], given: DelayedOptions): Promise<void> {
   for await (const row of rowsOf(base, "delayed", { topic: filter, user: given.of })) {
-    const { topic, key, due, bytes, user } = row;
+    const { topic, key, due, bytes, user, every, cron, zone } = row;
     const cells = [String(topic), String(key), timeText(Number(due)), formatBytes(Number(bytes))];
-    await report(given, row, [user ? [...cells, `user ${user}`] : cells]);
+    if (user) cells.push(`user ${user}`);
+    if (every) cells.push(`every ${every}`);
+    if (cron) cells.push(`cron ${cron} (${zone})`);
+    await report(given, row, [cells]);
   }
 }
 

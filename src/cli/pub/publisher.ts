@@ -1,9 +1,10 @@
 /** Posts to one topic, for `jangada pub`: one request after another, each tried again under its key until it is known to be committed. */
 import { retrying } from "../../../clients/js/src/retry.js";
+import type { Ask } from "../../../clients/js/src/transactions.js";
 import { type Clock, systemClock } from "../../runtime/clock.js";
 import { ClientFailure } from "../base/failure.js";
 import { note } from "../base/output.js";
-import { ATTEMPTS_MAX, type Fields, fieldsOf, jsonOf, requestOnce } from "../remote/http.js";
+import { ATTEMPTS_MAX, askOnce, type Fields, fieldsOf, jsonOf, requestOnce } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 import type { Post, Unpublishable } from "./records.js";
 
@@ -14,7 +15,7 @@ export type Step =
 
 export class Publisher {
   readonly #target: (part: string) => URL;
-  readonly #retries = new Retries(systemClock, ({ message }) => note(`waiting for the node: ${message}`));
+  readonly #retries = new Retries(systemClock, noteAway);
 
   /** `target` gives the address of a route below the topic. */
   constructor(target: (part: string) => URL) {
@@ -30,6 +31,15 @@ export class Publisher {
     };
     return fieldsOf(await this.#retries.run(async () => jsonOf(await requestOnce(this.#target(part), init))));
   }
+}
+
+/** For requests of `@jangada/client` that have an idempotency key. */
+export function askingAgain(base: URL): Ask {
+  return (asked) => new Retries(systemClock, noteAway).run(() => askOnce(base, asked));
+}
+
+function noteAway({ message }: Error): void {
+  note(`waiting for the node: ${message}`);
 }
 
 /** Each character of a header is sent as one byte, so the values are encoded as UTF-8 first. */

@@ -79,9 +79,13 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ["?delay=", "--delay"],
   ["?at=", "--at"],
   ["?key=", "--key"],
+  // `pub` sends a condition or a schedule as a transaction of one message.
+  ["publish[0]: ", ""],
+  ["if[0]: ", ""],
+  ...["delay", "at", "every", "cron", "zone"].map((name) => [`"${name}"`, `--${name}`] as const),
   ["presence.info", "--info"],
   ["presence.grace", "--grace"],
-  ...["event", "last", "since", "presence", "info", "grace"].map(
+  ...["event", "last", "since", "presence", "info", "grace", "timeout", "reply", "match", "client"].map(
     (name) => [`?${name}=`, `--${name}`] as const,
   ),
   // The command adds a remedy of its own.

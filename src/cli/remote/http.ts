@@ -58,11 +58,16 @@ export function request(url: URL, parts: RequestParts = {}, silenceMsMax?: numbe
     : requestOnce(url, parts, silenceMsMax);
 }
 
+/** As `askOnce`, but waits while the node asks for that. */
+export function askAt(base: URL, asked: Request): Promise<unknown> {
+  return withRetryAfter(() => askOnce(base, asked));
+}
+
 /** Sends a request of `@jangada/client` with this run's login and TLS, and gives the JSON of its answer. */
-export async function askAt(base: URL, asked: Request): Promise<unknown> {
+export async function askOnce(base: URL, asked: Request): Promise<unknown> {
   const { method, path, query, headers = {}, body, answerMsMax } = asked;
   const parts: RequestParts = { method, headers, ...(body !== undefined && { body }) };
-  return jsonOf(await withRetryAfter(() => requestOnce(addressAt(base, path, query), parts, answerMsMax)));
+  return jsonOf(await requestOnce(addressAt(base, path, query), parts, answerMsMax));
 }
 
 /** Runs any request, and again after the wait that the node asks for. Throws the last failure. */

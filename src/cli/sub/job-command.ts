@@ -1,7 +1,7 @@
 /** Runs the command of `--exec` for one job. Nothing of a message ever becomes part of the command's text. */
 import { type SpawnOptions, spawn, spawnSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { TopicMessage } from "../../../clients/js/src/message.js";
+import { type MessageRecord, propertyOf, TopicMessage } from "../../../clients/js/src/message.js";
 import type { HeldJob } from "../../../clients/js/src/pulling.js";
 import { ConfigError } from "../../errors.js";
 import { note, oneLine } from "../base/output.js";
@@ -51,6 +51,18 @@ export function environmentOf(base: URL, consumer: string, passesLogin: boolean)
   };
 }
 
+/** W3C Trace Context, 3.2 and 3.3. A publisher chooses these texts, and a NUL in a variable would fail every start. */
+const TRACEPARENT = /^(?!ff)[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(-[!-~]{1,200})?$/;
+const TRACESTATE = /^[\t -~]{1,16384}$/;
+
+/** A message's trace replaces the worker's own, whose state belongs to another trace. */
+function traceVariables(record: MessageRecord): NodeJS.ProcessEnv {
+  const parent = propertyOf(record, "traceparent") ?? "";
+  const state = propertyOf(record, "tracestate") ?? "";
+  if (!TRACEPARENT.test(parent)) return {};
+  return { TRACEPARENT: parent, TRACESTATE: TRACESTATE.test(state) ? state : undefined };
+}
+
 export class JobCommand {
   readonly #command: string;
   readonly #environment: NodeJS.ProcessEnv;
@@ -97,6 +109,7 @@ export class JobCommand {
       JANGADA_ID: record.id,
       JANGADA_ATTEMPT: String(attempt),
       JANGADA_CONTENT_TYPE: record.contentType ?? "",
+      ...traceVariables(record),
     };
     const options: SpawnOptions = { env, stdio: ["pipe", "inherit", "inherit"] };
     let session: number | undefined;

@@ -21,6 +21,7 @@ import {
 import {
   APPLIED_HEADER,
   checkApplied,
+  NO_LONGER_KEPT,
   type StreamOptions,
   streamQuery,
 } from "../../../clients/js/src/stream-options.js";
@@ -81,6 +82,8 @@ export async function followStream(
   for await (const item of items) {
     lossless ||= item.id !== undefined;
     if (item.kind === "message" && (await onMessage(item.record)) === "end") return;
+    if (item.kind === "gap" && item.gap.nothingLeft)
+      throw new ClientFailure("no_longer_kept", NO_LONGER_KEPT);
     if (item.kind === "gap") noteGap(item.gap);
     if (item.kind === "deleted") note("the topic was deleted");
   }

@@ -102,7 +102,7 @@ On a terminal, a message that has an event name begins with [NAME]. A program ge
 With --consumer, the command is a worker, and acknowledges each message once it is printed. With
 --exec, it runs a command for each message instead: exit code 0 acknowledges the message, and any
 other has it retried. That command gets the payload on standard input, and the variables
-JANGADA_TOPIC, JANGADA_ID and JANGADA_ATTEMPT.
+JANGADA_TOPIC, JANGADA_ID and JANGADA_ATTEMPT, and TRACEPARENT if the message is part of a trace.
 
 ${optionsHelp(options)}
 

@@ -76,6 +76,21 @@ describe("--exec", () => {
     expect(await stateOf("bytes")).toMatchObject({ done: 1, lag: 0 });
   });
 
+  it("gets a message's valid trace in place of the worker's own", async () => {
+    await queue("traced", []);
+    const parent = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
+    for (const properties of [
+      { traceparent: parent, tracestate: "a=1" },
+      { traceparent: parent },
+      { traceparent: "junk" },
+      {},
+    ])
+      await client.publish("traced/a", "", { userProperties: Object.entries(properties) });
+    const flags = ["--count", "4", "--exec", 'echo "$TRACEPARENT $TRACESTATE"'];
+    const { stdout } = await outcomeOf(worker("traced", flags, { TRACEPARENT: "own", TRACESTATE: "o=1" }));
+    expect(String(stdout)).toBe(`${parent} a=1\n${parent} \nown o=1\nown o=1\n`);
+  });
+
   it("passes on a login in the address only when asked", () => {
     const base = new URL("http://ann:secret@127.0.0.1:1/");
     expect(environmentOf(base, "c", false)["JANGADA_URL"]).toBe("http://127.0.0.1:1");

@@ -1,0 +1,43 @@
+/** The topic and the message of `pub` and `request`. */
+import type { Advice } from "../../config/flags.js";
+import { ConfigError } from "../../errors.js";
+import { limits } from "../../limits/limits.js";
+import { inputOf, readAll } from "../base/input.js";
+
+/** For the flags with which other programs take these arguments. */
+export function argumentAdvice(command: string): Advice {
+  return [
+    [
+      ["t", "topic", "m", "message", "payload", "d", "data"],
+      `topic and message are arguments: jangada ${command} room/1 hello`,
+    ],
+    [["s", "stdin"], `without a message, ${command} reads standard input`],
+    [["n", "null-message"], `an empty message is written '': jangada ${command} room/1 ''`],
+    [[..."0123456789"], `a message that begins with - goes after --: jangada ${command} room/1 -- -5`],
+  ];
+}
+
+/** Throws `ConfigError`. */
+export function topicAndMessage(
+  command: string,
+  [topic, message, extra]: readonly string[],
+  file: string | undefined,
+): readonly [topic: string, message: string | undefined] {
+  if (topic === undefined) throw new ConfigError(`${command} needs a TOPIC`);
+  if (extra !== undefined)
+    throw new ConfigError(`${command} takes one TOPIC and one MESSAGE; quote what has spaces`);
+  if (file !== undefined && message !== undefined)
+    throw new ConfigError(`${command} takes a MESSAGE or --file, not both`);
+  return [topic, message];
+}
+
+export async function payloadOf(
+  command: string,
+  message: string | undefined,
+  file: string | undefined,
+): Promise<Uint8Array> {
+  if (message !== undefined && message !== "-") return Buffer.from(message);
+  if (message === undefined && file === undefined && process.stdin.isTTY)
+    throw new ConfigError(`${command} needs a MESSAGE, a --file, or - to read standard input`);
+  return await readAll(inputOf(file).bytes, limits.batchBytesMax);
+}

@@ -1,0 +1,147 @@
+/** The flags of `jangada pub`, and which of them go together. */
+import { isScheduled } from "../../../clients/js/src/delays.js";
+import type { Conditional } from "../../../clients/js/src/transactions.js";
+import { count, path, printable, seconds, toggle } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
+import type { Given } from "../base/command.js";
+import { nodeOptions } from "../remote/log-in.js";
+import { type LineKind, PAYLOADS, RECORDS } from "./pub-lines.js";
+
+export const options = {
+  qos: { kind: count(0, 2), help: "the highest QoS at which MQTT subscribers receive it (default: 1)" },
+  retain: {
+    kind: toggle(),
+    help: "keep it as the topic's retained message; an empty payload deletes the retained message",
+  },
+  patch: {
+    kind: toggle(),
+    help: "merge the payload, a JSON Merge Patch, into the retained message, and publish the result",
+  },
+  "if-version": {
+    kind: printable("EVENT-ID"),
+    help: "publish only if the retained message has this version",
+  },
+  "if-absent": { kind: toggle(), help: "publish only if the topic has no retained message" },
+  "if-present": { kind: toggle(), help: "publish only if the topic has a retained message" },
+  expires: { kind: seconds(), help: "stop delivering the message after this time, such as 90s or 1h" },
+  event: {
+    kind: printable("NAME"),
+    help: "give the message an event name, which an EventSource can listen for",
+  },
+  end: {
+    kind: toggle(),
+    help: "mark the message as the last one, which ends sub --until-end; with --ndjson, an empty message is added as the last",
+  },
+  "content-type": {
+    kind: printable("TYPE"),
+    help: "the media type of the payload, such as application/json",
+  },
+  file: { kind: path("PATH"), help: "read this file instead of standard input" },
+  ndjson: {
+    kind: toggle(),
+    help: "publish each line of the input as a message, in batches, and show the progress",
+  },
+  records: {
+    kind: toggle(),
+    help: "publish the output of topics export; each message keeps its content type and properties",
+  },
+  skip: {
+    kind: count(0, Number.MAX_SAFE_INTEGER),
+    help: "with --ndjson or --records, skip the first N lines",
+  },
+  delay: { kind: printable("TIME"), help: "publish the message after this time, such as 90s or 10m" },
+  at: { kind: printable("TIME"), help: "publish the message at this time, such as 2030-01-31T18:00:00Z" },
+  every: { kind: printable("TIME"), help: "repeat the message at this interval, such as 1h" },
+  cron: { kind: printable("EXPRESSION"), help: "repeat the message at these times, such as '0 3 * * *'" },
+  zone: { kind: printable("ZONE"), help: "the time zone of --cron, such as Europe/Berlin (default: UTC)" },
+  key: {
+    kind: printable("KEY"),
+    help: "with --delay, --at, --every or --cron, name the waiting message, and replace an earlier one of that name; without them, this is short for --idempotency-key",
+  },
+  "idempotency-key": {
+    kind: printable("KEY"),
+    help: "makes the command safe to repeat: a second publish with the same key stores nothing (default: a new key each time)",
+  },
+  json: { kind: toggle(), help: "print the node's whole answer as JSON" },
+  ...nodeOptions,
+};
+
+export type PubOptions = Given<typeof options>;
+
+type Flags = readonly (keyof PubOptions)[];
+
+const CONDITIONS: Flags = ["if-version", "if-absent", "if-present"];
+const LATER: Flags = ["delay", "at", "every", "cron"];
+const LINES: Flags = ["ndjson", "records"];
+
+/** Each of the first flags excludes all of the second. */
+const EXCLUDES: readonly (readonly [Flags, Flags])[] = [
+  [CONDITIONS, [...CONDITIONS, ...LATER, ...LINES]],
+  [["patch"], [...LATER, ...LINES, "qos", "event", "end", "content-type"]],
+  [
+    ["every", "cron"],
+    ["every", ...LINES],
+  ],
+];
+
+/** Each of the first flags needs one of the second. */
+const NEEDS: readonly (readonly [Flags, Flags, advice: string])[] = [
+  [CONDITIONS, ["retain", "patch"], "is about the retained message; add --retain or --patch"],
+  [["zone"], ["cron"], "only with --cron"],
+  [["every", "cron"], ["key"], "needs --key NAME, by which the schedule is replaced or ended"],
+];
+
+/** Throws `ConfigError`. */
+export function checkCombination(given: PubOptions): void {
+  const among = (flags: Flags): Flags => flags.filter((flag) => (given[flag] ?? false) !== false);
+  for (const [flags, excluded] of EXCLUDES)
+    for (const flag of among(flags)) {
+      const other = among(excluded).find((name) => name !== flag);
+      if (other !== undefined) throw new ConfigError(`flag --${flag}: not together with --${other}`);
+    }
+  for (const [flags, needed, advice] of NEEDS) {
+    const [flag] = among(flags);
+    if (flag !== undefined && among(needed).length === 0) throw new ConfigError(`flag --${flag}: ${advice}`);
+  }
+}
+
+export function conditionOf(given: PubOptions): Conditional | undefined {
+  if (given["if-absent"]) return { ifVersion: null };
+  if (given["if-present"]) return { ifVersion: "*" };
+  // A version that was copied from an ETag has quotes.
+  const version = given["if-version"]?.replace(/^"(.*)"$/, "$1");
+  return version === undefined ? undefined : { ifVersion: version };
+}
+
+export function linesOf(given: PubOptions): LineKind | null {
+  if (given.records === true && given.ndjson === true)
+    throw new ConfigError("flag --records: not together with --ndjson");
+  const kind = given.records === true ? RECORDS : given.ndjson === true ? PAYLOADS : null;
+  if (kind === null && given.skip !== undefined)
+    throw new ConfigError("flag --skip: counts lines; only with --ndjson or --records");
+  if (kind === RECORDS && given.event !== undefined)
+    throw new ConfigError("flag --event: not with --records, which keep their own names");
+  return kind;
+}
+
+export function isDelayed(given: PubOptions): boolean {
+  return given.delay !== undefined || given.at !== undefined || isScheduled(given);
+}
+
+/** The key of a delay is not one: the same command again must renew the delay. Throws `ConfigError`. */
+export function idempotencyKeyOf(given: PubOptions, lines: LineKind | null): string | undefined {
+  const { key, "idempotency-key": idempotencyKey } = given;
+  if (!isDelayed(given)) {
+    if (key !== undefined && idempotencyKey !== undefined)
+      throw new ConfigError(
+        "flag --key: without --delay or --at it is the same as --idempotency-key; give one",
+      );
+    return idempotencyKey ?? key;
+  }
+  if (given.delay !== undefined && given.at !== undefined)
+    throw new ConfigError("flag --at: not together with --delay");
+  // The lines go in several requests, and each would replace the one before it.
+  if (lines !== null)
+    throw new ConfigError(`flag --${lines.flag}: not with --delay or --at, which take one message`);
+  return idempotencyKey;
+}

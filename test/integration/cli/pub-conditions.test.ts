@@ -1,0 +1,56 @@
+/** `jangada pub` with conditions, patches and schedules, at a real node. */
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { balancer, losingFirstAnswers } from "../clients/balancer.js";
+import { jangada } from "./in-process.js";
+import { node, problem } from "./support.js";
+
+let broker: TestNode;
+beforeAll(async () => {
+  broker = await startTestNode();
+});
+afterAll(() => broker.close());
+
+const out = async (line: string, url = broker.url): Promise<string> =>
+  (await jangada(line, { JANGADA_URL: url })).out.trim();
+
+it("writes once under a condition though answers are lost, or names the current version", async () => {
+  const { url } = await balancer(broker.url, losingFirstAnswers());
+  const first = await out(`pub a/b '{"n":1}' --retain --if-absent`, url);
+  const second = await out(`pub a/b '{"m":2}' --patch --if-version '"${first}"'`, url);
+  for (const flags of ["--patch --if-absent", `--retain --if-version ${first}`])
+    await expect(out(`pub a/b {} ${flags}`)).rejects.toMatchObject({
+      code: "precondition_failed",
+      message: expect.stringContaining(second),
+    });
+  await out("pub a/b '' --retain --if-present");
+  expect(await out("history a/b --format '<%p>'")).toBe('<{"n":1}>\n<{"n":1,"m":2}>\n<>');
+});
+
+it("stores schedules, which delayed ls shows", async () => {
+  expect(await out("pub s/1 x --every 1h --key hourly")).toMatch(/^hourly\t\d{4}-/);
+  await out("pub s/2 x --cron '0 3 * * *' --zone Asia/Kolkata --key nightly");
+  expect(await out("delayed ls s/1")).toMatch(/\tevery 1h$/);
+  expect(await out("delayed ls s/2")).toMatch(/T21:30:00.*\tcron 0 3 \* \* \* \(Asia\/Kolkata\)$/);
+  await expect(out("pub s/3 x --every soon --key k")).rejects.toThrow(/^--every /);
+});
+
+it.each([
+  ["--if-absent", "add --retain or --patch"],
+  ["--retain --if-version ''", "--if-version"],
+  ["--retain --if-absent --if-present", "not together with --if-present"],
+  ["--retain --if-absent --ndjson", "not together with --ndjson"],
+  ["--patch --delay 1s", "not together with --delay"],
+  ["--every 1h --cron @daily", "not together with --every"],
+  ["--every 1h", "needs --key"],
+  ["--zone UTC", "only with --cron"],
+])("refuses %s", (flags, advice) => expect(out(`pub a x ${flags}`)).rejects.toThrow(advice));
+
+it.each(["--retain --if-absent", "--patch", "--every 1h --key k"])(
+  "does not let an older node ignore %s",
+  async (flags) => {
+    const old = await node((_, response) => problem(response, 404, "not_found", "no such route"));
+    await expect(out(`pub a {} ${flags}`, old.url)).rejects.toThrow("upgrade all nodes");
+    expect(old.seen.filter(({ url }) => url.includes("/messages"))).toEqual([]);
+  },
+);
