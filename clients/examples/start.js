@@ -6,18 +6,26 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
-/** The arguments of each `jangada grant` that an example needs. */
-const GRANTS = new Map([
-  ["notifications", ["backend read,write inbox/+", "backend read,write online/+"]],
-  ["htmx", ["backend write board/+", "@everyone read board/+"]],
-  ["answer", ["backend read,write answers/+"]],
+/** The `jangada` commands that prepare the node for each example. */
+const SETUP = new Map([
+  ["notifications", ["grant backend read,write inbox/+", "grant backend read,write online/+"]],
+  ["htmx", ["grant backend write board/+", "grant @everyone read board/+"]],
+  [
+    "answer",
+    [
+      "grant backend read,write answers/+",
+      "grant backend write questions",
+      "consumer add questions questions --worker backend --ack-wait 3s --backoff 1s --max-attempts 3",
+      "consumer add unanswered $dead/questions --worker backend --ack-wait 3s",
+    ],
+  ],
 ]);
 const PROGRAM = fileURLToPath(new URL("../../dist/jangada.js", import.meta.url));
 /** The level of a warning in the log. */
 const WARNING = 40;
 
 const name = process.argv[2] ?? "";
-const grants = GRANTS.get(name) ?? fail(`Name an example: ${[...GRANTS.keys()].join(", ")}.`);
+const setup = SETUP.get(name) ?? fail(`Name an example: ${[...SETUP.keys()].join(", ")}.`);
 if (!existsSync(PROGRAM)) fail("Jangada is not built yet. Run `npm ci` first.");
 
 // These variables may name a real cluster, in which the commands below must not add users.
@@ -47,11 +55,29 @@ const url = await new Promise((resolve) => {
 // The first user is an administrator, which the back end should not be.
 jangada("user add admin");
 const password = jangada("user add backend");
-for (const grant of grants) jangada(`grant ${grant}`);
+for (const command of setup) jangada(command);
 console.log(`Jangada runs at ${url}`);
+console.log(`Its data is in ${data}`);
 
 Object.assign(process.env, { JANGADA_URL: url, JANGADA_USER: "backend", JANGADA_PASSWORD: password });
 await import(`./${name}/server.js`);
+if (name === "answer") {
+  keepWorker();
+  keepWorker();
+}
+
+/** Stands in for a service manager, which replaces a worker that has died. */
+function keepWorker() {
+  const worker = spawn(process.execPath, [fileURLToPath(new URL("answer/worker.js", import.meta.url))], {
+    stdio: "inherit",
+  });
+  const stop = () => worker.kill("SIGKILL");
+  process.on("exit", stop);
+  worker.on("exit", () => {
+    process.off("exit", stop);
+    setTimeout(keepWorker, 1_000);
+  });
+}
 
 /** @param {string} command */
 function jangada(command) {

@@ -5,6 +5,7 @@ import { afterAll, expect, it, onTestFinished } from "vitest";
 import { Child } from "../../../load/lib/children.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { jangada } from "../../integration/cli/in-process.js";
 import { commandsIn } from "../../integration/docs/doc-commands.js";
 import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
@@ -15,8 +16,16 @@ const COMMANDS = commandsIn(readText("clients/examples/README.md")).map(({ text 
 const directory = temporaryDirectory("examples");
 afterAll(() => removeDirectory(directory));
 
-/** The addresses of the app and of its node. */
-async function start(name: string): Promise<{ readonly site: string; readonly node: string }> {
+interface Started {
+  /** The addresses of the app and of its node. */
+  readonly site: string;
+  readonly node: string;
+  readonly dataDir: string;
+  /** The first group of the app's next line that matches. */
+  said(pattern: RegExp): Promise<string>;
+}
+
+async function start(name: string): Promise<Started> {
   const [, ...args] = COMMANDS.find((words) => words.at(-1) === name)!;
   const env = { PORT: String(await freePort()) };
   const app = await Child.start(process.execPath, args, {
@@ -27,8 +36,12 @@ async function start(name: string): Promise<{ readonly site: string; readonly no
   onTestFinished(async () => void (await app.stop()));
   const said = (pattern: RegExp): Promise<string> =>
     app.waitForLine((line) => pattern.exec(line)?.[1], 60_000, String(pattern));
-  const [node, site] = await Promise.all([said(/^Jangada runs at (.+)/), said(/^Open (.+)/)]);
-  return { site, node };
+  const [node, site, dataDir] = await Promise.all([
+    said(/^Jangada runs at (.+)/),
+    said(/^Open (.+)/),
+    said(/^Its data is in (.+)/),
+  ]);
+  return { site, node, dataDir, said };
 }
 
 /** A browser with cookies of its own. */
@@ -140,20 +153,76 @@ it("htmx brings two topics of one stream to two lists, as text", async () => {
   expect(forged.status).toBe(401);
 });
 
+const answerTo = (question: string): string =>
+  `You asked: ${question}\n\nEach word of this answer is a message in a topic. Reload the page now: it reads the topic from the start, ` +
+  "catches up, and goes on with the next word. The last message is marked as the end, and there the stream stops.";
+
+async function ask(page: Page, question: string): Promise<void> {
+  await page.getByLabel("Question").fill(question);
+  await page.getByRole("button", { name: "Ask" }).click();
+  await page.locator("#answer", { hasText: "You asked:" }).waitFor();
+}
+
+it.each(["SIGKILL", "SIGSTOP"])("the page shows one whole answer after %s to its worker", async (signal) => {
+  const { site, said } = await start("answer");
+  const page = await open(await browserOf(signal), site);
+  const question = Array.from({ length: 40 }, (_, nth) => `w${nth}`).join(" ");
+  const [worker] = await Promise.all([said(/^Worker (\d+) begins/), ask(page, question)]);
+  await page.evaluate(`globalThis.shown = [answer.textContent];
+    new MutationObserver(() => shown.push(answer.textContent)).observe(answer, { childList: true })`);
+  process.kill(Number(worker), signal);
+  await page.waitForFunction(`shown.some((text, nth) => text.length < shown[nth - 1]?.length)`);
+  if (signal === "SIGSTOP") {
+    process.kill(Number(worker), "SIGCONT");
+    expect(await said(/^Worker (\d+) has lost its lease/)).toBe(worker);
+  }
+  await status(page).toBe("Done.");
+  const shown: string[] = await page.evaluate("shown");
+  expect(shown.filter((text) => !answerTo(question).startsWith(text))).toEqual([]);
+  expect(shown.at(-1)).toBe(answerTo(question));
+  await page.reload();
+  await status(page).toBe("Done.");
+  expect(await page.textContent("#answer")).toBe(answerTo(question));
+});
+
+it("the page says so when a question has had its last attempt, or retention has removed the answer", async () => {
+  const { site, node, dataDir, said } = await start("answer");
+  const manage = (line: string) => jangada(line, { JANGADA_URL: node, JANGADA_DATA_DIR: dataDir });
+  const page = await open(await browserOf("removed"), site);
+  await manage("consumer set questions --max-attempts 1");
+  const [worker] = await Promise.all([said(/^Worker (\d+) begins/), ask(page, "why ".repeat(500))]);
+  process.kill(Number(worker), "SIGKILL");
+  await status(page).toBe("The answer broke off. Please ask again.");
+
+  await ask(page, "Why?");
+  await status(page).toBe("Done.");
+  const topic = `answers/${new URL(page.url()).searchParams.get("id")}`;
+  for (const [limit, left] of [
+    ["--last 5", 5],
+    ["--age 1s", 0],
+  ] as const) {
+    await manage(`retention set answers/+ ${limit}`);
+    await expect
+      .poll(async () => (await manage(`history ${topic} --since 1h --format %t`)).out, PATIENCE)
+      .toBe(`${topic}\n`.repeat(left));
+    await page.reload();
+    await status(page).toBe("This answer is no longer kept.");
+    expect(await page.textContent("#answer")).toBe("");
+  }
+  await expect(manage(`sub ${topic} --from earliest --until-end`)).rejects.toMatchObject({
+    code: "no_longer_kept",
+  });
+});
+
 it("an answer goes on after a reload, and its stream ends for good", async () => {
   const { site } = await start("answer");
   const page = await open(await browserOf("answer"), site);
   const streams: string[] = [];
   page.on("request", (request) => request.resourceType() === "eventsource" && streams.push(request.url()));
-  await page.getByLabel("Question").fill(MARKUP);
-  await page.getByRole("button", { name: "Ask" }).click();
-  await page.locator("#answer", { hasText: "You asked:" }).waitFor();
+  await ask(page, MARKUP);
   await page.reload();
   await status(page).toBe("Done.");
-  expect(await page.textContent("#answer")).toBe(
-    `You asked: ${MARKUP}\n\nEach word of this answer is a message in a topic. Reload the page now: it reads the topic from the start, ` +
-      "catches up, and goes on with the next word. The last message is marked as the end, and there the stream stops.",
-  );
+  expect(await page.textContent("#answer")).toBe(answerTo(MARKUP));
   expect(await page.locator("#answer *, #question *").count()).toBe(0);
   await expectUsable(page);
 
@@ -210,6 +279,17 @@ it("the scripts of the guide do what it says", async () => {
   await publish("topic=answers/42&end=true", "-two");
   await run("A stream that ends");
   await seen("[document.body.textContent, stream.readyState]").toEqual(["forty-two", 2]);
+
+  for (const [query, word] of [
+    ["event=start", "1"],
+    ["", "w7"],
+    ["event=start", "2"],
+    ["", "w0"],
+    ["end=true", " w1"],
+  ] as const)
+    await publish(`topic=answers/43&${query}`, word);
+  await run("When the writer fails");
+  await seen("[document.body.textContent, stream.readyState]").toEqual(["w0 w1", 2]);
 
   await publish("topic=online/bia&retain=true", "here");
   await run("The past");

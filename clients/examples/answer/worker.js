@@ -1,0 +1,64 @@
+/** Writes the answers. Any number of these workers can run, and each may die or stall at any word. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { Jangada } from "jangada";
+
+const { JANGADA_URL, JANGADA_USER = "", JANGADA_PASSWORD = "" } = process.env;
+const jangada = new Jangada(JANGADA_URL, { user: JANGADA_USER, password: JANGADA_PASSWORD });
+const ANSWERS_AT_A_TIME = 4;
+
+/**
+ * This stands in for a language model, or for any job that reports as it goes.
+ * @param {string} question
+ * @param {AbortSignal} signal
+ */
+async function* model(question, signal) {
+  const answer = `You asked: ${question}
+
+Each word of this answer is a message in a topic. Reload the page now: it reads the topic from the start, catches up, \
+and goes on with the next word. The last message is marked as the end, and there the stream stops.`;
+  for (const word of answer.split(/(?=\s)/)) {
+    await sleep(100, undefined, { signal });
+    yield word;
+  }
+}
+
+/** @param {import("jangada").Job} job */
+async function write(job) {
+  const { topic, question } = JSON.parse(job.text());
+  console.log(`Worker ${process.pid} begins attempt ${job.attempt}`);
+  // The page drops the words of earlier attempts here. None can follow, because job.publish needs the lease.
+  await job.publish(topic, job.attempt, { event: "start" });
+  for await (const word of model(question, job.signal)) await job.publish(topic, word);
+  // One transaction, so a job whose answer has ended never comes again.
+  await job.done({ publish: [{ topic, payload: "", end: true }] });
+}
+
+/**
+ * A question whose attempts have all failed needs its end too, or the page waits for ever.
+ * @param {import("jangada").Job} job
+ */
+async function giveUp(job) {
+  const { topic } = JSON.parse(job.text());
+  const payload = "The answer broke off. Please ask again.";
+  await job.done({ publish: [{ topic, payload, event: "failed", end: true }] });
+}
+
+/**
+ * @param {string} consumer
+ * @param {(job: import("jangada").Job) => Promise<void>} handle
+ */
+async function work(consumer, handle) {
+  for await (const job of jangada.consume(consumer)) {
+    try {
+      await handle(job);
+    } catch (error) {
+      if (job.signal.aborted) console.log(`Worker ${process.pid} has lost its lease`);
+      else await job.retry({ reason: error });
+    }
+  }
+}
+
+await Promise.all([
+  ...Array.from({ length: ANSWERS_AT_A_TIME }, () => work("questions", write)),
+  work("unanswered", giveUp),
+]);
