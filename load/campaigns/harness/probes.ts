@@ -75,7 +75,7 @@ export async function checkRequests(cluster: Cluster, topic: string): Promise<vo
 export function scheduling(topic: string): Request[] {
   const rules = {
     every: `every=${PERIOD_MS}ms`,
-    cron: `cron=${encodeURIComponent("* * * * *")}&zone=Europe/Berlin`,
+    cron: `cron=*/${PERIOD_MS / 1000}+*+*+*+*+*&zone=Europe/Berlin`,
   };
   return Object.entries(rules).map(([key, rule]) => [
     "POST",
@@ -106,9 +106,7 @@ export async function checkSchedules(cluster: Cluster, topic: string, sinceMs: n
       );
     const goesOn = async (): Promise<boolean> => (await times()).some((time) => time > sinceMs);
     assert(await waitUntil(goesOn, PATIENCE_MS, POLL_MS), `the schedule "${key}" has stopped`);
-    const periods = (await times()).map((time) =>
-      Math.floor((time - due) / (key === "cron" ? 60_000 : PERIOD_MS)),
-    );
+    const periods = (await times()).map((time) => Math.floor((time - due) / PERIOD_MS));
     assert.deepEqual(periods, [...new Set(periods)], `the schedule "${key}" published twice in a period`);
     await ask(["DELETE", `/delayed?topic=${topic}&key=${key}`]);
   }

@@ -246,7 +246,7 @@ export class Stage implements StageOptions {
   /** Gives every message of a filter once, in the log's order. Retention is short, so the history could not be read at the end. */
   async follow(
     filter: string,
-    onMessage: (payload: string, topic: string) => void,
+    onMessage: (payload: string, topic: string, record: HistoryRecord) => void,
     where = (): Address => this.http(),
   ): Promise<void> {
     const stream = new ResumingStream({
@@ -254,8 +254,8 @@ export class Stage implements StageOptions {
       addressAt: where,
       onEvent: ({ event = "message", data }) => {
         if (event !== "message") return this.report("gap", `${filter}: event ${event}: ${data}`);
-        const { payload = "", topic } = JSON.parse(data) as HistoryRecord;
-        onMessage(payload, topic);
+        const record = JSON.parse(data) as HistoryRecord;
+        onMessage(record.payload ?? "", record.topic, record);
       },
       onRefused: (detail) => {
         if (!detail.endsWith("answered 408")) this.report("wrong_answer", detail);
