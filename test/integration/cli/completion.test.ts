@@ -17,6 +17,7 @@ const COMMANDS = [
   "serve",
   "pub",
   "sub",
+  "request",
   "topics",
   "sessions",
   "cluster",
@@ -58,6 +59,8 @@ it.each([
   ["sub URL --consumer j", ["jobs"]],
   ["sub URL --consumer=", ["--consumer=jobs"]],
   ["pub URL room/1 ", []],
+  ["pub --if-v", ["--if-version"]],
+  ["request URL a --reply ro", ["room/1", "room/2"]],
   ["pub URL -- -", ["--retain"]],
   ["nothing ", []],
 ])("jangada %j offers %j", async (line, expected) => {
