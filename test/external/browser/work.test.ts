@@ -190,6 +190,18 @@ it("pauses a consumer, whose messages wait until it is resumed", async () => {
   expect(await pulled("printer", 10)).toEqual(["page"]);
 });
 
+it("shows the rules of schedules, and cancels them", async () => {
+  await client.publish("sweep", "go", { every: "1h", key: "k" });
+  await client.publish("report", "go", { cron: "0 3 * * *", zone: "Europe/Berlin", delay: "2h", key: "k" });
+  await visit();
+  const rules = (): Promise<string[]> => page.locator("td[data-name=Repeats]").allTextContents();
+  await expect.poll(rules, PATIENCE).toEqual(["every 1h", "0 3 * * * (Europe/Berlin)"]);
+  await row("report").getByRole("button", { name: "Cancel" }).click();
+  await button("Cancel the schedule").last().click();
+  await expect.poll(rules, PATIENCE).toEqual(["every 1h"]);
+  expect(await client.cancelDelayed("sweep", "k")).toBe(true);
+});
+
 it("lists delayed messages by their due time, finds them by a filter, and cancels one", async () => {
   await client.publish("lamp/off", "now", { delay: "3h", key: "hall" });
   await client.publish("report", "now", { delay: "2h", key: "daily" });
