@@ -118,7 +118,8 @@ export class DelayBook {
     const isCron = "cron" in schedule;
     // The simulator's expressions are steps of seconds.
     const periodMs = isCron ? 1_000 * Number.parseInt(schedule.cron.slice(2), 10) : schedule.everyMs;
-    let followingMs = dueMs;
+    // A first occurrence that had passed before its commit is due at that commit, between two steps.
+    let followingMs = isCron ? dueMs - (dueMs % periodMs) : dueMs;
     while (followingMs <= this.#timeMs) followingMs += periodMs;
     world.check(
       !isCron || nextMs === followingMs,
