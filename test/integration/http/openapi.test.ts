@@ -168,6 +168,8 @@ describe("a publish", () => {
     expect(parameters).toEqual(
       [
         "header Idempotency-Key",
+        "header traceparent",
+        "header tracestate",
         "header If-Match",
         "header If-None-Match",
         "header Jangada-Correlation-Data",

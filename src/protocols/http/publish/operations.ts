@@ -1,5 +1,7 @@
 /** The descriptions of the routes that publish, for /openapi.json and for unknown parameters. */
+
 import * as z from "zod";
+import { traceHeaderSchemas } from "../../trace.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
 import { PropertyHeader, propertyHeaderSchemas } from "../message/properties.js";
 import { delayedAnswer } from "../request/delay.js";
@@ -41,7 +43,7 @@ export const PUBLISH: Operation = {
   requires: "write",
   params: topicParams,
   query: publishQuery,
-  headers: { ...keyHeader, ...conditionHeaders, ...propertyHeaderSchemas },
+  headers: { ...keyHeader, ...traceHeaderSchemas, ...conditionHeaders, ...propertyHeaderSchemas },
   body: {
     ...payloadBody,
     "application/x-ndjson": z
@@ -79,7 +81,7 @@ export const PUBLISH_RECORDS: Operation = {
   operationId: "publishRecords",
   path: "/topics/:topic/records",
   summary: "Publishes records, each with its own type and properties; they are committed together",
-  headers: { ...keyHeader, ...conditionHeaders },
+  headers: { ...keyHeader, ...traceHeaderSchemas, ...conditionHeaders },
   body: {
     "application/x-ndjson": z
       .string()
@@ -101,7 +103,7 @@ export const REQUEST: Operation = {
   path: "/topics/:topic/requests",
   summary: "Publishes the body with a Response Topic, and answers with the reply",
   query: requestQuery,
-  headers: { ...keyHeader, ...requestProperties },
+  headers: { ...keyHeader, ...traceHeaderSchemas, ...requestProperties },
   body: payloadBody,
   answers: [
     {

@@ -19,6 +19,7 @@ import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { CommandResult, Delayed, Published } from "../../../state-machine/effects.js";
 import { isPrintable } from "../../../topic-names/topic-name.js";
+import { withTrace } from "../../trace.js";
 import { type HttpContext, refuse } from "../context.js";
 import { refuseUnread } from "../linger.js";
 import { type Marks, marksOf, withMarks } from "../message/marks.js";
@@ -26,7 +27,7 @@ import { isUtf16, splitLines } from "../message/ndjson.js";
 import { propertiesOf } from "../message/properties.js";
 import { type Problem, problemOf, problemOfError } from "../problem.js";
 import { announcedLength, sendContinue } from "../request/body.js";
-import { delayed } from "../request/delay.js";
+import { delayed, scheduleJson } from "../request/delay.js";
 import { checkedKey, digestOf, keyOf } from "../request/idempotency-key.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import type { Operation } from "../routes/route.js";
@@ -131,10 +132,12 @@ function replyOf({ topic, messages: [message, another] }: PublishCommand, isPlai
   );
 }
 
-function commandOf(publish: PublishCommand, { target, conditions }: Head): Command {
+function commandOf(publish: PublishCommand, { target, conditions }: Head, { broker }: HttpContext): Command {
   if (target.isReply) return replyOf(publish, target.delay === null && conditions.length === 0);
   if (conditions.length > 0) return conditionalWrite(publish, conditions, target.expiresSeconds);
-  return target.delay === null ? publish : delayed(publish, target.expiresSeconds, target.delay);
+  return target.delay === null
+    ? publish
+    : delayed(publish, target.expiresSeconds, target.delay, broker.nowMs());
 }
 
 /** A message with a name of its own keeps it, and only the last one ends the stream. */
@@ -156,7 +159,12 @@ function answerText(
   result: Published | Delayed,
 ): string {
   if (result.kind === "delayed")
-    return JSON.stringify({ topic: target.name, key: result.key, due: result.dueMs });
+    return JSON.stringify({
+      topic: target.name,
+      key: result.key,
+      due: result.dueMs,
+      ...scheduleJson(target.delay?.schedule),
+    });
   const { broker } = context;
   const first = broker.eventId(result.firstPosition);
   if (!isBatch) {
@@ -337,7 +345,10 @@ export class PublishRoute {
       const command: PublishCommand = {
         kind: "publish",
         topic: target.name,
-        messages: target.marks === null ? messages : marked(messages, target.marks),
+        messages: withTrace(
+          exchange.request,
+          target.marks === null ? messages : marked(messages, target.marks),
+        ),
         autoCreate: this.#context.autoCreate,
         idempotency:
           key === undefined ? null : { key: keyOf(login, key), digest: digestOf(optionsOf(head), body) },
@@ -350,7 +361,7 @@ export class PublishRoute {
       if (exchange.sendRequest !== undefined) exchange.sendRequest(command, body);
       else
         this.#context.broker.submit(
-          commandOf(command, head),
+          commandOf(command, head, this.#context),
           (result) => this.#done(exchange, payloadBytes, result),
           login,
         );

@@ -97,7 +97,7 @@ export function delayed(
   publish: PublishCommand,
   expiresSeconds: number,
   delay: Delay,
-  nowMs = Date.now(),
+  nowMs: number,
 ): DelayCommand {
   const { topic, messages, autoCreate, idempotency, publisher, receipt } = publish;
   const { key = madeKey(idempotency) } = delay;

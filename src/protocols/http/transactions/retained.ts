@@ -1,4 +1,5 @@
 /** Routes that read and patch the retained message of one topic. */
+
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
@@ -10,6 +11,7 @@ import { limits } from "../../../limits/limits.js";
 import type { Published, StoredMessage } from "../../../state-machine/effects.js";
 import { JsonFault, readPatch } from "../../../state-machine/transactions/merge-patch.js";
 import { FilterSet } from "../../../topics/filter-set.js";
+import { traceHeaderSchemas, withTrace } from "../../trace.js";
 import { versionIn } from "../../version-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency, positionHeader, positionHeaderSchema } from "../consistency.js";
@@ -80,7 +82,9 @@ function patchCommand(
     {
       kind: "publish",
       topic,
-      messages: [{ payload, contentType: "application/json", qos, retain: true, expiresAtMs: 0, properties }],
+      messages: withTrace(request, [
+        { payload, contentType: "application/json", qos, retain: true, expiresAtMs: 0, properties },
+      ]),
       autoCreate,
       idempotency: key === undefined ? null : { key: keyOf(login, key), digest: digestOf(options, payload) },
       publisher: 0,
@@ -191,7 +195,7 @@ export const retainedRoutes: readonly Route[] = [
       event: publishQuery.event,
       end: publishQuery.end,
     },
-    headers: { ...keyHeader, ...conditionHeaders, ...propertyHeaderSchemas },
+    headers: { ...keyHeader, ...traceHeaderSchemas, ...conditionHeaders, ...propertyHeaderSchemas },
     body: { [PATCH_TYPE]: z.looseObject({}).describe("The fields to set; null removes one (RFC 7396).") },
     bodyBytesMax: limits.batchBytesMax,
     answers: [

@@ -1,4 +1,7 @@
 /** The body of POST /transactions, and the parts of a command that it stands for. */
+
+import type { IncomingMessage } from "node:http";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import * as z from "zod";
 import {
   immediateWrite,
@@ -10,6 +13,7 @@ import { parseReceipt, type Receipt } from "../../../consumers/receipt.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { isStoredName } from "../../../topic-names/topic-name.js";
+import { withTrace } from "../../trace.js";
 import { versionOf } from "../../version-rules.js";
 import { consumerParams } from "../consumers/consumer-access.js";
 import type { HttpContext } from "../context.js";
@@ -76,34 +80,39 @@ export function tooManyParts(): JangadaError {
 }
 
 /** Throws a `JangadaError` that names the faulty part. */
-export function partsOf(
+export async function partsOf(
   context: HttpContext,
+  request: IncomingMessage,
   body: z.output<typeof transactionSchema>,
   idempotency: Idempotency,
-): Parts {
-  const conditions = each("if", body.if, (it) => ("topic" in it ? versionConditionOf(it) : jobOf(it)));
+): Promise<Parts> {
+  const conditions = await each("if", body.if, (it) => ("topic" in it ? versionConditionOf(it) : jobOf(it)));
   // Each delayed message without a key needs another one, and the same again at a repeat.
-  const writes = each("publish", body.publish, (it, nth) =>
-    writeOf(context, it, idempotency && { ...idempotency, key: `${idempotency.key}\n${nth}` }),
+  const writes = await each("publish", body.publish, (it, nth) =>
+    writeOf(context, request, it, idempotency && { ...idempotency, key: `${idempotency.key}\n${nth}` }),
   );
-  return { conditions, writes, done: each("done", body.done, jobOf) };
+  return { conditions, writes, done: await each("done", body.done, jobOf) };
 }
 
-function each<Item, Part>(
+async function each<Item extends object, Part>(
   list: string,
   items: readonly Item[] | null | undefined,
   read: (item: Item, nth: number) => Part,
-): Part[] {
+): Promise<Part[]> {
   if (items && items.length > limits.transactionPartsMax) throw tooManyParts();
-  return (items ?? []).map((item, nth) => {
+  const parts: Part[] = [];
+  for (const [nth, item] of (items ?? []).entries()) {
+    // Finding the first time of a cron expression can take a millisecond.
+    if ("cron" in item) await nextTurn();
     try {
-      return read(item, nth);
+      parts.push(read(item, nth));
     } catch (error) {
       throw error instanceof JangadaError
         ? new JangadaError(error.code, `${list}[${nth}]: ${error.message}`)
         : error;
     }
-  });
+  }
+  return parts;
 }
 
 function jobOf({ consumer, receipt }: z.output<typeof job>): NamedJob {
@@ -119,7 +128,8 @@ function versionConditionOf(given: Extract<z.output<typeof condition>, { topic: 
 }
 
 function writeOf(
-  { autoCreate, payloadBytesMax }: HttpContext,
+  { autoCreate, broker, payloadBytesMax }: HttpContext,
+  request: IncomingMessage,
   given: z.output<typeof message>,
   idempotency: Idempotency,
 ): Write {
@@ -131,7 +141,7 @@ function writeOf(
       "payload_too_large",
       `a payload is at most ${payloadBytesMax} bytes (--max-payload-bytes)`,
     );
-  const messages = [{ payload, contentType, qos, retain, expiresAtMs: 0, properties }];
+  const messages = withTrace(request, [{ payload, contentType, qos, retain, expiresAtMs: 0, properties }]);
   const publish: PublishCommand = {
     kind: "publish",
     topic,
@@ -143,7 +153,7 @@ function writeOf(
   };
   const delay = delayIn(given);
   if (delay === null) return immediateWrite(publish, expires ?? null);
-  return { ...delayed(publish, expires ?? 0, delay), idempotency: null };
+  return { ...delayed(publish, expires ?? 0, delay, broker.nowMs()), idempotency: null };
 }
 
 /** The fields have the names and the rules of a publish's parameters. */

@@ -1,4 +1,5 @@
 /** POST /transactions: conditions, publishes and finished jobs as one command. */
+
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
 import type { Broker } from "../../../broker.js";
@@ -6,13 +7,14 @@ import type { HeldJob, TransactionCommand } from "../../../commands/command.js";
 import type { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { Failed, Published } from "../../../state-machine/effects.js";
+import { traceHeaderSchemas } from "../../trace.js";
 import { assertMet } from "../access/requirement.js";
 import { despiteLag, pulledConsumer } from "../consumers/consumer-access.js";
 import { type HttpContext, loginOf } from "../context.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
 import { errorOf } from "../publish/conditions.js";
 import { chargeRate, withinRate } from "../publish/publish-guard.js";
-import { delayedAnswer } from "../request/delay.js";
+import { delayedAnswer, scheduleJson } from "../request/delay.js";
 import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
 import { type Json, type Route, route, WRITE_ERRORS } from "../routes/route.js";
 import { commit, payloadBytesOf } from "./commit.js";
@@ -66,7 +68,8 @@ function answerOf(broker: Broker, { writes }: Parts, result: Published): Json<ty
     timestamp: result.timestampMs,
     published: writes.map((write, nth) => {
       const place = result.places?.[nth] ?? 0;
-      if (write.kind === "delay") return { topic: write.topic, key: write.key, due: place };
+      if (write.kind === "delay")
+        return { topic: write.topic, key: write.key, due: place, ...scheduleJson(write.schedule) };
       return { topic: write.topic, id: broker.eventId(position++), offset: place };
     }),
   };
@@ -79,7 +82,7 @@ export const transactionRoute: Route = route({
   tag: "messages",
   summary: "Publishes messages and finishes jobs if all conditions hold; each part needs its own right",
   requires: "admission",
-  headers: keyHeader,
+  headers: { ...keyHeader, ...traceHeaderSchemas },
   body: transactionSchema,
   bodyBytesMax: limits.batchBytesMax,
   bodyEntries: () => ({ max: limits.bodyEntriesMax, refusal: tooManyParts }),
@@ -110,7 +113,7 @@ export const transactionRoute: Route = route({
     const bytes = reply.request.body as Buffer;
     const idempotency =
       key === undefined ? null : { key: `\n${keyOf(login, key)}`, digest: digestOf([], bytes) };
-    const parts = partsOf(context, body, idempotency);
+    const parts = await partsOf(context, request, body, idempotency);
     chargeRate(context, login, Math.max(0, parts.writes.length - 1), payloadBytesOf(parts.writes));
     const result = await despiteLag(context, () =>
       commit(context, reply, login, commandOf(context, login, parts, idempotency)),

@@ -1,0 +1,96 @@
+/** Schedules over HTTP and MQTT, on a whole node. */
+import { afterAll, expect, it } from "vitest";
+import { startTestNode } from "../../support/test-node.js";
+import { clientAt, streamAt } from "../edge/stage.js";
+import { ask } from "../http/access/closed-host.js";
+
+const node = await startTestNode();
+afterAll(() => node.close());
+
+const post = (query: string, body = "x", headers = {}) =>
+  ask(node.url, `POST /topic/messages?${query}`, headers, body);
+const waiting = async (topic: string) => (await ask(node.url, `GET /delayed?topic=${topic}`)).json.delayed;
+const cancel = async (topic: string) => (await ask(node.url, `DELETE /delayed?topic=${topic}&key=k`)).outcome;
+
+it("repeats on its grid until it is cancelled", async () => {
+  const streams = [await streamAt(node, "topic=every"), await streamAt(node, "topic=cron")];
+  const { json } = await post("topic=every&every=1&delay=0&key=k");
+  await post("topic=cron&cron=*+*+*+*+*+*&key=k");
+  await Promise.all(streams.map((stream) => stream.count(2)));
+  expect(json).toEqual({ topic: "every", key: "k", due: expect.any(Number), every: "1s" });
+  expect(((await waiting("every"))[0].due - json.due) % 1_000).toBe(0);
+  expect([await cancel("every"), await cancel("cron"), await waiting("%23")]).toEqual([204, 204, []]);
+});
+
+it("answers and lists the first occurrence at or after its start", async () => {
+  const at = `${new Date().getUTCFullYear() + 2}-07-01T01:00:00Z`;
+  const schedule = {
+    topic: "night",
+    key: "k",
+    due: Date.parse(at),
+    cron: "0 3 * * *",
+    zone: "Europe/Berlin",
+  };
+  expect((await post(`topic=night&key=k&cron=+0++3%09*+*+*&zone=Europe/Berlin&at=${at}`)).json).toEqual(
+    schedule,
+  );
+  expect(await waiting("night")).toMatchObject([schedule]);
+  expect((await post("topic=grid&key=k&every=1h&at=1970-01-01T00:00:00Z")).json.due % 3_600_000).toBe(0);
+});
+
+it("is one schedule with one time, however often and by whichever route it is registered", async () => {
+  const answers = await Promise.all(Array.from({ length: 10 }, () => post("topic=same&every=60m&key=k")));
+  const publish = [{ topic: "same", payload: "newer", every: "1h", key: "k" }];
+  expect((await ask(node.url, "POST /transactions", {}, { publish })).status).toBe(201);
+  const listed = await waiting("same");
+  for (const { json } of answers) expect(listed).toMatchObject([{ due: json.due, every: "1h", bytes: 5 }]);
+});
+
+it("a repeated request does not bring a cancelled schedule back", async () => {
+  const send = (cron: string) => post(`topic=once&cron=${cron}&key=k`, "x", { "idempotency-key": "i" });
+  const { json } = await send("@daily");
+  await cancel("once");
+  expect([(await send("@daily")).json, (await send("@hourly")).outcome]).toEqual([
+    json,
+    "idempotency_conflict",
+  ]);
+  expect(await waiting("once")).toEqual([]);
+});
+
+it.each([
+  ["every=1h", "needs a name in ?key="],
+  ["key=k&every=1ms", "at least 1s"],
+  ["key=k&every=often", "?every= is"],
+  ["key=k&every=1d&zone=Europe/Berlin", "use ?cron="],
+  ["key=k&every=1d&cron=@daily", "not both"],
+  ["key=k&cron=", "cron is minute"],
+  ["key=k&cron=0+0+30+2+*", "never occurs"],
+  ["key=k&cron=@daily&zone=Mars/Olympus", "does not know the zone"],
+  ["key=k&cron=@daily&at=999999999999999", "at most 3660 days"],
+])("refuses %s", async (query, cause) => {
+  const { status, json } = await post(`topic=bad&${query}`);
+  expect([status, json.detail, await waiting("bad")]).toEqual([400, expect.stringContaining(cause), []]);
+});
+
+it("ignores a zone without a schedule", async () => {
+  expect((await post("topic=plain&zone=kitchen")).json).toMatchObject({ offset: 0 });
+});
+
+it("over MQTT, user properties make a delay repeat, and a single delay ends that", async () => {
+  const client = await clientAt(node, { protocolVersion: 5 });
+  const send = (rule: Record<string, string | string[]>) =>
+    client.publishAsync("$delayed/1h/pump", "x", {
+      qos: 1,
+      properties: { userProperties: { "jangada-key": "k", ...rule } },
+    });
+  await send({ "jangada-cron": "@daily", "jangada-zone": "Asia/Tokyo" });
+  for (const bad of [
+    { "jangada-every": "1ms" },
+    { "jangada-every": ["1h", "2h"] },
+    { "jangada-cron": "daily" },
+  ])
+    await expect(send(bad)).rejects.toMatchObject({ code: 0x83 });
+  expect(await waiting("pump")).toMatchObject([{ cron: "@daily", zone: "Asia/Tokyo" }]);
+  await send({});
+  expect((await waiting("pump"))[0]).not.toHaveProperty("cron");
+});
