@@ -12,7 +12,7 @@ import {
 import { parseReceipt, type Receipt } from "../../../consumers/receipt.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
-import { isStoredName } from "../../../topic-names/topic-name.js";
+import { isReplyTopic, isStoredName } from "../../../topic-names/topic-name.js";
 import { withTrace } from "../../trace.js";
 import { versionOf } from "../../version-rules.js";
 import { consumerParams } from "../consumers/consumer-access.js";
@@ -134,6 +134,8 @@ function writeOf(
   idempotency: Idempotency,
 ): Write {
   const { topic, qos = 1, retain = false, expires } = given;
+  if (isReplyTopic(topic))
+    throw new JangadaError("invalid_topic", "a transaction cannot carry a reply: publish it afterwards");
   assertWritable(topic);
   const { payload, contentType, properties } = contentOfFields(given);
   if (payload.length > payloadBytesMax)

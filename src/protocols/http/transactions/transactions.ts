@@ -1,5 +1,6 @@
 /** POST /transactions: conditions, publishes and finished jobs as one command. */
 
+import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
 import type { Broker } from "../../../broker.js";
@@ -8,7 +9,7 @@ import type { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { Failed, Published } from "../../../state-machine/effects.js";
 import { traceHeaderSchemas } from "../../trace.js";
-import { assertMet } from "../access/requirement.js";
+import { assertMet, refusal } from "../access/requirement.js";
 import { despiteLag, pulledConsumer } from "../consumers/consumer-access.js";
 import { type HttpContext, loginOf } from "../context.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
@@ -28,6 +29,17 @@ const committed = z
       .describe("In the order of `publish`."),
   })
   .meta({ id: "Committed" });
+
+/** The topics are known only from the body, and only a login that may publish can make the node read a large one. */
+function assertMaySend({ gate }: HttpContext, login: Login, { headers }: IncomingMessage): void {
+  const { read, write } = gate.rightsOf(login);
+  if (write.length > 0) return;
+  const bytesMax = limits.managementBodyBytesMax;
+  const isSmall = Number(headers["content-length"]) <= bytesMax && headers["content-encoding"] === undefined;
+  if (isSmall && read.length > 0) return;
+  const remedy = `that needs a grant to write, or one to read and an uncompressed body with a Content-Length of at most ${bytesMax}`;
+  throw refusal(login, "send this transaction", remedy);
+}
 
 /** Checks every right, and throws the first refusal. */
 function commandOf(
@@ -105,8 +117,11 @@ export const transactionRoute: Route = route({
     "upgrade_pending",
     ...WRITE_ERRORS,
   ],
-  // Here a request that waits for its rate holds neither a body nor a turn.
-  assertRights: async (request, context) => withinRate(context, await loginOf(context, request), 1, 0),
+  async assertRights(request, context) {
+    await context.guard.admit(request, (login) => assertMaySend(context, login, request));
+    // Here a request that waits for its rate holds neither a body nor a turn.
+    await withinRate(context, await loginOf(context, request), 1, 0);
+  },
   async handle({ body, request, reply }, context) {
     const login = await loginOf(context, request);
     const key = checkedKey(request);
