@@ -5,6 +5,8 @@ const RULES = "dist/src/state-machine/transactions/rules";
 
 export const TRANSACTING = consuming({
   hasTransactions: true,
+  // Only runs with tabs have patches.
+  tabs: 1,
   hasOldBuilds: false,
   hostileMs: 3_000,
   ceilings: { jobsMax: 10_000, delayedMessagesMax: 8 },

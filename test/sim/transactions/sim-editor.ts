@@ -12,6 +12,7 @@ import type { Chance } from "../chance.js";
 import { DELAYED } from "../delays/delay-book.js";
 import type { Life } from "../life.js";
 import { publishOf } from "../order/writer.js";
+import { mqttFilterOf } from "../profile.js";
 import type { Setting } from "../setting.js";
 import { VALUES } from "./transaction-book.js";
 
@@ -80,7 +81,8 @@ export class SimEditor {
   #parts(reader: Life): Partial<TransactionCommand> {
     const chance = this.#chance;
     const what = chance.unit();
-    if (what < 0.2) {
+    // Like a presence, the result of a patch has no identity by which a simulated MQTT client could know it.
+    if (what < 0.2 && mqttFilterOf(this.#setting.profile, "#") !== "#") {
       const payload = Buffer.from(
         JSON.stringify({ [chance.pick(["x", "y", "z"])]: chance.pick([null, this.#id()]) }),
       );
