@@ -20,9 +20,9 @@ const APART = [
 /** They take most of the time, so `npm run test:slow` runs them. A new file belongs to `npm test` until it is named here. */
 const SLOW = [
   "test/integration/{access,backup,bridge,cli,corruption,crash,crash-places,disk-calls,edge}/**/*.test.ts",
-  "test/integration/{import,large-requests,promises,retention,tls,workers}/**/*.test.ts",
+  "test/integration/{import,large-requests,promises,requests,retention,tls,workers}/**/*.test.ts",
   "test/integration/bad-input/slow-strangers.test.ts",
-  "test/integration/clients/{failures,tabs}.test.ts",
+  "test/integration/clients/{failures,requests,tabs,transactions}.test.ts",
   "test/integration/cluster/{alone,moved,mqtt-past,open-job,sessions}.test.ts",
   "test/integration/consumers/retention.test.ts",
   "test/integration/docs/failed-jobs.test.ts",
@@ -33,7 +33,8 @@ const SLOW = [
   "test/integration/overview/**/*.test.ts",
   "test/integration/sse/slow-readers.test.ts",
   "test/integration/webhooks/processes.test.ts",
-  "test/sim/{edges,modes,presence,retention-rules,shrink,sim,sim-of-many,transactions,users,work}.test.ts",
+  "test/sim/delays/schedules.test.ts",
+  "test/sim/{callers,edges,modes,presence,retention-rules,shrink,sim,sim-of-many,transactions,users,work}.test.ts",
   "test/unit/cluster/log/{disk,snapshot}-faults.test.ts",
   "test/unit/cluster/transport/strangers.test.ts",
   "test/unit/contracts/{log-store,message-store,transport}.test.ts",
@@ -56,6 +57,7 @@ const SLOW_APART = [
 /** They type the commands of the manual into a shell, and most of their time is the start of programs: `npm run suite pages`. */
 const PAGES = [
   "test/integration/docs/{access,bridges,consumers,device-certificates,fleet,home-assistant,pages,recipes,tls-recipes,webhooks}.test.ts",
+  "test/integration/docs/{requests,schedules,transactions}.test.ts",
   "test/integration/access/tokens-page.test.ts",
   "test/integration/backup/pages.test.ts",
   "test/integration/cli/manual.test.ts",

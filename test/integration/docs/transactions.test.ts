@@ -1,0 +1,20 @@
+/** The commands of docs/transactions.md. */
+import { expect, it, onTestFinished } from "vitest";
+import { readText } from "../../tidy/source.js";
+import { ask } from "../http/access/closed-host.js";
+import { commandsIn } from "./doc-commands.js";
+import { Terminal } from "./terminal.js";
+
+it("leave the values that the page names", async () => {
+  const terminal = await Terminal.open();
+  onTestFinished(() => terminal.close());
+  await terminal.type(["npx jangada serve"]);
+  await terminal.type(commandsIn(readText("docs/transactions.md")).map(({ text }) => text));
+  const { json } = await ask(`http://127.0.0.1:${terminal.ports.http}`, "GET /retained?topic=%23");
+  // The lock may have expired on a busy machine.
+  expect(json.messages.filter(({ topic }: { topic: string }) => topic !== "locks/report")).toMatchObject([
+    { topic: "door/owner", payload: "panel-1" },
+    { topic: "hall/state", payload: '{"target":21,"fan":{"speed":2}}' },
+    { topic: "seats/12a", payload: "order 17" },
+  ]);
+});
