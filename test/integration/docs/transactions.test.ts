@@ -9,7 +9,9 @@ it("leave the values that the page names", async () => {
   const terminal = await Terminal.open();
   onTestFinished(() => terminal.close());
   await terminal.type(["npx jangada serve"]);
-  await terminal.type(commandsIn(readText("docs/transactions.md")).map(({ text }) => text));
+  const lines = commandsIn(readText("docs/transactions.md")).map(({ text }) => text);
+  // In one shell, because one command has several lines.
+  await terminal.type([["set -e", ...lines].join("\n")]);
   const { json } = await ask(`http://127.0.0.1:${terminal.ports.http}`, "GET /retained?topic=%23");
   // The lock may have expired on a busy machine.
   expect(json.messages.filter(({ topic }: { topic: string }) => topic !== "locks/report")).toMatchObject([
