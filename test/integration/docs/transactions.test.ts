@@ -10,8 +10,9 @@ it("leave the values that the page names", async () => {
   onTestFinished(() => terminal.close());
   await terminal.type(["npx jangada serve"]);
   const lines = commandsIn(readText("docs/transactions.md")).map(({ text }) => text);
-  // In one shell, because one command has several lines.
-  await terminal.type([["set -e", ...lines].join("\n")]);
+  const ofMqtt = lines.splice(lines.findIndex((line) => line.startsWith("mosquitto_")));
+  // The others share a shell, because they set a variable and one has several lines.
+  await terminal.type([["set -e", ...lines].join("\n"), ...ofMqtt]);
   const { json } = await ask(`http://127.0.0.1:${terminal.ports.http}`, "GET /retained?topic=%23");
   // The lock may have expired on a busy machine.
   expect(json.messages.filter(({ topic }: { topic: string }) => topic !== "locks/report")).toMatchObject([
