@@ -13,6 +13,7 @@ import { GROUP } from "../replica/data-directory.js";
 import { GroupControl } from "../replica/group-control.js";
 import { Replica } from "../replica/replica.js";
 import { roomRefusal, spaceOf } from "../replica/storage.js";
+import { TRANSACTIONS_SINCE } from "../state-machine/behaviour.js";
 import { createFeeding } from "./feeding.js";
 import { sleep } from "./lifecycle.js";
 import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
@@ -243,9 +244,11 @@ export class Member {
       await sleep(clock, START_POLL_MS);
     }
     await this.#caughtUp();
+    const { head } = replica.machine;
     await timekeeper.start(mayWrite);
     const renew = async (streamTag: string): Promise<void> => {
-      await this.#submitGenesis({ renews: streamTag });
+      const end = replica.machine.behaviour >= TRANSACTIONS_SINCE && { through: head };
+      await this.#submitGenesis({ renews: streamTag, ...end });
       if (replica.machine.streamTag === streamTag) await sleep(clock, START_POLL_MS);
     };
     await settleCopy({ directory, raft, replica, logger, renew, isStarting });
@@ -258,7 +261,7 @@ export class Member {
     liveness.start();
   }
 
-  #submitGenesis(more: Pick<GenesisCommand, "renews"> = {}): Promise<void> {
+  #submitGenesis(more: Pick<GenesisCommand, "renews" | "through"> = {}): Promise<void> {
     const command = { kind: "genesis", streamTag: this.#ports.random.tag(4), ...more } as const;
     return new Promise((resolve) => this.serving.submitter.submit(command, () => resolve()));
   }

@@ -1,28 +1,31 @@
 /**
  * The bytes of the commands about the stream, after their code.
  *
- *     genesis   streamTag [renews]
+ *     genesis   streamTag [renews] [through]
  *     tick
  *     adopt     behaviour
  */
 import type { CommandCodec } from "../../commands/codec/command-codec.js";
 import type { AdoptBehaviourCommand, GenesisCommand, TickCommand } from "./commands.js";
 
-/** Flag of a genesis: the tag that it renews follows. */
+/** Flags of a genesis: these fields follow. */
 const RENEWS = 0x08;
+const THROUGH = 0x10;
 
 export const GENESIS_CODEC: CommandCodec<GenesisCommand> = {
   code: [0x05],
-  flagBits: RENEWS,
-  write(writer, { streamTag, renews }) {
-    writer.addFlags(renews === undefined ? 0 : RENEWS);
+  flagBits: RENEWS | THROUGH,
+  write(writer, { streamTag, renews, through }) {
+    writer.addFlags((renews === undefined ? 0 : RENEWS) | (through === undefined ? 0 : THROUGH));
     writer.text(streamTag);
     if (renews !== undefined) writer.text(renews);
+    if (through !== undefined) writer.varint(through);
   },
   read: (reader, flags) => ({
     kind: "genesis",
     streamTag: reader.text(),
     ...((flags & RENEWS) !== 0 && { renews: reader.text() }),
+    ...((flags & THROUGH) !== 0 && { through: reader.varint() }),
   }),
 };
 

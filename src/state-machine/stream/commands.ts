@@ -7,6 +7,8 @@ export interface GenesisCommand {
   readonly streamTag: string;
   /** The tag to replace when a node resumes from an older copy of its directory; no effect unless it is the current tag. */
   readonly renews?: string;
+  /** The copy's newest position. A message that has become due since the start must get the new tag. Since behaviour 7. */
+  readonly through?: number;
 }
 
 /** Only advances the log's time, so that due wills, delayed publishes and expiries happen. */

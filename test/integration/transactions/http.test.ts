@@ -1,6 +1,8 @@
 /** Versions, conditions, patches and transactions on a whole node. */
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { cpSync } from "node:fs";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { replyTopicOf } from "../../../src/requests/reply-topic.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api } from "../consumers/api.js";
 
@@ -66,6 +68,27 @@ describe("a conditional write", () => {
     expect(await put("again", "1", headers)).toMatchObject({ status: 201, json });
     expect((await put("again", "1", { "If-Match": "*", "Idempotency-Key": "k" })).status).toBe(409);
   });
+});
+
+it("a message that is due when a copied directory starts gets no version that the original has given", async () => {
+  const original = await startTestNode();
+  onTestFinished(() => original.close());
+  const before = new Api(original.url);
+  await eventually(() => before.do("POST /transactions", {}));
+  const { due } = await before.do("POST /topics/v/messages?retain=true&delay=1", "due");
+  await original.stop();
+  // On a busy machine the message may have become due in the original, and then rightly has its tag.
+  const wasWaiting = Date.now() < due - 200;
+  const dataDir = `${original.dataDir}-copy`;
+  cpSync(original.dataDir, dataDir, { recursive: true });
+  await expect.poll(Date.now).toBeGreaterThan(due);
+  const copy = await startTestNode({ dataDir });
+  onTestFinished(() => copy.close());
+  const after = new Api(copy.url);
+  const { id } = await eventually(() => after.do("GET /topics/v/retained"));
+  const [newId] = await after.publish("other", "1");
+  if (wasWaiting) expect(id.slice(-4)).toBe(newId!.slice(-4));
+  await after.do("POST /transactions", { if: [{ topic: "v", version: id }] });
 });
 
 describe("a patch", () => {

@@ -365,7 +365,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: fc.record({ kind: fc.constant("delete-topic"), topic: text }), weight: 1 },
   {
     arbitrary: fc.record(
-      { kind: fc.constant("genesis"), streamTag: text, renews: text },
+      { kind: fc.constant("genesis"), streamTag: text, renews: text, through: safeNumber },
       { requiredKeys: ["kind", "streamTag"] },
     ),
     weight: 1,

@@ -140,6 +140,21 @@ it("does all or nothing at every ceiling", () => {
   ]);
 });
 
+it("a renewed delay takes no further place", () => {
+  const { outcomes } = setUp({ delayedMessagesMax: 2 });
+  expect(outcomes(later("a", "k"), when([], later("a", "k"), later("a", "l")))).toBe("delayed published");
+});
+
+it("a patch does not lengthen the expiry while the log's time lags", () => {
+  const { driver } = setUp();
+  const commands = [when([], set("lock", "{}", 30)), when([], patch("lock", "{}"))];
+  const [taken, patched] = appended(
+    driver.applyEnvelope({ ...envelopeOf(...commands), sequence: 1, lagMs: 9_000 }),
+  );
+  expect(taken!.expiresAtMs).toBeGreaterThan(START_MS + 30_000);
+  expect(patched!.expiresAtMs).toBe(taken!.expiresAtMs);
+});
+
 it("a full budget refuses the whole", () => {
   const { driver, outcomes } = setUp();
   driver.apply(

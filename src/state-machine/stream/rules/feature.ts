@@ -1,5 +1,5 @@
 /** The stream as a whole. Its state is in the first record, which the machine itself writes and loads. */
-import { FIRST_BEHAVIOUR } from "../../behaviour.js";
+import { FIRST_BEHAVIOUR, TRANSACTIONS_SINCE } from "../../behaviour.js";
 import { DONE } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { ADOPT_CODEC, GENESIS_CODEC, TICK_CODEC } from "../codec.js";
@@ -9,7 +9,7 @@ import { applyAdopt, applyGenesis } from "./stream-commands.js";
 export const STREAM = {
   commands: {
     genesis: {
-      since: () => FIRST_BEHAVIOUR,
+      since: ({ through }) => (through === undefined ? FIRST_BEHAVIOUR : TRANSACTIONS_SINCE),
       codec: GENESIS_CODEC,
       right: isAdmin,
       growth: NO_GROWTH,

@@ -19,7 +19,10 @@ const STREAM_TAG = /^[a-z0-9]{4}$/;
  * Sets or renews the tag in the stream's event ids. A node that starts from an older copy of its directory gives positions out again,
  * so it needs a new tag. Former tags are kept, so that their ids still tell where a reader resumes.
  */
-export function applyGenesis(state: State, { streamTag, renews = "" }: GenesisCommand): CommandResult {
+export function applyGenesis(
+  state: State,
+  { streamTag, renews = "", through }: GenesisCommand,
+): CommandResult {
   if (!STREAM_TAG.test(streamTag)) {
     return { kind: "failed", code: "invalid_request", detail: "a stream tag is four of a-z and 0-9" };
   }
@@ -27,15 +30,15 @@ export function applyGenesis(state: State, { streamTag, renews = "" }: GenesisCo
   if (renews !== "") pausePushes(state, (consumer) => state.consumers.touch(consumer));
   // After a restore, the grace of a presence counts from the start of the new cluster.
   else if (state.behaviour >= DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
-  retireTag(state);
+  retireTag(state, through);
   state.streamTag = streamTag;
   return DONE;
 }
 
-/** Ends the present tag at the newest message, and leaves the stream without one. */
-export function retireTag(state: State): void {
+/** Ends the present tag at a position, and leaves the stream without one. */
+export function retireTag(state: State, through = state.head): void {
   if (state.streamTag === "") return;
-  const former = [...state.formerTags, { tag: state.streamTag, through: state.head }];
+  const former = [...state.formerTags, { tag: state.streamTag, through }];
   state.formerTags = former.slice(-FORMER_TAGS_MAX);
   state.streamTag = "";
 }

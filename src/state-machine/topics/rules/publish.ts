@@ -151,8 +151,7 @@ function append(
       contentType: message.contentType,
       qos: message.qos,
       retain: message.retain,
-      expiresAtMs:
-        message.expiresAtMs === 0 ? 0 : timestampMs + state.stretched(message.expiresAtMs - timestampMs),
+      expiresAtMs: message.expiresAtMs === 0 ? 0 : expiryOf(state, message),
       properties: message.properties,
       publisher,
     };
@@ -170,6 +169,15 @@ function append(
   state.topics.touch(topic);
   chargeBudget(state, topic, messages);
   return published(topic.name, messages.length, firstPosition, firstOffset, timestampMs, false);
+}
+
+export interface Inheriting extends OutgoingMessage {
+  /** The expiry is that of a stored message, and so has been stretched already. */
+  readonly inheritsExpiry?: boolean;
+}
+
+function expiryOf(state: State, { expiresAtMs, inheritsExpiry }: Inheriting): number {
+  return inheritsExpiry ? expiresAtMs : state.timeMs + state.stretched(expiresAtMs - state.timeMs);
 }
 
 /** The client number of a session; 0 when there is no such session. A bridge keeps its own number. */

@@ -2,6 +2,7 @@
 import type { EffectList, Failed } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { OutgoingMessage } from "../../topics/commands.js";
+import type { Inheriting } from "../../topics/rules/publish.js";
 import type { ImmediateWrite } from "../commands.js";
 import { JsonFault, mergePatch, type Patch, readPatch } from "../merge-patch.js";
 import { retainedOf } from "./conditions.js";
@@ -19,10 +20,10 @@ const TOO_MANY: Failed = Object.freeze({
 /** The result keeps the expiry of the retained message, or a patch would make a lock last for ever. */
 export function patched(
   state: State,
-  { topic, patchedBytesMax }: ImmediateWrite,
+  { topic, expirySeconds, patchedBytesMax }: ImmediateWrite,
   message: OutgoingMessage,
   effects: EffectList,
-): OutgoingMessage | Failed {
+): Inheriting | Failed {
   if (effects.patchedBytes >= PATCHED_BYTES_PER_ENVELOPE_MAX) return TOO_MANY;
   const present = retainedOf(state, topic);
   effects.patchedBytes += present?.payload.byteLength ?? 0;
@@ -31,7 +32,12 @@ export function patched(
     patch = readPatch(message.payload);
     const payload = Buffer.from(mergePatch(present?.payload, patch));
     if (payload.byteLength <= patchedBytesMax)
-      return { ...message, payload, expiresAtMs: present?.expiresAtMs ?? 0 };
+      return {
+        ...message,
+        payload,
+        expiresAtMs: present?.expiresAtMs ?? 0,
+        inheritsExpiry: expirySeconds === null,
+      };
     const detail = `the patched message would have ${payload.byteLength} bytes, and a payload has at most ${patchedBytesMax} (--max-payload-bytes)`;
     return { kind: "failed", code: "payload_too_large", detail };
   } catch (error) {

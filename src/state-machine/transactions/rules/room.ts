@@ -39,13 +39,14 @@ function delaysFit({ delays }: State, writes: Writes): boolean {
   let messages = 0;
   let bytes = 0;
   let onlyReplaces = true;
-  for (const write of writes) {
-    if (write.kind !== "delay") continue;
-    messages += write.messages.length;
-    bytes += encodeBody(bodyOf(write)).byteLength;
-    onlyReplaces &&= delays.find(write.topic, write.key) !== undefined;
+  const delayed = writes.filter((write) => write.kind === "delay");
+  for (const write of delayed) {
+    const replaced = delays.find(write.topic, write.key);
+    messages += Math.max(0, write.messages.length - (replaced?.count ?? 0));
+    bytes += Math.max(0, encodeBody(bodyOf(write)).byteLength - (replaced?.bodyBytes ?? 0));
+    onlyReplaces &&= replaced !== undefined;
   }
-  return messages === 0 || delays.hasRoom(messages, bytes, onlyReplaces);
+  return delayed.length === 0 || delays.hasRoom(messages, bytes, onlyReplaces);
 }
 
 /** The room that one write frees does not count for another, so their order does not matter. */
