@@ -44,8 +44,8 @@ const LOADS: Record<string, (n: number) => Command[]> = {
   "idempotency keys": (n) => [publish("one", {}, `key-${n}`)],
   "a key for each topic": (n) => [publish(name(n), {}, `key-${n}`)],
   "delayed messages": (n) => [delayOf(name(n % 10), `key-of-the-message-${n}`)],
-  "large delayed messages": (n) => [delayOf(name(n % 10), `key-${n}`, {}, { payload: new Uint8Array(600) })],
   schedules: (n) => [cronOf(name(n % 10), `key-${n}`, `${n % 60} ${n % 23} * * *`, 1_800_000_000_000)],
+  "large delayed messages": (n) => [delayOf(name(n % 10), `key-${n}`, {}, { payload: new Uint8Array(600) })],
   sessions: (n) => [open(n)],
   "sessions of ten subscriptions": (n) => [
     open(n),
