@@ -43,11 +43,17 @@ export class JobCalls {
   finish(parts: Omit<Transaction, "done">): Promise<boolean> {
     const isOver = (): boolean => this.#isLeft || this.#stopping?.aborted === true;
     const request = transactionRequest({ ...parts, done: [this.#receipt] }, {});
-    return this.#fenced(request, "done[0]", async (ready) => {
-      await this.#held.finish(() => throughOutage(() => commit(this.#ask, ready), isOver));
-      this.#isAnswered = true;
-      return true;
-    }).catch(this.#falseIfLost);
+    const namesOthers = parts.if?.some((it) => "consumer" in it && it.consumer !== this.#receipt.consumer);
+    return this.#fenced(
+      request,
+      "done[0]",
+      async (ready) => {
+        await this.#held.finish(() => throughOutage(() => commit(this.#ask, ready), isOver));
+        this.#isAnswered = true;
+        return true;
+      },
+      namesOthers,
+    ).catch(this.#falseIfLost);
   }
 
   answer(answer: Answer): Promise<boolean> {
@@ -67,11 +73,12 @@ export class JobCalls {
     await this.#last?.catch(() => undefined);
   }
 
-  /** `receiptPart` is where the request has this job's receipt. */
+  /** `receiptPart` is where the request has this job's receipt. With `namesOthers`, a missing consumer may be another job's. */
   #fenced<Result>(
     request: Promise<Request>,
     receiptPart: string,
     send: (request: Request) => Promise<Result>,
+    namesOthers = false,
   ): Promise<Result> {
     // Its failure is reported when its turn comes.
     request.catch(() => undefined);
@@ -89,7 +96,7 @@ export class JobCalls {
       } catch (failure) {
         if (!(failure instanceof JangadaError)) throw failure;
         const isLost = failure.code === "lease_lost" && failure.part === receiptPart;
-        if (!isLost && failure.code !== "consumer_not_found") throw failure;
+        if (!isLost && (namesOthers || failure.code !== "consumer_not_found")) throw failure;
         this.#held.lose();
         throw isLost ? failure : this.#held.lost.reason;
       }

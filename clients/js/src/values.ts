@@ -75,7 +75,14 @@ export async function sendPatch(
     body: json,
     signal: options.signal,
   };
-  return checkedRecord(await ask(request, options.timeoutMs).catch(orUnsupported("patches")));
+  const record = await ask(request, options.timeoutMs).catch(orUnsupported("patches"));
+  if (record instanceof Object && "id" in record && !("payload" in record))
+    throw new JangadaError(
+      "no_longer_kept",
+      "the patch was applied, but its result is no longer kept: read the topic",
+      { mayBeDone: true },
+    );
+  return checkedRecord(record);
 }
 
 function conditionHeader(options: Conditional): Record<string, string> {

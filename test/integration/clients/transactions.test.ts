@@ -218,6 +218,8 @@ describe("a job", () => {
     await expect(job.done({ if: [{ topic: "none", absent: false }], publish })).rejects.toMatchObject({
       part: "if[0]",
     });
+    const foreign = { consumer: "removed", receipt: "aaaa.1.1.1" };
+    await expect(job.done({ if: [foreign], publish })).rejects.toMatchObject({ code: "consumer_not_found" });
     expect(await job.done({ publish })).toBe(true);
     expect(await textsOf("out/hole")).toEqual(["3"]);
   });
