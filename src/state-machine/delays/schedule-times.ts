@@ -22,7 +22,9 @@ export function continues(old: Timed, { schedule, dueMs }: Timed, nowMs: number)
   if ("cron" in schedule) {
     const isSameRule = "cron" in before && before.cron === schedule.cron && before.zone === schedule.zone;
     // The first time was found before the command was committed, so the old schedule may have published it since.
-    return isSameRule && (isSameStart || isOwed || dueMs <= nowMs);
+    const mayBePublished = dueMs <= nowMs && before.startMs <= nowMs;
+    const isPostponed = schedule.startMs > nowMs;
+    return isSameRule && (isSameStart || (isOwed && !isPostponed) || mayBePublished);
   }
   const { everyMs } = schedule;
   if ("cron" in before || before.everyMs !== everyMs) return false;
