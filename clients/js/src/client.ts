@@ -38,7 +38,7 @@ import { type ReplyOptions, type RequestHandler, type RespondOptions, respond } 
 import { RetentionRules } from "./retention.js";
 import { type Series, type SeriesOptions, seriesIn, seriesRequest } from "./series.js";
 import { shaped } from "./shape.js";
-import { orUnsupported, refuseEndlessWait } from "./stream-options.js";
+import { orUnsupported, warnOfEndlessWait } from "./stream-options.js";
 import {
   type PresencesOptions,
   type Subscribed,
@@ -213,7 +213,7 @@ export class Jangada {
   ): AsyncGenerator<TopicMessage, void, void> {
     for await (const item of this.#subscription(filters, options).items()) {
       if (item.kind === "message") yield new TopicMessage(item.record, item.id === undefined);
-      else if (item.kind === "gap") (options.onGap ?? refuseEndlessWait)(item.gap);
+      else if (item.kind === "gap") (options.onGap ?? warnOfEndlessWait)(item.gap);
     }
   }
 

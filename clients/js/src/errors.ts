@@ -16,7 +16,7 @@ export type ClientErrorCode =
   | "unsupported"
   /** A delayed message was published at once. */
   | "delay_ignored"
-  /** Retention has removed all that a subscription with `until` was to read, or the result of a repeated patch. */
+  /** Retention has removed the result of a repeated patch. */
   | "no_longer_kept"
   /** The reply to a request reports an error. */
   | "responder_failed"

@@ -67,11 +67,12 @@ export function checkApplied(query: Query, header: string | null | undefined): v
 }
 
 export const NO_LONGER_KEPT =
-  "retention has removed the topic's messages, and its end may have been among them";
+  "retention has removed the topic's messages, and its end may have been among them; waiting for new ones";
 
-/** Throws `no_longer_kept` where `until` would wait for an end that may be gone. */
-export function refuseEndlessWait({ nothingLeft }: Gap): void {
-  if (nothingLeft) throw new JangadaError("no_longer_kept", NO_LONGER_KEPT);
+/** It must not throw, because a topic that is used again may get its next messages at any moment. */
+export function warnOfEndlessWait({ nothingLeft }: Gap): void {
+  // biome-ignore lint/suspicious/noConsole: a loop without `onGap` would otherwise wait in silence.
+  if (nothingLeft) console.warn(`Jangada: ${NO_LONGER_KEPT}`);
 }
 
 export function unsupported(what: string): JangadaError {

@@ -82,8 +82,6 @@ export async function followStream(
   for await (const item of items) {
     lossless ||= item.id !== undefined;
     if (item.kind === "message" && (await onMessage(item.record)) === "end") return;
-    if (item.kind === "gap" && item.gap.nothingLeft)
-      throw new ClientFailure("no_longer_kept", NO_LONGER_KEPT);
     if (item.kind === "gap") noteGap(item.gap);
     if (item.kind === "deleted") note("the topic was deleted");
   }
@@ -139,7 +137,8 @@ export function noteGap(gap: Gap): void {
 }
 
 /** Only a restore or a recovery makes a stream resume before the reader's position. */
-function gapCause({ after, resumedAt }: Gap): string {
+function gapCause({ after, resumedAt, nothingLeft }: Gap): string {
+  if (nothingLeft) return NO_LONGER_KEPT;
   return positionIn(resumedAt) < positionIn(after)
     ? "the cluster was restored or recovered to an earlier state, and has lost later messages"
     : "retention removed messages before they could be shown";

@@ -209,9 +209,6 @@ it("the page says so when a question has had its last attempt, or retention has 
     await status(page).toBe("This answer is no longer kept.");
     expect(await page.textContent("#answer")).toBe("");
   }
-  await expect(manage(`sub ${topic} --from earliest --until-end`)).rejects.toMatchObject({
-    code: "no_longer_kept",
-  });
 });
 
 it("an answer goes on after a reload, and its stream ends for good", async () => {

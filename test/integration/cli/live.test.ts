@@ -35,6 +35,17 @@ it("sub starts in the past and ends with the last message, also by a ticket", as
   expect(await jangada(`sub other --from ${id} --until-end`)).toBe("");
 });
 
+it("sub says that retention has removed a topic's messages, and waits for the next run", async () => {
+  await jangada("retention set reused --age 1s");
+  await jangada("pub reused old --end");
+  await expect.poll(() => jangada("history reused --since 1h"), { interval: 500 }).toBe("");
+  await jangada("retention set reused --age 1h");
+  const reader = start("sub reused --from earliest --until-end".split(" "), env);
+  onTestFinished(() => void reader.kill("SIGKILL"));
+  await saying(reader.stderr, "its end may have been among them");
+  await Promise.all([saying(reader.stdout, "new"), jangada("pub reused new --end")]);
+});
+
 it("a terminal shows the event's name, and a pipe gets the payload alone", () => {
   const record = { event: "step", payload: "1" };
   expect([true, false].map((isTerminal) => String(linesAs("payload", isTerminal)(record)))).toEqual([

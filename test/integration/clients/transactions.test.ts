@@ -1,5 +1,5 @@
 /** Conditions, patches, updates, schedules and the transactions of jobs, at a real node. */
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada, type Job } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { balancer, losingFirstAnswers } from "./balancer.js";
@@ -125,8 +125,16 @@ it("a schedule repeats until it is cancelled, and follows its zone", async () =>
 
 it("a subscription does not wait in silence for an end that may be removed", async () => {
   const gap = { after: "0-a", resumedAt: "9-a", nothingLeft: true };
-  const { url } = await playNode(stream(`event: gap\ndata: ${JSON.stringify(gap)}\n\n`));
-  await expect(new Jangada(url).subscribe("a").next()).rejects.toMatchObject({ code: "no_longer_kept" });
+  const record = JSON.stringify({ id: "10-a", topic: "a", offset: 9, timestamp: 1, payload: "next run" });
+  const { url } = await playNode(
+    stream(`event: gap\ndata: ${JSON.stringify(gap)}\n\nid: 10-a\ndata: ${record}\n\n`),
+  );
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  const messages = new Jangada(url).subscribe("a");
+  expect((await messages.next()).value).toMatchObject({ id: "10-a" });
+  await messages.return();
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining("retention has removed"));
 });
 
 describe("update", () => {
