@@ -59,6 +59,8 @@ async function counter(stage: Stage, ask: Ask): Promise<Feature> {
 /** The lock passes on only when it is released or has expired, and in the log each guarded write belongs to the last holder. */
 async function lock(stage: Stage, ask: Ask): Promise<Feature> {
   const [topic, guarded] = ["transactions/lock/holder", "transactions/lock/guarded"];
+  // A reader that is behind does not get a lock that has expired, so each taking also leaves a lasting message.
+  const takings = "transactions/lock/taken";
   let [writes, expired, refused] = [0, 0, 0];
   // A holder's name is the time at which it asked for the lock.
   let holder = "";
@@ -68,6 +70,7 @@ async function lock(stage: Stage, ask: Ask): Promise<Feature> {
       writes += 1;
       return;
     }
+    if (from === topic && payload !== "") return;
     if (payload !== "" && holder !== "") {
       expectWaited(stage.report, "the lock was taken over", Number(holder), HOLD_SECONDS * 1000);
       expired += 1;
@@ -77,11 +80,13 @@ async function lock(stage: Stage, ask: Ask): Promise<Feature> {
   let holds = 0;
   const hold = async (): Promise<void> => {
     const payload = String(performance.now());
-    const taken = await ask(
-      repeatable(writing(topic, payload, { absent: true }, `&expires=${HOLD_SECONDS}`)),
-    );
+    const publish = [
+      { topic, payload, retain: true, expires: HOLD_SECONDS },
+      { topic: takings, payload },
+    ];
+    const taken = await ask(repeatable(committing({ if: [{ topic, absent: true }], publish })));
     if (taken.status === CONFLICT) return;
-    const version = bodyOf(taken, 201).id;
+    const version = bodyOf<{ published: [{ id: string }] }>(taken, 201).published[0].id;
     if (++holds % 8 === 0) await delay(OVERSLEEP_MS);
     const write = committing({ if: [{ topic, version }], publish: [{ topic: guarded, payload }] });
     for (const request of [write, writing(topic, "", { version })]) {
