@@ -13,6 +13,8 @@ const ENTRY_BYTES = 256;
 const STEP_BYTES = 4_096;
 /** Older replies go first, or users that have long been silent would keep their shares. */
 const WANTED_MS = 10 * 60_000;
+/** A full table frees this share at once, so that the ranking is rare. */
+const FREED_SHARE = 1 / 8;
 
 interface Kept extends Readonly<Record<keyof Reply, string>> {
   readonly user: string;
@@ -37,7 +39,7 @@ export class RecentReplies {
     const { recentReplyBytesMax: bytesMax } = limits;
     if (bytes > bytesMax / 2 || this.#kept.has(topic)) return;
     const atMs = this.#clock.monotonicMs();
-    if (this.#bytes + bytes > bytesMax) this.#shrinkTo(bytesMax / 2, atMs);
+    if (this.#bytes + bytes > bytesMax) this.#shrinkTo(bytesMax * (1 - FREED_SHARE) - bytes, atMs);
     const body = { payload: packed(payload), contentType, properties: packed(properties) };
     this.#kept.set(topic, { user, bytes, atMs, ...body });
     this.#bytes += bytes;

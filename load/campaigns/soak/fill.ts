@@ -1,6 +1,7 @@
 /**
- * Before the soak's clock runs, everything with a ceiling that an hour would only just reach is filled up to it: remembered
- * Idempotency-Keys, the newest messages in memory, stored messages. A figure that grows after that has no ceiling.
+ * Before the soak's clock runs, everything with a ceiling that an hour would not reach, or only just, is filled up to it: stored messages,
+ * the newest messages in memory, remembered Idempotency-Keys and replies, and the events of clients. A figure that grows after that has no
+ * ceiling.
  */
 
 import { HttpConnection, topicPath } from "../../lib/http-client.js";
@@ -11,10 +12,16 @@ import { LASTING_NODE } from "./site.js";
 import type { Request, Stage } from "./stage.js";
 
 /**
- * A group remembers 100,000 keys and then forgets the oldest. Half as many more, of the topics and of the length of those to come: the hash
- * tables of all keys (131,072 places) and of each topic's have doubled for the last time then, which would be steps of 4 and 3 MiB later on.
+ * A group remembers 100,000 keys and then forgets the oldest. After half as many more, the hash table of all keys (131,072 places) has doubled
+ * for the last time, which would be a step of 4 MiB later on.
  */
 const KEYS = 150_000;
+/** Each topic has a hash table of its keys. Small ones are freed as their keys go, while those of the features' topics grow. */
+const KEYS_PER_TOPIC = 100;
+/** 4 MiB hold 15,000. */
+const REPLIES = 16_000;
+/** 18 MiB hold the events of 20,000. */
+const CLIENTS = 22_000;
 const ASKERS = 192;
 const BATCHES = 88;
 const BATCH_MESSAGES = 64;
@@ -23,18 +30,26 @@ const PAYLOAD_BYTES = 16 * 1024;
 /** The payload of the last messages, which a stream that opens at a lagging node still gets. */
 export const FILLER = "x";
 
-export async function fill(stage: Stage, topics: readonly string[]): Promise<void> {
+/** The stage's user must be allowed to write below `topic`. */
+export async function fill(stage: Stage, topic: string): Promise<void> {
+  const node = stage.site.cluster.node(LASTING_NODE);
   const idle: HttpConnection[] = [];
-  const publish = async (at: number, body: string, type: string, key: string): Promise<void> => {
-    const path = `${topicPath(topics[at % topics.length] ?? "")}/messages`;
-    const request: Request = ["POST", path, body, { "content-type": type, "idempotency-key": key }];
-    const connection = idle.pop() ?? new HttpConnection(stage.http(stage.site.cluster.node(LASTING_NODE)));
+  const publish = async (to: string, body: string, type: string, key?: string): Promise<void> => {
+    const headers = { "content-type": type, ...(key && { "idempotency-key": key }) };
+    const request: Request = ["POST", `${topicPath(to)}/messages`, body, headers];
+    const connection = idle.pop() ?? new HttpConnection(stage.http(node));
     // A busy machine has elections even before the first fault.
     if (!(await connection.ask(...request).then(isSuccess, () => false))) await stage.ask(request);
     idle.push(connection);
   };
+  await inParallel(CLIENTS, ASKERS, async (at) => {
+    (await stage.connect(node, { clientId: `filling-${at}` }))?.breakOff();
+  });
+  await inParallel(REPLIES, ASKERS, (at) => publish(`$reply/k${letters(43)}`, `{"id":${at}}`, "text/plain"));
   const batch = Array.from({ length: BATCH_MESSAGES }, () => `"${letters(PAYLOAD_BYTES)}"\n`).join("");
-  await inParallel(BATCHES, 2, (at) => publish(at, batch, "application/x-ndjson", `fill-${at}`));
-  await inParallel(KEYS, ASKERS, (at) => publish(at, FILLER, "text/plain", `filling-${at}`));
+  await inParallel(BATCHES, 2, (at) => publish(topic, batch, "application/x-ndjson", `fill-${at}`));
+  await inParallel(KEYS, ASKERS, (at) =>
+    publish(`${topic}/${Math.floor(at / KEYS_PER_TOPIC)}`, FILLER, "text/plain", `filling-${at}`),
+  );
   for (const connection of idle) connection.close();
 }

@@ -29,8 +29,8 @@ const TEXT_LENGTH_MAX = 256;
 /** What the objects, the map's entry and the strings' headers take in the heap, without the characters. */
 const TRAIL_BYTES = 320;
 const EVENT_BYTES = 200;
-/** A full shelf frees this share at once, so that the search for what goes is rare. */
-const FREED_SHARE = 1 / 8;
+/** A full shelf frees this share at once: the search for what goes is rare, and the memory in use stays level. */
+const FREED_SHARE = 1 / 32;
 /** Sources whose sizes differ by less than this share of a shelf count as equal. */
 const SOURCE_STEP_SHARE = 1 / 64;
 const STRANGERS_SHARE = 1 / 4;

@@ -38,9 +38,15 @@ describe("of the remembered replies", () => {
 
   it("the latest stay, within their limit", () => {
     const { send, kept } = remembering();
-    const topics = send(100, limits.recentReplyBytesMax / 21, () => "worker");
+    const topics = send(20, limits.recentReplyBytesMax / 21, () => "worker");
+    const counts = new Set<number>();
+    while (topics.length < 100) {
+      topics.push(...send(1, limits.recentReplyBytesMax / 21, () => "worker"));
+      counts.add(kept(topics).length);
+    }
+    expect([...counts].sort()).toEqual([18, 19, 20]);
     const huge = send(1, limits.recentReplyBytesMax, () => "worker");
-    expect(kept([...topics, ...huge])).toEqual(topics.slice(-20));
+    expect(kept([...topics, ...huge])).toEqual(topics.slice(-kept(topics).length));
   });
 
   it.each([
@@ -59,7 +65,8 @@ describe("of the remembered replies", () => {
     expect(kept(fleet)).toEqual(fleet.slice(-kept(fleet).length));
     clock.advance(3_600_000);
     const busy = send(180, 10_000, () => "worker");
-    expect([kept(fleet.slice(0, -5_000)), kept(busy)]).toEqual([[], busy]);
+    // Beside the worker's replies there is room for 6,300 of the fleet's.
+    expect([kept(fleet.slice(0, -6_300)), kept(busy)]).toEqual([[], busy]);
   });
 });
 

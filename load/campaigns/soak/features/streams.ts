@@ -20,7 +20,7 @@ const STAY_MS = 45_000;
 const SLOW_MS = { reads: 40_000, rests: 25_000 } as const;
 
 export async function begin(stage: Stage): Promise<Feature> {
-  if (stage.isLong) await fill(stage, TOPICS);
+  if (stage.isLong) await fill(stage, "streams/filling");
   const rows = new Rows(stage.report);
   const quick = await Promise.all([1, 2, 3].map((at) => watch(stage, rows, `watcher-${at}`, false)));
   const slow = await Promise.all([1, 2].map((at) => watch(stage, rows, `slow-${at}`, true)));
