@@ -15,6 +15,7 @@ const FIGURES = {
   deliveries: [unit(""), 1],
   p50: [formatMs, -1],
   p99: [formatMs, -1],
+  p999: [formatMs, -1],
   streamP50: [formatMs, 0],
   streamP99: [formatMs, 0],
   wakeUps: [unit(""), -1],
@@ -31,7 +32,7 @@ const FIGURES = {
 export type Figure = keyof typeof FIGURES;
 /** Headings by figure. Ratio and spread are those of the first. */
 export type Columns = Partial<Record<Figure, string>>;
-export const LATENCY: Columns = { p50: "p50", p99: "p99" };
+export const LATENCY: Columns = { p50: "p50", p99: "p99", p999: "p99.9" };
 export const CPU: Columns = { serverCpu: "server CPU", loadCpu: "load CPU" };
 
 export type Point = Record<"second" | "core" | "memory", number>;

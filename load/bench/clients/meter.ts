@@ -10,7 +10,7 @@ export interface Timing {
   readonly pids: readonly number[];
 }
 
-export type Metered = Record<"rate" | "p50" | "p99" | "cpuEach" | "serverCpu" | "loadCpu", number>;
+export type Metered = Record<"rate" | "p50" | "p99" | "p999" | "cpuEach" | "serverCpu" | "loadCpu", number>;
 
 /** Returns a function that gives the processor seconds that these processes have used since. */
 export function cpuMeter(pids: readonly number[]): () => number {
@@ -35,6 +35,7 @@ export async function meter(
     rate: count / seconds,
     p50: latencies?.percentile(0.5) ?? Number.NaN,
     p99: latencies?.percentile(0.99) ?? Number.NaN,
+    p999: latencies?.percentile(0.999) ?? Number.NaN,
     cpuEach: (server() / count) * 1e6,
     serverCpu: server() / seconds,
     loadCpu: load() / seconds,

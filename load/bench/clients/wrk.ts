@@ -22,9 +22,9 @@ request = function()
 end
 done = function(summary, latency)
   local errors = summary.errors
-  io.write(string.format('{"requests":%d,"microseconds":%d,"refused":%d,"broken":%d,"p50":%d,"p99":%d}\\n',
+  io.write(string.format('{"requests":%d,"microseconds":%d,"refused":%d,"broken":%d,"p50":%d,"p99":%d,"p999":%d}\\n',
     summary.requests, summary.duration, errors.status, errors.connect + errors.read + errors.write,
-    latency:percentile(50), latency:percentile(99)))
+    latency:percentile(50), latency:percentile(99), latency:percentile(99.9)))
 end
 `;
 }
@@ -36,6 +36,7 @@ interface WrkSummary {
   readonly broken: number;
   readonly p50: number;
   readonly p99: number;
+  readonly p999: number;
 }
 
 export function hasWrk(): boolean {
@@ -68,6 +69,7 @@ export async function runWrk(args: HttpLoadArgs, cpu: number | undefined): Promi
       seconds: summary.microseconds / 1e6,
       p50Ms: summary.p50 / 1000,
       p99Ms: summary.p99 / 1000,
+      p999Ms: summary.p999 / 1000,
     };
   } finally {
     await child.stop("SIGKILL");

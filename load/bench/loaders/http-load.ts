@@ -31,6 +31,7 @@ export interface HttpLoadReport {
   readonly seconds: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
+  readonly p999Ms: number;
 }
 
 async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
@@ -81,6 +82,7 @@ async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
     seconds,
     p50Ms: latencies.percentile(0.5),
     p99Ms: latencies.percentile(0.99),
+    p999Ms: latencies.percentile(0.999),
   };
 }
 

@@ -7,7 +7,7 @@ import { type Broker, builds, type Contestant, centrifugo, floor, mochi, mosquit
 import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
 import type { Plan, Shape } from "../loaders/fleet/plan.js";
 import type { DialectName } from "../loaders/fleet/stream-clients.js";
-import type { Row } from "../report.js";
+import { LATENCY, type Row } from "../report.js";
 import { contest, type Measure, type Part, runLoader, type Settings } from "../rounds.js";
 import { leaderOf, startThree } from "../stores/jangada.js";
 
@@ -109,8 +109,7 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
     title,
     note,
     columns: {
-      p50: "p50",
-      p99: "p99",
+      ...LATENCY,
       processor: "processor",
       memory: "memory",
       entry: "time to get in",

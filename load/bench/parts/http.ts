@@ -105,6 +105,7 @@ export function streaming({ seconds }: Settings, count: number, warmUpMs = WARM_
         rate: load.answered / load.seconds,
         p50: load.p50Ms,
         p99: load.p99Ms,
+        p999: load.p999Ms,
         serverCpu: server() / load.seconds,
         loadCpu: subscribers() / load.seconds,
         memory: group.memory,

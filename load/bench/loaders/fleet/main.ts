@@ -25,7 +25,7 @@ export interface FleetArgs extends Timing {
 
 type Entry = Record<"entry" | "entryCpu", number>;
 
-export interface FleetReport extends Entry, Record<"p50" | "p99" | "processor" | "loadCpu", number> {
+export interface FleetReport extends Entry, Record<"p50" | "p99" | "p999" | "processor" | "loadCpu", number> {
   /** The share of a core that each of the servers' processes used; `processor` is their sum. */
   readonly cores: readonly number[];
   /** Deliveries a second while `cores` was measured. Servers that fall behind do less than the plan asks. */
@@ -104,10 +104,10 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
   const delivered = ((deliveries - before) * 1000) / (performance.now() - beganMs);
   const [cores, loadCpu] = [servers.map((read) => read().core), load()];
   await waitUntil(() => tally.isOver, DRAIN_MS_MAX);
-  const [p50, p99] = [latencies.percentile(0.5), latencies.percentile(0.99)];
   return {
-    p50,
-    p99,
+    p50: latencies.percentile(0.5),
+    p99: latencies.percentile(0.99),
+    p999: latencies.percentile(0.999),
     processor: cores.reduce((sum, core) => sum + core, 0),
     cores,
     delivered,
