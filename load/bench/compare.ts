@@ -9,6 +9,7 @@ import type { Settings } from "./rounds.js";
 
 const SIZES = [
   "subs",
+  "rates",
   "windows",
   "writers",
   "bytes",

@@ -6,6 +6,7 @@ import { output, residentMib } from "../lib/machine.js";
 import { builtFile, findProgram } from "../lib/paths.js";
 import { type Address, parseAddress, type Server, type ServerOptions, startServer } from "../lib/server.js";
 import { accepts, freePort, removeDirectory, temporaryDirectory, waitUntil } from "../lib/support.js";
+import type { Certificate } from "../lib/tls.js";
 import { CENTRIFUGO_SECRET } from "./loaders/fleet/stream-clients.js";
 import { OLD, OURS } from "./report.js";
 import type { Settings } from "./rounds.js";
@@ -230,26 +231,45 @@ export function mochi({ pinned = true }: Setup = {}): Contestant<Broker> {
   };
 }
 
-/** With event streams that can resume from a history in memory. It sends no usage statistics. */
+/** Bytes that may wait for one stream. At the default of 1 MiB, Centrifugo drops the streams of a fan-out at full speed. */
+const CENTRIFUGO_QUEUE_BYTES = 256 * 1024 * 1024;
+
+/**
+ * With event streams that can resume from a history in memory. It sends no usage statistics. With a certificate, the streams have
+ * TLS and the API has a plain port of its own.
+ */
+export async function startCentrifugo(
+  group: Group,
+  { certificate, cpu }: { readonly certificate?: Certificate; readonly cpu?: number } = {},
+): Promise<Record<"api" | "streams", Address>> {
+  const [file, port] = [join(group.directory(0), "centrifugo.json"), await freePort(2)];
+  const apiPort = certificate === undefined ? port : port + 1;
+  const secure = certificate && {
+    tls: { enabled: true, cert_pem: certificate.cert, key_pem: certificate.key },
+    tls_external: true,
+    internal_address: HOST,
+    internal_port: String(apiPort),
+  };
+  const config = {
+    http_server: { address: HOST, port, ...secure },
+    usage_stats: { disabled: true },
+    log: { level: "error" },
+    http_api: { key: CENTRIFUGO_SECRET },
+    client: { token: { hmac_secret_key: CENTRIFUGO_SECRET }, queue_max_size: CENTRIFUGO_QUEUE_BYTES },
+    uni_sse: { enabled: true },
+    channel: { without_namespace: { history_size: 100, history_ttl: "300s", force_recovery: true } },
+  };
+  writeFileSync(file, JSON.stringify(config));
+  await group.listen(port, "centrifugo", ["--config", file], { cpu });
+  await group.until(() => accepts(apiPort));
+  return { api: { host: HOST, port: apiPort }, streams: { host: HOST, port } };
+}
+
 export function centrifugo(): Contestant<Address> {
   return {
     key: "centrifugo",
     name: "Centrifugo",
     ...installed("centrifugo", goVersion),
-    async start(group) {
-      const [file, port] = [join(group.directory(0), "centrifugo.json"), await freePort()];
-      const config = {
-        http_server: { address: HOST, port },
-        usage_stats: { disabled: true },
-        log: { level: "error" },
-        http_api: { key: CENTRIFUGO_SECRET },
-        client: { token: { hmac_secret_key: CENTRIFUGO_SECRET } },
-        uni_sse: { enabled: true },
-        channel: { without_namespace: { history_size: 100, history_ttl: "300s", force_recovery: true } },
-      };
-      writeFileSync(file, JSON.stringify(config));
-      await group.listen(port, "centrifugo", ["--config", file]);
-      return { host: HOST, port };
-    },
+    start: async (group) => (await startCentrifugo(group)).api,
   };
 }

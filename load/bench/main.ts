@@ -24,7 +24,7 @@ await launch("bench", {
     "pulling,idle-consumers,waiting-pull",
     "workers beside NATS JetStream, idle consumers, a waiting pull",
   ),
-  http2: comparison("http2", "fan-out to event streams over HTTP/2, beside HTTP/1.1 with TLS"),
+  http2: comparison("http2,http2-rates", "fan-out over HTTP/2, beside HTTP/1.1 with TLS and Centrifugo"),
   presence: comparison("presence", "10,000 event streams open, with a presence each and without"),
   qos2: comparison("mqtt-qos2", "QoS 2 across nodes, beside mosquitto"),
   embedded: comparison(

@@ -99,8 +99,9 @@ interface Layout {
 
 /** A peer's figures are compared with this build's first row, those of the old build with the row that was started alike. */
 function cellsWithRatios(columns: Columns, rows: readonly Row[], row: Row): string[] {
-  const rival = row.name.startsWith(OLD) ? row.name.replace(OLD, OURS) : OURS;
-  const ours = rows.find(({ work, name }) => work === row.work && name === rival);
+  const isRival = (name: string): boolean =>
+    row.name.startsWith(OLD) ? name === row.name.replace(OLD, OURS) : name.startsWith(OURS);
+  const ours = rows.find(({ work, name }) => work === row.work && isRival(name));
   const cellOf = (figure: Figure): string => {
     const value = medianOf(row, figure);
     const ratio = medianOf(ours, figure) / value;

@@ -35,9 +35,20 @@ function frame(type: number, flags: number, stream: number, ...parts: Buffer[]):
   ]);
 }
 
-/** As a literal with a new name (RFC 7541, 6.2.2); both texts are shorter than 127 bytes. */
+/** A text behind its length, which is an integer with a prefix of seven bits (RFC 7541, 5.1 and 5.2). */
+function literal(text: string): number[] {
+  const length = [Math.min(text.length, 127)];
+  if (text.length >= 127) {
+    let rest = text.length - 127;
+    for (; rest >= 128; rest >>= 7) length.push(128 + (rest % 128));
+    length.push(rest);
+  }
+  return [...length, ...Buffer.from(text)];
+}
+
+/** As a literal with a new name (RFC 7541, 6.2.2). */
 function field([name, value]: [string, string]): Buffer {
-  return Buffer.from([0, name.length, ...Buffer.from(name), value.length, ...Buffer.from(value)]);
+  return Buffer.from([0, ...literal(name), ...literal(value)]);
 }
 
 /** Returns a reader of chunks that calls `onFrame` with the head of each frame. */

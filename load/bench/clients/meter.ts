@@ -10,7 +10,13 @@ export interface Timing {
   readonly pids: readonly number[];
 }
 
-export type Metered = Record<"rate" | "p50" | "p99" | "p999" | "cpuEach" | "serverCpu" | "loadCpu", number>;
+export type Latency = Record<"p50" | "p99" | "p999", number>;
+export type Metered = Latency & Record<"rate" | "cpuEach" | "serverCpu" | "loadCpu", number>;
+
+export function latencyOf(latencies: LatencyHistogram | undefined): Latency {
+  const at = (share: number): number => latencies?.percentile(share) ?? Number.NaN;
+  return { p50: at(0.5), p99: at(0.99), p999: at(0.999) };
+}
 
 /** Returns a function that gives the processor seconds that these processes have used since. */
 export function cpuMeter(pids: readonly number[]): () => number {
@@ -33,9 +39,7 @@ export async function meter(
   const [count, seconds] = [done() - before, (performance.now() - startedAt) / 1000];
   return {
     rate: count / seconds,
-    p50: latencies?.percentile(0.5) ?? Number.NaN,
-    p99: latencies?.percentile(0.99) ?? Number.NaN,
-    p999: latencies?.percentile(0.999) ?? Number.NaN,
+    ...latencyOf(latencies),
     cpuEach: (server() / count) * 1e6,
     serverCpu: server() / seconds,
     loadCpu: load() / seconds,

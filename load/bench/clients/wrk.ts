@@ -5,16 +5,16 @@ import { Child } from "../../lib/children.js";
 import { findProgram } from "../../lib/paths.js";
 import { removeDirectory, temporaryDirectory } from "../../lib/support.js";
 import type { HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.js";
+import { postOf } from "./post.js";
 import { numberedPayload, SEQUENCE_DIGITS } from "./sequence.js";
 
 /** wrk calls `request` once before it sends anything, to look at the text: the first number is one below the base. */
 function script(args: HttpLoadArgs): string {
-  const payload = numberedPayload(args.base, args.payloadBytes);
-  const at = payload.indexOf(String(args.base));
-  const head = `POST ${args.path} HTTP/1.1\r\nHost: ${args.host}:${args.port}\r\nContent-Type: application/json\r\nContent-Length: ${payload.length}\r\n\r\n`;
+  const post = postOf(args, numberedPayload(args.base, args.payloadBytes));
+  const at = post.lastIndexOf(String(args.base));
   const quote = (text: string): string => JSON.stringify(text);
-  return `local before = ${quote(head + payload.slice(0, at))}
-local after = ${quote(payload.slice(at + SEQUENCE_DIGITS))}
+  return `local before = ${quote(post.slice(0, at))}
+local after = ${quote(post.slice(at + SEQUENCE_DIGITS))}
 local number = ${args.base - 2}
 request = function()
   number = number + 1

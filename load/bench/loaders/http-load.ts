@@ -3,20 +3,24 @@
  * bytes, and no more parsing of an answer than its status and length.
  *
  *   run {host, port, path, connections, payloadBytes, base, measureMs} -> HttpLoadReport
+ *   pace PaceArgs -> PaceReport      on a schedule, over as many connections as that takes
  */
 import type { Socket } from "node:net";
 import { type Account, basic } from "../../lib/accounts.js";
 import { serveCommands } from "../../lib/loader.js";
-import type { Address } from "../../lib/server.js";
 import { LatencyHistogram } from "../../lib/statistics.js";
-import { delay } from "../../lib/support.js";
+import { delay, waitUntil } from "../../lib/support.js";
 import { drainSocket } from "../clients/drain-socket.js";
 import { AnswerReader } from "../clients/http-answers.js";
-import { numberedPayload, SEQUENCE_AT, writeSequence } from "../clients/sequence.js";
+import { type PostRoute, postOf } from "../clients/post.js";
+import { follow, type Schedule } from "../clients/schedule.js";
+import { numberedPayload, writeSequence } from "../clients/sequence.js";
+import { Pool } from "./fleet/stream-clients.js";
 
-export interface HttpLoadArgs extends Address {
+const ANSWER_MS_MAX = 30_000;
+
+export interface HttpLoadArgs extends PostRoute {
   readonly account?: Account | undefined;
-  readonly path: string;
   readonly connections: number;
   readonly payloadBytes: number;
   /** Number of the first payload. */
@@ -36,11 +40,10 @@ export interface HttpLoadReport {
 
 async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
   const latencies = new LatencyHistogram();
-  const payload = Buffer.from(numberedPayload(args.base, args.payloadBytes));
   const login = args.account === undefined ? "" : `Authorization: ${basic(args.account)}\r\n`;
-  const head = `POST ${args.path} HTTP/1.1\r\nHost: ${args.host}:${args.port}\r\n${login}Content-Type: application/json\r\nContent-Length: ${payload.length}\r\n\r\n`;
-  const template = Buffer.concat([Buffer.from(head), payload]);
-  const sequenceAt = head.length + SEQUENCE_AT;
+  const route = { ...args, headers: (args.headers ?? "") + login };
+  const template = Buffer.from(postOf(route, numberedPayload(args.base, args.payloadBytes)));
+  const sequenceAt = template.lastIndexOf(String(args.base));
   const sockets: Socket[] = [];
   let [sequence, answered, refused, running] = [args.base, 0, 0, true];
 
@@ -86,4 +89,19 @@ async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
   };
 }
 
-serveCommands({ run });
+export type PaceArgs = PostRoute &
+  Pick<HttpLoadArgs, "payloadBytes" | "base"> & { readonly schedule: Schedule };
+/** A publish that gets no answer counts as refused. */
+export type PaceReport = Pick<HttpLoadReport, "answered" | "refused">;
+
+async function pace(args: PaceArgs): Promise<PaceReport> {
+  const { schedule, base, payloadBytes } = args;
+  let [answered, failed] = [0, 0];
+  const pool = new Pool([args], { onAcknowledged: () => answered++, onFailure: () => failed++ });
+  await pool.open();
+  await follow(schedule, (message) => pool.send(postOf(args, numberedPayload(base + message, payloadBytes))));
+  await waitUntil(() => answered + failed >= schedule.messages, ANSWER_MS_MAX);
+  return { answered, refused: schedule.messages - answered };
+}
+
+serveCommands({ run, pace });

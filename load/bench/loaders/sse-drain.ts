@@ -4,6 +4,7 @@
  *
  *   connect {host, port, path, count, samples}   until every stream has answered 200
  *   begin {base}                                 counts anew; payload numbers below `base` do not count
+ *   begin {base, schedule, unmeasured}           and times the deliveries after the first `unmeasured` messages
  *   report {} -> SseDrainReport
  */
 import { once } from "node:events";
@@ -13,10 +14,13 @@ import type { Readable } from "node:stream";
 import { createParser } from "eventsource-parser";
 import { serveCommands } from "../../lib/loader.js";
 import type { Address } from "../../lib/server.js";
+import { LatencyHistogram } from "../../lib/statistics.js";
 import { inParallel } from "../../lib/support.js";
 import { dial } from "../../lib/tls.js";
 import { drainHttp2 } from "../clients/drain-http2.js";
 import { drainSocket } from "../clients/drain-socket.js";
+import { type Latency, latencyOf } from "../clients/meter.js";
+import { dueMs, machineMs, type Schedule } from "../clients/schedule.js";
 import { type SequenceReport, SequenceTally, sequenceIn } from "../clients/sequence.js";
 
 export interface SseDrainReport {
@@ -28,6 +32,14 @@ export interface SseDrainReport {
   readonly samples: readonly SequenceReport[];
   /** Streams that were closed from the other side. */
   readonly closed: number;
+  /** Of the parsed streams, where messages have a schedule. */
+  readonly latency?: Latency;
+}
+
+interface BeginArgs {
+  readonly base: number;
+  readonly schedule?: Schedule;
+  readonly unmeasured?: number;
 }
 
 interface ConnectArgs extends Address {
@@ -46,13 +58,22 @@ let drainedStreams = 0;
 let sampledBytesBefore = 0;
 let sampledHttp2Bytes = 0;
 let closed = 0;
+let begun: BeginArgs = { base: 0 };
+const latencies = new LatencyHistogram();
+
+function hear(tally: SequenceTally, sequence: number): void {
+  const { base, schedule, unmeasured = 0 } = begun;
+  tally.add(sequence);
+  if (schedule !== undefined && sequence >= base + unmeasured)
+    latencies.add(machineMs() - dueMs(schedule, sequence - base));
+}
 
 function sampledBytesNow(): number {
   return sampledRequests.reduce((sum, sampled) => sum + (sampled.socket?.bytesRead ?? 0), sampledHttp2Bytes);
 }
 
 function readStream(response: Readable, tally: SequenceTally): void {
-  const parser = createParser({ onEvent: (event) => tally.add(sequenceIn(event.data)) });
+  const parser = createParser({ onEvent: (event) => hear(tally, sequenceIn(event.data)) });
   response.setEncoding("utf8");
   response.on("data", (text: string) => parser.feed(text));
   response.once("close", () => {
@@ -127,31 +148,40 @@ async function openSampledHttp2(args: ConnectArgs): Promise<void> {
     });
 }
 
-async function connectOverHttp2(args: ConnectArgs, samples: number, streamsEach: number): Promise<void> {
-  await inParallel(samples, CONNECTS_AT_ONCE, () => openSampledHttp2(args));
-  drainedStreams = args.count - samples;
-  await inParallel(Math.ceil(drainedStreams / streamsEach), CONNECTS_AT_ONCE, (at) =>
-    drainHttp2(args, args.path, Math.min(streamsEach, drainedStreams - at * streamsEach), {
-      onBytes: (length) => {
-        drainedBytes += length;
-      },
-      onClose: () => {
-        closed += 1;
-      },
-    }),
-  );
+async function openDrainedHttp2(args: ConnectArgs, streams: number): Promise<void> {
+  await drainHttp2(args, args.path, streams, {
+    onBytes: (length) => {
+      drainedBytes += length;
+    },
+    onClose: () => {
+      closed += 1;
+    },
+  });
+  drainedStreams += streams;
+}
+
+/** A server may write to its streams in the order of their arrival, so the parsed ones are spread from the first to the last. */
+function connect(args: ConnectArgs): Promise<unknown> {
+  const { count, http2Streams } = args;
+  const [samples, each] = [Math.min(args.samples, count), http2Streams ?? 1];
+  const connections = samples + Math.ceil((count - samples) / each);
+  const step = (connections - 1) / Math.max(samples - 1, 1);
+  const sampled = new Set(Array.from({ length: samples }, (_, nth) => Math.round(nth * step)));
+  let unopened = count - samples;
+  return inParallel(connections, CONNECTS_AT_ONCE, (at) => {
+    if (sampled.has(at)) return http2Streams === undefined ? openSampled(args) : openSampledHttp2(args);
+    const streams = Math.min(each, unopened);
+    unopened -= streams;
+    return http2Streams === undefined ? openDrained(args) : openDrainedHttp2(args, streams);
+  });
 }
 
 serveCommands({
-  connect: async (args: ConnectArgs) => {
-    const samples = Math.min(args.samples, args.count);
-    if (args.http2Streams !== undefined) return connectOverHttp2(args, samples, args.http2Streams);
-    await inParallel(args.count, CONNECTS_AT_ONCE, (at) =>
-      at < samples ? openSampled(args) : openDrained(args),
-    );
-  },
-  begin: ({ base }: { readonly base: number }) => {
-    for (const tally of tallies) tally.begin(base);
+  connect,
+  begin: (args: BeginArgs) => {
+    begun = args;
+    latencies.clear();
+    for (const tally of tallies) tally.begin(args.base);
     drainedBytes = 0;
     sampledBytesBefore = sampledBytesNow();
   },
@@ -161,5 +191,6 @@ serveCommands({
     sampledBytes: sampledBytesNow() - sampledBytesBefore,
     samples: tallies.map((tally) => tally.report()),
     closed,
+    ...(latencies.count > 0 && { latency: latencyOf(latencies) }),
   }),
 });

@@ -11,7 +11,7 @@ import { idleConsumers, pulling, waitingPull } from "./consumers.js";
 import { embeddedMqtt, embeddedStart } from "./embedded.js";
 import { broadcast, pairs, share, streams } from "./fleet.js";
 import { http } from "./http.js";
-import { http2 } from "./http2.js";
+import { http2, http2Rates } from "./http2.js";
 import { liveApp } from "./live-app.js";
 import { fanout, qos1, qos2 } from "./mqtt.js";
 import { presence } from "./presence.js";
@@ -24,6 +24,7 @@ export const PARTS = {
   streams,
   http,
   http2,
+  "http2-rates": http2Rates,
   "live-app": liveApp,
   steady,
   "mqtt-fanout": fanout,

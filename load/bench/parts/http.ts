@@ -8,10 +8,11 @@ import type { Address } from "../../lib/server.js";
 import { waitUntil } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
 import { cpuMeter } from "../clients/meter.js";
+import type { PostRoute } from "../clients/post.js";
 import { MEASURED_BASE, WARM_UP_BASE } from "../clients/sequence.js";
 import { hasWrk, runWrk } from "../clients/wrk.js";
 import { jangada, LOAD_CPU, naive } from "../contestants.js";
-import type { HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.js";
+import type { HttpLoadArgs, HttpLoadReport, PaceReport } from "../loaders/http-load.js";
 import type { SseDrainReport } from "../loaders/sse-drain.js";
 import { LATENCY } from "../report.js";
 import {
@@ -35,10 +36,12 @@ const SETTLE_MS = 30_000;
 /** Streams get the same bytes; what differs is the moment of counting. */
 const UNEVEN_SHARE = 0.02;
 
-type Route = Address & { readonly path: string; readonly http2Streams?: number | undefined };
-export type Site = Record<"publish" | "stream", Route>;
+export interface Site {
+  readonly publish: PostRoute;
+  readonly stream: Address & { readonly path: string; readonly http2Streams?: number | undefined };
+}
 
-function publish(route: Route, base: number, measureMs: number): Promise<HttpLoadReport> {
+function publish(route: PostRoute, base: number, measureMs: number): Promise<HttpLoadReport> {
   const args: HttpLoadArgs = {
     ...route,
     connections: CONNECTIONS,
@@ -90,6 +93,17 @@ export function judgeSamples(report: SseDrainReport, answered: number): string {
   return faults.length === 0 ? "ok" : faults.join(", ");
 }
 
+/** Waits for the last deliveries, and judges them. */
+export async function proveStreams(
+  drain: Loader,
+  { answered, refused }: PaceReport,
+): Promise<SseDrainReport & { proof: string }> {
+  await waitUntil(async () => fewestReceived(await drain.ask("report")) >= answered, GRACE_MS);
+  const report = await settle(drain);
+  const proof = judgeSamples(report, answered);
+  return { ...report, proof: refused > 0 ? `${formatNumber(refused)} REFUSED, streams ${proof}` : proof };
+}
+
 export function streaming({ seconds }: Settings, count: number, warmUpMs = WARM_UP_MS): Measure<Site> {
   return (site, group) =>
     withLoader("sse-drain", LOAD_CPU, async (drain) => {
@@ -111,12 +125,7 @@ export function streaming({ seconds }: Settings, count: number, warmUpMs = WARM_
         memory: group.memory,
         deliveries: count === 0 ? 0 : ((await received()) * count) / load.seconds,
       };
-      await waitUntil(async () => (await received()) >= load.answered, GRACE_MS);
-      const proof = judgeSamples(await settle(drain), load.answered);
-      return {
-        ...figures,
-        proof: load.refused > 0 ? `${formatNumber(load.refused)} REFUSED, streams ${proof}` : proof,
-      };
+      return { ...figures, proof: (await proveStreams(drain, load)).proof };
     });
 }
 

@@ -1,42 +1,136 @@
-/** Fan-out to event streams over HTTP/2, beside HTTP/1.1 with TLS. */
+/** Fan-out to event streams over HTTP/2, beside HTTP/1.1 with TLS and beside Centrifugo: flat out, and at fixed rates. */
+import { threadMeter } from "../../lib/machine.js";
+import { delay } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
 import { makeCertificate, tlsFlags, trusting } from "../../lib/tls.js";
-import { type Contestant, SERVER_CPU } from "../contestants.js";
-import { LATENCY, OURS } from "../report.js";
-import { contestEach, type Part } from "../rounds.js";
-import { type Site, streaming } from "./http.js";
+import { PAYLOAD } from "../clients/post.js";
+import { machineMs, type Schedule } from "../clients/schedule.js";
+import { MEASURED_BASE } from "../clients/sequence.js";
+import {
+  builds,
+  type Contestant,
+  centrifugo,
+  LOAD_CPU,
+  SERVER_CPU,
+  startCentrifugo,
+} from "../contestants.js";
+import { DIALECTS } from "../loaders/fleet/stream-clients.js";
+import type { PaceArgs, PaceReport } from "../loaders/http-load.js";
+import { CPU, LATENCY } from "../report.js";
+import {
+  contest,
+  contestEach,
+  MARGIN_MS,
+  type Measure,
+  PAYLOAD_BYTES,
+  type Part,
+  type Settings,
+  withLoader,
+} from "../rounds.js";
+import { proveStreams, type Site, streaming } from "./http.js";
 
-const TOPIC = "/topics/bench%2Fhttp2";
-/** Streams of one HTTP/2 connection: a browser with one tab, and one with twenty. */
-const TABS = [1, 20];
+const TOPIC = "bench-http2";
+/** The streams of one connection of a browser with many tabs. */
+const TABS = 20;
+const TIMED_STREAMS = 25;
+/** Time for both loaders to hear of the schedule. */
+const LEAD_MS = 200;
+const WARM_UP_MS = 3_000;
 
-function contestantOf(protocol: string, http2Streams?: number): Contestant<Site> {
-  return {
-    key: "jangada",
-    name: `${OURS}, ${protocol}`,
+function ours(settings: Settings, protocol: string, http2Streams?: number): Contestant<Site>[] {
+  return builds(settings, `, ${protocol}`, async (group, build) => {
+    const certificate = await makeCertificate();
+    const { http, https } = await group.serve({ ...build, cpu: SERVER_CPU, flags: tlsFlags(certificate) });
+    return {
+      publish: { ...http, ...DIALECTS.jangada.post(TOPIC, PAYLOAD) },
+      stream: { ...trusting(https, certificate), path: DIALECTS.jangada.streamPath(TOPIC), http2Streams },
+    };
+  });
+}
+
+/** The first is the one that the others are compared with. */
+function contestantsOf(settings: Settings): Contestant<Site>[] {
+  const peer: Contestant<Site> = {
+    ...centrifugo(),
+    name: "Centrifugo, HTTP/2",
     async start(group) {
       const certificate = await makeCertificate();
-      const { http, https } = await group.serve({ cpu: SERVER_CPU, flags: tlsFlags(certificate) });
+      const { api, streams } = await startCentrifugo(group, { certificate, cpu: SERVER_CPU });
       return {
-        publish: { ...http, path: `${TOPIC}/messages` },
-        stream: { ...trusting(https, certificate), path: `${TOPIC}/stream`, http2Streams },
+        publish: { ...api, ...DIALECTS.centrifugo.post(TOPIC, PAYLOAD) },
+        stream: {
+          ...trusting(streams, certificate),
+          path: DIALECTS.centrifugo.streamPath(TOPIC),
+          http2Streams: 1,
+        },
       };
     },
   };
+  return [...ours(settings, "HTTP/2", 1), ...ours(settings, "HTTP/1.1 with TLS"), peer];
 }
 
 export const http2: Part = {
   title: "Event streams over HTTP/2",
-  columns: { rate: "publishes/s", ...LATENCY, deliveries: "deliveries/s", serverCpu: "server CPU" },
-  note: "The load and the proof of the HTTP publishes, with every stream over TLS. The publishers use the plain port.",
+  columns: { deliveries: "deliveries/s", rate: "publishes/s", ...LATENCY, ...CPU },
+  note: "The load and the proof of the HTTP publishes, with every stream over TLS, on a connection of its own unless the row says otherwise. The publishers use a plain port, and the latency is theirs. Centrifugo answers a publish before it delivers, so its queues are made long enough for it to drop no stream.",
   run: (settings) =>
     contestEach(settings, {
-      contestants: [
-        contestantOf("HTTP/1.1 with TLS"),
-        ...TABS.map((streams) => contestantOf(`HTTP/2, ${streams} a connection`, streams)),
-      ],
+      contestants: [...contestantsOf(settings), ...ours(settings, `HTTP/2, ${TABS} a connection`, TABS)],
       works: settings.given
-        .numbers("subs", [100, 1000])
-        .map((count) => [`${formatNumber(count)} event streams`, streaming(settings, count)]),
+        .numbers("subs", [1000])
+        .map((count) => [`${formatNumber(count)} event streams`, streaming(settings, count, WARM_UP_MS)]),
     }),
+};
+
+/** The publisher has a process of its own, so that reading the streams does not hold up its schedule. */
+export function pacing(count: number, rate: number, warmUpMs: number, measureMs: number): Measure<Site> {
+  const [unmeasured = 0, measured = 0] = [warmUpMs, measureMs].map((ms) => Math.ceil((rate * ms) / 1000));
+  return (site, group) =>
+    withLoader("sse-drain", LOAD_CPU, (drain) =>
+      withLoader("http-load", LOAD_CPU, async (publisher) => {
+        await drain.ask("connect", { ...site.stream, count, samples: TIMED_STREAMS }, MARGIN_MS);
+        const schedule: Schedule = { startMs: machineMs() + LEAD_MS, rate, messages: unmeasured + measured };
+        await drain.ask("begin", { base: MEASURED_BASE, schedule, unmeasured });
+        const args: PaceArgs = {
+          ...site.publish,
+          payloadBytes: PAYLOAD_BYTES,
+          base: MEASURED_BASE,
+          schedule,
+        };
+        const watch = async (): Promise<number[]> => {
+          await delay(schedule.startMs + warmUpMs - machineMs());
+          const meters = [drain.child.pid, ...group.pids].map(threadMeter);
+          await delay(measureMs);
+          return meters.map((read) => read().core);
+        };
+        const [load, [loadCpu = 0, ...cores]] = await Promise.all([
+          publisher.ask<PaceReport>("pace", args, warmUpMs + measureMs + MARGIN_MS),
+          watch(),
+        ]);
+        const { proof, latency } = await proveStreams(drain, load);
+        const processor = cores.reduce((sum, core) => sum + core, 0);
+        return { ...latency, processor, memory: group.memory, loadCpu, proof };
+      }),
+    );
+}
+
+export const http2Rates: Part = {
+  title: "Event streams over HTTP/2, at fixed rates",
+  columns: { ...LATENCY, processor: "processor", memory: "memory", loadCpu: "load CPU" },
+  hasAllRatios: true,
+  note: `The same streams, with publishes on a schedule. Latency runs from the moment at which a message is due until a stream has it, at ${TIMED_STREAMS} streams that are spread from the first that connected to the last. Those also give the proof.`,
+  run(settings) {
+    const { given, seconds } = settings;
+    const works = given.numbers("subs", [1000]).flatMap((count) =>
+      given.numbers("rates", [10, 100, 1000]).map((rate) => {
+        const work = `${formatNumber(count)} event streams, ${formatNumber(rate)}/s`;
+        return [work, pacing(count, rate, 1_000, seconds * 1000)] as const;
+      }),
+    );
+    return contest(settings, {
+      contestants: contestantsOf(settings),
+      warmUp: pacing(50, 1_000, 0, WARM_UP_MS),
+      works,
+    });
+  },
 };

@@ -10,7 +10,8 @@ import { threadMeter } from "../../../lib/machine.js";
 import type { Address } from "../../../lib/server.js";
 import { LatencyHistogram } from "../../../lib/statistics.js";
 import { delay, inParallel, waitUntil } from "../../../lib/support.js";
-import type { Timing } from "../../clients/meter.js";
+import { latencyOf, type Timing } from "../../clients/meter.js";
+import { dueMs, follow, machineMs } from "../../clients/schedule.js";
 import { MqttClients } from "./mqtt-clients.js";
 import { BYSTANDER_SEQUENCE, type Clients, FIRST_SEQUENCE, type FleetEvents, type Plan } from "./plan.js";
 import { type DialectName, StreamClients } from "./stream-clients.js";
@@ -63,22 +64,12 @@ async function enter(clients: Clients, pids: readonly number[]): Promise<Entry> 
   return { entry, entryCpu: servers() * entry };
 }
 
-/** Publishes each message as soon as it is due. */
-function publishAll(clients: Clients, messages: number, dueMs: (message: number) => number): void {
-  let next = 0;
-  const tick = (): void => {
-    for (const nowMs = performance.now(); next < messages && dueMs(next) <= nowMs; ) clients.publish(next++);
-    if (next < messages) setTimeout(tick, dueMs(next) - performance.now());
-  };
-  tick();
-}
-
 async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArgs): Promise<FleetReport> {
   const countAfter = (ms: number): number => Math.ceil((plan.rate * ms) / 1000);
   const [firstMeasured, messages] = [countAfter(warmUpMs), countAfter(warmUpMs + measureMs)];
   const [tally, latencies] = [new FleetTally(plan, messages), new LatencyHistogram()];
-  let [startMs, deliveries] = [0, 0];
-  const dueMs = (message: number): number => startMs + (message * 1000) / plan.rate;
+  const schedule = { startMs: 0, rate: plan.rate, messages };
+  let deliveries = 0;
   const events: FleetEvents = {
     onAcknowledged: () => tally.acknowledge(),
     onFailure: (reason) => tally.fail(reason),
@@ -87,7 +78,7 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
       deliveries += 1;
       const message = sequence - FIRST_SEQUENCE;
       if (tally.deliver(subscriber, message) && message >= firstMeasured)
-        latencies.add(performance.now() - dueMs(message));
+        latencies.add(machineMs() - dueMs(schedule, message));
     },
   };
   const clients =
@@ -95,8 +86,8 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
       ? new StreamClients(plan, nodes, dialect, events)
       : new MqttClients(plan, nodes, events);
   const entry = await enter(clients, pids);
-  startMs = performance.now();
-  publishAll(clients, messages, dueMs);
+  schedule.startMs = machineMs();
+  void follow(schedule, (message) => clients.publish(message));
   await delay(warmUpMs);
   const [servers, load] = [pids.map(threadMeter), coreMeter([process.pid])];
   const [before, beganMs] = [deliveries, performance.now()];
@@ -105,9 +96,7 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
   const [cores, loadCpu] = [servers.map((read) => read().core), load()];
   await waitUntil(() => tally.isOver, DRAIN_MS_MAX);
   return {
-    p50: latencies.percentile(0.5),
-    p99: latencies.percentile(0.99),
-    p999: latencies.percentile(0.999),
+    ...latencyOf(latencies),
     processor: cores.reduce((sum, core) => sum + core, 0),
     cores,
     delivered,

@@ -35,7 +35,7 @@ function tokenFor(channel: string): string {
   return `${signed}.${createHmac("sha256", CENTRIFUGO_SECRET).update(signed).digest("base64url")}`;
 }
 
-const DIALECTS = {
+export const DIALECTS = {
   jangada: {
     streamPath: (topic) => `/topics/${topic}/stream`,
     subscribed: "\r\n\r\n",
@@ -67,7 +67,7 @@ export function findSequences(text: string, onSequence: (sequence: number) => vo
 }
 
 /** Connections with one request at a time. */
-class Pool {
+export class Pool {
   readonly #nodes: readonly Address[];
   readonly #events: Omit<FleetEvents, "onDelivered">;
   readonly #idle: Socket[] = [];

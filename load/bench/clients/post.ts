@@ -1,0 +1,20 @@
+/** The text of an HTTP publish, for servers that take the payload as it is or inside an envelope. */
+import type { Address } from "../../lib/server.js";
+
+/** Stands for the payload in a route's `body`. */
+export const PAYLOAD = "<payload>";
+
+export interface PostRoute extends Address {
+  readonly path: string;
+  /** Each with its line end. */
+  readonly headers?: string;
+  readonly body?: string;
+}
+
+export function postOf(
+  { host, port, path, headers = "", body = PAYLOAD }: PostRoute,
+  payload: string,
+): string {
+  const text = body.replace(PAYLOAD, payload);
+  return `POST ${path} HTTP/1.1\r\nHost: ${host}:${port}\r\n${headers}Content-Type: application/json\r\nContent-Length: ${text.length}\r\n\r\n${text}`;
+}
