@@ -16,6 +16,10 @@ await launch("bench", {
   ),
   fleet: comparison("pairs,share,broadcast,streams", "up to 18,000 clients that each send little"),
   cluster: comparison("cluster", "three nodes beside NATS JetStream, where installed"),
+  deployed: here(
+    "deployed/main",
+    "three nodes with a real network's and disk's delays, beside NATS JetStream",
+  ),
   conditional: comparison(
     "conditional",
     "conditional writes on three nodes, beside the key-value store of NATS",

@@ -26,7 +26,7 @@ export interface Qos2Args extends Timing {
   readonly publisher: Address;
   readonly subscriber: Address;
   readonly topic: string;
-  /** Sessions that end with their connections, or that outlive them. */
+  /** The most messages that are under way. */
   readonly window: number;
   readonly payloadBytes: number;
 }

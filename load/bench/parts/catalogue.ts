@@ -8,6 +8,7 @@ import { grants, logins } from "./access.js";
 import { cluster } from "./cluster.js";
 import { conditional } from "./conditional.js";
 import { idleConsumers, pulling, waitingPull } from "./consumers.js";
+import { deployed } from "./deployed.js";
 import { embeddedMqtt, embeddedStart } from "./embedded.js";
 import { broadcast, pairs, share, streams } from "./fleet.js";
 import { http } from "./http.js";
@@ -30,6 +31,7 @@ export const PARTS = {
   "mqtt-fanout": fanout,
   "mqtt-qos1": qos1,
   cluster,
+  deployed,
   conditional,
   "mqtt-qos2": qos2,
   pulling,

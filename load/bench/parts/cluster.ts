@@ -44,7 +44,7 @@ const warmingUp =
 export const cluster: Part = {
   title: "One publisher on three nodes",
   columns: COLUMNS,
-  note: "On the leader, on all cores. NATS has a JetStream stream of three replicas and, like Jangada, syncs before it answers. Its publisher is the NATS client for Node, while Jangada's copies a prepared packet and takes less of the shared cores, which favours Jangada's rate. Processor time is that of the three servers together. Proof: every acknowledged publish is counted on each node; for NATS in the stream with both replicas current.",
+  note: "On the leader, on all cores. NATS has a JetStream stream of three replicas and, like Jangada, syncs before it answers. Both publishers copy a prepared frame, and use no client library. Processor time is that of the three servers together. Proof: every acknowledged publish is counted on each node; for NATS in the stream with both replicas current.",
   run(settings) {
     const { given } = settings;
     const sizes = given.numbers("bytes", [PAYLOAD_BYTES]);

@@ -7,7 +7,19 @@ import { waitUntil } from "../../lib/support.js";
 import { sequenceIn, WARM_UP_BASE } from "../clients/sequence.js";
 import { type Build, builds, type Contestant, freePorts, type Group, HOST } from "../contestants.js";
 import type { Settings } from "../rounds.js";
-import { at, type Buckets, judgeStored, NODES, type Queue, type Store } from "./store.js";
+import {
+  at,
+  type Buckets,
+  DIRECT,
+  judgeStored,
+  leaderFirst,
+  type Members,
+  NODES,
+  numbered,
+  type Queue,
+  type Site,
+  type Store,
+} from "./store.js";
 
 const LEADER_MS = 20_000;
 /** Up to here the whole history is read, on every node; above it, the topic's own count is taken. */
@@ -70,12 +82,43 @@ async function prove(servers: readonly Server[], topic: string, acknowledged: nu
   return found.find((wrong) => wrong !== null) ?? "ok";
 }
 
-export async function startThree(group: Group, build: Build): Promise<readonly Server[]> {
+/** Every node has counted that many messages in these topics together, under the leader that the load began with. */
+async function proveTopics(
+  servers: readonly Server[],
+  leader: number,
+  topics: readonly string[],
+  expected: number,
+): Promise<string> {
+  const stored = async ({ http }: Server): Promise<number> => {
+    const connection = new HttpConnection(http);
+    let sum = 0;
+    try {
+      for (const topic of topics) {
+        const { status, body } = await connection.ask("GET", `${topicPath(topic)}?consistency=local`);
+        if (status === 200) sum += (JSON.parse(body) as TopicView).nextOffset;
+      }
+    } finally {
+      connection.close();
+    }
+    return sum;
+  };
+  return (await leaderOf(servers)) === leader ? judgeStored(servers, stored, expected) : "THE LEADER CHANGED";
+}
+
+export async function startThree(
+  group: Group,
+  build: Build,
+  { launcher, link }: Site = DIRECT,
+): Promise<readonly Server[]> {
   const peerPorts = await freePorts(NODES);
-  const founders = peerPorts.map((port, index) => `${index + 1}=${HOST}:${port}`).join(",");
-  const starting = peerPorts.map((_, index) =>
-    group.serve({ ...build, flags: ["--node-id", String(index + 1), "--initial-cluster", founders] }, index),
-  );
+  const dialled = await link(peerPorts);
+  const founders = dialled.map((port, index) => `${index + 1}=${HOST}:${port}`).join(",");
+  const starting = peerPorts.map((port, index) => {
+    const flags = ["--node-id", String(index + 1), "--initial-cluster", founders];
+    if (dialled[index] !== port)
+      flags.push("--peer-port", String(port), "--peer-advertise", `${HOST}:${dialled[index]}`);
+    return group.serve({ ...build, launcher, flags }, index);
+  });
   // All are waited for, so that none is left running when another does not come up.
   await Promise.allSettled(starting);
   return Promise.all(starting);
@@ -101,6 +144,25 @@ export function jangadaStore(settings: Settings): Contestant<Store>[] {
   });
 }
 
+export function jangadaMembers(settings: Settings, siteOf: (group: Group) => Site): Contestant<Members>[] {
+  return builds(settings, "", async (group, build) => {
+    const servers = await startThree(group, build, siteOf(group));
+    let leader = 0;
+    return {
+      protocol: "mqtt",
+      async route(name, count) {
+        leader = await leaderOf(servers);
+        return {
+          channels: numbered(`${name}/`, count),
+          nodes: leaderFirst(servers, leader).map(({ mqtt }) => mqtt),
+        };
+      },
+      prove: (name, count, acknowledged) =>
+        proveTopics(servers, leader, numbered(`${name}/`, count), acknowledged),
+    };
+  });
+}
+
 /** Three nodes, with the writers on the leader. A key is a topic below the bucket's name. */
 export function jangadaBuckets(settings: Settings, protocol: "mqtt" | "http"): Contestant<Buckets>[] {
   return builds(settings, `, ${protocol.toUpperCase()}`, async (group, build) => {
@@ -115,17 +177,7 @@ export function jangadaBuckets(settings: Settings, protocol: "mqtt" | "http"): C
         leader = await leaderOf(servers);
         return at(servers, leader)[protocol];
       },
-      async prove(bucket, keys, writes) {
-        const stored = async ({ http }: Server): Promise<number> => {
-          let sum = 0;
-          for (let key = 0; key < keys; key++)
-            sum += (await askJson<TopicView>(http, topicPath(`${bucket}/${key}`)))?.nextOffset ?? 0;
-          return sum;
-        };
-        return (await leaderOf(servers)) === leader
-          ? judgeStored(servers, stored, writes)
-          : "THE LEADER CHANGED";
-      },
+      prove: (bucket, keys, writes) => proveTopics(servers, leader, numbered(`${bucket}/`, keys), writes),
     };
   });
 }

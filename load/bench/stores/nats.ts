@@ -11,10 +11,23 @@ import {
   type StreamInfo,
 } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
+import { findProgram } from "../../lib/paths.js";
 import type { Address } from "../../lib/server.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import { type Contestant, freePorts, type Group, HOST, installed } from "../contestants.js";
-import { at, type Buckets, judgeStored, NODES, type Queue, type Store } from "./store.js";
+import {
+  at,
+  type Buckets,
+  DIRECT,
+  judgeStored,
+  leaderFirst,
+  type Members,
+  NODES,
+  numbered,
+  type Queue,
+  type Site,
+  type Store,
+} from "./store.js";
 
 const CURRENT_MS = 10_000;
 const REQUEST_MS = 10_000;
@@ -24,11 +37,13 @@ interface NodeOptions {
   readonly name: string;
   readonly port: number;
   readonly routePort: number;
+  /** The port of `routes` that leads to `routePort`. */
+  readonly advertised: number;
   readonly routes: readonly number[];
   readonly directory: string;
 }
 
-function configOf({ name, port, routePort, routes, directory }: NodeOptions): string {
+function configOf({ name, port, routePort, advertised, routes, directory }: NodeOptions): string {
   return [
     `server_name: ${name}`,
     `listen: "${HOST}:${port}"`,
@@ -40,6 +55,7 @@ function configOf({ name, port, routePort, routes, directory }: NodeOptions): st
     "cluster {",
     "  name: bench",
     `  listen: "${HOST}:${routePort}"`,
+    `  advertise: "${HOST}:${advertised}"`,
     `  routes: [${routes.map((route) => `"nats://${HOST}:${route}"`).join(", ")}]`,
     "}",
     "",
@@ -82,15 +98,17 @@ async function prove(
   return proof;
 }
 
-async function startThree(group: Group): Promise<readonly Address[]> {
+async function startThree(group: Group, { launcher, link }: Site): Promise<readonly Address[]> {
   const ports = await freePorts(2 * NODES);
-  const [clients, routes] = [ports.slice(0, NODES), ports.slice(NODES)];
+  const [clients, routePorts] = [ports.slice(0, NODES), ports.slice(NODES)];
+  const routes = await link(routePorts);
   for (const [index, port] of clients.entries()) {
     const directory = group.directory(index);
     const file = join(directory, "nats.conf");
-    const routePort = at(routes, index);
-    writeFileSync(file, configOf({ name: `n${index}`, port, routePort, routes, directory }));
-    await group.spawn("nats-server", ["-c", file]);
+    const [routePort, advertised] = [at(routePorts, index), at(routes, index)];
+    writeFileSync(file, configOf({ name: `n${index}`, port, routePort, advertised, routes, directory }));
+    const command = [...launcher, findProgram("nats-server") ?? "nats-server", "-c", file];
+    await group.spawn(at(command, 0), command.slice(1));
   }
   const nodes = clients.map((port) => ({ host: HOST, port }));
   // JetStream takes streams once its own group has a leader, and leaves earlier requests unanswered.
@@ -98,9 +116,12 @@ async function startThree(group: Group): Promise<readonly Address[]> {
   return nodes;
 }
 
-function contestantOf<Ends>(endsOf: (nodes: readonly Address[]) => Ends): Contestant<Ends> {
+function contestantOf<Ends>(
+  endsOf: (nodes: readonly Address[]) => Ends,
+  siteOf: (group: Group) => Site = () => DIRECT,
+): Contestant<Ends> {
   const program = installed("nats-server");
-  const start = async (group: Group): Promise<Ends> => endsOf(await startThree(group));
+  const start = async (group: Group): Promise<Ends> => endsOf(await startThree(group, siteOf(group)));
   const tooOld = / 2\.\d\./.test(program.version ?? "") ? { missing: "needs nats-server 2.10" } : {};
   return { key: "nats", name: "NATS, sync always", ...program, ...tooOld, start };
 }
@@ -115,6 +136,27 @@ export function nats(): Contestant<Store> {
     route: async (channel) => named(nodes, await createStream(at(nodes, 0), channel)),
     prove: (channel, acknowledged) => prove(at(nodes, 0), channel, acknowledged),
   }));
+}
+
+/** The channels are the subjects of one stream. */
+export function natsMembers(siteOf: (group: Group) => Site): Contestant<Members> {
+  return contestantOf<Members>((nodes) => {
+    let leader = "";
+    return {
+      protocol: "nats",
+      async route(name, count) {
+        leader = await createStream(at(nodes, 0), name, { subjects: [`${name}.*`] });
+        return {
+          channels: numbered(`${name}.`, count),
+          nodes: leaderFirst(nodes, nodes.indexOf(named(nodes, leader))),
+        };
+      },
+      async prove(name, _, acknowledged) {
+        const { cluster } = await ask(at(nodes, 0), ({ streams }) => streams.info(name));
+        return cluster?.leader === leader ? prove(at(nodes, 0), name, acknowledged) : "THE LEADER CHANGED";
+      },
+    };
+  }, siteOf);
 }
 
 /**

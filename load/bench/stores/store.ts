@@ -1,7 +1,8 @@
 /** A server, or three, that stores publishes and can count them afterwards. */
 import type { Address } from "../../lib/server.js";
 import { waitUntil } from "../../lib/support.js";
-import type { Protocol, PublishReport } from "../loaders/publish.js";
+import type { Protocol } from "../clients/publisher.js";
+import type { PublishReport } from "../loaders/publish.js";
 
 export const NODES = 3;
 /** Replicas apply a little later than they acknowledge. */
@@ -32,6 +33,36 @@ export interface Buckets {
   route: Store["route"];
   /** "ok" when the bucket's keys, which are numbered from 0, have taken exactly that many writes together, or the fault. */
   prove(bucket: string, keys: number, writes: number): Promise<string>;
+}
+
+/** Servers whose clients connect to any node. */
+export interface Members {
+  readonly protocol: Protocol;
+  /** Makes so many channels below the name. The node that leads them comes first. */
+  route(
+    name: string,
+    count: number,
+  ): Promise<{ readonly channels: readonly string[]; readonly nodes: readonly Address[] }>;
+  /** "ok" when these channels together store exactly that many publishes, or the fault. */
+  prove(name: string, count: number, acknowledged: number): Promise<string>;
+}
+
+/** What lies between the nodes, and between each node and its disk. */
+export interface Site {
+  /** A program that runs a node, with its arguments. */
+  readonly launcher: readonly string[];
+  /** Gives the ports that a node's peers dial to reach these. */
+  link(ports: readonly number[]): Promise<readonly number[]>;
+}
+
+export const DIRECT: Site = { launcher: [], link: async (ports) => ports };
+
+export function leaderFirst<Node>(nodes: readonly Node[], leader: number): readonly Node[] {
+  return [...nodes.slice(leader), ...nodes.slice(0, leader)];
+}
+
+export function numbered(prefix: string, count: number): readonly string[] {
+  return Array.from({ length: count }, (_, index) => prefix + index);
 }
 
 export function at<T>(list: readonly T[], index: number): T {

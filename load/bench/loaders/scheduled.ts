@@ -1,0 +1,85 @@
+/**
+ * Publishers with a connection and a channel each, who take turns on a schedule that does not wait for answers. Latency is from the
+ * moment at which a message was due until its acknowledgement.
+ *
+ *   run ScheduledArgs -> PublishReport
+ */
+import { serveCommands } from "../../lib/loader.js";
+import type { Address } from "../../lib/server.js";
+import { LatencyHistogram } from "../../lib/statistics.js";
+import { inParallel, waitUntil } from "../../lib/support.js";
+import { meter, type Timing } from "../clients/meter.js";
+import { openPublisher, type Protocol, SLOTS } from "../clients/publisher.js";
+import { WARM_UP_BASE } from "../clients/sequence.js";
+import { at } from "../stores/store.js";
+import type { PublishReport } from "./publish.js";
+
+export interface ScheduledArgs extends Timing {
+  readonly protocol: Protocol;
+  /** The publishers are dealt to these in turn. */
+  readonly nodes: readonly Address[];
+  readonly channels: readonly string[];
+  readonly payloadBytes: number;
+  /** Publishes a second, all together. */
+  readonly rate: number;
+}
+
+type Publish = (dueMs: number) => void;
+
+const CONNECTING_AT_ONCE = 100;
+const DRAIN_MS = 15_000;
+const latencies = new LatencyHistogram();
+const totals = { published: 0, acknowledged: 0, failure: null as string | null };
+
+function onFailure(reason: string): void {
+  totals.failure ??= reason;
+}
+
+async function connect(args: ScheduledArgs, publisher: number): Promise<Publish> {
+  const dueMsBySlot = new Map<number, number>();
+  const onAck = (slot: number): void => {
+    const dueMs = dueMsBySlot.get(slot);
+    if (dueMs === undefined) onFailure("an acknowledgement that no publish waits for");
+    else latencies.add(performance.now() - dueMs);
+    dueMsBySlot.delete(slot);
+    totals.acknowledged += 1;
+  };
+  const target = { ...args, ...at(args.nodes, publisher % args.nodes.length) };
+  const send = await openPublisher(target, at(args.channels, publisher), {
+    onAck,
+    onRead: () => undefined,
+    onFailure,
+  });
+  let slot = 0;
+  return (dueMs) => {
+    dueMsBySlot.set(slot, dueMs);
+    send([slot], WARM_UP_BASE + totals.published);
+    totals.published += 1;
+    slot = (slot + 1) % SLOTS;
+  };
+}
+
+async function run(args: ScheduledArgs): Promise<PublishReport> {
+  const publishers: Publish[] = [];
+  await inParallel(args.channels.length, CONNECTING_AT_ONCE, async (publisher) => {
+    publishers[publisher] = await connect(args, publisher);
+  });
+  const startMs = performance.now();
+  const nextDueMs = (): number => startMs + (totals.published * 1000) / args.rate;
+  const timer = setInterval(() => {
+    for (const nowMs = performance.now(); nextDueMs() <= nowMs; )
+      at(publishers, totals.published % publishers.length)(nextDueMs());
+  }, 1);
+  const figures = await meter(args, () => totals.acknowledged, latencies);
+  clearInterval(timer);
+  await waitUntil(() => totals.acknowledged >= totals.published || totals.failure !== null, DRAIN_MS);
+  // The messages that were still under way include those of a stall at the end.
+  const [p50, p99, p999] = [
+    latencies.percentile(0.5),
+    latencies.percentile(0.99),
+    latencies.percentile(0.999),
+  ];
+  return { figures: { ...figures, p50, p99, p999 }, ...totals };
+}
+
+serveCommands({ run });

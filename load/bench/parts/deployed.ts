@@ -1,0 +1,161 @@
+/** Three nodes as they are deployed: with a network between them, and on disks that take time to sync. */
+import { percentile } from "../../lib/statistics.js";
+import { formatNumber } from "../../lib/table.js";
+import type { Contestant, Group } from "../contestants.js";
+import { Delayer, type Delays, type Probed } from "../deployed/delays.js";
+import type { Qos2Args, Qos2Report } from "../loaders/mqtt-qos2.js";
+import type { PublishArgs, PublishReport } from "../loaders/publish.js";
+import type { ScheduledArgs } from "../loaders/scheduled.js";
+import { CPU, LATENCY, OLD, OURS, type Sample } from "../report.js";
+import {
+  type Contest,
+  contest,
+  type Measure,
+  type Part,
+  runLoader,
+  type Settings,
+  timing,
+} from "../rounds.js";
+import { jangadaMembers } from "../stores/jangada.js";
+import { natsMembers } from "../stores/nats.js";
+import { at, judgeAnswers, type Members, NODES, type Site } from "../stores/store.js";
+import { judgeQos2 } from "./mqtt.js";
+
+interface Deployment extends Members {
+  readonly delays: Delays;
+  readonly pids: readonly number[];
+  readonly probed: Probed;
+}
+
+const QOS_2 = "QoS 2";
+/** The percentiles of a histogram are off by up to 2%. */
+const PRECISION = 0.98;
+let runs = 0;
+
+/** A commit takes a round trip and a follower's sync at least. A faster server has a way around one of them. */
+export function judgeLatency(p50: number, { roundTripMs, syncMs }: Delays): string {
+  return p50 < PRECISION * (roundTripMs + syncMs) ? "FASTER THAN THE DELAYS" : "ok";
+}
+
+/** A busy machine makes a delay longer, which the figures show. */
+export function sampleOfDelay(probedMs: readonly number[], askedMs: number): Sample {
+  const [p50, p99, p999] = [
+    percentile(probedMs, 0.5),
+    percentile(probedMs, 0.99),
+    percentile(probedMs, 0.999),
+  ];
+  if (probedMs.length === 0) return { proof: "NOT MEASURED" };
+  return { p50, p99, p999, proof: probedMs.every((ms) => ms >= askedMs) ? "ok" : "TOO SHORT" };
+}
+
+async function judge(ends: Deployment, name: string, count: number, report: PublishReport): Promise<Sample> {
+  const answers = judgeAnswers(report);
+  const stored = answers === "ok" ? await ends.prove(name, count, report.acknowledged) : answers;
+  return {
+    ...report.figures,
+    proof: stored === "ok" ? judgeLatency(report.figures.p50, ends.delays) : stored,
+  };
+}
+
+function timingOf(settings: Settings, { pids }: Deployment, group: Group): ReturnType<typeof timing> {
+  return { ...timing(settings, group), pids };
+}
+
+function alone(settings: Settings): Measure<Deployment> {
+  return async (ends, group) => {
+    const name = `run-${runs++}`;
+    const { channels, nodes } = await ends.route(name, 1);
+    const load = { protocol: ends.protocol, channels, window: 1 };
+    const args: PublishArgs = { ...at(nodes, 0), ...timingOf(settings, ends, group), ...load };
+    return judge(ends, name, 1, await runLoader<PublishReport>("publish", args));
+  };
+}
+
+const publishersOf = ({ given }: Settings): number => given.number("publishers", 1_000);
+const rateOf = ({ given }: Settings): number => given.number("rate", 2_000);
+
+function scheduled(settings: Settings, nodeCount: number): Measure<Deployment> {
+  return async (ends, group) => {
+    const name = `run-${runs++}`;
+    const { channels, nodes } = await ends.route(name, publishersOf(settings));
+    const load = {
+      protocol: ends.protocol,
+      channels,
+      nodes: nodes.slice(0, nodeCount),
+      rate: rateOf(settings),
+    };
+    const args: ScheduledArgs = { ...timingOf(settings, ends, group), ...load };
+    return judge(ends, name, channels.length, await runLoader<PublishReport>("scheduled", args));
+  };
+}
+
+function exchanging(settings: Settings, window: number): Measure<Deployment> {
+  return async (ends, group) => {
+    if (ends.protocol !== "mqtt") return { proof: "not measured" };
+    const { channels, nodes } = await ends.route(`run-${runs++}`, 1);
+    const load = { publisher: at(nodes, 1), subscriber: at(nodes, 2), topic: at(channels, 0), window };
+    const args: Qos2Args = { ...timingOf(settings, ends, group), ...load };
+    const report = await runLoader<Qos2Report>("mqtt-qos2", args);
+    return { ...report.figures, proof: judgeQos2(report) };
+  };
+}
+
+function worksOf(settings: Settings, { roundTripMs, syncMs }: Delays): Contest<Deployment>["works"] {
+  const many = `${formatNumber(publishersOf(settings))} publishers, ${formatNumber(rateOf(settings))}/s`;
+  return [
+    ["1 publisher, window 1", alone(settings)],
+    [`${many}, on all nodes`, scheduled(settings, NODES)],
+    [`${many}, on the leader`, scheduled(settings, 1)],
+    ...settings.given
+      .numbers("windows", [1, 100])
+      .map((window) => [`${QOS_2}, window ${window}`, exchanging(settings, window)] as const),
+    [
+      `probe: round trip of ${roundTripMs} ms`,
+      async ({ probed }) => sampleOfDelay(probed.roundTrips, roundTripMs),
+    ],
+    [`probe: synced write of ${syncMs} ms`, async ({ probed }) => sampleOfDelay(probed.syncs, syncMs)],
+  ];
+}
+
+function contestantsOf(
+  settings: Settings,
+  delays: Delays,
+  delayer: Delayer | Error,
+): Contestant<Deployment>[] {
+  const built = (): Delayer => {
+    if (delayer instanceof Error) throw delayer;
+    return delayer;
+  };
+  const siteOf = (group: Group): Site => built().site(group);
+  return [...jangadaMembers(settings, siteOf), natsMembers(siteOf)].map((contestant) => ({
+    ...contestant,
+    ...(delayer instanceof Error ? { missing: delayer.message.replaceAll("\n", " ") } : {}),
+    async start(group) {
+      const members = await contestant.start(group);
+      return { ...members, delays, pids: built().serversOf(group), probed: await built().probe(group) };
+    },
+  }));
+}
+
+export const deployed: Part = {
+  title: "Three nodes with a network and disks that take time",
+  columns: { ...LATENCY, rate: "messages/s", ...CPU },
+  hasAllRatios: true,
+  note: "Both servers have three replicas, sync before they answer, and get the same delays from the same program. The rows of the probe show the delays that it got during the other rows. Clients have no delay, and use no client library. The single publisher is on the leader. The many have a connection and a topic each, and their latency counts from the moment when a message was due. QoS 2 goes from one follower to a subscriber on the other, until its PUBREL. Server CPU is that of the three servers together. Proof: exactly the acknowledged publishes are stored, and p50 is no shorter than a round trip and a sync; at QoS 2 every message arrives once and in order.",
+  async run(settings) {
+    const { given } = settings;
+    const delays = { roundTripMs: given.number("round-trip", 1, 0), syncMs: given.number("sync", 2, 0) };
+    const delayer = await Delayer.build(delays).catch((error: Error) => error);
+    const rows = await contest(settings, {
+      contestants: contestantsOf(settings, delays, delayer),
+      async warmUp(ends, group) {
+        // V8 compiles a commit's code only after some thousands.
+        await scheduled({ ...settings, seconds: Math.min(3 * settings.seconds, 15) }, NODES)(ends, group);
+        for (const list of Object.values(ends.probed)) list.length = 0;
+      },
+      works: worksOf(settings, delays),
+    });
+    if (delayer instanceof Delayer) delayer.close();
+    return rows.filter(({ work, name }) => !work.startsWith(QOS_2) || name === OURS || name === OLD);
+  },
+};
