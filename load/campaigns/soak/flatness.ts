@@ -4,6 +4,8 @@
  * within a long life is seen. Live memory is sampled only on the node that never restarts. Pure.
  */
 
+import { type Point, slopeWithin } from "../../lib/slope.js";
+
 /** The growth allowed over the second half, whatever its length: a leak exceeds any fixed bound in the end. */
 const GAIN_MAX = {
   "live heap, MiB": 3,
@@ -46,34 +48,6 @@ export interface Trend {
   readonly gainMax: number;
   readonly perHour: number;
   readonly isFlat: boolean;
-}
-
-interface Point {
-  readonly group: string;
-  readonly x: number;
-  readonly y: number;
-}
-
-/**
- * The median of the slopes between any two points of a group, each weighing as much as they are apart (Theil and Sen): a subscriber that
- * is far behind while a node is cut off, or a segment that has just been begun, does not tilt it.
- */
-export function slopeWithin(points: readonly Point[]): number {
-  const slopes: { readonly slope: number; readonly weight: number }[] = [];
-  points.forEach((a, at) => {
-    for (let other = at + 1; other < points.length; other += 1) {
-      const b = points[other];
-      if (b === undefined || b.group !== a.group || b.x === a.x) continue;
-      slopes.push({ slope: (b.y - a.y) / (b.x - a.x), weight: Math.abs(b.x - a.x) });
-    }
-  });
-  slopes.sort((a, b) => a.slope - b.slope);
-  let left = slopes.reduce((sum, { weight }) => sum + weight, 0) / 2;
-  for (const { slope, weight } of slopes) {
-    left -= weight;
-    if (left <= 0) return slope;
-  }
-  return 0;
 }
 
 function mean(values: readonly number[]): number {

@@ -1,10 +1,11 @@
 /** The judges of the soak find what is planted: holes, repeats, changes of order, and what grows; and nothing where all is well. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { type Sample, slopeWithin, trendOf } from "../../../load/campaigns/soak/flatness.js";
+import { type Sample, trendOf } from "../../../load/campaigns/soak/flatness.js";
 import { Register } from "../../../load/campaigns/soak/register.js";
 import { payloadOf, RowReader, Rows } from "../../../load/campaigns/soak/rows.js";
 import { Timetable } from "../../../load/campaigns/soak/timetable.js";
+import { slopeWithin } from "../../../load/lib/slope.js";
 
 describe("a register whose values are unanswered, acknowledged, refused and unanswered", () => {
   it.each([
