@@ -1,10 +1,11 @@
-/** Processor and memory over time as one SVG. It has its own background, because a page's theme may differ from the system's. */
+/** Figures over time as one SVG. It has its own background, because a page's theme may differ from the system's. */
 import { groupBy } from "../lib/support.js";
 import { OURS, type Point, proofOf, type Row } from "./report.js";
 
 const PANEL = { width: 420, height: 170 };
 const PLOT = { left: 56, top: 34, width: 336, height: 104 };
 const HEAD = 64;
+const COLUMNS = 2;
 const AXES = [
   { title: "processor, % of a core", read: ({ core }: Point) => core * 100 },
   { title: "memory, MiB", read: ({ memory }: Point) => memory },
@@ -13,12 +14,29 @@ const AXES = [
 const STYLE = `text{font:13px system-ui,sans-serif;fill:#24292f}rect{fill:#fff}
 path{fill:none;stroke:#d8dee4;stroke-linejoin:round}
 .ours{stroke:#0b62c4;stroke-width:2}.peer{stroke:#b85400;stroke-width:2;stroke-dasharray:5 3}
+.third{stroke:#57606a;stroke-width:1}
 @media(prefers-color-scheme:dark){text{fill:#dde3ea}rect{fill:#11151b}path{stroke:#363d47}
-.ours{stroke:#62adff}.peer{stroke:#ffa657}}`;
+.ours{stroke:#62adff}.peer{stroke:#ffa657}.third{stroke:#aab4bf}}`;
 
-const pointsOf = (row: Row): Point[] => row.samples.flatMap(({ series = [] }) => series);
-const line = (name: string, path: string): string =>
-  `<path class="${name === OURS ? "ours" : "peer"}" d="M${path}"/>`;
+/** The classes of `STYLE` for lines. */
+export const PENS = ["ours", "peer", "third"] as const;
+type Pen = (typeof PENS)[number];
+
+export interface Curve {
+  readonly name: string;
+  readonly pen: Pen;
+  readonly points: readonly (readonly [time: number, value: number])[];
+}
+
+export interface Panel {
+  readonly title: string;
+  readonly timeUnit: string;
+  readonly curves: readonly Curve[];
+  /** Written into the plot. */
+  readonly notes?: readonly string[];
+}
+
+const line = (pen: Pen, path: string): string => `<path class="${pen}" d="M${path}"/>`;
 
 function text(x: number, y: number, words: string | number, anchor = "start"): string {
   const escaped = String(words).replaceAll("&", "&amp;").replaceAll("<", "&lt;");
@@ -32,46 +50,71 @@ function ticksTo(largest: number): number[] {
   return Array.from({ length: Math.ceil(largest / step) + 1 }, (_, at) => Number((at * step).toPrecision(3)));
 }
 
-function panel(work: string, rows: readonly Row[], { title, read }: (typeof AXES)[number]): string[] {
-  const points = rows.flatMap(pointsOf);
-  const seconds = ticksTo(Math.max(1, ...points.map(({ second }) => second)));
-  const values = ticksTo(Math.max(0.1, ...points.map(read)));
-  const x = (second: number): number => Math.round((second / Math.max(...seconds)) * PLOT.width);
+function plot({ title, timeUnit, curves, notes = [] }: Panel): string[] {
+  const all = curves.flatMap(({ points }) => points);
+  const times = ticksTo(Math.max(1, ...all.map(([time]) => time)));
+  const values = ticksTo(Math.max(0.1, ...all.map(([, value]) => value)));
+  const x = (time: number): number => Math.round((time / Math.max(...times)) * PLOT.width);
   const y = (value: number): number => Math.round((1 - value / Math.max(...values)) * PLOT.height);
-  const pathOf = (row: Row): string =>
-    pointsOf(row)
-      .map((point) => `${x(point.second)},${y(read(point))}`)
-      .join(" ");
-  const failed = rows.filter((row) => proofOf(row) !== "ok");
+  const pathOf = ({ points }: Curve): string =>
+    points.map(([time, value]) => `${x(time)},${y(value)}`).join(" ");
   return [
-    text(0, -12, `${work}: ${title}`),
+    text(0, -12, title),
     ...values.map(
       (value) => `<path d="M0,${y(value)}h${PLOT.width}"/>${text(-8, y(value) + 4, value, "end")}`,
     ),
-    ...seconds.map((second) => text(x(second), PLOT.height + 18, `${second} s`, "middle")),
-    ...rows.filter(({ samples }) => samples.length > 0).map((row) => line(row.name, pathOf(row))),
-    ...failed.map((row, at) => text(8, 16 * (at + 1), `${row.name}: ${proofOf(row)}`)),
+    ...times.map((time) => text(x(time), PLOT.height + 18, `${time} ${timeUnit}`, "middle")),
+    ...curves.filter(({ points }) => points.length > 0).map((curve) => line(curve.pen, pathOf(curve))),
+    ...notes.map((note, at) => text(8, 16 * (at + 1), note)),
   ];
 }
 
-export function chartOf(rows: readonly Row[], caption: string): string {
-  const works = [...groupBy(rows, ({ work }) => work)];
-  const [width, height] = [AXES.length * PANEL.width, HEAD + works.length * PANEL.height];
-  const legend = [...new Set(rows.map(({ name }) => name))].map((name, at) => {
-    const left = PLOT.left + at * 130;
-    return line(name, `${left},50h29`) + text(left + 36, 54, name);
-  });
-  const panels = works.flatMap(([work, own], down) =>
-    AXES.flatMap((axis, across) => [
-      `<g transform="translate(${across * PANEL.width + PLOT.left} ${HEAD + down * PANEL.height + PLOT.top})">`,
-      ...panel(work, own, axis),
-      "</g>",
-    ]),
+function legend(curves: readonly Omit<Curve, "points">[], left: number, top: number, step: number): string[] {
+  return curves.map(
+    ({ name, pen }, at) =>
+      line(pen, `${left + at * step},${top}h29`) + text(left + at * step + 36, top + 4, name),
   );
+}
+
+/** Panels in two columns. Without a legend for all of them, each has its own below it. */
+export function svgOf(
+  title: string,
+  caption: string,
+  panels: readonly Panel[],
+  shared?: readonly Omit<Curve, "points">[],
+): string {
+  const [head, rowHeight] = shared === undefined ? [HEAD - 24, PANEL.height + 28] : [HEAD, PANEL.height];
+  const [width, height] = [COLUMNS * PANEL.width, head + Math.ceil(panels.length / COLUMNS) * rowHeight];
+  const plots = panels.flatMap((panel, at) => [
+    `<g transform="translate(${(at % COLUMNS) * PANEL.width + PLOT.left} ${head + Math.floor(at / COLUMNS) * rowHeight + PLOT.top})">`,
+    ...plot(panel),
+    ...(shared === undefined ? legend(panel.curves, 0, PLOT.height + 36, 126) : []),
+    "</g>",
+  ]);
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}">`,
-    `<title>Processor and memory over time</title><style>${STYLE}</style><rect width="100%" height="100%" rx="6"/>`,
-    ...[text(PLOT.left, 28, caption), ...legend, ...panels],
+    `<title>${title}</title><style>${STYLE}</style><rect width="100%" height="100%" rx="6"/>`,
+    ...[text(PLOT.left, 28, caption), ...legend(shared ?? [], PLOT.left, 50, 130), ...plots],
     "</svg>\n",
   ].join("\n");
+}
+
+export function chartOf(rows: readonly Row[], caption: string): string {
+  const named = (name: string): Omit<Curve, "points"> => ({ name, pen: name === OURS ? "ours" : "peer" });
+  const pointsOf = (row: Row): Point[] => row.samples.flatMap(({ series = [] }) => series);
+  const panels = [...groupBy(rows, ({ work }) => work)].flatMap(([work, own]) =>
+    AXES.map(
+      ({ title, read }): Panel => ({
+        title: `${work}: ${title}`,
+        timeUnit: "s",
+        curves: own.map((row) => ({
+          ...named(row.name),
+          points: pointsOf(row).map((point) => [point.second, read(point)]),
+        })),
+        notes: own.filter((row) => proofOf(row) !== "ok").map((row) => `${row.name}: ${proofOf(row)}`),
+      }),
+    ),
+  );
+  const names = [...new Set(rows.map(({ name }) => name))];
+  return svgOf("Processor and memory over time", caption, panels, names.map(named));
 }

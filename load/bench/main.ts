@@ -44,5 +44,6 @@ await launch("bench", {
   requests: here("requests", "a request's latency beside a publish's, on one node and on three"),
   past: here("past", "the last ten messages of a store, and of one ten times as large"),
   history: here("history/main", "the size of 20 million readings, reading them, and a fleet beside that"),
+  hour: here("hour/main", "an hour of mixed load on a full store: nothing is lost, and nothing grows"),
   stalled: here("stalled/main", "2,000 subscribers, where stalled ones must not slow the others"),
 });

@@ -1,0 +1,86 @@
+/** Fills the store to its limit with readings on the topics of the load, so that it looks as it would after hours of that load. */
+import { publishPacket } from "../../lib/mqtt-packets.js";
+import { delay, waitUntil } from "../../lib/support.js";
+import { formatNumber } from "../../lib/table.js";
+import { connectMqtt } from "../clients/mqtt-socket.js";
+import { gaugesOf, type Node } from "./node.js";
+import { readingOf, topicOf } from "./readings.js";
+import { type Gauges, MIB, type Plan } from "./run.js";
+
+/** Of a file, between two looks at the metrics. */
+const STEP_SHARE = 1 / 32;
+const WRITE_BYTES = 256 * 1024;
+const PATIENCE_MS = 180_000;
+const PROGRESS_MS = 15_000;
+
+/**
+ * Files that wait to be packed only seem to fill the store: it would fall far below its limit afterwards. So the fill pauses for them, and
+ * exceeds the limit only without any. A build that does not pack has none.
+ */
+export function nextStep(
+  { storeMib, packedMib }: Gauges,
+  plan: Plan,
+): "publish" | "await packing" | "await removal" {
+  const [store, slackMib] = [storeMib ?? 0, 4 * STEP_SHARE * plan.fileMib];
+  // The newest file may have grown a little beyond its size.
+  if (packedMib !== null && store - packedMib > plan.fileMib + slackMib)
+    return store > plan.retentionMib - slackMib ? "await packing" : "publish";
+  return store > plan.retentionMib ? "await removal" : "publish";
+}
+
+/** Resolves with the number of readings, once retention has removed some of them. */
+export async function fill(node: Node, plan: Plan): Promise<number> {
+  let [sent, answered, isClosed] = [0, 0, false];
+  const { socket } = await connectMqtt({
+    ...node.mqtt,
+    clientId: "fill",
+    onPacket: () => {
+      answered += 1;
+    },
+    onClose: () => {
+      isClosed = true;
+    },
+  });
+  const { pairs, streams } = plan.sizes;
+  const write = async (): Promise<void> => {
+    const [packets, before] = [[] as Buffer[], sent];
+    for (let bytes = 0; bytes < WRITE_BYTES; sent += 1) {
+      const isPair = Math.random() * (pairs.rate + streams.rate) < pairs.rate;
+      const topic = sent % (isPair ? pairs : streams).count;
+      const payload = Buffer.from(readingOf(sent, topic, plan.noiseBytes));
+      packets.push(publishPacket(topicOf(isPair ? "pairs" : "streams", topic), payload, 1 + (sent % 65_535)));
+      bytes += payload.length;
+    }
+    socket.write(Buffer.concat(packets));
+    await answeredUpTo(before);
+  };
+  const answeredUpTo = async (count: number): Promise<void> => {
+    await waitUntil(() => isClosed || answered >= count, PATIENCE_MS, 1);
+    if (answered < count) throw new Error(`the fill got no answer\n${node.child.tail}`);
+  };
+  let [gauges, movedMs] = [await gaugesOf(node), performance.now()];
+  if (gauges.storeMib === null || gauges.removed === null)
+    throw new Error("this build has no metrics that could show a store at its limit; use a newer one");
+  const progress = setInterval(() => {
+    const [store, packed] = [gauges.storeMib, gauges.packedMib].map(formatNumber);
+    console.log(`${formatNumber(sent)} readings: ${store} MiB, of which ${packed} are packed`);
+  }, PROGRESS_MS);
+  let [wasOver, removedBefore]: [boolean, number | null] = [false, gauges.removed];
+  for (let isFull = false; !isFull; ) {
+    const step = nextStep(gauges, plan);
+    if (step === "publish") {
+      for (let bytes = 0; bytes < STEP_SHARE * plan.fileMib * MIB; bytes += WRITE_BYTES) await write();
+      await answeredUpTo(sent);
+      movedMs = performance.now();
+    } else if (performance.now() - movedMs < PATIENCE_MS) await delay(200);
+    else throw new Error(`the fill had to ${step} for more than ${PATIENCE_MS / 1000} s`);
+    gauges = await gaugesOf(node);
+    // The size may fall a moment before the count of removed messages rises.
+    wasOver ||= step === "await removal";
+    if (!wasOver) removedBefore = gauges.removed;
+    isFull = gauges.removed !== removedBefore;
+  }
+  clearInterval(progress);
+  socket.destroy();
+  return sent;
+}

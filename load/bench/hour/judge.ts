@@ -1,0 +1,156 @@
+/** Judges a kept run: the proofs, the store at its limit, a level second half, and what explains each peak. Pure. */
+import { slopeWithin } from "../../lib/slope.js";
+import { median } from "../../lib/statistics.js";
+import { groupBy } from "../../lib/support.js";
+import { formatNumber } from "../../lib/table.js";
+import { KIND_NAMES, type Peak, type Run, type Sample, type Span } from "./run.js";
+
+/** In a shorter run the node still warms up in the second half, and may have no reason to remove a file. */
+export const JUDGED_MINUTES = 15;
+/** The store shrinks by nearly a file when one is packed, and by up to a file when the oldest is removed. */
+const FILES_OFF_LIMIT = 2;
+/** Retention removes whole files, and a packed one can hold 256 MiB of readings, which the default load sends in about four minutes. */
+const REMOVAL_MINUTES_MAX = 8;
+/** The parts of the second half whose lowest values stand for a figure that garbage makes rise and fall. */
+const PARTS = 6;
+
+interface Figure {
+  readonly name: string;
+  readonly read: (sample: Sample) => number | null;
+  /** It may gain this share of its median over the second half, or `least` if that is more. */
+  readonly share: number;
+  readonly least: number;
+  readonly byLows?: boolean;
+}
+
+const FIGURES: readonly Figure[] = [
+  { name: "resident memory, MiB", read: (one) => one.residentMib, share: 0.05, least: 8 },
+  { name: "heap at its lowest, MiB", read: (one) => one.heapMib, share: 0.1, least: 4, byLows: true },
+  { name: "descriptors", read: (one) => one.descriptors, share: 0, least: 8 },
+  { name: "sessions", read: (one) => one.sessions, share: 0, least: 20 },
+  ...KIND_NAMES.flatMap((kind): Figure[] => [
+    { name: `p50 of ${kind}, ms`, read: (one) => one.latency[kind].p50, share: 0.25, least: 0.5 },
+    { name: `p99 of ${kind}, ms`, read: (one) => one.latency[kind].p99, share: 0.5, least: 2 },
+  ]),
+];
+
+export interface Trend {
+  readonly name: string;
+  readonly median: number;
+  /** By the slope, over the second half. */
+  readonly gain: number;
+  readonly gainMax: number;
+  readonly isLevel: boolean;
+}
+
+export function isJudged({ plan }: Run): boolean {
+  return plan.seconds >= 60 * JUDGED_MINUTES;
+}
+
+/** A figure that most samples lack is not level. */
+export function trendsOf({ samples, plan }: Run): Trend[] {
+  const half = plan.seconds / 2;
+  const late = samples.filter(({ second }) => second > half);
+  return FIGURES.map(({ name, read, share, least, byLows }) => {
+    const all = late.flatMap((sample) => {
+      const y = read(sample);
+      return y === null ? [] : [{ group: "", x: sample.second, y }];
+    });
+    const parts = groupBy(all, ({ x }) => Math.min(PARTS, Math.ceil(((x - half) / half) * PARTS)));
+    const lows = [...parts.values()].map((part) => part.reduce((low, one) => (one.y < low.y ? one : low)));
+    const points = byLows ? lows : all;
+    const middle = median(points.map(({ y }) => y));
+    const [gain, gainMax] = [slopeWithin(points) * half, Math.max(least, share * middle)];
+    const isKnown = all.length > half / plan.sampleSeconds / 2;
+    return { name, median: middle, gain, gainMax, isLevel: isKnown && gain <= gainMax };
+  });
+}
+
+export interface StoreFigures {
+  readonly leastMib: number;
+  readonly mostMib: number;
+  readonly removed: number;
+  /** The samples that saw a removal, and the longest time without one. */
+  readonly removals: number;
+  readonly quietMinutes: number;
+}
+
+export function storeOf({ samples, first }: Run): StoreFigures {
+  const sizes = [first, ...samples].map(({ storeMib }) => storeMib ?? 0);
+  const removals = samples.filter(
+    (one, at) => (one.removed ?? 0) > ((samples[at - 1] ?? first).removed ?? 0),
+  );
+  const marks = [0, ...removals.map(({ second }) => second), samples.at(-1)?.second ?? 0];
+  return {
+    leastMib: Math.min(...sizes),
+    mostMib: Math.max(...sizes),
+    removed: ((samples.at(-1) ?? first).removed ?? 0) - (first.removed ?? 0),
+    removals: removals.length,
+    quietMinutes: Math.max(...marks.map((second, at) => second - (marks[at - 1] ?? 0))) / 60,
+  };
+}
+
+function storeFaults(run: Run): string[] {
+  const { retentionMib, fileMib } = run.plan;
+  const { leastMib, mostMib, quietMinutes } = storeOf(run);
+  const isNear = (mib: number): boolean => Math.abs(mib - retentionMib) <= FILES_OFF_LIMIT * fileMib;
+  return [
+    ...[leastMib, mostMib]
+      .filter((mib) => !isNear(mib))
+      .map((mib) => `the store had ${formatNumber(mib)} MiB, with a limit of ${retentionMib}`),
+    ...(quietMinutes > REMOVAL_MINUTES_MAX
+      ? [`retention removed nothing for ${formatNumber(quietMinutes)} minutes`]
+      : []),
+  ];
+}
+
+/** Empty if the run has passed. */
+export function faultsOf(run: Run): string[] {
+  const { outcomes, samples, failure = "it has no end" } = run;
+  if (outcomes === undefined) return [`the run broke off: ${failure}`];
+  const lost = samples.at(-1)?.lost ?? 0;
+  const growing = isJudged(run) ? trendsOf(run).filter(({ isLevel }) => !isLevel) : [];
+  return [
+    ...KIND_NAMES.flatMap((kind) =>
+      outcomes[kind].proof === "ok" ? [] : `${kind}: ${outcomes[kind].proof}`,
+    ),
+    ...(lost > 0 ? [`the node counts ${formatNumber(lost)} messages as lost to sessions`] : []),
+    ...storeFaults(run),
+    ...growing.map(({ name, gain, gainMax }) =>
+      gain > gainMax
+        ? `${name}: gained ${formatNumber(gain)}, where ${formatNumber(gainMax)} are allowed`
+        : `${name}: too few samples`,
+    ),
+  ];
+}
+
+function overlapMs(a: Span, b: Span): number {
+  return Math.max(0, Math.min(a.endAtMs, b.endAtMs) - Math.max(a.endAtMs - a.ms, b.endAtMs - b.ms));
+}
+
+const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+
+export function describeStall({ ms, cause, during }: Run["stalls"][number]): string {
+  return `${formatNumber(ms)} ms, ${cause}${during.length > 0 ? `, during ${during.join(" and ")}` : ""}`;
+}
+
+/**
+ * What else happened during a peak's longest wait. It is explained if the node's stalls, the load's pauses or the steal time cover half of
+ * that wait. They are not added up, because a machine that stands still shows in all three.
+ */
+export function explain(peak: Peak, run: Run): { readonly isExplained: boolean; readonly words: string } {
+  const during = <One extends Span>(spans: readonly One[]): One[] =>
+    spans.filter((span) => overlapMs(peak, span) > 0);
+  const [stalls, pauses, steals] = [during(run.stalls), during(run.pauses), during(run.steals)];
+  const coveredMs = (spans: readonly Span[]): number => sum(spans.map((span) => overlapMs(peak, span)));
+  const stolenMs = sum(steals.map((steal) => Math.min(steal.stolenMs, overlapMs(peak, steal))));
+  const isExplained = Math.max(coveredMs(stalls), coveredMs(pauses), stolenMs) >= peak.ms / 2;
+  const [pausedMs, runningMs] = [sum(pauses.map(({ ms }) => ms)), sum(pauses.map((one) => one.runningMs))];
+  const words = [
+    ...(isExplained ? [] : ["unexplained"]),
+    ...stalls.map((stall) => `the node stalled (${describeStall(stall)})`),
+    ...(pauses.length > 0 ? [`the load paused (${pausedMs} ms, running for ${runningMs})`] : []),
+    ...(steals.length > 0 ? [`steal time (${stolenMs} ms)`] : []),
+  ];
+  return { isExplained, words: words.join("; ") };
+}

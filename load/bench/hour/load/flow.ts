@@ -1,0 +1,84 @@
+/**
+ * The schedule and the proof of one kind of load. Message n is due n / rate seconds after the start, and goes to topic n % topics. A
+ * reader therefore needs only one number to know what must come next, however long the run is.
+ */
+import { formatNumber } from "../../../lib/table.js";
+
+export class Flow {
+  readonly topics: number;
+  readonly messages: number;
+  readonly #rate: number;
+  readonly #onLatency: (ms: number) => void;
+  readonly #faults = { SKIPPED: 0, "DOUBLED OR LATE": 0, ASTRAY: 0 };
+  #failure: string | undefined;
+  /** On the clock of `performance.now()`. */
+  startMs = Number.POSITIVE_INFINITY;
+  #sent = 0;
+  #acknowledged = 0;
+  /** Deliveries that the readers still expect until the end of the run. */
+  #awaited = 0;
+
+  constructor(topics: number, rate: number, seconds: number, onLatency: (ms: number) => void) {
+    this.topics = topics;
+    this.messages = Math.ceil(rate * seconds);
+    this.#rate = rate;
+    this.#onLatency = onLatency;
+  }
+
+  dueMs(message: number): number {
+    return this.startMs + (message * 1000) / this.#rate;
+  }
+
+  sendDue(nowMs: number, send: (message: number, topic: number) => void): void {
+    for (; this.#sent < this.messages && this.dueMs(this.#sent) <= nowMs; this.#sent += 1)
+      send(this.#sent, this.#sent % this.topics);
+  }
+
+  acknowledge(): void {
+    this.#acknowledged += 1;
+  }
+
+  fail(reason: string): void {
+    this.#failure ??= reason;
+  }
+
+  /**
+   * Adds a reader that must get message `first` and every later one of its topic below `end`. It is called with each delivery. One that
+   * was away adds when its return was due, since no message could reach it sooner.
+   */
+  reader(first: number, end = this.messages): (message: number, backMs?: number) => void {
+    let next = first;
+    this.#awaited += Math.max(0, Math.ceil((end - first) / this.topics));
+    return (message, backMs = Number.NEGATIVE_INFINITY) => {
+      const isMeant = message >= first && message < Math.min(end, this.#sent);
+      if (!isMeant || (message - first) % this.topics !== 0) this.#faults.ASTRAY += 1;
+      else if (message < next) this.#faults["DOUBLED OR LATE"] += 1;
+      else {
+        const skipped = (message - next) / this.topics;
+        this.#faults.SKIPPED += skipped;
+        this.#awaited -= skipped + 1;
+        next = message + this.topics;
+        this.#onLatency(performance.now() - Math.max(this.dueMs(message), backMs));
+      }
+    };
+  }
+
+  /** Waiting longer would not change the verdict. */
+  get isOver(): boolean {
+    return this.#failure !== undefined || (this.#awaited === 0 && this.#acknowledged >= this.messages);
+  }
+
+  /** "ok", or the faults. */
+  get proof(): string {
+    const counts = {
+      UNACKNOWLEDGED: this.messages - this.#acknowledged,
+      MISSING: this.#awaited,
+      ...this.#faults,
+    };
+    const faults = Object.entries(counts).flatMap(([fault, count]) =>
+      count === 0 ? [] : [`${formatNumber(count)} ${fault}`],
+    );
+    if (this.#failure !== undefined) faults.unshift(`FAILED: ${this.#failure}`);
+    return faults.join(", ") || "ok";
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * The load of the hour, in a process of its own so that sampling the node does not delay it.
+ *
+ *   start StartArgs -> null, once all clients are in and the schedule runs
+ *   measure -> null; the warm-up is over
+ *   sample -> Notes
+ *   finish -> Finish, once all that is due has arrived
+ */
+import { serveCommands } from "../../../lib/loader.js";
+import type { Address } from "../../../lib/server.js";
+import { delay, waitUntil } from "../../../lib/support.js";
+import { byKind, KIND_NAMES, type Kind, type Outcome, type Plan } from "../run.js";
+import { Flow } from "./flow.js";
+import { consumer, resumers, streams } from "./http.js";
+import { pairs, sessions, visitors } from "./mqtt.js";
+import type { Begin, Send } from "./stage.js";
+import { type Notes, Watch } from "./watch.js";
+
+export interface StartArgs {
+  readonly plan: Plan;
+  readonly mqtt: Address;
+  readonly http: Address;
+}
+
+export interface Finish extends Notes {
+  readonly outcomes: Readonly<Record<Kind, Outcome>>;
+}
+
+const BEGIN: Readonly<Record<Kind, Begin>> = {
+  pairs,
+  streams,
+  common: streams,
+  consumer,
+  visitors,
+  sessions,
+  resumers,
+};
+const DRAIN_MS_MAX = 60_000;
+/** For a second copy of the last messages. */
+const LINGER_MS = 500;
+
+const watch = new Watch();
+let flows: Readonly<Record<Kind, Flow>>;
+
+async function start({ plan, mqtt, http }: StartArgs): Promise<void> {
+  flows = byKind((kind) => {
+    const { count, rate } = plan.sizes[kind];
+    const seconds = plan.warmUpSeconds + plan.seconds;
+    return new Flow(kind === "common" ? 1 : count, rate, seconds, (ms) => watch.delivered(kind, ms));
+  });
+  let begin = (): void => undefined;
+  const started = new Promise<void>((resolve) => {
+    begin = resolve;
+  });
+  const senders: (readonly [Flow, Send])[] = [];
+  for (const kind of KIND_NAMES) {
+    const flow = flows[kind];
+    senders.push([flow, await BEGIN[kind]({ kind, plan, flow, mqtt, http, started })]);
+  }
+  // Shifted against each other, or all kinds would publish together at each full second.
+  senders.forEach(([flow], at) => {
+    flow.startMs = performance.now() + 7.3 * at;
+  });
+  begin();
+  setInterval(() => {
+    const nowMs = performance.now();
+    watch.tick(nowMs);
+    for (const [flow, send] of senders) flow.sendDue(nowMs, send);
+  }, 1);
+}
+
+async function finish(): Promise<Finish> {
+  await waitUntil(() => KIND_NAMES.every((kind) => flows[kind].isOver), DRAIN_MS_MAX);
+  await delay(LINGER_MS);
+  watch.closePeak();
+  const outcomes = byKind((kind) => ({ latency: watch.whole(kind), proof: flows[kind].proof }));
+  return { ...watch.take(), outcomes };
+}
+
+serveCommands({ start, measure: () => watch.clear(), sample: () => watch.take(), finish });

@@ -1,0 +1,55 @@
+/** What the clients of every kind are given, and the timetable of those that leave and return. */
+import type { Address } from "../../../lib/server.js";
+import { delay, inParallel } from "../../../lib/support.js";
+import type { Kind, Plan } from "../run.js";
+import type { Flow } from "./flow.js";
+
+export interface Stage {
+  readonly kind: Kind;
+  readonly plan: Plan;
+  readonly flow: Flow;
+  readonly mqtt: Address;
+  readonly http: Address;
+  /** Resolves when the flow has its `startMs`. */
+  readonly started: Promise<void>;
+}
+
+export type Send = (message: number, topic: number) => void;
+
+/** Resolves when its readers are subscribed. */
+export type Begin = (stage: Stage) => Promise<Send>;
+
+const JOINING_AT_ONCE = 200;
+
+export function joinAll(count: number, join: (client: number) => Promise<void>): Promise<void> {
+  return inParallel(count, JOINING_AT_ONCE, join);
+}
+
+/** Lets a task go on by itself. Its error fails the flow. */
+export function detach({ flow }: Stage, task: Promise<unknown>): void {
+  task.catch((error: Error) => flow.fail(error.message));
+}
+
+/** Connects a client whose return was due at `backMs`, and resolves with its way to leave. */
+type Arrive = (backMs: number) => Promise<() => void>;
+
+/** Each client is there for half of every cycle, and their turns are spread evenly. All come back at the end, for what they missed. */
+export async function comeAndGo(stage: Stage, client: number, arrive: Arrive): Promise<void> {
+  const { flow, plan } = stage;
+  const cycleMs = plan.cycleSeconds * 1000;
+  const until = (ms: number): Promise<void> => delay(Math.max(0, ms - performance.now()));
+  let leave = await arrive(0);
+  const goOn = async (): Promise<void> => {
+    await stage.started;
+    const endMs = flow.dueMs(flow.messages);
+    const firstMs = flow.startMs + (cycleMs * client) / flow.topics;
+    for (let leaveMs = firstMs; leaveMs + cycleMs / 4 < endMs; leaveMs += cycleMs) {
+      await until(leaveMs);
+      leave();
+      const backMs = leaveMs + cycleMs / 2;
+      await until(backMs);
+      leave = await arrive(Math.min(backMs, performance.now()));
+    }
+  };
+  detach(stage, goOn());
+}

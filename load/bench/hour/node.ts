@@ -1,0 +1,108 @@
+/** The node of the hour: its start, its log, and what can be seen of it from outside. */
+import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Child } from "../../lib/children.js";
+import { askOnce } from "../../lib/http-client.js";
+import { type Address, parseAddress } from "../../lib/server.js";
+import { temporaryDirectory } from "../../lib/support.js";
+import { type Gauges, MIB, type Plan, type Stall, type Steal } from "./run.js";
+
+export const DEFAULT_FILE_MIB = 64;
+const STEAL_PERIOD_MS = 100;
+/** /proc/stat counts hundredths of a second. */
+const TICK_MS = 10;
+
+export interface Node {
+  readonly child: Child;
+  readonly mqtt: Address;
+  readonly http: Address;
+  readonly dataDir: string;
+  /** Grows as the node logs them. */
+  readonly stalls: Stall[];
+}
+
+export function flagsOf({ retentionMib, fileMib }: Plan): string[] {
+  const file = fileMib === DEFAULT_FILE_MIB ? [] : ["--message-segment-bytes", `${fileMib}MiB`];
+  return ["--retention-bytes", `${retentionMib}MiB`, ...file];
+}
+
+export function stallIn(line: string): Stall | undefined {
+  if (!line.includes('"msg":"stall:')) return undefined;
+  const { time, ms, cause, during } = JSON.parse(line) as Stall & { time: string };
+  return { endAtMs: Date.parse(time), ms, cause, during };
+}
+
+/** As the installed command starts it, without the options of Node that `startServer` adds. */
+export async function startNode(program: string, plan: Plan, logFile: string): Promise<Node> {
+  const dataDir = temporaryDirectory("hour");
+  const flags = ["--mqtt-port", "0", "--http-port", "0", "--data-dir", dataDir, ...flagsOf(plan)];
+  const child = await Child.start(process.execPath, [program, "serve", ...flags]);
+  const stalls: Stall[] = [];
+  writeFileSync(logFile, "");
+  child.onLine((line) => {
+    appendFileSync(logFile, `${line}\n`);
+    const stall = stallIn(line);
+    if (stall !== undefined) stalls.push(stall);
+  });
+  const ready = await child.waitForLine(
+    (line) => (line.includes('"msg":"ready"') ? (JSON.parse(line) as Record<string, unknown>) : undefined),
+    60_000,
+    "its ready line",
+  );
+  return { child, mqtt: parseAddress(ready["mqtt"]), http: parseAddress(ready["http"]), dataDir, stalls };
+}
+
+export async function gaugesOf({ http }: Node): Promise<Gauges> {
+  const lines = (await askOnce(http, "GET", "/metrics")).body.split("\n");
+  /** The sum over its labels. */
+  const read = (name: string, unit = 1): number | null => {
+    const own = lines.filter((line) => line.startsWith(`${name} `) || line.startsWith(`${name}{`));
+    const sum = own.reduce((total, line) => total + Number(line.slice(line.lastIndexOf(" "))), 0);
+    return own.length === 0 ? null : sum / unit;
+  };
+  return {
+    heapMib: read("nodejs_heap_size_used_bytes", MIB),
+    storeMib: read("jangada_store_bytes", MIB),
+    packedMib: read("jangada_store_packed_bytes", MIB),
+    removed: read("jangada_retention_early_messages_total"),
+    lost: read("jangada_session_messages_lost_total"),
+    sessions: read("jangada_sessions"),
+    stalls: read("jangada_stalls_total"),
+  };
+}
+
+export function descriptorsOf({ child }: Node): number {
+  return readdirSync(`/proc/${child.pid}/fd`).length;
+}
+
+/** The blocks in use. A snapshot's hard links count once, and files may vanish meanwhile. */
+export function diskMibOf({ dataDir }: Node): number {
+  const blocks = new Map<number, number>();
+  const walk = (path: string): void => {
+    try {
+      const stats = statSync(path);
+      blocks.set(stats.ino, stats.blocks);
+      if (stats.isDirectory()) for (const name of readdirSync(path)) walk(join(path, name));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+    }
+  };
+  walk(dataDir);
+  return ([...blocks.values()].reduce((sum, count) => sum + count, 0) * 512) / MIB;
+}
+
+/** Notes each period in which the machine's host took time from a core. Returns the way to stop. */
+export function watchSteal(steals: Steal[]): () => void {
+  const read = (): { atMs: number; ticks: number[] } => {
+    const cores = readFileSync("/proc/stat", "utf8").match(/^cpu\d.*/gm) ?? [];
+    return { atMs: Date.now(), ticks: cores.map((line) => Number(line.split(" ")[8])) };
+  };
+  let last = read();
+  const timer = setInterval(() => {
+    const now = read();
+    const stolenMs = TICK_MS * Math.max(...now.ticks.map((ticks, at) => ticks - (last.ticks[at] ?? ticks)));
+    if (stolenMs > 0) steals.push({ endAtMs: now.atMs, ms: now.atMs - last.atMs, stolenMs });
+    last = now;
+  }, STEAL_PERIOD_MS);
+  return () => clearInterval(timer);
+}
