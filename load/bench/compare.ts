@@ -22,7 +22,7 @@ const SIZES = [
 ];
 
 runMain(async () => {
-  const given = new Options(["parts", "only", "rounds", "seconds", "old", ...SIZES], ["quick"]);
+  const given = new Options(["parts", "only", "rounds", "seconds", "old", "store", ...SIZES], ["quick"]);
   const only: readonly string[] = given.has("only") ? given.words("only", [...PART_NAMES, ...KEYS]) : [];
   const named = PART_NAMES.filter((name) => only.includes(name));
   const keys = KEYS.filter((key) => only.includes(key));
@@ -30,6 +30,7 @@ runMain(async () => {
     rounds: given.number("rounds", given.has("quick") ? 1 : 3),
     seconds: given.number("seconds", given.has("quick") ? 1 : 3),
     old: given.oldProgram(),
+    storeMib: given.number("store", 0, 0),
     keys,
     given,
   };

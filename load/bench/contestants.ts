@@ -1,12 +1,13 @@
 /** The servers that are measured, each with its default configuration unless its start says otherwise. */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { Child, type SpawnOptions } from "../lib/children.js";
 import { output, residentMib } from "../lib/machine.js";
-import { builtFile, findProgram } from "../lib/paths.js";
+import { builtFile, findProgram, repositoryRoot } from "../lib/paths.js";
 import { type Address, parseAddress, type Server, type ServerOptions, startServer } from "../lib/server.js";
 import { accepts, freePort, removeDirectory, temporaryDirectory, waitUntil } from "../lib/support.js";
 import type { Certificate } from "../lib/tls.js";
+import { copyFullStore, limitFlags, watchLimit } from "./full-store.js";
 import { CENTRIFUGO_SECRET } from "./loaders/fleet/stream-clients.js";
 import { OLD, OURS } from "./report.js";
 import type { Settings } from "./rounds.js";
@@ -22,6 +23,7 @@ export const KEYS = [
   "jangada",
   "three",
   "floor",
+  "fastify",
   "naive",
   "mosquitto",
   "mochi",
@@ -48,6 +50,7 @@ export type Build = Pick<ServerOptions, "program">;
 /** The processes and directories of one contestant's turn. */
 export class Group {
   readonly children: Child[] = [];
+  readonly #proofs: (() => Promise<string>)[] = [];
   readonly #base = temporaryDirectory("bench");
 
   directory(node: number): string {
@@ -88,9 +91,36 @@ export class Group {
   }
 
   async serve(options: Omit<ServerOptions, "dataDir">, node = 0): Promise<Server> {
-    const server = await startServer({ ...options, dataDir: this.directory(node) });
+    const server = await startServer({ ...options, isAsInstalled: true, dataDir: this.directory(node) });
     this.children.push(server.child);
     return server;
+  }
+
+  /** A node by itself, with its store at a limit of `storeMib` if there is one. */
+  async serveAlone(
+    { storeMib }: Pick<Settings, "storeMib">,
+    options: Omit<ServerOptions, "dataDir">,
+  ): Promise<Server> {
+    if (!storeMib) return this.serve(options);
+    await copyFullStore(this.directory(0), options.program, storeMib);
+    const server = await this.serve({
+      ...options,
+      flags: [...limitFlags(storeMib), ...(options.flags ?? [])],
+    });
+    this.#proofs.push(await watchLimit(server, storeMib));
+    return server;
+  }
+
+  /** "ok", or the way in which the servers were not as they should be. */
+  async prove(): Promise<string> {
+    const proofs = await Promise.all(this.#proofs.map((prove) => prove()));
+    return proofs.find((proof) => proof !== "ok") ?? "ok";
+  }
+
+  /** Ends a process without failing the turn. */
+  async kill(child: Child): Promise<void> {
+    await child.stop("SIGKILL");
+    this.children.splice(this.children.indexOf(child), 1);
   }
 
   /** Starts a program of load/, by default on the server's core; resolves with the fields of its ready line. */
@@ -154,15 +184,26 @@ interface Setup {
 
 export function jangada(settings: Settings, { pinned = true }: Setup = {}): Contestant<Node>[] {
   return builds(settings, "", (group, build) =>
-    group.serve({ ...build, cpu: pinned ? SERVER_CPU : undefined }),
+    group.serveAlone(settings, { ...build, cpu: pinned ? SERVER_CPU : undefined }),
   );
 }
 
-export const naive: Contestant<{ readonly http: Address }> = {
-  key: "naive",
-  name: "naive Node",
-  start: async (group) => ({ http: parseAddress((await group.script("peers/naive.js"))["http"]) }),
-};
+export function fastify({ pinned = true }: Setup = {}): Contestant<Pick<Server, "http">> {
+  return {
+    key: "fastify",
+    name: "Fastify",
+    version: ["fastify", "@fastify/sse"].map((name) => `${name} ${packageVersion(name)}`).join(" with "),
+    async start(group) {
+      const { http } = await group.script("peers/fastify.js", {}, { cpu: pinned ? SERVER_CPU : undefined });
+      return { http: parseAddress(http) };
+    },
+  };
+}
+
+function packageVersion(name: string): string {
+  return JSON.parse(readFileSync(join(repositoryRoot(), "node_modules", name, "package.json"), "utf8"))
+    .version;
+}
 
 export const floor: Contestant<Broker> = {
   key: "floor",

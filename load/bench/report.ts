@@ -16,6 +16,7 @@ const FIGURES = {
   p50: [formatMs, -1],
   p99: [formatMs, -1],
   p999: [formatMs, -1],
+  worstP99: [formatMs, -1],
   streamP50: [formatMs, 0],
   streamP99: [formatMs, 0],
   wakeUps: [unit(""), -1],
@@ -23,6 +24,9 @@ const FIGURES = {
   core: [(share: number): string => `${(share * 100).toFixed(2)}%`, -1],
   memory: [unit(" MiB"), -1],
   processor: [(share: number): string => `${formatNumber(share * 100)}%`, -1],
+  bytesEach: [unit(" B"), -1],
+  history: [formatMs, -1],
+  ready: [formatSeconds, -1],
   entry: [formatSeconds, -1],
   entryCpu: [formatSeconds, -1],
   serverCpu: [formatPercent, 0],
@@ -60,7 +64,13 @@ export const OLD = "old build";
 const figuresOf = (columns: object): Figure[] => Object.keys(columns) as Figure[];
 const valuesOf = (row: Row | undefined, figure: Figure): number[] =>
   (row?.samples ?? []).map((sample) => sample[figure] ?? Number.NaN);
-export const medianOf = (row: Row | undefined, figure: Figure): number => median(valuesOf(row, figure));
+
+/** The figure over all rounds: their median, except for `worstP99`, since a median hides a stall in one round. */
+function overRounds(row: Row | undefined, figure: Figure): number {
+  return figure === "worstP99" ? Math.max(...valuesOf(row, "p99")) : median(valuesOf(row, figure));
+}
+
+const hasRounds = (rows: readonly Row[]): boolean => rows.some(({ samples }) => samples.length > 1);
 
 /** NaN for one round, which says nothing about noise. */
 function spreadOf(row: Row, figure: Figure): number {
@@ -103,15 +113,21 @@ function cellsWithRatios(columns: Columns, rows: readonly Row[], row: Row): stri
     row.name.startsWith(OLD) ? name === row.name.replace(OLD, OURS) : name.startsWith(OURS);
   const ours = rows.find(({ work, name }) => work === row.work && isRival(name));
   const cellOf = (figure: Figure): string => {
-    const value = medianOf(row, figure);
-    const ratio = medianOf(ours, figure) / value;
-    const hasRatio = !row.name.startsWith(OURS) && FIGURES[figure][1] !== 0 && Number.isFinite(ratio);
+    const value = overRounds(row, figure);
+    const ratio = overRounds(ours, figure) / value;
+    const hasRatio =
+      !row.name.startsWith(OURS) &&
+      FIGURES[figure][1] !== 0 &&
+      Number.isFinite(ratio) &&
+      Number.isFinite(value);
     return formatFigure(figure, value) + (hasRatio ? ` (${formatRatio(ratio)})` : "");
   };
   return [row.work, row.name, ...figuresOf(columns).map(cellOf), proofOf(row)];
 }
 
-export function tableOf({ title, columns, note, hasAllRatios }: Layout, rows: readonly Row[]): Table {
+export function tableOf({ title, columns: all, note, hasAllRatios }: Layout, rows: readonly Row[]): Table {
+  const { worstP99: _ofRounds, ...ofOneRound } = all;
+  const columns = hasRounds(rows) ? all : ofOneRound;
   if (hasAllRatios) {
     const cells = rows.map((row) => cellsWithRatios(columns, rows, row));
     return {
@@ -125,28 +141,36 @@ export function tableOf({ title, columns, note, hasAllRatios }: Layout, rows: re
   const [heading = "", ...headings] = Object.values(columns);
   const cellsOf = (row: Row): string[] => {
     const ours = rows.find(({ work, name }) => work === row.work && name.startsWith(OURS));
-    const cell = (figure: Figure): string => formatFigure(figure, medianOf(row, figure));
-    const ratio = row === ours ? "" : formatRatio(medianOf(ours, first) / medianOf(row, first));
+    const cell = (figure: Figure): string => formatFigure(figure, overRounds(row, figure));
+    const ratio = row === ours ? "" : formatRatio(overRounds(ours, first) / overRounds(row, first));
     return [
       row.work,
       row.name,
       cell(first),
       ratio,
-      formatPercent(spreadOf(row, first)),
+      ...(hasRounds(rows) ? [formatPercent(spreadOf(row, first))] : []),
       ...others.map(cell),
       proofOf(row),
     ];
   };
   return {
     title,
-    columns: ["work", "server", heading, "jangada is", "spread", ...headings, "proof"],
+    columns: [
+      "work",
+      "server",
+      heading,
+      "jangada is",
+      ...(hasRounds(rows) ? ["spread"] : []),
+      ...headings,
+      "proof",
+    ],
     rows: rows.map(cellsOf),
     notes: [note],
   };
 }
 
 function compare(row: Row, old: Row, figure: Figure): string[] {
-  const [ours, theirs] = [medianOf(row, figure), medianOf(old, figure)];
+  const [ours, theirs] = [overRounds(row, figure), overRounds(old, figure)];
   const spreads = [spreadOf(row, figure), spreadOf(old, figure)];
   const gain = (ours / theirs - 1) * FIGURES[figure][1];
   const beyond = Math.abs(gain) - Math.max(...spreads);
@@ -161,7 +185,7 @@ function compare(row: Row, old: Row, figure: Figure): string[] {
 }
 
 export function newOverOld(columns: Columns, rows: readonly Row[]): Table {
-  const figures = figuresOf(columns).filter((figure) => FIGURES[figure][1] !== 0);
+  const figures = figuresOf(columns).filter((figure) => FIGURES[figure][1] !== 0 && figure !== "worstP99");
   const linesOf = (row: Row): string[][] => {
     const old = rows.find(({ work, name }) => work === row.work && name === row.name.replace(OURS, OLD));
     if (old === undefined || old === row) return [];

@@ -10,8 +10,10 @@ export interface Settings {
   readonly seconds: number;
   /** The program of another build, measured beside this one. */
   readonly old: string | undefined;
-  /** For the results page, which has the other build only where it decides something. */
+  /** For the results page, which has only the rows that decide something. */
   readonly isPage?: boolean;
+  /** The limit of retention up to which the store of a single node is filled; 0 or left out for an empty store. */
+  readonly storeMib?: number;
   /** The contestants to measure; empty for all. */
   readonly keys: readonly string[];
   /** For the options that only one part has. */
@@ -24,8 +26,8 @@ export interface Part {
   readonly columns: Columns;
   /** A ratio beside every figure, in place of ratio and spread of the first. */
   readonly hasAllRatios?: boolean;
-  /** For a part that has one long run in place of rounds: its seconds, unless `--duration` gives them. */
-  readonly duration?: number;
+  /** `--seconds` does not set its time, which its rows or its note name. */
+  readonly hasOwnTime?: boolean;
   /** The load, and the meaning of its proof. */
   readonly note: string;
   run(settings: Settings): Promise<Row[]>;
@@ -45,6 +47,12 @@ export interface Contest<Ends> {
 export const PAYLOAD_BYTES = 100;
 /** Time for a loader to connect and to drain. */
 export const MARGIN_MS = 120_000;
+
+/** V8 has compiled the hot code of two Node processes on one core after some eight seconds of load. */
+const WARM_UP_SECONDS = 8;
+
+/** A short trial gets a short warm-up. */
+export const warmUpMsOf = (seconds: number): number => 1000 * Math.min(2 * seconds, WARM_UP_SECONDS);
 
 export function timing(
   { seconds }: Settings,
@@ -88,8 +96,9 @@ async function runTurn<Ends>(
     await Promise.all(running.map(({ ends, group }) => plan.warmUp?.(ends, group)));
     for (const [work, measure] of plan.works) {
       const measuring = running.map(async ({ name, ends, group }) => {
-        const sample = await measure(ends, group);
+        const measured = await measure(ends, group);
         if (group.children.some(({ ended }) => ended)) throw new Error(`${name} ended\n${group.tail}`);
+        const sample = measured.proof === "ok" ? { ...measured, proof: await group.prove() } : measured;
         rows.find((row) => row.work === work && row.name === name)?.samples.push(sample);
         console.log(`  ${work}, ${name}: ${describeSample(sample)}`);
       });

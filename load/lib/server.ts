@@ -34,6 +34,8 @@ export interface ServerOptions {
   readonly cpu?: number | undefined;
   /** Options of Node itself, `--cpu-prof` for example. */
   readonly nodeArgs?: readonly string[];
+  /** Without `NODE_ARGS`, as the command `jangada` of the package starts. */
+  readonly isAsInstalled?: boolean;
   /** More flags of `jangada serve`. */
   readonly flags?: readonly string[];
   readonly readyTimeoutMs?: number;
@@ -106,7 +108,7 @@ export async function spawnServer(options: ServerOptions): Promise<Child> {
   const [program, ...args] = [
     ...(options.launcher ?? []),
     process.execPath,
-    ...NODE_ARGS,
+    ...(options.isAsInstalled ? [] : NODE_ARGS),
     ...(options.nodeArgs ?? []),
     options.program ?? builtFile("jangada.js"),
     "serve",

@@ -12,7 +12,13 @@ export function topicOf(device: number): string {
   return `fleet/${device}/reading`;
 }
 
-export async function fill({ host, port }: Address, devices: number, rounds: number): Promise<void> {
+/** `payloadOf` gives other payloads than readings. */
+export async function fill(
+  { host, port }: Address,
+  devices: number,
+  rounds: number,
+  payloadOf = (reading: string): Buffer => Buffer.from(reading),
+): Promise<void> {
   const random = seededRandom(1);
   const socket = connect({ host, port, noDelay: true });
   let unanswered = 1;
@@ -37,7 +43,7 @@ export async function fill({ host, port }: Address, devices: number, rounds: num
       rssi: Math.floor(-80 + 25 * random()),
     });
     unanswered += 1;
-    if (packets.push(publishPacket(topicOf(device), Buffer.from(reading), 1 + (sent % 65_535))) === PER_WRITE)
+    if (packets.push(publishPacket(topicOf(device), payloadOf(reading), 1 + (sent % 65_535))) === PER_WRITE)
       await flush(UNANSWERED_MAX);
   }
   await flush(0);

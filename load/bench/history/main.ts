@@ -4,22 +4,18 @@
  * them while it serves a fleet. `--dir` keeps the stored readings for the next run.
  */
 import { cpSync, existsSync } from "node:fs";
-import { askOnce, HttpConnection, metricOf } from "../../lib/http-client.js";
+import { metricOf } from "../../lib/http-client.js";
 import { describeMachine, residentMib } from "../../lib/machine.js";
 import { Options } from "../../lib/options.js";
 import { type Server, startServer } from "../../lib/server.js";
-import { openSse } from "../../lib/sse-stream.js";
 import { median } from "../../lib/statistics.js";
 import { delay, runMain, temporaryDirectory } from "../../lib/support.js";
 import { renderText } from "../../lib/table.js";
 import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
 import { runLoader } from "../rounds.js";
-import { fill, topicOf } from "./fill.js";
+import { fill } from "./fill.js";
+import { hasFullSegments, KEEP_ALL, Past, settle } from "./past.js";
 
-const FLAGS = ["--retention-bytes", "100GiB", "--retention-age", "365d"];
-/** Longer than the time between two rounds of packing. */
-const SETTLE_MS = 12_000;
-const SEGMENT_BYTES = 64 * 2 ** 20;
 const HISTORIES = 20;
 const READERS = 10;
 const FLEET = { shape: "pairs", publishers: 2_000, subscribers: 2_000, rate: 2_000 } as const;
@@ -32,7 +28,7 @@ const rounds = options.number("rounds", 3);
 const old = options.oldProgram();
 /** By row, the values of this build and of the old one. */
 const figures = new Map<string, [number[], number[]]>();
-let nextDevice = 0;
+const past = new Past(devices, readings);
 
 type Note = (row: string, value: number) => void;
 
@@ -50,70 +46,18 @@ async function withNode(
   program: string | undefined,
   work: (node: Server) => Promise<void>,
 ): Promise<void> {
-  const node = await startServer({ dataDir, program, flags: FLAGS, readyTimeoutMs: 120_000 });
+  const node = await startServer({
+    dataDir,
+    program,
+    flags: KEEP_ALL,
+    isAsInstalled: true,
+    readyTimeoutMs: 120_000,
+  });
   try {
     await work(node);
   } finally {
     await node.child.stop("SIGKILL");
   }
-}
-
-/** Whether full segments wait to be packed; never for an older build, which has no such metric. */
-async function hasFullSegments({ http }: Server): Promise<boolean> {
-  const bytes = await metricOf(http, "jangada_store_bytes");
-  return bytes - (await metricOf(http, "jangada_store_packed_bytes")) > SEGMENT_BYTES;
-}
-
-/** Waits for the packing, and then for the merges. */
-async function settle(node: Server): Promise<void> {
-  for (let before = -1; ; await delay(SETTLE_MS)) {
-    const bytes = await metricOf(node.http, "jangada_store_bytes");
-    if (bytes === before && !(await hasFullSegments(node))) return;
-    before = bytes;
-  }
-}
-
-/** Asks for the histories of devices that are far apart, and gives the milliseconds for one. */
-async function readHistories({ http }: Server, goesOn: (done: number) => boolean): Promise<number> {
-  const connection = new HttpConnection(http);
-  const [last, startMs] = [Math.min(1_000, readings), performance.now()];
-  let done = 0;
-  for (; goesOn(done); done += 1) {
-    nextDevice = (nextDevice + 7_919) % devices;
-    const { status, body } = await connection.ask(
-      "GET",
-      `/topic/messages?topic=${topicOf(nextDevice)}&last=${last}`,
-    );
-    if (status !== 200 || JSON.parse(body).messages.length !== last)
-      throw new Error(`a history was answered ${status} without ${last} messages`);
-  }
-  connection.close();
-  return (performance.now() - startMs) / done;
-}
-
-/** Streams of `#` begin at so many places. Gives the thousands of messages that they get in a second. */
-async function readAll({ http }: Server, places: number): Promise<number> {
-  const { body } = await askOnce(http, "GET", `/topic/messages?topic=${topicOf(0)}&last=1000`);
-  const { messages } = JSON.parse(body) as { messages: { id: string }[] };
-  const each = Math.floor((devices * messages.length) / 20 / places);
-  const read = (place: number): Promise<void> =>
-    new Promise((resolve, reject) => {
-      let left = each;
-      const id = messages[Math.floor((place * messages.length) / (places + 1))]?.id ?? null;
-      const stream = openSse(http, "/stream?topic=%23", id, {
-        onEvent() {
-          left -= 1;
-          if (left !== 0) return;
-          resolve();
-          void stream.then((open) => open.close());
-        },
-        onClose: () => reject(new Error("a stream ended early")),
-      });
-      stream.catch(reject);
-    });
-  const startMs = performance.now();
-  await Promise.all(Array.from({ length: places }, (_, place) => read(place)));
-  return (each * places) / (performance.now() - startMs);
 }
 
 async function fleetP99({ mqtt, child }: Server): Promise<number> {
@@ -139,10 +83,10 @@ async function measureReads(node: Server, note: Note): Promise<void> {
     "bytes on disk for a reading",
     (await metricOf(node.http, "jangada_store_bytes")) / devices / readings,
   );
-  note("one device's history, the first 20 (ms)", await readHistories(node, (done) => done < HISTORIES));
-  note("one device's history, the next 20 (ms)", await readHistories(node, (done) => done < HISTORIES));
-  note("all by #, one reader (1,000 a second)", await readAll(node, 1));
-  note("all by #, 20 readers apart (1,000 a second)", await readAll(node, 20));
+  note("one device's history, the first 20 (ms)", await past.readHistories(node, (done) => done < HISTORIES));
+  note("one device's history, the next 20 (ms)", await past.readHistories(node, (done) => done < HISTORIES));
+  note("all by #, one reader (1,000 a second)", await past.readAll(node, 1));
+  note("all by #, 20 readers apart (1,000 a second)", await past.readAll(node, 20));
 }
 
 async function measureFleet(node: Server, note: Note): Promise<void> {
@@ -151,7 +95,7 @@ async function measureFleet(node: Server, note: Note): Promise<void> {
   const fleet = fleetP99(node).finally(() => {
     isOver = true;
   });
-  const readers = Array.from({ length: READERS }, () => readHistories(node, () => !isOver));
+  const readers = Array.from({ length: READERS }, () => past.readHistories(node, () => !isOver));
   const [p99, ...historyMs] = await Promise.all([fleet, ...readers]);
   note("a fleet's p99 beside ten readers (ms)", p99);
   note("a history for these readers (ms)", median(historyMs));

@@ -11,6 +11,7 @@ import { idleConsumers, pulling, waitingPull } from "./consumers.js";
 import { deployed } from "./deployed.js";
 import { embeddedMqtt, embeddedStart } from "./embedded.js";
 import { broadcast, pairs, share, streams } from "./fleet.js";
+import { history } from "./history.js";
 import { http } from "./http.js";
 import { http2, http2Rates } from "./http2.js";
 import { liveApp } from "./live-app.js";
@@ -35,6 +36,7 @@ export const PARTS = {
   conditional,
   "mqtt-qos2": qos2,
   pulling,
+  history,
   "idle-consumers": idleConsumers,
   "waiting-pull": waitingPull,
   presence,
@@ -48,7 +50,7 @@ export const PART_NAMES = Object.keys(PARTS) as PartName[];
 
 /** Measurements in a round of the largest part, and the seconds around each of them. */
 const MEASUREMENTS_MAX = 50;
-const OVERHEAD_SECONDS_MAX = 60;
+const OVERHEAD_SECONDS_MAX = 120;
 
 /** Measures a part and prints its tables. */
 export async function runPart(name: PartName, settings: Settings): Promise<Row[]> {

@@ -2,7 +2,7 @@
 import { delay } from "../../lib/support.js";
 import type { ConditionalArgs, ConditionalReport } from "../loaders/conditional.js";
 import { CPU, LATENCY } from "../report.js";
-import { contest, type Measure, type Part, runLoader, type Settings, timing } from "../rounds.js";
+import { contest, type Measure, type Part, runLoader, type Settings, timing, warmUpMsOf } from "../rounds.js";
 import { jangadaBuckets } from "../stores/jangada.js";
 import { natsBuckets } from "../stores/nats.js";
 import type { Buckets } from "../stores/store.js";
@@ -42,7 +42,7 @@ export const conditional: Part = {
         natsBuckets(true),
       ],
       // V8 compiles a commit's code only after some thousands.
-      warmUp: writing({ ...settings, seconds: 3 * settings.seconds }, 4),
+      warmUp: writing({ ...settings, seconds: warmUpMsOf(settings.seconds) / 1000 }, 4),
       works: settings.given
         .numbers("writers", [1, 64])
         .map(

@@ -52,6 +52,7 @@ function working(jobs: number, workers: number, readsAhead: boolean): Measure<Qu
 
 export const pulling: Part = {
   title: "Workers on three nodes",
+  hasOwnTime: true,
   columns: { rate: "jobs/s", cpuEach: "processor each", ...CPU },
   note: [
     "Workers at the consumer's leader empty a backlog in batches of 100, on all cores. NATS has a stream and a durable consumer of three replicas in files, explicit acknowledgements, and every write synced.",
@@ -62,13 +63,14 @@ export const pulling: Part = {
   ].join(" "),
   run(settings) {
     const jobs = Math.ceil(settings.given.number("jobs", settings.seconds * JOBS_PER_SECOND));
+    const backlog = `${formatNumber(jobs)} jobs`;
     return contest(settings, {
       contestants: [...jangadaQueue(withoutOld(settings)), natsQueue()],
       warmUp: working(jobs, 4, false),
       works: [
-        ["1 worker", working(jobs, 1, false)],
-        ["1 worker, reading ahead", working(jobs, 1, true)],
-        ["4 workers", working(jobs, 4, false)],
+        [`${backlog}, 1 worker`, working(jobs, 1, false)],
+        [`${backlog}, 1 worker, reading ahead`, working(jobs, 1, true)],
+        [`${backlog}, 4 workers`, working(jobs, 4, false)],
       ],
     });
   },
@@ -138,7 +140,7 @@ export const idleConsumers: Part = {
   title: "Idle consumers",
   columns: { wakeUps: "wake-ups/s", core: "share of a core" },
   hasAllRatios: true,
-  duration: IDLE_SECONDS,
+  hasOwnTime: true,
   note: "Three single nodes at the same time, each with as many topics of one message. Every consumer has finished that job and then rested for twice the measured time; no pull waits. A wake-up is a voluntary context switch of the node's main thread. Proof: each consumer finishes another job afterwards.",
   async run({ given, keys }) {
     const count = given.number("consumers", IDLE_CONSUMERS);

@@ -1,9 +1,18 @@
-/** Many clients that each send little: four shapes at three sizes, on one node and on three. */
+/** Many clients that each send little: four shapes at several sizes, on one node and on three. */
 
 import { peakResidentMib } from "../../lib/machine.js";
 import type { Address } from "../../lib/server.js";
 import { formatNumber } from "../../lib/table.js";
-import { type Broker, builds, type Contestant, centrifugo, floor, mochi, mosquitto } from "../contestants.js";
+import {
+  type Broker,
+  builds,
+  type Contestant,
+  centrifugo,
+  fastify,
+  floor,
+  mochi,
+  mosquitto,
+} from "../contestants.js";
 import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
 import type { Plan, Shape } from "../loaders/fleet/plan.js";
 import type { DialectName } from "../loaders/fleet/stream-clients.js";
@@ -11,20 +20,23 @@ import { LATENCY, type Row } from "../report.js";
 import { contest, type Measure, type Part, runLoader, type Settings } from "../rounds.js";
 import { leaderOf, startThree } from "../stores/jangada.js";
 
-const WARM_UP_MS = 2_000;
-const DURATION_SECONDS = 3;
+const WARM_UP_SECONDS = 10;
+/** Publishes a second. A slower load would take hours to get a server's code compiled. */
+const WARM_UP_RATE_MIN = 1_000;
+const SECONDS = 10;
+const MINUTE = 60;
 const SHARE_MEMBERS = 10;
 const BROADCASTERS = 5;
 
 interface Work {
   /** The number that `--clients` selects it by. */
   readonly clients: number;
-  /** Publishes a second. */
+  /** Publishes a second; `--rates` selects by it. */
   readonly rate: number;
-  /** A load beside the three usual ones: only one node and the first peer run it. */
-  readonly isExtra?: true;
-  /** The old build is measured too, where `--old` names one. */
-  readonly hasOld?: true;
+  /** The measured time, unless `--duration` gives it. */
+  readonly seconds?: number;
+  /** The contestants that the results page has for it. */
+  readonly page?: readonly Contestant<Target>["key"][];
 }
 
 interface Target {
@@ -42,7 +54,7 @@ function planOf(shape: Shape, { clients, rate }: Work): Plan {
   return { shape, publishers, subscribers, rate };
 }
 
-function nameOf({ shape, publishers, subscribers, rate }: Plan): string {
+function nameOf({ shape, publishers, subscribers, rate }: Plan, seconds: number): string {
   const [from, to] = [publishers, subscribers].map(formatNumber);
   const who = {
     pairs: `${from} pairs`,
@@ -50,14 +62,15 @@ function nameOf({ shape, publishers, subscribers, rate }: Plan): string {
     broadcast: `${from} to ${to}`,
     streams: `${to} streams`,
   };
-  return `${who[shape]}, ${formatNumber(rate)}/s`;
+  return `${who[shape]}, ${formatNumber(rate)}/s, ${seconds} s`;
 }
 
 function peersOf(shape: Shape): Contestant<Target>[] {
   if (shape === "streams") {
-    const peer = centrifugo();
+    const [peer, app] = [centrifugo(), fastify({ pinned: false })];
     return [
       { ...peer, start: async (group) => ({ nodes: [await peer.start(group)], dialect: "centrifugo" }) },
+      { ...app, start: async (group) => ({ nodes: [(await app.start(group)).http] }) },
     ];
   }
   const brokers: Contestant<Broker>[] = [
@@ -71,29 +84,30 @@ function peersOf(shape: Shape): Contestant<Target>[] {
   }));
 }
 
-function contestantsOf(settings: Settings, shape: Shape, work: Work): Contestant<Target>[] {
+function contestantsOf(settings: Settings, shape: Shape): Contestant<Target>[] {
   const port = shape === "streams" ? "http" : "mqtt";
   const one = builds<Target>(settings, "", async (group, build) => ({
-    nodes: [(await group.serve(build))[port]],
+    nodes: [(await group.serveAlone(settings, build))[port]],
   }));
   const three = builds<Target>(settings, ", three nodes", async (group, build) => {
     const servers = await startThree(group, build);
     await leaderOf(servers);
     return { nodes: servers.map((server) => server[port]) };
   }).map((contestant) => ({ ...contestant, key: "three" as const }));
-  const peers = peersOf(shape);
-  return work.isExtra ? [...one, ...peers.slice(0, 1)] : [...one, ...peers, ...three];
+  return [...one, ...peersOf(shape), ...three];
 }
 
-function running(plan: Plan, warmUpMs: number, measureMs: number): Measure<Target> {
+function running(plan: Plan, seconds: number): Measure<Target> {
   return async ({ nodes, dialect = "jangada" }, { pids }) => {
     const args: FleetArgs = {
       plan,
       nodes,
       dialect,
       pids,
-      warmUpMs,
-      measureMs,
+      warmUpMs: Math.min(2 * seconds, WARM_UP_SECONDS) * 1000,
+      // Each message of a broadcast is thousands of deliveries.
+      warmUpRate: plan.shape === "broadcast" ? plan.rate : Math.max(plan.rate, WARM_UP_RATE_MIN),
+      measureMs: seconds * 1000,
     };
     const {
       cores: _cores,
@@ -110,6 +124,7 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
     note,
     columns: {
       ...LATENCY,
+      worstP99: "worst p99",
       processor: "processor",
       memory: "memory",
       entry: "time to get in",
@@ -117,25 +132,31 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
       loadCpu: "load CPU",
     },
     hasAllRatios: true,
-    duration: DURATION_SECONDS,
+    hasOwnTime: true,
     async run(settings) {
       const { given, keys, isPage } = settings;
+      const rates = given.numbers(
+        "rates",
+        works.map(({ rate }) => rate),
+      );
       const sizes = given.numbers(
         "clients",
         works.map(({ clients }) => clients),
       );
       const rows: Row[] = [];
-      for (const work of works.filter(({ clients }) => sizes.includes(clients))) {
-        const plan = planOf(shape, work);
-        const old = isPage && !work.hasOld ? undefined : settings.old;
-        const contestants = contestantsOf({ ...settings, old }, shape, work);
-        const stretch = shape === "pairs" || work.isExtra ? 2 : 1;
-        const measure = running(
-          plan,
-          stretch * WARM_UP_MS,
-          stretch * given.number("duration", DURATION_SECONDS) * 1000,
+      for (const work of works.filter(
+        ({ clients, rate }) => sizes.includes(clients) && rates.includes(rate),
+      )) {
+        if (isPage && work.page === undefined) continue;
+        const [plan, seconds] = [planOf(shape, work), given.number("duration", work.seconds ?? SECONDS)];
+        const turns = { rounds: given.number("rounds", 1), keys: (isPage && work.page) || keys };
+        const contestants = contestantsOf(settings, shape);
+        rows.push(
+          ...(await contest(turns, {
+            contestants,
+            works: [[nameOf(plan, seconds), running(plan, seconds)]],
+          })),
         );
-        rows.push(...(await contest({ rounds: 1, keys }, { contestants, works: [[nameOf(plan), measure]] })));
       }
       return rows;
     },
@@ -143,14 +164,13 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
 }
 
 /** For the results page, above the four tables. */
-export const FLEET_METHOD = `The first four tables have many clients that each send little. Each row is one run on all cores, measured after ${WARM_UP_MS / 1000} s
-of load; pairs and the rows with 10,000 clients take twice as long for both.
+export const FLEET_METHOD = `The first four tables have many clients that each send little, on all cores. A row names its measured time. Before it come
+${WARM_UP_SECONDS} s of the same load, at ${formatNumber(WARM_UP_RATE_MIN)} messages a second or more unless it goes from few to many. A row with a worst p99 has the medians of several runs.
 
-- The clients connect 400 at a time while another publishes. The time to get in ends when all are connected and subscribed.
+- The clients connect to a new server, 400 at a time, while another publishes. The time to get in ends when all are connected and subscribed.
   The load connects no faster than the floor accepts, so the column beside it has the server's own processor time.
 - They then send 64 bytes at the given rate, all together, on a schedule that does not wait for answers. Latency runs from the
   moment at which a message is due to its arrival, and includes up to 1 ms of the load's timer. Memory is the peak.
-- In brackets is Jangada's figure divided by that one: above 1, Jangada needs more.
 - Three nodes share the machine's cores and disk, and their figures are sums. The clients are spread over them.
 - The floor is the least that a broker in Node can do with a synced write: it has no sessions, no history and no checks.
 - Proof: every publish is acknowledged and reaches exactly the subscribers that it is meant for, once; no connection is closed.`;
@@ -160,10 +180,10 @@ export const pairs = fleetPart(
   "pairs",
   "MQTT at QoS 1 with kept sessions. Each publisher has a topic and a subscriber of its own, on another node where there are three.",
   [
-    { clients: 100, rate: 50, hasOld: true },
+    { clients: 100, rate: 50, seconds: MINUTE, page: ["jangada", "mosquitto"] },
     { clients: 2_000, rate: 1_000 },
-    { clients: 18_000, rate: 5_000, isExtra: true },
-    { clients: 18_000, rate: 9_000 },
+    { clients: 18_000, rate: 5_000, seconds: 70, page: ["jangada", "floor", "mosquitto"] },
+    { clients: 18_000, rate: 9_000, seconds: MINUTE, page: ["jangada", "mosquitto", "three"] },
   ],
 );
 
@@ -174,8 +194,8 @@ export const share = fleetPart(
   [
     { clients: 100, rate: 100 },
     { clients: 2_000, rate: 2_000 },
-    { clients: 10_000, rate: 10_000, isExtra: true },
-    { clients: 18_000, rate: 9_000 },
+    { clients: 10_000, rate: 10_000 },
+    { clients: 18_000, rate: 9_000, page: ["jangada", "mosquitto"] },
   ],
 );
 
@@ -186,18 +206,18 @@ export const broadcast = fleetPart(
   [
     { clients: 100, rate: 100 },
     { clients: 2_000, rate: 10 },
-    { clients: 18_000, rate: 1 },
+    { clients: 18_000, rate: 1, page: ["jangada", "mosquitto", "mochi"] },
   ],
 );
 
 export const streams = fleetPart(
   "Event streams with a topic each",
   "streams",
-  "Each message is an HTTP POST. Centrifugo keeps a history in memory and nothing on disk; it checks a token for each stream and a key for each POST, while Jangada is open.",
+  "Each message is an HTTP POST. Centrifugo keeps a history in memory and nothing on disk; it checks a token for each stream and a key for each POST, while Jangada is open. Fastify, with @fastify/sse, keeps nothing.",
   [
     { clients: 100, rate: 100 },
     { clients: 2_000, rate: 1_000 },
-    { clients: 10_000, rate: 2_000, isExtra: true },
+    { clients: 10_000, rate: 2_000, seconds: MINUTE, page: ["jangada", "centrifugo", "fastify"] },
     { clients: 18_000, rate: 2_000 },
   ],
 );

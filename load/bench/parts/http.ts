@@ -1,5 +1,5 @@
 /**
- * Publishes a second over HTTP while N SSE subscribers listen, against the naive Node app: server on one core, load on the
+ * Publishes a second over HTTP while N SSE subscribers listen, beside a Fastify app: server on one core, load on the
  * other. Sampled subscribers prove that the deliveries behind the figure really happen.
  */
 
@@ -11,7 +11,7 @@ import { cpuMeter } from "../clients/meter.js";
 import type { PostRoute } from "../clients/post.js";
 import { MEASURED_BASE, WARM_UP_BASE } from "../clients/sequence.js";
 import { hasWrk, runWrk } from "../clients/wrk.js";
-import { jangada, LOAD_CPU, naive } from "../contestants.js";
+import { fastify, jangada, LOAD_CPU } from "../contestants.js";
 import type { HttpLoadArgs, HttpLoadReport, PaceReport } from "../loaders/http-load.js";
 import type { SseDrainReport } from "../loaders/sse-drain.js";
 import { LATENCY } from "../report.js";
@@ -24,13 +24,13 @@ import {
   type Part,
   runLoader,
   type Settings,
+  warmUpMsOf,
   withLoader,
 } from "../rounds.js";
 
 const TOPIC = "/topics/bench%2Fhttp";
 const CONNECTIONS = 50;
 const SAMPLES = 3;
-const WARM_UP_MS = 1_000;
 const GRACE_MS = 5_000;
 const SETTLE_MS = 30_000;
 /** Streams get the same bytes; what differs is the moment of counting. */
@@ -104,12 +104,12 @@ export async function proveStreams(
   return { ...report, proof: refused > 0 ? `${formatNumber(refused)} REFUSED, streams ${proof}` : proof };
 }
 
-export function streaming({ seconds }: Settings, count: number, warmUpMs = WARM_UP_MS): Measure<Site> {
+export function streaming({ seconds }: Settings, count: number): Measure<Site> {
   return (site, group) =>
     withLoader("sse-drain", LOAD_CPU, async (drain) => {
       const received = async (): Promise<number> => fewestReceived(await drain.ask("report"));
       await drain.ask("connect", { ...site.stream, count, samples: SAMPLES }, MARGIN_MS);
-      await publish(site.publish, WARM_UP_BASE, warmUpMs);
+      await publish(site.publish, WARM_UP_BASE, warmUpMsOf(seconds));
       await settle(drain);
       await drain.ask("begin", { base: MEASURED_BASE });
       const [server, subscribers] = [cpuMeter(group.pids), cpuMeter([drain.child.pid])];
@@ -145,10 +145,10 @@ function worksOf(settings: Settings, counts: readonly number[]): Contest<{ http:
 export const http: Part = {
   title: "HTTP publishes",
   columns: { rate: "publishes/s", ...LATENCY, deliveries: "deliveries/s", serverCpu: "server CPU" },
-  note: `${CONNECTIONS} publishers, window 1, from ${hasWrk() ? "wrk" : "load/bench/loaders/http-load.ts"}. The naive server stores nothing. Proof: no publish is refused; ${SAMPLES} parsed streams get every answered publish once and in the same order, and the others as many bytes.`,
+  note: `${CONNECTIONS} publishers, window 1, from ${hasWrk() ? "wrk" : "load/bench/loaders/http-load.ts"}. Fastify, with @fastify/sse, stores nothing. Proof: no publish is refused; ${SAMPLES} parsed streams get every answered publish once and in the same order, and the others as many bytes.`,
   run: (settings) =>
     contestEach(settings, {
-      contestants: [...jangada(settings), naive],
-      works: worksOf(settings, [50, 100, 500, 1000, 2000]),
+      contestants: [...jangada(settings), fastify()],
+      works: worksOf(settings, [50, 1000]),
     }),
 };

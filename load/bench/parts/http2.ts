@@ -25,6 +25,7 @@ import {
   PAYLOAD_BYTES,
   type Part,
   type Settings,
+  warmUpMsOf,
   withLoader,
 } from "../rounds.js";
 import { proveStreams, type Site, streaming } from "./http.js";
@@ -35,12 +36,15 @@ const TABS = 20;
 const TIMED_STREAMS = 25;
 /** Time for both loaders to hear of the schedule. */
 const LEAD_MS = 200;
-const WARM_UP_MS = 3_000;
 
 function ours(settings: Settings, protocol: string, http2Streams?: number): Contestant<Site>[] {
   return builds(settings, `, ${protocol}`, async (group, build) => {
     const certificate = await makeCertificate();
-    const { http, https } = await group.serve({ ...build, cpu: SERVER_CPU, flags: tlsFlags(certificate) });
+    const { http, https } = await group.serveAlone(settings, {
+      ...build,
+      cpu: SERVER_CPU,
+      flags: tlsFlags(certificate),
+    });
     return {
       publish: { ...http, ...DIALECTS.jangada.post(TOPIC, PAYLOAD) },
       stream: { ...trusting(https, certificate), path: DIALECTS.jangada.streamPath(TOPIC), http2Streams },
@@ -75,10 +79,13 @@ export const http2: Part = {
   note: "The load and the proof of the HTTP publishes, with every stream over TLS, on a connection of its own unless the row says otherwise. The publishers use a plain port, and the latency is theirs. Centrifugo answers a publish before it delivers, so its queues are made long enough for it to drop no stream.",
   run: (settings) =>
     contestEach(settings, {
-      contestants: [...contestantsOf(settings), ...ours(settings, `HTTP/2, ${TABS} a connection`, TABS)],
+      contestants: [
+        ...contestantsOf(settings),
+        ...(settings.isPage ? [] : ours(settings, `HTTP/2, ${TABS} a connection`, TABS)),
+      ],
       works: settings.given
         .numbers("subs", [1000])
-        .map((count) => [`${formatNumber(count)} event streams`, streaming(settings, count, WARM_UP_MS)]),
+        .map((count) => [`${formatNumber(count)} event streams`, streaming(settings, count)]),
     }),
 };
 
@@ -129,7 +136,7 @@ export const http2Rates: Part = {
     );
     return contest(settings, {
       contestants: contestantsOf(settings),
-      warmUp: pacing(50, 1_000, 0, WARM_UP_MS),
+      warmUp: pacing(50, 1_000, 0, warmUpMsOf(seconds)),
       works,
     });
   },

@@ -3,12 +3,9 @@ import { parseAddress } from "../../lib/server.js";
 import { freePort } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
 import { builds, type Contestant, type Group, HOST, installed, SERVER_CPU } from "../contestants.js";
-import { LATENCY, type Row } from "../report.js";
-import { contest, type Part } from "../rounds.js";
+import { LATENCY } from "../report.js";
+import { contestEach, type Part } from "../rounds.js";
 import { type Site, streaming } from "./http.js";
-
-/** V8 has compiled the hot code of two Node processes on one core after some eight seconds of load, three of which have passed. */
-const WARM_MS = 5_000;
 
 async function startApp(group: Group, file: string, env: Record<string, string> = {}): Promise<Site> {
   const { app, events, path = "" } = await group.script(`demo/${file}`, env);
@@ -25,25 +22,20 @@ async function startWithRedis(group: Group): Promise<Site> {
 export const liveApp: Part = {
   title: "The live app",
   columns: { rate: "requests/s", ...LATENCY, serverCpu: "server CPU", memory: "memory" },
-  note: '[One app, three ways](../docs/comparison.md#one-live-app-three-ways). The app shares its core with its broker. A row measures after one second of load, while V8 still compiles; "warm" is the same processes five seconds after that. Load and proof are those of the HTTP publishes.',
-  async run(settings) {
+  note: "[One app, three ways](../docs/comparison.md#one-live-app-three-ways). The app shares its core with its broker. Load and proof are those of the HTTP publishes.",
+  run(settings) {
     const contestants: Contestant<Site>[] = [
       ...builds(settings, "", async (group, build) => {
-        const { http, mqtt } = await group.serve({ ...build, cpu: SERVER_CPU });
+        const { http, mqtt } = await group.serveAlone(settings, { ...build, cpu: SERVER_CPU });
         const env = { JANGADA_URL: `http://${HOST}:${http.port}`, MQTT_URL: `mqtt://${HOST}:${mqtt.port}` };
         return startApp(group, "with-jangada.js", env);
       }),
       { key: "redis", name: "Redis", ...installed("redis-server"), start: startWithRedis },
       { key: "naive", name: "Node alone", start: (group) => startApp(group, "monolith.js") },
     ];
-    const rows: Row[] = [];
-    for (const [at, count] of settings.given.numbers("connections", [50, 1000]).entries()) {
-      const work = `${formatNumber(count)} browsers`;
-      const warm = at === 0 ? [[`${work}, warm`, streaming(settings, count, WARM_MS)] as const] : [];
-      rows.push(
-        ...(await contest(settings, { contestants, works: [[work, streaming(settings, count)], ...warm] })),
-      );
-    }
-    return rows;
+    const works = settings.given
+      .numbers("connections", [50, 1000])
+      .map((count) => [`${formatNumber(count)} browsers`, streaming(settings, count)] as const);
+    return contestEach(settings, { contestants, works });
   },
 };

@@ -7,11 +7,10 @@ import type { FanoutArgs, FanoutReport } from "../loaders/mqtt-fanout.js";
 import type { Qos2Args, Qos2Report } from "../loaders/mqtt-qos2.js";
 import type { PublishArgs, PublishReport } from "../loaders/publish.js";
 import { CPU, LATENCY, type Row } from "../report.js";
-import { contest, type Measure, type Part, runLoader, type Settings, timing } from "../rounds.js";
+import { contest, type Measure, type Part, runLoader, type Settings, timing, warmUpMsOf } from "../rounds.js";
 import { leaderOf, startThree } from "../stores/jangada.js";
 import { at, judgeAnswers, NODES } from "../stores/store.js";
 
-const WARM_UP_MS = 1_500;
 const SAMPLES = 3;
 /** Deliveries under way at QoS 0. */
 const OUTSTANDING = 500_000;
@@ -53,7 +52,12 @@ export function fanningOut(settings: Settings, subscribers: number, topic = "ben
       samples: SAMPLES,
       window: Math.min(WINDOW_MAX, OUTSTANDING / subscribers),
     };
-    const args: FanoutArgs = { ...mqtt, account, ...timing(settings, group, WARM_UP_MS), ...load };
+    const args: FanoutArgs = {
+      ...mqtt,
+      account,
+      ...timing(settings, group, warmUpMsOf(settings.seconds)),
+      ...load,
+    };
     const report = await runLoader<FanoutReport>("mqtt-fanout", args, LOAD_CPU);
     return { ...report.figures, proof: judgeFanout(report, subscribers) };
   };
@@ -66,7 +70,12 @@ export function manyPublishers(settings: Settings, prefix = "bench/qos1"): Measu
       window: 20,
       account,
     };
-    const args: PublishArgs = { ...mqtt, ...timing(settings, group, WARM_UP_MS), ...load, protocol: "mqtt" };
+    const args: PublishArgs = {
+      ...mqtt,
+      ...timing(settings, group, warmUpMsOf(settings.seconds)),
+      ...load,
+      protocol: "mqtt",
+    };
     const report = await runLoader<PublishReport>("publish", args, LOAD_CPU);
     return { ...report.figures, proof: judgeAnswers(report) };
   };
@@ -116,7 +125,7 @@ export const qos2: Part = {
     });
     return contest<Pair>(settings, {
       contestants: [...ours, mosquitto({ pinned: false })],
-      warmUp: exchanging({ ...settings, seconds: 1.5 }, 100),
+      warmUp: exchanging({ ...settings, seconds: warmUpMsOf(settings.seconds) / 1000 }, 100),
       works: settings.given
         .numbers("windows", [100])
         .map((window) => [`kept sessions, window ${window}`, exchanging(settings, window)]),

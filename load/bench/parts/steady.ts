@@ -41,6 +41,8 @@ function pacing(clients: number, seconds: number): Measure<Broker> {
     withLoader("paced", undefined, async (loader) => {
       const args: PacedArgs = { ...mqtt, ...load, payloadBytes: PAYLOAD_BYTES };
       await loader.ask("connect", args, MARGIN_MS);
+      // The work that follows a start is no part of the rest.
+      if (clients === 0) await delay(seconds * 1000);
       const publishing = loader.ask("publish", { seconds }, seconds * 1000 + MARGIN_MS);
       const [series] = await Promise.all([watch(group, seconds), publishing]);
       return { series, proof: await loader.ask<string>("prove") };
@@ -60,7 +62,7 @@ function inStretches({ series: whole = [], proof }: Sample): Sample[] {
 export const steady: Part = {
   title: "Steady load",
   columns: { core: "share of a core", memory: "memory" },
-  duration: DURATION_SECONDS,
+  hasOwnTime: true,
   note: [
     "So many publishers and subscribers, on all cores; each publisher sends a message a second at QoS 0. The thirds of one run stand for rounds.",
     lacking.length === 0

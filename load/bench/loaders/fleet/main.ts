@@ -11,7 +11,7 @@ import type { Address } from "../../../lib/server.js";
 import { LatencyHistogram } from "../../../lib/statistics.js";
 import { delay, inParallel, waitUntil } from "../../../lib/support.js";
 import { latencyOf, type Timing } from "../../clients/meter.js";
-import { dueMs, follow, machineMs } from "../../clients/schedule.js";
+import { dueMs, follow, machineMs, type Schedule } from "../../clients/schedule.js";
 import { MqttClients } from "./mqtt-clients.js";
 import { BYSTANDER_SEQUENCE, type Clients, FIRST_SEQUENCE, type FleetEvents, type Plan } from "./plan.js";
 import { type DialectName, StreamClients } from "./stream-clients.js";
@@ -22,6 +22,8 @@ export interface FleetArgs extends Timing {
   readonly nodes: readonly Address[];
   /** For streams. */
   readonly dialect: DialectName;
+  /** Publishes a second during the warm-up, where the rate of the plan would take hours to warm a server. */
+  readonly warmUpRate?: number;
 }
 
 type Entry = Record<"entry" | "entryCpu", number>;
@@ -64,11 +66,16 @@ async function enter(clients: Clients, pids: readonly number[]): Promise<Entry> 
   return { entry, entryCpu: servers() * entry };
 }
 
-async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArgs): Promise<FleetReport> {
-  const countAfter = (ms: number): number => Math.ceil((plan.rate * ms) / 1000);
-  const [firstMeasured, messages] = [countAfter(warmUpMs), countAfter(warmUpMs + measureMs)];
+async function run(args: FleetArgs): Promise<FleetReport> {
+  const { plan, nodes, dialect, pids, warmUpMs, measureMs, warmUpRate = plan.rate } = args;
+  const scheduleOf = (rate: number, ms: number): Schedule & { startMs: number } => ({
+    startMs: 0,
+    rate,
+    messages: Math.ceil((rate * ms) / 1000),
+  });
+  const [warmUp, schedule] = [scheduleOf(warmUpRate, warmUpMs), scheduleOf(plan.rate, measureMs)];
+  const [firstMeasured, messages] = [warmUp.messages, warmUp.messages + schedule.messages];
   const [tally, latencies] = [new FleetTally(plan, messages), new LatencyHistogram()];
-  const schedule = { startMs: 0, rate: plan.rate, messages };
   let deliveries = 0;
   const events: FleetEvents = {
     onAcknowledged: () => tally.acknowledge(),
@@ -78,7 +85,7 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
       deliveries += 1;
       const message = sequence - FIRST_SEQUENCE;
       if (tally.deliver(subscriber, message) && message >= firstMeasured)
-        latencies.add(machineMs() - dueMs(schedule, message));
+        latencies.add(machineMs() - dueMs(schedule, message - firstMeasured));
     },
   };
   const clients =
@@ -86,8 +93,11 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
       ? new StreamClients(plan, nodes, dialect, events)
       : new MqttClients(plan, nodes, events);
   const entry = await enter(clients, pids);
-  schedule.startMs = machineMs();
-  void follow(schedule, (message) => clients.publish(message));
+  warmUp.startMs = machineMs();
+  schedule.startMs = warmUp.startMs + warmUpMs;
+  void follow(warmUp, (message) => clients.publish(message)).then(() =>
+    follow(schedule, (message) => clients.publish(firstMeasured + message)),
+  );
   await delay(warmUpMs);
   const [servers, load] = [pids.map(threadMeter), coreMeter([process.pid])];
   const [before, beganMs] = [deliveries, performance.now()];

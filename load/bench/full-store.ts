@@ -1,0 +1,77 @@
+/** A node whose store is at its limit of retention, as that of a node is which has run for long. The store is filled once, and copied. */
+import { randomBytes } from "node:crypto";
+import { closeSync, cpSync, fsyncSync, openSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { metricOf } from "../lib/http-client.js";
+import { type Address, type Server, type ServerOptions, startServer } from "../lib/server.js";
+import { temporaryDirectory, waitUntil } from "../lib/support.js";
+import { fill } from "./history/fill.js";
+
+const MIB = 2 ** 20;
+/** The default of `--retention-bytes`. */
+export const STORE_MIB = 1_024;
+/**
+ * Readings in the newest file, of its 64 MiB. The rest is so small that a minute of a fleet fills the file, which the node then packs,
+ * and takes the store over its limit again.
+ */
+const READINGS_MIB = 44;
+const DEVICES = 100;
+const NOISE_BYTES = 4_096;
+const STOP_MS = 60_000;
+/** Several rounds of retention. */
+const REMOVAL_MS = 60_000;
+
+const storedMib = async (http: Address): Promise<number> =>
+  (await metricOf(http, "jangada_store_bytes")) / MIB;
+const removed = (http: Address): Promise<number> =>
+  metricOf(http, 'jangada_retention_early_messages_total{retention="node"}');
+
+/** Readings alone would take ninety million to fill the limit once they are packed, so the older files hold what cannot be packed. */
+async function fillStore(program: string | undefined, limitMib: number): Promise<string> {
+  const dataDir = temporaryDirectory("full-store");
+  const flags = ["--retention-bytes", `${2 * limitMib}MiB`];
+  const { child, http, mqtt } = await startServer({ dataDir, program, flags });
+  try {
+    while ((await storedMib(http)) < limitMib) await fill(mqtt, DEVICES, 10, () => randomBytes(NOISE_BYTES));
+    while ((await storedMib(http)) < limitMib + READINGS_MIB) await fill(mqtt, DEVICES, 100);
+  } finally {
+    await child.stop("SIGTERM", STOP_MS);
+  }
+  return dataDir;
+}
+
+/** Each build fills its own, because an older one may not open the files of a newer one. */
+const filled = new Map<string, Promise<string>>();
+
+/** The copy is synced, so that the system does not write it out during the measurement. */
+export async function copyFullStore(
+  to: string,
+  program: string | undefined,
+  limitMib: number,
+): Promise<void> {
+  const key = `${program} ${limitMib}`;
+  const source = filled.get(key) ?? fillStore(program, limitMib);
+  filled.set(key, source);
+  cpSync(await source, to, { recursive: true, filter: (path) => !path.endsWith(".sock") });
+  for (const name of readdirSync(to, { recursive: true, encoding: "utf8" })) {
+    const file = openSync(join(to, name), "r");
+    fsyncSync(file);
+    closeSync(file);
+  }
+}
+
+/** None at the default limit. */
+export function limitFlags(limitMib: number): NonNullable<ServerOptions["flags"]> {
+  return limitMib === STORE_MIB ? [] : ["--retention-bytes", `${limitMib}MiB`];
+}
+
+/** Call it before the load. Resolves with the proof for afterwards: the store was full, and the node has removed messages for that reason. */
+export async function watchLimit(
+  { http }: Pick<Server, "http">,
+  limitMib: number,
+  waitMs = REMOVAL_MS,
+): Promise<() => Promise<string>> {
+  const hasRemoved = async (): Promise<boolean> => (await removed(http)) > 0;
+  const wasFull = (await storedMib(http)) >= limitMib || (await hasRemoved());
+  return async () => (wasFull && (await waitUntil(hasRemoved, waitMs, 500)) ? "ok" : "STORE BELOW ITS LIMIT");
+}

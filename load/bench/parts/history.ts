@@ -1,0 +1,46 @@
+/** The short form of `npm run bench history`: the room that readings take, and the time to read them. */
+import { metricOf } from "../../lib/http-client.js";
+import type { Server } from "../../lib/server.js";
+import { formatNumber } from "../../lib/table.js";
+import { builds, type Group } from "../contestants.js";
+import { fill } from "../history/fill.js";
+import { KEEP_ALL, Past, settle } from "../history/past.js";
+import type { Sample } from "../report.js";
+import { contest, type Part } from "../rounds.js";
+
+const DEVICES = 2_000;
+const READINGS = 1_000;
+const HISTORIES = 100;
+
+export const history: Part = {
+  title: "History",
+  columns: {
+    bytesEach: "on disk for a reading",
+    ready: "start after a kill",
+    history: "one device's history",
+    rate: "all by #, a second",
+  },
+  hasAllRatios: true,
+  hasOwnTime: true,
+  note: `Readings of about 60 bytes on one node, on all cores, with the files in the system's cache. The newest file is not [packed](../docs/packing.md) yet, which adds the more to a reading's room the smaller the store is. A history is the mean of ${HISTORIES}, and each kind of read has run once before. Proof: every history is complete, and the stream of # does not end early.`,
+  run(settings) {
+    const devices = settings.given.number("devices", DEVICES);
+    const past = new Past(devices, READINGS);
+    const contestants = builds(settings, "", async (group: Group, build) => {
+      const filled = await group.serve({ ...build, flags: KEEP_ALL });
+      await fill(filled.mqtt, devices, READINGS);
+      await settle(filled);
+      await group.kill(filled.child);
+      return group.serve({ ...build, flags: KEEP_ALL });
+    });
+    const read = async (node: Server): Promise<Sample> => ({
+      bytesEach: (await metricOf(node.http, "jangada_store_bytes")) / devices / READINGS,
+      ready: node.readyMs / 1000,
+      history: await past.readHistories(node, (done) => done < HISTORIES),
+      rate: 1000 * (await past.readAll(node, 1)),
+      proof: "ok",
+    });
+    const work = `${formatNumber(devices)} devices, ${formatNumber(READINGS)} readings each`;
+    return contest(settings, { contestants, warmUp: read, works: [[work, read]] });
+  },
+};
