@@ -1,7 +1,7 @@
 /** A node whose store is at its limit of retention, as that of a node is which has run for long. The store is filled once, and copied. */
 import { randomBytes } from "node:crypto";
-import { closeSync, cpSync, fsyncSync, openSync, readdirSync } from "node:fs";
-import { join } from "node:path";
+import { closeSync, copyFileSync, fsyncSync, linkSync, mkdirSync, openSync, readdirSync, statSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { metricOf } from "../lib/http-client.js";
 import { type Address, type Server, type ServerOptions, startServer } from "../lib/server.js";
 import { temporaryDirectory, waitUntil } from "../lib/support.js";
@@ -43,7 +43,27 @@ async function fillStore(program: string | undefined, limitMib: number): Promise
 /** Each build fills its own, because an older one may not open the files of a newer one. */
 const filled = new Map<string, Promise<string>>();
 
-/** The copy is synced, so that the system does not write it out during the measurement. */
+/**
+ * A snapshot has hard links to the files of messages, and they stay links within the copy. It is synced, so that the system does not
+ * write it out during the measurement.
+ */
+export function copyDirectory(from: string, to: string): void {
+  const copies = new Map<number, string>();
+  for (const name of readdirSync(from, { recursive: true, encoding: "utf8" })) {
+    const [source, target] = [join(from, name), join(to, name)];
+    const found = statSync(source);
+    mkdirSync(found.isDirectory() ? target : dirname(target), { recursive: true });
+    if (!found.isFile()) continue;
+    const copy = copies.get(found.ino);
+    if (copy === undefined) copyFileSync(source, target);
+    else linkSync(copy, target);
+    copies.set(found.ino, target);
+    const file = openSync(target, "r+");
+    fsyncSync(file);
+    closeSync(file);
+  }
+}
+
 export async function copyFullStore(
   to: string,
   program: string | undefined,
@@ -52,12 +72,7 @@ export async function copyFullStore(
   const key = `${program} ${limitMib}`;
   const source = filled.get(key) ?? fillStore(program, limitMib);
   filled.set(key, source);
-  cpSync(await source, to, { recursive: true, filter: (path) => !path.endsWith(".sock") });
-  for (const name of readdirSync(to, { recursive: true, encoding: "utf8" })) {
-    const file = openSync(join(to, name), "r");
-    fsyncSync(file);
-    closeSync(file);
-  }
+  copyDirectory(await source, to);
 }
 
 /** None at the default limit. */

@@ -17,8 +17,9 @@ interface Choice {
 }
 
 const SECONDS = 4;
-/** Those without a peer, which tell a user nothing about the choice of a server. */
+/** They tell nothing about the choice of a server: a share loses to mosquitto as pairs do, and the others have no peer. */
 const LEFT_OUT: readonly PartName[] = [
+  "share",
   "idle-consumers",
   "waiting-pull",
   "presence",
@@ -35,6 +36,7 @@ const CHOICES: Partial<Record<PartName, Choice>> = {
   steady: { sizes: { clients: [0], duration: [9] } },
   "mqtt-fanout": { keys: ["jangada", "mosquitto", "mochi"] },
   "mqtt-qos1": { seconds: 60, keys: ["jangada", "mosquitto"] },
+  deployed: { seconds: 8 },
 };
 
 export const PAGE_PARTS = PART_NAMES.filter((name) => !LEFT_OUT.includes(name));

@@ -163,27 +163,26 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
   };
 }
 
-/** For the results page, above the four tables. */
-export const FLEET_METHOD = `The first four tables have many clients that each send little, on all cores. A row names its measured time. Before it come
+/** For the results page, above the tables of the fleets. */
+export const FLEET_METHOD = `The first three tables have many clients that each send little, on all cores. A row names its measured time. Before it come
 ${WARM_UP_SECONDS} s of the same load, at ${formatNumber(WARM_UP_RATE_MIN)} messages a second or more unless it goes from few to many. A row with a worst p99 has the medians of several runs.
 
 - The clients connect to a new server, 400 at a time, while another publishes. The time to get in ends when all are connected and subscribed.
   The load connects no faster than the floor accepts, so the column beside it has the server's own processor time.
 - They then send 64 bytes at the given rate, all together, on a schedule that does not wait for answers. Latency runs from the
   moment at which a message is due to its arrival, and includes up to 1 ms of the load's timer. Memory is the peak.
-- Three nodes share the machine's cores and disk, and their figures are sums. The clients are spread over them.
 - The floor is the least that a broker in Node can do with a synced write: it has no sessions, no history and no checks.
 - Proof: every publish is acknowledged and reaches exactly the subscribers that it is meant for, once; no connection is closed.`;
 
 export const pairs = fleetPart(
   "Pairs",
   "pairs",
-  "MQTT at QoS 1 with kept sessions. Each publisher has a topic and a subscriber of its own, on another node where there are three.",
+  "MQTT at QoS 1 with kept sessions. Each publisher has a topic and a subscriber of its own.",
   [
     { clients: 100, rate: 50, seconds: MINUTE, page: ["jangada", "mosquitto"] },
     { clients: 2_000, rate: 1_000 },
     { clients: 18_000, rate: 5_000, seconds: 70, page: ["jangada", "floor", "mosquitto"] },
-    { clients: 18_000, rate: 9_000, seconds: MINUTE, page: ["jangada", "mosquitto", "three"] },
+    { clients: 18_000, rate: 9_000, seconds: MINUTE, page: ["jangada", "mosquitto"] },
   ],
 );
 
@@ -195,7 +194,7 @@ export const share = fleetPart(
     { clients: 100, rate: 100 },
     { clients: 2_000, rate: 2_000 },
     { clients: 10_000, rate: 10_000 },
-    { clients: 18_000, rate: 9_000, page: ["jangada", "mosquitto"] },
+    { clients: 18_000, rate: 9_000 },
   ],
 );
 
