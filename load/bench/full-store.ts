@@ -1,6 +1,15 @@
 /** A node whose store is at its limit of retention, as that of a node is which has run for long. The store is filled once, and copied. */
 import { randomBytes } from "node:crypto";
-import { closeSync, copyFileSync, fsyncSync, linkSync, mkdirSync, openSync, readdirSync, statSync } from "node:fs";
+import {
+  closeSync,
+  copyFileSync,
+  fsyncSync,
+  linkSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  statSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { metricOf } from "../lib/http-client.js";
 import { type Address, type Server, type ServerOptions, startServer } from "../lib/server.js";

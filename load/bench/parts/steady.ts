@@ -64,7 +64,7 @@ export const steady: Part = {
   columns: { core: "share of a core", memory: "memory" },
   hasOwnTime: true,
   note: [
-    "So many publishers and subscribers, on all cores; each publisher sends a message a second at QoS 0. The thirds of one run stand for rounds.",
+    "So many publishers and subscribers, on all cores; each publisher sends a message a second at QoS 0. The thirds of one run stand for rounds. A run at rest follows a pause as long as itself.",
     lacking.length === 0
       ? `Up to ${REAL_CLIENTS_MAX} each client is a process of mosquitto_pub or mosquitto_sub.`
       : `All clients are raw sockets, for lack of ${lacking.join(", ")}.`,

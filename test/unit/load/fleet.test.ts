@@ -56,7 +56,7 @@ if (process.platform === "linux") {
       const group = new Group();
       onTestFinished(() => group.stop());
       const node = shape === "streams" ? (await group.serve({})).http : (await floor.start(group)).mqtt;
-      const timing = { pids: group.pids, warmUpMs: 20, measureMs: 50 };
+      const timing = { pids: group.pids, warmUpMs: 20, warmUpRate: 1_000, measureMs: 50 };
       const args: FleetArgs = { plan: planOf(shape), nodes: [node], dialect: "jangada", ...timing };
       const report = await withLoader("fleet/main", undefined, (loader) =>
         loader.ask<FleetReport>("run", args),
