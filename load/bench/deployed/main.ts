@@ -5,7 +5,7 @@ import { runPart } from "../parts/catalogue.js";
 import { isProved } from "../report.js";
 
 runMain(async () => {
-  const own = ["round-trip", "sync", "publishers", "rate", "windows"];
+  const own = ["round-trip", "sync", "publishers", "rates", "windows"];
   const given = new Options(["only", "rounds", "seconds", "old", ...own], ["quick"]);
   const size = given.has("quick") ? 1 : 3;
   const rows = await runPart("deployed", {

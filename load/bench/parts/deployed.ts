@@ -72,9 +72,10 @@ function alone(settings: Settings): Measure<Deployment> {
 }
 
 const publishersOf = ({ given }: Settings): number => given.number("publishers", 1_000);
-const rateOf = ({ given }: Settings): number => given.number("rate", 2_000);
+/** Two, because latencies compare only at a rate that both servers keep up with. */
+const ratesOf = ({ given }: Settings): readonly number[] => given.numbers("rates", [300, 2_000]);
 
-function scheduled(settings: Settings, nodeCount: number): Measure<Deployment> {
+function scheduled(settings: Settings, rate: number, nodeCount: number): Measure<Deployment> {
   return async (ends, group) => {
     const name = `run-${runs++}`;
     const { channels, nodes } = await ends.route(name, publishersOf(settings));
@@ -82,9 +83,11 @@ function scheduled(settings: Settings, nodeCount: number): Measure<Deployment> {
       protocol: ends.protocol,
       channels,
       nodes: nodes.slice(0, nodeCount),
-      rate: rateOf(settings),
+      rate,
     };
-    const args: ScheduledArgs = { ...timingOf(settings, ends, group), ...load };
+    // Each publisher's first message, which creates its topic, belongs to the warm-up.
+    const warmUpMs = 1_000 * Math.max(1, channels.length / rate);
+    const args: ScheduledArgs = { ...timingOf(settings, ends, group), warmUpMs, ...load };
     return judge(ends, name, channels.length, await runLoader<PublishReport>("scheduled", args));
   };
 }
@@ -101,11 +104,14 @@ function exchanging(settings: Settings, window: number): Measure<Deployment> {
 }
 
 function worksOf(settings: Settings, { roundTripMs, syncMs }: Delays): Contest<Deployment>["works"] {
-  const many = `${formatNumber(publishersOf(settings))} publishers, ${formatNumber(rateOf(settings))}/s`;
+  const many = (rate: number): string =>
+    `${formatNumber(publishersOf(settings))} publishers, ${formatNumber(rate)}/s`;
   return [
     ["1 publisher, window 1", alone(settings)],
-    [`${many}, on all nodes`, scheduled(settings, NODES)],
-    [`${many}, on the leader`, scheduled(settings, 1)],
+    ...ratesOf(settings).flatMap((rate) => [
+      [`${many(rate)}, on all nodes`, scheduled(settings, rate, NODES)] as const,
+      [`${many(rate)}, on the leader`, scheduled(settings, rate, 1)] as const,
+    ]),
     ...settings.given
       .numbers("windows", [1, 100])
       .map((window) => [`${QOS_2}, window ${window}`, exchanging(settings, window)] as const),
@@ -141,16 +147,18 @@ export const deployed: Part = {
   title: "Three nodes with a network and disks that take time",
   columns: { ...LATENCY, rate: "messages/s", ...CPU },
   hasAllRatios: true,
-  note: "Both servers have three replicas, sync before they answer, and get the same delays from the same program. The rows of the probe show the delays that it got during the other rows. Clients have no delay, and use no client library. The single publisher is on the leader. The many have a connection and a topic each, and their latency counts from the moment when a message was due. QoS 2 goes from one follower to a subscriber on the other, until its PUBREL. Server CPU is that of the three servers together. Proof: exactly the acknowledged publishes are stored, and p50 is no shorter than a round trip and a sync; at QoS 2 every message arrives once and in order.",
+  note: "Both servers have three replicas, sync before they answer, and get the same delays from the same program. The rows of the probe show the delays that it got during the other rows. Clients have no delay, and use no client library. The single publisher is on the leader. The many have a connection and a topic each, and their latency counts from the moment when a message was due; a server with fewer messages/s than the schedule has fallen behind, and its latency grows with the run. QoS 2 goes from one follower to a subscriber on the other, until its PUBREL. Server CPU is that of the three servers together. Proof: exactly the acknowledged publishes are stored, and p50 is no shorter than a round trip and a sync; at QoS 2 every message arrives once and in order.",
   async run(settings) {
     const { given } = settings;
     const delays = { roundTripMs: given.number("round-trip", 1, 0), syncMs: given.number("sync", 2, 0) };
+    if (ratesOf(settings).includes(0)) throw new Error("--rates must be above 0");
     const delayer = await Delayer.build(delays).catch((error: Error) => error);
     const rows = await contest(settings, {
       contestants: contestantsOf(settings, delays, delayer),
       async warmUp(ends, group) {
         // V8 compiles a commit's code only after some thousands.
-        await scheduled({ ...settings, seconds: Math.min(3 * settings.seconds, 15) }, NODES)(ends, group);
+        const seconds = Math.min(3 * settings.seconds, 15);
+        await scheduled({ ...settings, seconds }, Math.max(...ratesOf(settings)), NODES)(ends, group);
         for (const list of Object.values(ends.probed)) list.length = 0;
       },
       works: worksOf(settings, delays),

@@ -5,7 +5,8 @@ import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { natsReader } from "../../../load/bench/clients/publisher.js";
+import { natsReader, openPublisher } from "../../../load/bench/clients/publisher.js";
+import { numberedPayload } from "../../../load/bench/clients/sequence.js";
 import { Group, HOST } from "../../../load/bench/contestants.js";
 import { Delayer, type Delays } from "../../../load/bench/deployed/delays.js";
 import { deployed, judgeLatency, sampleOfDelay } from "../../../load/bench/parts/deployed.js";
@@ -86,6 +87,28 @@ describe("the proofs", () => {
 describe("the load", () => {
   it("puts the leader first", () => {
     expect(leaderFirst(["a", "b", "c"], 2)).toEqual(["c", "a", "b"]);
+  });
+
+  it("sends NATS a frame for each slot, with its own reply subject and number", async () => {
+    const port = await freePort();
+    let heard = "";
+    const server = createServer((socket) => {
+      onTestFinished(() => void socket.destroy());
+      socket.on("data", (bytes) => {
+        heard += bytes;
+        if (!heard.endsWith("PING\r\n")) return;
+        heard = "";
+        socket.write("PONG\r\n");
+      });
+    }).listen(port, HOST);
+    onTestFinished(() => void server.close());
+    await once(server, "listening");
+    const events = { onAck: vi.fn(), onRead: vi.fn(), onFailure: vi.fn() };
+    const send = await openPublisher({ host: HOST, port, protocol: "nats", payloadBytes: 40 }, "a.b", events);
+    send([999, 0], 300_000_000);
+    const frame = (slot: string, sequence: number) =>
+      `PUB a.b _INBOX.a.b.${slot} 40\r\n${numberedPayload(sequence, 40)}\r\n`;
+    await expect.poll(() => heard).toBe(frame("000000999", 300_000_000) + frame("000000000", 300_000_001));
   });
 
   it("reads the answers of NATS wherever they are cut", () => {
