@@ -33,10 +33,10 @@ const CHOICES: Partial<Record<PartName, Choice>> = {
   http: { sizes: { subs: [1_000] } },
   "http2-rates": { sizes: { rates: [10, 100] } },
   "live-app": { keys: ["jangada", "redis"] },
-  steady: { sizes: { clients: [0], duration: [9] } },
+  steady: { sizes: { clients: [0], duration: [15] } },
   "mqtt-fanout": { keys: ["jangada", "mosquitto", "mochi"] },
   "mqtt-qos1": { seconds: 60, keys: ["jangada", "mosquitto"] },
-  deployed: { seconds: 8 },
+  deployed: { seconds: 6 },
 };
 
 export const PAGE_PARTS = PART_NAMES.filter((name) => !LEFT_OUT.includes(name));

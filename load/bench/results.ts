@@ -8,6 +8,7 @@ import { Options } from "../lib/options.js";
 import { repositoryRoot } from "../lib/paths.js";
 import { runMain } from "../lib/support.js";
 import { STORE_MIB } from "./full-store.js";
+import { keptHourSection } from "./hour/page.js";
 import { type Kept, PAGE_PARTS, pageOf, settingsOf } from "./page.js";
 import { type PartName, runPart } from "./parts/catalogue.js";
 import { isProved, OURS, type Row } from "./report.js";
@@ -50,7 +51,7 @@ runMain(async () => {
   }
   const kept = new Map(PAGE_PARTS.filter(isKept).map((name) => [name, read(name)]));
   const page = join(root, "load", "RESULTS.md");
-  write(page, pageOf(kept, commit));
+  write(page, pageOf(kept, commit, keptHourSection(root)));
   console.log(`written: ${page}`);
   const failed = [...kept].filter(([, part]) => !isProved(part.rows)).map(([name]) => name);
   if (failed.length > 0) console.error(`without proof: ${failed.join(", ")}`);
