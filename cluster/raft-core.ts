@@ -3,7 +3,9 @@
  * these rules to its embedder; comments cite them as "engine rule N".
  *
  * 1. Handle one Ready at a time: persist its snapshot, entries and hard state atomically, send, apply (the snapshot first), then
- *    `advance`. Committed commands that an earlier round persisted may be applied during the write (ready-loop.ts).
+ *    `advance`. During the write, a leader may send further appends, and committed commands that an earlier round persisted may
+ *    be applied (ready-loop.ts). A leader counts itself for entries that it has not written: such a commit holds only for the
+ *    entries up to a durable one of its own term (Raft thesis, section 3.6.2).
  * 2. While a Ready is pending, ticks, proposals and messages are safe, except a snapshot offer: hold that until after `advance`.
  * 3. A removed leader would go on leading: transfer the leadership first (member-changes.ts), and stop a removed node (node.ts).
  *    A leader that inherits its own removal commits nothing, and hands over (own-removal.ts).
@@ -29,6 +31,7 @@ import {
   type Entry,
   type GroupId,
   type HardState,
+  isCommand,
   type LogIndex,
   type MembershipChange,
   type NodeId,
@@ -299,6 +302,31 @@ export class RaftCore {
       committed: ready.committedEntries.map(fromEngineEntry),
       reads: ready.readStates.map((state) => ({ context: String(state.requestCtx), index: state.index })),
     };
+  }
+
+  /** Takes the appends that the leader of `term` has made since the pending Ready, up to the first message that must wait (engine rule 6). */
+  takeAppends(term: Term, durable: LogIndex): readonly PeerMessage[] {
+    const { raft } = this.#engine;
+    if (!this.isLeader || raft.term !== term) return [];
+    const late = raft.msgs.findIndex(
+      ({ type, commit }) => type !== pb.MessageType.MsgApp || commit > durable,
+    );
+    return raft.msgs.splice(0, late < 0 ? raft.msgs.length : late).map(fromEngineMessage);
+  }
+
+  /** Takes the commands up to `durable` that were committed in `term` since the pending Ready. They count as a part of that Ready. */
+  takeCommitted(term: Term, durable: LogIndex): readonly Entry[] {
+    const { raft } = this.#engine;
+    const ready = this.#pending;
+    assertInvariant(ready !== null, "entries were taken without a Ready");
+    const after = Math.max(raft.raftLog.applied, ready.appliedCursor());
+    const last = Math.min(raft.raftLog.committed, durable);
+    if (raft.term !== term || last <= after) return [];
+    const committed = this.#options.log.entries(after + 1, last + 1, this.#options.applyBytesMax);
+    const end = committed.findIndex((entry) => !isCommand(entry));
+    const commands = end < 0 ? committed : committed.slice(0, end);
+    for (const entry of commands) ready.committedEntries.push(toEngineEntry(entry));
+    return commands;
   }
 
   /** Applies a committed membership change. `change` is `null` for an entry that the engine wrote itself. */

@@ -1,7 +1,8 @@
 /**
  * The Ready loop: one round after the other, each persists, sends, applies and advances, in the order the core demands
- * (Raft thesis, section 10.2). A leader's appends and heartbeats leave before its own write: followers write at the same time. Named
- * crash points stand where a crash must be harmless. Nothing is applied, and so nothing acknowledged, before it is on disk.
+ * (Raft thesis, section 10.2). A leader's appends and heartbeats leave before its own write: followers write at the same time. Earlier
+ * entries are applied, and later ones sent, while a write lasts. Named crash points stand where a crash must be harmless. Nothing is
+ * applied, and so nothing acknowledged, before it is on disk.
  */
 
 import { assertInvariant, invariantError } from "../common/errors.js";
@@ -192,7 +193,9 @@ export class ReadyLoop {
     const late = this.#sendEarly(ready);
     crashPoint("sent-early");
     const early = this.#applicableEarly(ready);
-    await (early > 0 ? this.#persistWhileApplying(ready, early) : this.#persist(ready));
+    if (early === ready.committed.length && this.#isRoutine(ready))
+      await this.#persistWhileWorking(ready, late.length === 0);
+    else await (early > 0 ? this.#persistWhileApplying(ready, early) : this.#persist(ready));
     crashPoint("persisted");
     for (const message of late) send(message);
     crashPoint("sent");
@@ -216,6 +219,48 @@ export class ReadyLoop {
   #persistWhileApplying(ready: CoreReady, count: number): Promise<unknown> {
     const apply = (): void => this.#apply(ready.committed.slice(0, count));
     return Promise.all([this.#persist(ready), Promise.resolve().then(apply)]);
+  }
+
+  /** Whether the round only replicates commands, behind a durable entry of the same term (engine rule 1). A node alone has no messages. */
+  #isRoutine({ entries, messages, snapshot, hardState }: CoreReady): boolean {
+    const firstNew = entries[0]?.index;
+    if (firstNew === undefined || messages.length === 0 || snapshot !== null) return false;
+    if (this.#uncommittedChanges.length > 0 || !entries.every(isCommand)) return false;
+    if (this.#mustPersist(hardState ?? this.#hardState)) return false;
+    return this.#options.log.term(firstNew - 1) === this.#hardState.term;
+  }
+
+  /**
+   * Takes what comes up during the write, so that no commit waits for the write of later entries. Heartbeats do wait: a leader
+   * whose disk hangs has to fall silent.
+   */
+  #persistWhileWorking(ready: CoreReady, maySend: boolean): Promise<unknown> {
+    const { core, gather, send } = this.#options;
+    const { term } = this.#hardState;
+    const durable = (ready.entries[0]?.index ?? 0) - 1;
+    let isWriting = true;
+    const write = async (): Promise<void> => {
+      try {
+        await this.#persist(ready);
+      } finally {
+        isWriting = false;
+        this.kick();
+      }
+    };
+    const work = async (): Promise<void> => {
+      // In this microtask the log hands its write to the disk.
+      await Promise.resolve();
+      this.#apply(ready.committed);
+      while (isWriting && !this.#isStopping && this.#offers.length === 0) {
+        gather();
+        if (maySend) for (const message of core.takeAppends(term, durable)) send(message);
+        const committed = core.takeCommitted(term, durable);
+        // Applying may lead to new proposals.
+        if (committed.length > 0) this.#apply(committed);
+        else await this.#sleep();
+      }
+    };
+    return Promise.all([write(), work()]);
   }
 
   /** Sends the messages that need not wait for this node's disk (engine rule 6). Returns the rest, in order. */

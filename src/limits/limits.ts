@@ -403,7 +403,7 @@ export const limits = Object.freeze({
 
   /** Commands gathered into one log entry before another is begun: 64 to 256 KiB a commit is where the disk is best. */
   proposalBytesTarget: 256 * KIB,
-  /** Entries proposed and not yet applied: one being written, one being filled. */
+  /** Entries of one process that are proposed and not yet applied. */
   proposalsInFlightMax: 4,
   /** Bytes submitted and not yet committed on this node: past it publishers are slowed, then refused. */
   submitBytesMax: 32 * MIB,

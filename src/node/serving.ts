@@ -85,6 +85,7 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     incarnation: () => ports.incarnation,
     propose: upstream.propose,
     leads: upstream.leads,
+    isAlone: upstream.isAlone,
     hasDeadlines: () => replica.machine.behaviour >= DEADLINES_SINCE,
     refusal: (command) => lifecycle.refusal(command) ?? upstream.refusal(command, submitter.pendingBytes),
     clock,

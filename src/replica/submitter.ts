@@ -1,7 +1,7 @@
 /**
  * The submitter gathers the commands of this node into batches, gives each batch its sequence, hands it to Raft and answers
  * the callers when this node has applied it. While one batch is being written to disk the next one fills (group commit), so
- * that a batch is as large as the load makes it. A batch that may be lost (another leader, nothing heard for long) is
+ * that a batch is as large as the load makes it. In a cluster whose commits are slow, several are in flight. A batch that may be lost (another leader, nothing heard for long) is
  * proposed again as it is, until it is applied: the machine takes each sequence once and in order. A batch that reaches the
  * log after its deadline only uses up its sequence.
  */
@@ -26,6 +26,8 @@ export interface SubmitterOptions {
   readonly propose: (payload: Uint8Array) => boolean;
   /** Whether this node leads: an accepted batch is then in its own log, and cannot be lost on the way. */
   readonly leads: () => boolean;
+  /** Whether the group has one member. Its commits wait for one disk alone, which a second batch in flight would not speed up. */
+  readonly isAlone?: () => boolean;
   /** Whether all members can read a deadline. */
   readonly hasDeadlines?: () => boolean;
   /** A code when a command must be refused now (not ready, disk full, stopping), else `null`. */
@@ -82,6 +84,8 @@ const PROBE_SEQUENCE = 2 ** 52;
  */
 const QUEUE_MS = 2_000;
 const QUEUE_BYTES_MIN = 2 * 1024 * 1024;
+/** The least time between two batches in flight, unless the first is full. Closer ones cost more processor time than they save. */
+const SPACING_MS_MIN = 1;
 /** The deadline is this part of the callers' patience, so that it has passed by every node's clock when they are answered. */
 const DEADLINE_SHARE = 0.9;
 
@@ -105,6 +109,8 @@ export class Submitter {
   /** Ends at its first run with nothing pending, so that batches in a row share one timer. */
   #cancelWatch: Cancel | null = null;
   #resendMs = RESEND_MS;
+  /** The batches in flight are spread evenly over the time of a commit, so that a command waits for only a part of it. */
+  #spacingMs = Number.POSITIVE_INFINITY;
   /** When a batch in flight was last applied or proposed again. */
   #movedMs = 0;
   #proposedAgainMs = Number.NEGATIVE_INFINITY;
@@ -141,7 +147,15 @@ export class Submitter {
     if (after >= limits.proposalBytesTarget) {
       this.#close();
       this.#flush();
-    } else if (this.#inFlight.length === 0) this.#flushSoon();
+    } else if (this.#cancelFlush === null && this.#isDue()) this.#flushSoon();
+  }
+
+  #isDue(): boolean {
+    const last = this.#inFlight.at(-1);
+    if (last === undefined) return true;
+    const { clock, limits } = this.#options;
+    const hasRoom = this.#inFlight.length < limits.proposalsInFlightMax;
+    return hasRoom && clock.monotonicMs() - last.proposedMs >= this.#spacingMs;
   }
 
   /** The queue is more than half full, or too long for the link: edges stop reading from publishers. */
@@ -188,7 +202,7 @@ export class Submitter {
     if (applied.outcome !== "applied") return;
     const batch = this.#next(applied.sequence);
     const followers = applied.isLate ? this.#takeFollowers() : [];
-    const { clock, publishSeconds } = this.#options;
+    const { clock, publishSeconds, isAlone, limits } = this.#options;
     const nowMs = clock.monotonicMs();
     this.#appliedBytes = this.#appliedLately(nowMs) + batch.bytes;
     this.#appliedMs = nowMs;
@@ -198,8 +212,12 @@ export class Submitter {
       if (result !== undefined) batch.waiting[i]?.(result);
     }
     for (const done of followers) done(LATE);
-    const patienceMs = RESEND_FACTOR * (nowMs - batch.proposedMs);
-    this.#resendMs = Math.min(Math.max(RESEND_MS, patienceMs), RESEND_MS_MAX);
+    const latencyMs = nowMs - batch.proposedMs;
+    this.#resendMs = Math.min(Math.max(RESEND_MS, RESEND_FACTOR * latencyMs), RESEND_MS_MAX);
+    this.#spacingMs =
+      isAlone?.() === false
+        ? Math.max(SPACING_MS_MIN, latencyMs / limits.proposalsInFlightMax)
+        : Number.POSITIVE_INFINITY;
     this.#goOn();
   }
 
@@ -293,7 +311,6 @@ export class Submitter {
 
   /** Flushes after the sockets have been read, so that commands that arrived together share a batch. */
   #flushSoon(): void {
-    if (this.#cancelFlush !== null) return;
     this.#cancelFlush = this.#options.clock.soon(() => {
       this.#cancelFlush = null;
       this.#flush();

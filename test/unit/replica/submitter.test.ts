@@ -51,7 +51,7 @@ describe("Submitter", () => {
     index = 1;
   });
 
-  function create(limits: Partial<SubmitterOptions["limits"]> = {}): Submitter {
+  function create(limits: Partial<SubmitterOptions["limits"]> = {}, isAlone = false): Submitter {
     return new Submitter({
       origin: "1",
       incarnation: () => 7,
@@ -60,6 +60,7 @@ describe("Submitter", () => {
         return takes;
       },
       leads: () => false,
+      isAlone: () => isAlone,
       refusal: (command) => refusal(command),
       clock,
       publishSeconds: { observe: () => undefined },
@@ -131,6 +132,26 @@ describe("Submitter", () => {
     expect(proposed).toHaveLength(1);
     commit(submitter);
     expect(payloadsOf(proposed[0])).toEqual(["b", "c"]);
+  });
+
+  test.each([
+    { where: "a slow cluster", commitMs: 8, isAlone: false, batches: ["0", "2.5", "5", "7.5"] },
+    { where: "a quick cluster", commitMs: 0.1, isAlone: false, batches: ["0", "1.25", "2.5", "3.75"] },
+    { where: "a node alone", commitMs: 8, isAlone: true, batches: ["0"] },
+  ])("in $where the batches in flight end with the commands at $batches ms", (each) => {
+    const submitter = create({ proposalsInFlightMax: 4 }, each.isAlone);
+    submit(submitter, "timed");
+    clock.run();
+    clock.monotonicMs = () => each.commitMs;
+    commit(submitter);
+    for (let ms = 0; ms <= 10; ms += 1.25) {
+      clock.monotonicMs = () => 100 + ms;
+      submit(submitter, String(ms));
+      clock.run();
+    }
+    expect(proposed.map((batch) => payloadsOf(batch).at(-1))).toEqual(each.batches);
+    while (proposed.length > 0) commit(submitter);
+    expect(answers).toHaveLength(10);
   });
 
   test("a batch that has grown to the target leaves at once, up to the number in flight", () => {
