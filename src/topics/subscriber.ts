@@ -111,6 +111,8 @@ function indexAbove(messages: readonly StoredMessage[], position: number): numbe
 
 /** The edge's end of a subscription. All calls come on the event loop, none while another is running or `subscribe` has not returned. */
 export interface SubscriberSink {
+  /** Node sends its bytes only after the turn that wrote them, as for HTTP/2. The pacing of flushes counts that time too. */
+  readonly writesLater?: boolean;
   /**
    * Takes all or the beginning of a batch and returns the last position taken (`batch.through` for all, `batch.after`
    * for nothing). The rest is offered again after `Subscription.resume()`.

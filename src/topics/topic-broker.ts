@@ -305,6 +305,9 @@ function flushEach(brokers: TopicBroker[]): void {
 /** Shorter waits get no timer, because timers have a resolution of one millisecond. */
 const SOON_BELOW_MS = 0.25;
 
+/** A bound on the time of a write that Node sends later. Other work may run between a turn and its writes, and must not count without limit. */
+const LATER_WRITE_MS_MAX = 0.1;
+
 export interface FlushSchedulerOptions {
   readonly clock: Clock;
   readonly delayMsMax: number;
@@ -324,6 +327,7 @@ export class FlushScheduler {
   /** A message was published since the last turn began, so publishers need processor time. */
   #publishersBusy = false;
   #isStopped = false;
+  #laterWrites = 0;
 
   constructor(options: FlushSchedulerOptions) {
     this.#options = options;
@@ -331,6 +335,11 @@ export class FlushScheduler {
 
   published(): void {
     this.#publishersBusy = true;
+  }
+
+  /** A sink has taken bytes that Node sends only after this turn. */
+  wroteLater(): void {
+    this.#laterWrites += 1;
   }
 
   /** Schedules a turn, unless one is scheduled already. */
@@ -368,12 +377,32 @@ export class FlushScheduler {
   }
 
   #measure(task: () => void, busy: boolean): void {
-    const { clock, delayMsMax, restFactor } = this.#options;
+    const { clock } = this.#options;
     const startMs = clock.monotonicMs();
+    this.#laterWrites = 0;
     task();
     if (!busy) return;
     const endMs = clock.monotonicMs();
-    const restFromMs = Math.max(this.#notBeforeMs, endMs);
-    this.#notBeforeMs = Math.min(endMs + delayMsMax, restFromMs + restFactor * (endMs - startMs));
+    this.#restFor(endMs - startMs);
+    const laterMsMax = this.#laterWrites * LATER_WRITE_MS_MAX;
+    if (laterMsMax === 0) return;
+    // An older request keeps its time, or urgent turns could put it off for ever.
+    const mayPutOff = this.#cancelTurn === null;
+    clock.soon(() => {
+      this.#restFor(Math.min(laterMsMax, clock.monotonicMs() - endMs));
+      if (!mayPutOff || this.#cancelTurn === null) return;
+      this.#cancelTurn();
+      this.#cancelTurn = null;
+      this.request();
+    });
+  }
+
+  #restFor(spentMs: number): void {
+    const { clock, delayMsMax, restFactor } = this.#options;
+    const nowMs = clock.monotonicMs();
+    this.#notBeforeMs = Math.min(
+      nowMs + delayMsMax,
+      Math.max(this.#notBeforeMs, nowMs) + restFactor * spentMs,
+    );
   }
 }

@@ -118,3 +118,58 @@ describe("when turns come", () => {
     expect([turns, urgent]).toEqual([[], []]);
   });
 });
+
+describe("writes that Node sends after the turn", () => {
+  function later(writes: number) {
+    const clock = new ManualClock();
+    const turns: number[] = [];
+    const write = (): void => {
+      for (let n = 0; n < writes; n += 1) scheduler.wroteLater();
+    };
+    const turn = (): void => {
+      turns.push(clock.monotonicMs());
+      write();
+    };
+    const scheduler = new FlushScheduler({ clock, delayMsMax: 50, restFactor: 7, turn, urgentTurn: write });
+    const publish = (): void => {
+      scheduler.published();
+      scheduler.request();
+    };
+    return { clock, scheduler, turns, publish };
+  }
+
+  test.each([
+    [1_000, 4, 28],
+    [1_000, 30, 50],
+    // Ten writes cannot have taken 30 ms.
+    [10, 30, 7],
+  ])(
+    "%i of them and %i ms until the loop comes back: the next turn waits %i ms",
+    (writes, spentMs, waitMs) => {
+      const { clock, publish, turns } = later(writes);
+      publish();
+      clock.turn();
+      clock.spend(spentMs);
+      publish();
+      clock.turn();
+      expect([turns, clock.hasSoon, clock.nextTimerMs]).toEqual([[0], false, waitMs]);
+    },
+  );
+
+  test("those of urgent turns do not put off a turn that waits", () => {
+    const { clock, scheduler, publish, turns } = later(1_000);
+    publish();
+    clock.turn();
+    clock.spend(4);
+    publish();
+    clock.turn();
+    for (let round = 0; round < 10; round += 1) {
+      scheduler.requestUrgent();
+      clock.turn();
+      clock.spend(4);
+      clock.turn();
+      clock.advance(0);
+    }
+    expect(turns).toEqual([0, 32]);
+  });
+});

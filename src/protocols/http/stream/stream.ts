@@ -56,6 +56,7 @@ export interface StreamOptions {
 
 export class EventStream implements SubscriberSink, ConnectedClient {
   readonly id: string;
+  readonly writesLater: boolean;
   meter: Meter | null = null;
   readonly #options: StreamOptions;
   readonly #wire: Writable;
@@ -78,6 +79,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#filters = options.filters;
     this.#wire = options.outlet.wire;
     this.#isChunked = options.outlet.isChunked;
+    this.writesLater = options.outlet.protocol === "HTTP/2";
   }
 
   /** Sends the head and the first bytes in one write, and follows the subscription from here on. */
