@@ -8,7 +8,7 @@ export interface TopicRef {
   readonly name: string;
 }
 
-/** A committed message. The same object goes to the store, to every subscriber and into history. */
+/** A committed message. The same object goes to the store and to every live subscriber. */
 export interface StoredMessage {
   /** Place in the whole stream: 1, 2, 3, ... one order for all topics. */
   readonly position: number;

@@ -17,7 +17,8 @@ export class KeepAlive {
   readonly #clock: Clock;
   readonly #client: Watched;
   readonly #allowedMs: number;
-  #heardMs: number;
+  /** A field that has never held anything but a number is changed in place. Otherwise each packet leaves garbage in V8's old generation. */
+  #heardMs = 0;
   #cancel: Cancel | null = null;
 
   /** `keepAliveSeconds` must be above 0. */

@@ -1,29 +1,32 @@
 /**
  * The newest messages in memory: they serve readers near the head and wait here to be written. Positions are contiguous, so a
- * position is an index. A payload keeps its log buffer alive, which costs little because its neighbours are here too.
+ * position is an index.
  */
 import { assertInvariant } from "../../errors.js";
-import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
+import { MessagePage, PAGE_MESSAGES } from "./message-page.js";
 
-/** A message's memory beside its payload: the object, its view and its slot. */
+/** The most that a message takes beside its body: as an object, with its view and its slot. */
 export const MESSAGE_OVERHEAD_BYTES = 200;
-/** Slots before the first message are given back when there are this many and they are the greater part. */
-const SPARE_SLOTS_MAX = 4_096;
+/** About the pages of one write. */
+const SPARE_PAGES_MAX = 16;
 
 export class RecentMessages {
   readonly #bytesMax: number;
-  /** Slots before `#head` are empty; the message of position p is at `p - #first + #head`. */
-  #slots: (StoredMessage | undefined)[] = [];
-  /** Parallel to `#slots`: the position of the previous message of the same topic, set by `link`; 0 for none. */
-  #previous: number[] = [];
-  #head = 0;
+  readonly #pages: MessagePage[] = [];
+  readonly #spare: MessagePage[] = [];
+  /** The position of the first page's first slot. */
+  #base: number;
   #first: number;
+  #last: number;
   #bytes = 0;
 
   /** `bytesMax` counts `bodyBytes` and overhead; `lastPosition` is the position before the first message to come. */
   constructor(bytesMax: number, lastPosition: number) {
     this.#bytesMax = bytesMax;
+    this.#base = lastPosition + 1;
     this.#first = lastPosition + 1;
+    this.#last = lastPosition;
   }
 
   /** Position of the oldest message here; `lastPosition + 1` when there is none. */
@@ -32,18 +35,17 @@ export class RecentMessages {
   }
 
   get lastPosition(): number {
-    return this.#first + this.#slots.length - this.#head - 1;
+    return this.#last;
   }
 
   /** Adds messages that follow `lastPosition`; gives their `bodyBytes`. */
   append(messages: readonly StoredMessage[]): number {
-    const slots = this.#slots;
     let bytes = 0;
-    for (let i = 0; i < messages.length; i += 1) {
-      const message = messages[i];
-      if (message === undefined) continue;
-      slots.push(message);
-      this.#previous.push(0);
+    for (const message of messages) {
+      this.#last += 1;
+      const slot = this.#slotOf(this.#last);
+      if (slot === 0) this.#pages.push(this.#spare.pop() ?? new MessagePage());
+      this.#pageOf(this.#last).set(slot, message);
       bytes += bodyBytes(message);
     }
     this.#bytes += bytes + messages.length * MESSAGE_OVERHEAD_BYTES;
@@ -52,19 +54,31 @@ export class RecentMessages {
 
   /** The message at a position from `firstPosition` to `lastPosition`. */
   at(position: number): StoredMessage {
-    const message = this.#slots[position - this.#first + this.#head];
-    assertInvariant(message !== undefined, "the position is among the recent messages");
-    return message;
+    return this.#pageOf(position).get(this.#slotOf(position), position, true);
+  }
+
+  /** Like `at`, without a copy: the caller must not keep the message's bytes. */
+  peek(position: number): StoredMessage {
+    return this.#pageOf(position).get(this.#slotOf(position), position, false);
+  }
+
+  topicAt(position: number): TopicRef {
+    return this.#pageOf(position).topic(this.#slotOf(position));
+  }
+
+  bodyBytesAt(position: number): number {
+    return this.#pageOf(position).bodyBytes(this.#slotOf(position));
   }
 
   /** `previous` is the position of the topic's previous message, which may have been evicted. */
   link(position: number, previous: number): void {
-    this.#previous[position - this.#first + this.#head] = previous;
+    this.#pageOf(position).link(this.#slotOf(position), previous);
   }
 
   /** Any topic may have gained older messages, so no link may say that it has none on disk. */
   linkToDisk(): void {
-    this.#previous = this.#previous.map((previous) => Math.max(previous, this.#first - 1));
+    for (let at = this.#first; at <= this.#last; at += 1)
+      this.link(at, Math.max(this.#previousOf(at), this.#first - 1));
   }
 
   /**
@@ -74,7 +88,7 @@ export class RecentMessages {
   trace(newest: number, after: number, found: number[], foundMax: number): number | null {
     const lowest = Math.max(after + 1, this.#first);
     let at = newest;
-    for (; at >= lowest; at = this.#previous[at - this.#first + this.#head] ?? 0) {
+    for (; at >= lowest; at = this.#previousOf(at)) {
       if (found.length >= foundMax) return null;
       found.push(at);
     }
@@ -83,18 +97,32 @@ export class RecentMessages {
 
   /** Evicts the oldest messages beyond the byte limit, but none above `through`, which are not written yet. */
   evict(through: number): void {
-    while (this.#bytes > this.#bytesMax && this.#first <= through) {
-      const message = this.#slots[this.#head];
-      if (message === undefined) break;
-      this.#bytes -= bodyBytes(message) + MESSAGE_OVERHEAD_BYTES;
-      this.#slots[this.#head] = undefined;
-      this.#head += 1;
+    while (this.#bytes > this.#bytesMax && this.#first <= Math.min(through, this.#last)) {
+      const page = this.#pageOf(this.#first);
+      const slot = this.#slotOf(this.#first);
+      this.#bytes -= page.bodyBytes(slot) + MESSAGE_OVERHEAD_BYTES;
+      page.release(slot);
       this.#first += 1;
+      if (slot < PAGE_MESSAGES - 1) continue;
+      this.#pages.shift();
+      this.#base = this.#first;
+      if (this.#spare.length < SPARE_PAGES_MAX) this.#spare.push(page);
     }
-    if (this.#head > SPARE_SLOTS_MAX && this.#head > this.#slots.length / 2) {
-      this.#slots = this.#slots.slice(this.#head);
-      this.#previous = this.#previous.slice(this.#head);
-      this.#head = 0;
-    }
+  }
+
+  #previousOf(position: number): number {
+    return this.#pageOf(position).previous(this.#slotOf(position));
+  }
+
+  #pageOf(position: number): MessagePage {
+    assertInvariant(
+      position >= this.#first && position <= this.#last,
+      "the position is among the recent messages",
+    );
+    return this.#pages[Math.floor((position - this.#base) / PAGE_MESSAGES)] as MessagePage;
+  }
+
+  #slotOf(position: number): number {
+    return (position - this.#base) % PAGE_MESSAGES;
   }
 }

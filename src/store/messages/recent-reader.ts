@@ -90,12 +90,12 @@ export class RecentReader {
     let topicId = -1;
     let floor = NOTHING_VISIBLE;
     for (let position = after + 1; position <= through; position += 1) {
-      const message = this.#recent.at(position);
-      if (message.topic.id !== topicId) {
-        topicId = message.topic.id;
+      const { id } = this.#recent.topicAt(position);
+      if (id !== topicId) {
+        topicId = id;
         floor = visible(topicId);
       }
-      if (position > floor && !page.add(message)) return position;
+      if (position > floor && !page.add(this.#recent.at(position))) return position;
     }
     return through;
   }

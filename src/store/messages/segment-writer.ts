@@ -4,7 +4,7 @@
  */
 import { writeAside, writeFully } from "../../../common/disk.js";
 import { assertInvariant, type FatalError } from "../../errors.js";
-import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
 import type { StoreMark } from "../message-store.js";
 import {
   BLOCK_HEADER_BYTES,
@@ -79,7 +79,7 @@ export class SegmentWriter {
     this.#end = options.mark;
     this.#writtenThrough = options.recent.lastPosition;
     const groupBytesMax = Math.min(GROUP_BYTES_MAX, Math.ceil(options.segmentBytes / 4));
-    this.#encoder = new GroupEncoder((position) => this.#recent.at(position), groupBytesMax);
+    this.#encoder = new GroupEncoder((position) => this.#recent.peek(position), groupBytesMax);
   }
 
   /** Everything up to here can be read from the disk. */
@@ -243,7 +243,7 @@ export class SegmentWriter {
     this.#end = { segment: active.number, bytes: active.bytes };
     this.#writtenThrough = active.lastPosition;
     for (let position = from + 1; position <= this.#writtenThrough; position += 1) {
-      this.#unwrittenBytes -= bodyBytes(this.#recent.at(position)) + MESSAGE_BYTES;
+      this.#unwrittenBytes -= this.#recent.bodyBytesAt(position) + MESSAGE_BYTES;
     }
     this.#table.countThrough(this.#recent, this.#writtenThrough);
     this.#recent.evict(this.#writtenThrough);

@@ -28,7 +28,7 @@ export async function positionBefore(
 ): Promise<number> {
   const { firstPosition, lastPosition } = recent;
   const count = lastPosition - firstPosition + 1;
-  const older = lowerBound(count, (i) => recent.at(firstPosition + i).timestampMs >= timeMs);
+  const older = lowerBound(count, (i) => recent.peek(firstPosition + i).timestampMs >= timeMs);
   if (older > 0) return firstPosition + older - 1;
   // The messages up to `after` are older, and those above `through` are not.
   let [after, through] = [0, firstPosition - 1];

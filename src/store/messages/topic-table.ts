@@ -127,7 +127,7 @@ export class TopicTable {
    */
   countThrough(recent: RecentMessages, position: number): void {
     for (let at = this.#countedThrough + 1; at <= position; at += 1) {
-      const message = recent.at(at);
+      const message = recent.peek(at);
       const state = this.#states.get(message.topic.id) ?? this.#create(message.topic);
       recent.link(at, state.lastPosition);
       count(state, message);
@@ -169,7 +169,7 @@ export class TopicTable {
       state.lastPosition = Math.max(state.lastPosition, found?.lastPosition ?? 0);
     }
     for (let at = counted.#countedThrough + 1; at <= recent.lastPosition; at += 1) {
-      const message = recent.at(at);
+      const message = recent.peek(at);
       const state = this.#states.get(message.topic.id);
       if (state !== undefined) count(state, message);
     }

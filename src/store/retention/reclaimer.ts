@@ -207,7 +207,7 @@ export class Reclaimer {
     }
     // Some topics keep only messages appended since the round began, which are not written yet.
     for (let at = writer.writtenThrough + 1; at <= recent.lastPosition && unwritten.size > 0; at += 1) {
-      const { topic, position, timestampMs } = recent.at(at);
+      const { topic, position, timestampMs } = recent.peek(at);
       const state = unwritten.delete(topic.id) ? table.get(topic.id) : undefined;
       if (state === undefined) continue;
       state.firstPosition = position;
