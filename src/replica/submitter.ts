@@ -109,8 +109,8 @@ export class Submitter {
   /** Ends at its first run with nothing pending, so that batches in a row share one timer. */
   #cancelWatch: Cancel | null = null;
   #resendMs = RESEND_MS;
-  /** The batches in flight are spread evenly over the time of a commit, so that a command waits for only a part of it. */
-  #spacingMs = Number.POSITIVE_INFINITY;
+  /** The batches in flight are spread evenly over the time of a commit, so that a command waits for only a part of it. `null` for one at a time. */
+  #spacingMs: number | null = null;
   /** When a batch in flight was last applied or proposed again. */
   #movedMs = 0;
   #proposedAgainMs = Number.NEGATIVE_INFINITY;
@@ -151,11 +151,11 @@ export class Submitter {
   }
 
   #isDue(): boolean {
-    const last = this.#inFlight.at(-1);
+    const last = this.#inFlight[this.#inFlight.length - 1];
     if (last === undefined) return true;
     const { clock, limits } = this.#options;
-    const hasRoom = this.#inFlight.length < limits.proposalsInFlightMax;
-    return hasRoom && clock.monotonicMs() - last.proposedMs >= this.#spacingMs;
+    if (this.#spacingMs === null || this.#inFlight.length >= limits.proposalsInFlightMax) return false;
+    return clock.monotonicMs() - last.proposedMs >= this.#spacingMs;
   }
 
   /** The queue is more than half full, or too long for the link: edges stop reading from publishers. */
@@ -215,9 +215,7 @@ export class Submitter {
     const latencyMs = nowMs - batch.proposedMs;
     this.#resendMs = Math.min(Math.max(RESEND_MS, RESEND_FACTOR * latencyMs), RESEND_MS_MAX);
     this.#spacingMs =
-      isAlone?.() === false
-        ? Math.max(SPACING_MS_MIN, latencyMs / limits.proposalsInFlightMax)
-        : Number.POSITIVE_INFINITY;
+      isAlone?.() === false ? Math.max(SPACING_MS_MIN, latencyMs / limits.proposalsInFlightMax) : null;
     this.#goOn();
   }
 

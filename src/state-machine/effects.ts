@@ -44,7 +44,7 @@ export function clientNumberOf(clientId: string): number {
 
 /** A message's size for memory limits. Properties count, because they may be larger than the payload. */
 export function bodyBytes({ payload, properties }: Pick<StoredMessage, "payload" | "properties">): number {
-  return payload.byteLength + properties.byteLength;
+  return payload.length + properties.length;
 }
 
 /** The result of a publish: the positions and offsets of its messages. */

@@ -192,7 +192,7 @@ export function encodeBlock(
   let contentType = "";
   let publisher = 0;
   for (let index = first; index !== -1; index = next[index] ?? -1) {
-    const message = messageAt(index);
+    const message = index === first ? head : messageAt(index);
     const payload = message.payload;
     assertInvariant(message.offset === head.offset + count, "offsets of a topic are contiguous");
     assertInvariant(message.timestampMs >= timestampMs, "time never moves backwards");

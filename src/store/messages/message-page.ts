@@ -3,22 +3,34 @@
  * would hold several times their memory as garbage. A page is used again, for the same reason.
  */
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
+import { roomOf } from "./block.js";
 
 export const PAGE_MESSAGES = 256;
 /** A larger message stays an object, which costs little beside its body. Its payload keeps its log buffer alive. */
 const COPIED_BYTES_MAX = 512;
 
-/** The numbers of a message. `START` is the place of its payload in the page's bytes, and its properties follow. */
-const OFFSET = 0;
-const TIMESTAMP = 1;
-const EXPIRY = 2;
-const PUBLISHER = 3;
-const FLAGS = 4;
-const START = 5;
-const PAYLOAD_BYTES = 6;
-const BODY_BYTES = 7;
-const PREVIOUS = 8;
-const NUMBERS = 9;
+/** The numbers of every message, which can be read without making an object of it. */
+export const TIMESTAMP = 0;
+export const PAYLOAD_BYTES = 1;
+export const BODY_BYTES = 2;
+/** See `roomOf`. */
+export const ROOM = 3;
+/** The position of the previous message of the same topic; 0 for none. */
+export const PREVIOUS = 4;
+export type Figure =
+  | typeof TIMESTAMP
+  | typeof PAYLOAD_BYTES
+  | typeof BODY_BYTES
+  | typeof ROOM
+  | typeof PREVIOUS;
+
+/** The further numbers of a copied message. `START` is the place of its payload in the page's bytes, and its properties follow. */
+const OFFSET = 5;
+const EXPIRY = 6;
+const PUBLISHER = 7;
+const FLAGS = 8;
+const START = 9;
+const NUMBERS = 10;
 
 const QOS = 3;
 const RETAIN = 4;
@@ -30,6 +42,8 @@ export class MessagePage {
   /** The content type of a copied message, or else the message. */
   readonly #rests = new Array<string | StoredMessage | undefined>(PAGE_MESSAGES).fill(undefined);
   #bytes = EMPTY;
+  /** That of `#bytes`, whose getter is slow. */
+  #memory = EMPTY.buffer;
   #used = 0;
 
   /** Slots are set in rising order. Setting the first one empties the page. */
@@ -40,48 +54,47 @@ export class MessagePage {
     }
     const numbers = this.#numbers;
     const at = slot * NUMBERS;
+    const { payload, properties } = message;
     const length = bodyBytes(message);
+    numbers[at + TIMESTAMP] = message.timestampMs;
+    numbers[at + PAYLOAD_BYTES] = payload.length;
     numbers[at + BODY_BYTES] = length;
+    numbers[at + ROOM] = roomOf(message);
     numbers[at + PREVIOUS] = 0;
     this.#topics[slot] = message.topic;
     this.#rests[slot] = length > COPIED_BYTES_MAX ? message : message.contentType;
     if (length > COPIED_BYTES_MAX) return;
-    const { payload, properties } = message;
     const start = this.#used;
     this.#used += length;
     if (this.#used > this.#bytes.length) this.#grow(start, PAGE_MESSAGES - slot - 1);
     this.#bytes.set(payload, start);
     if (properties.length > 0) this.#bytes.set(properties, start + payload.length);
     numbers[at + OFFSET] = message.offset;
-    numbers[at + TIMESTAMP] = message.timestampMs;
     numbers[at + EXPIRY] = message.expiresAtMs;
     numbers[at + PUBLISHER] = message.publisher;
     numbers[at + FLAGS] = message.qos + (message.retain ? RETAIN : 0);
     numbers[at + START] = start;
-    numbers[at + PAYLOAD_BYTES] = payload.length;
   }
 
   /** Unless `isCopy`, the message's bytes change when the page is used again. */
   get(slot: number, position: number, isCopy: boolean): StoredMessage {
     const rest = this.#rests[slot];
     if (typeof rest !== "string") return rest as StoredMessage;
-    const numbers = this.#numbers;
-    const at = slot * NUMBERS;
-    const start = numbers[at + START] as number;
-    const flags = numbers[at + FLAGS] as number;
-    const middle = start + (numbers[at + PAYLOAD_BYTES] as number);
+    const start = this.figure(slot, START);
+    const flags = this.figure(slot, FLAGS);
+    const middle = start + this.figure(slot, PAYLOAD_BYTES);
     return {
       position,
-      offset: numbers[at + OFFSET] as number,
+      offset: this.figure(slot, OFFSET),
       topic: this.topic(slot),
-      timestampMs: numbers[at + TIMESTAMP] as number,
+      timestampMs: this.figure(slot, TIMESTAMP),
       payload: this.#part(start, middle, isCopy),
       contentType: rest,
       qos: (flags & QOS) as StoredMessage["qos"],
       retain: flags >= RETAIN,
-      expiresAtMs: numbers[at + EXPIRY] as number,
-      properties: this.#part(middle, start + this.bodyBytes(slot), isCopy),
-      publisher: numbers[at + PUBLISHER] as number,
+      expiresAtMs: this.figure(slot, EXPIRY),
+      properties: this.#part(middle, start + this.figure(slot, BODY_BYTES), isCopy),
+      publisher: this.figure(slot, PUBLISHER),
     };
   }
 
@@ -89,13 +102,9 @@ export class MessagePage {
     return this.#topics[slot] as TopicRef;
   }
 
-  bodyBytes(slot: number): number {
-    return this.#numbers[slot * NUMBERS + BODY_BYTES] as number;
-  }
-
-  /** The position of the previous message of the same topic; 0 for none. */
-  previous(slot: number): number {
-    return this.#numbers[slot * NUMBERS + PREVIOUS] as number;
+  /** All are whole numbers. Without `floor`, V8 boxes even small ones, and then changes the layout of every object that gets one. */
+  figure(slot: number, figure: number): number {
+    return Math.floor(this.#numbers[slot * NUMBERS + figure] as number);
   }
 
   link(slot: number, previous: number): void {
@@ -108,9 +117,9 @@ export class MessagePage {
     this.#rests[slot] = undefined;
   }
 
-  #part(start: number, end: number, isCopy: boolean): Buffer {
+  #part(start: number, end: number, isCopy: boolean): Uint8Array {
     if (start === end) return EMPTY;
-    const view = this.#bytes.subarray(start, end);
+    const view = new Uint8Array(this.#memory, start, end - start);
     return isCopy ? Buffer.from(view) : view;
   }
 
@@ -120,5 +129,6 @@ export class MessagePage {
     const grown = Buffer.allocUnsafeSlow(Math.ceil(wanted));
     this.#bytes.copy(grown, 0, 0, keptBytes);
     this.#bytes = grown;
+    this.#memory = grown.buffer;
   }
 }

@@ -4,12 +4,12 @@
  */
 import { assertInvariant } from "../../errors.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
-import { MessagePage, PAGE_MESSAGES } from "./message-page.js";
+import { BODY_BYTES, type Figure, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.js";
 
 /** The most that a message takes beside its body: as an object, with its view and its slot. */
 export const MESSAGE_OVERHEAD_BYTES = 200;
-/** About the pages of one write. */
-const SPARE_PAGES_MAX = 16;
+/** More than the pages of one write, which are evicted together. */
+const SPARE_PAGES_MAX = 128;
 
 export class RecentMessages {
   readonly #bytesMax: number;
@@ -66,8 +66,8 @@ export class RecentMessages {
     return this.#pageOf(position).topic(this.#slotOf(position));
   }
 
-  bodyBytesAt(position: number): number {
-    return this.#pageOf(position).bodyBytes(this.#slotOf(position));
+  figureAt(position: number, figure: Figure): number {
+    return this.#pageOf(position).figure(this.#slotOf(position), figure);
   }
 
   /** `previous` is the position of the topic's previous message, which may have been evicted. */
@@ -78,7 +78,7 @@ export class RecentMessages {
   /** Any topic may have gained older messages, so no link may say that it has none on disk. */
   linkToDisk(): void {
     for (let at = this.#first; at <= this.#last; at += 1)
-      this.link(at, Math.max(this.#previousOf(at), this.#first - 1));
+      this.link(at, Math.max(this.figureAt(at, PREVIOUS), this.#first - 1));
   }
 
   /**
@@ -88,7 +88,7 @@ export class RecentMessages {
   trace(newest: number, after: number, found: number[], foundMax: number): number | null {
     const lowest = Math.max(after + 1, this.#first);
     let at = newest;
-    for (; at >= lowest; at = this.#previousOf(at)) {
+    for (; at >= lowest; at = this.figureAt(at, PREVIOUS)) {
       if (found.length >= foundMax) return null;
       found.push(at);
     }
@@ -100,7 +100,7 @@ export class RecentMessages {
     while (this.#bytes > this.#bytesMax && this.#first <= Math.min(through, this.#last)) {
       const page = this.#pageOf(this.#first);
       const slot = this.#slotOf(this.#first);
-      this.#bytes -= page.bodyBytes(slot) + MESSAGE_OVERHEAD_BYTES;
+      this.#bytes -= page.figure(slot, BODY_BYTES) + MESSAGE_OVERHEAD_BYTES;
       page.release(slot);
       this.#first += 1;
       if (slot < PAGE_MESSAGES - 1) continue;
@@ -108,10 +108,6 @@ export class RecentMessages {
       this.#base = this.#first;
       if (this.#spare.length < SPARE_PAGES_MAX) this.#spare.push(page);
     }
-  }
-
-  #previousOf(position: number): number {
-    return this.#pageOf(position).previous(this.#slotOf(position));
   }
 
   #pageOf(position: number): MessagePage {

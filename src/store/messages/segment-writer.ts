@@ -12,10 +12,10 @@ import {
   encodeBlock,
   encodeGroupHeader,
   GROUP_HEADER_BYTES,
-  roomOf,
   type Scratch,
   scratch,
 } from "./block.js";
+import { BODY_BYTES, ROOM } from "./message-page.js";
 import { TIME_PIECE } from "./piece.js";
 import type { RecentMessages } from "./recent-messages.js";
 import {
@@ -79,7 +79,7 @@ export class SegmentWriter {
     this.#end = options.mark;
     this.#writtenThrough = options.recent.lastPosition;
     const groupBytesMax = Math.min(GROUP_BYTES_MAX, Math.ceil(options.segmentBytes / 4));
-    this.#encoder = new GroupEncoder((position) => this.#recent.peek(position), groupBytesMax);
+    this.#encoder = new GroupEncoder(this.#recent, groupBytesMax);
   }
 
   /** Everything up to here can be read from the disk. */
@@ -243,7 +243,7 @@ export class SegmentWriter {
     this.#end = { segment: active.number, bytes: active.bytes };
     this.#writtenThrough = active.lastPosition;
     for (let position = from + 1; position <= this.#writtenThrough; position += 1) {
-      this.#unwrittenBytes -= this.#recent.bodyBytesAt(position) + MESSAGE_BYTES;
+      this.#unwrittenBytes -= this.#recent.figureAt(position, BODY_BYTES) + MESSAGE_BYTES;
     }
     this.#table.countThrough(this.#recent, this.#writtenThrough);
     this.#recent.evict(this.#writtenThrough);
@@ -300,7 +300,7 @@ export function newActiveSegment(
  * topic), then writes a block per topic. First `plan`, which says how much room is needed, then `encode`.
  */
 class GroupEncoder {
-  readonly #messageAt: (position: number) => StoredMessage;
+  readonly #recent: RecentMessages;
   readonly #bytesMax: number;
   #next = new Int32Array(1024);
   /** Index of each topic's first and newest message in this group, and the topic's place in the two. */
@@ -313,8 +313,8 @@ class GroupEncoder {
   #roomBytes = 0;
 
   /** A group is closed once it has `bytesMax` bytes of records; a single message may be larger. */
-  constructor(messageAt: (position: number) => StoredMessage, bytesMax: number) {
-    this.#messageAt = messageAt;
+  constructor(recent: RecentMessages, bytesMax: number) {
+    this.#recent = recent;
     this.#bytesMax = bytesMax;
   }
 
@@ -339,10 +339,10 @@ class GroupEncoder {
     let place = -1;
     let position = first;
     for (; position <= last && (recordBytes < this.#bytesMax || position === first); position += 1) {
-      const message = this.#messageAt(position);
-      recordBytes += roomOf(message);
-      if (message.topic.id !== topicId) {
-        topicId = message.topic.id;
+      const { id } = this.#recent.topicAt(position);
+      recordBytes += this.#recent.figureAt(position, ROOM);
+      if (id !== topicId) {
+        topicId = id;
         place = this.#places.get(topicId) ?? -1;
       }
       place = this.#link(position - first, topicId, place);
@@ -373,7 +373,7 @@ class GroupEncoder {
   /** Writes the planned group at `start`, where `roomBytes` are free; gives its end. */
   encode(to: Scratch, start: number): number {
     const first = this.#first;
-    const messageAt = (index: number): StoredMessage => this.#messageAt(first + index);
+    const messageAt = (index: number): StoredMessage => this.#recent.peek(first + index);
     let at = start + GROUP_HEADER_BYTES;
     for (const head of this.#heads) at = encodeBlock(to, at, messageAt, head, this.#next);
     encodeGroupHeader(to, start, {

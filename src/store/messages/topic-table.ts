@@ -4,9 +4,10 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
-import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
+import type { TopicRef } from "../../state-machine/effects.js";
 import type { TopicSelection } from "../message-store.js";
 import { type Account, ORDINARY } from "./account.js";
+import { PAYLOAD_BYTES, TIMESTAMP } from "./message-page.js";
 import type { RecentMessages } from "./recent-messages.js";
 
 export interface TopicState {
@@ -127,10 +128,10 @@ export class TopicTable {
    */
   countThrough(recent: RecentMessages, position: number): void {
     for (let at = this.#countedThrough + 1; at <= position; at += 1) {
-      const message = recent.peek(at);
-      const state = this.#states.get(message.topic.id) ?? this.#create(message.topic);
+      const topic = recent.topicAt(at);
+      const state = this.#states.get(topic.id) ?? this.#create(topic);
       recent.link(at, state.lastPosition);
-      count(state, message);
+      count(state, recent, at);
     }
     this.#countedThrough = Math.max(this.#countedThrough, position);
   }
@@ -169,9 +170,8 @@ export class TopicTable {
       state.lastPosition = Math.max(state.lastPosition, found?.lastPosition ?? 0);
     }
     for (let at = counted.#countedThrough + 1; at <= recent.lastPosition; at += 1) {
-      const message = recent.peek(at);
-      const state = this.#states.get(message.topic.id);
-      if (state !== undefined) count(state, message);
+      const state = this.#states.get(recent.topicAt(at).id);
+      if (state !== undefined) count(state, recent, at);
     }
     recent.linkToDisk();
     this.#version += 1;
@@ -229,14 +229,14 @@ function hasAbove({ messages, lastPosition }: TopicState, after: number): boolea
   return messages > 0 && lastPosition > after;
 }
 
-function count(state: TopicState, { position, timestampMs, payload }: StoredMessage): void {
+function count(state: TopicState, recent: RecentMessages, position: number): void {
   state.lastPosition = position;
   // A message replayed after a restart may already be trimmed.
   if (position <= state.floor) return;
   if (state.messages === 0) {
     state.firstPosition = position;
-    state.firstTimestampMs = timestampMs;
+    state.firstTimestampMs = recent.figureAt(position, TIMESTAMP);
   }
   state.messages += 1;
-  state.bytes += payload.length;
+  state.bytes += recent.figureAt(position, PAYLOAD_BYTES);
 }
