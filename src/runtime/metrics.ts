@@ -1,6 +1,7 @@
 /**
  * Port and prom-client implementation of the numbers in GET /metrics. A name is `jangada_` + subject + unit, with `_total` for counters.
  */
+import { readdir, stat } from "node:fs/promises";
 import { performance } from "node:perf_hooks";
 import { Counter, collectDefaultMetrics, Gauge, Registry } from "prom-client";
 import { systemClock, TIMER_MS_MAX } from "./clock.js";
@@ -82,6 +83,7 @@ function processMetrics(): Registry {
     ofProcess = new Registry();
     collectDefaultMetrics({ register: ofProcess, eventLoopMonitoringPrecision: TIMER_MS_MAX });
     replaceLoopDelay(ofProcess);
+    replaceOpenDescriptors(ofProcess);
   }
   return ofProcess;
 }
@@ -100,6 +102,31 @@ function replaceLoopDelay(registry: Registry): void {
     // A scrape collects the gauges in order, and the first one sets them all.
     return { figure, gauge: new Gauge({ name, help, registers: [registry], ...(at === 0 && { collect }) }) };
   });
+}
+
+/** prom-client lists the descriptors on the main thread, which would hold up a node with many clients at each scrape. */
+function replaceOpenDescriptors(registry: Registry): void {
+  const name = "process_open_fds";
+  if (registry.getSingleMetric(name) === undefined) return;
+  registry.removeSingleMetric(name);
+  new Gauge({
+    name,
+    help: "Number of open file descriptors.",
+    registers: [registry],
+    async collect() {
+      // Listing needs a descriptor too. Without one the last figure stays.
+      await openDescriptors().then(
+        (count) => this.set(count),
+        () => undefined,
+      );
+    },
+  });
+}
+
+/** Since Linux 6.2 the directory's size is their number. A list includes its own descriptor. */
+async function openDescriptors(): Promise<number> {
+  const directory = "/proc/self/fd";
+  return (await stat(directory)).size || (await readdir(directory)).length - 1;
 }
 
 /** Real metrics in a registry of their own (several nodes may live in one process, in tests). */
@@ -171,12 +198,32 @@ function outputsOf(registry: Registry, timings: readonly Latencies[]): Pick<Metr
     },
     async expose(isWanted = () => true) {
       const wanted = registry.getMetricsAsArray().filter((it) => isWanted(it.name, it instanceof Gauge));
-      const texts = await Promise.all(wanted.map(({ name }) => registry.getSingleMetricAsString(name)));
+      const texts = await readInTurns(registry, wanted);
       const own = timings.filter(({ name }) => isWanted(name, false));
       const parts = [...texts.map((text) => `${text}\n`), ...own.map((timing) => timing.text())];
       return { text: parts.join("\n"), contentType: registry.contentType };
     },
   };
+}
+
+/** After so long a scrape lets the clients have a turn. */
+const TURN_MS = 2;
+
+/** Several gauges look at every client, and together they would stall the node. */
+async function readInTurns(registry: Registry, metrics: readonly { name: string }[]): Promise<string[]> {
+  const texts: Promise<string>[] = [];
+  let begunMs = systemClock.monotonicMs();
+  for (const { name } of metrics) {
+    if (systemClock.monotonicMs() - begunMs >= TURN_MS) {
+      await new Promise<void>((resolve) => systemClock.soon(resolve));
+      begunMs = systemClock.monotonicMs();
+    }
+    const text = registry.getSingleMetricAsString(name);
+    // A failure must not count as unhandled while the others are being read.
+    text.catch(() => undefined);
+    texts.push(text);
+  }
+  return Promise.all(texts);
 }
 
 class Sum implements Total {
