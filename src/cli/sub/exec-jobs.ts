@@ -5,12 +5,10 @@ import { GIVE_BACK } from "../../../clients/js/src/leases.js";
 import type { HeldJob } from "../../../clients/js/src/pulling.js";
 import { ClientFailure } from "../base/failure.js";
 import { note } from "../base/output.js";
-import type { Ending, JobCommand } from "./job-command.js";
+import { type Ending, type JobCommand, mayBeSignalled } from "./job-command.js";
 import { answer, jobsOf, nameOf, type Work } from "./jobs.js";
 import { NotStarted, whyNotStarted } from "./not-started.js";
 
-/** A shell reports a command that a signal has ended with a status above this. */
-const SIGNALLED = 128;
 /** npm passes on the Ctrl-C that the terminal has already sent to this process, so one key makes two signals. */
 const SAME_SIGNAL_MS = 500;
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
@@ -120,14 +118,13 @@ export class Worker {
   }
 
   async #answer(job: HeldJob, ending: Ending): Promise<boolean> {
-    const status = "status" in ending ? ending.status : Number.POSITIVE_INFINITY;
-    if (status === 0) return answer(job, { outcome: "done" });
+    if ("status" in ending && ending.status === 0) return answer(job, { outcome: "done" });
     if (job.lost.aborted) {
       note(`${nameOf(job)}: its lease was lost, so its command was ended`);
       return true;
     }
     // A service manager signals the commands together with the worker. That is no fault of the job.
-    if (this.#signals > 1 || (this.#signals > 0 && status > SIGNALLED)) return answer(job, GIVE_BACK);
+    if (this.#signals > 1 || (this.#signals > 0 && mayBeSignalled(ending))) return answer(job, GIVE_BACK);
     const reason = reasonOf(ending);
     note(`${nameOf(job)}: ${reason}`);
     return answer(job, { outcome: "retry", reason });

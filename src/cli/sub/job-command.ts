@@ -19,6 +19,10 @@ const HIDES_A_STATUS = /\$\(|`|(?<!\|)\|(?!\|)/;
 /** How long a command may take to end once its lease is lost. */
 const LOST_GRACE_MS = 5_000;
 const POLL_MS = 100;
+/** A shell reports a command that a signal has ended with a status above this. */
+const SIGNALLED = 128;
+/** A command can be seen to end before the worker sees a signal that both were sent. */
+const SIGNAL_LAG_MS = 250;
 
 /** A signal would end the command's shell at once. With a trap, it waits for the running program, and goes on if that succeeds. */
 function patient(command: string): string {
@@ -27,6 +31,10 @@ function patient(command: string): string {
 
 /** How a command ended. */
 export type Ending = { readonly status: number } | { readonly signal: string } | { readonly error: Error };
+
+export function mayBeSignalled(ending: Ending): boolean {
+  return !("status" in ending) || ending.status > SIGNALLED;
+}
 
 /** A shell's syntax error has an ordinary exit status, and would fail every job. Throws `ConfigError`. */
 export function checkSyntax(command: string): void {
@@ -92,6 +100,7 @@ export class JobCommand {
     };
     job.lost.addEventListener("abort", onLost);
     const ending = await ended;
+    if (mayBeSignalled(ending) && !stopping.aborted) await sleep(SIGNAL_LAG_MS);
     // A signal may have ended a script, but not the program that it started. The job must not come again beside that.
     const isCutShort = (stopping.aborted || job.lost.aborted) && !("status" in ending && ending.status === 0);
     while (isCutShort && hasProcesses(session)) await sleep(POLL_MS);

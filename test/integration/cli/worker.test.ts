@@ -190,6 +190,15 @@ describe("--exec, when every process gets SIGTERM", () => {
     expect((await outcomeOf(child)).code).toBe(0);
     expect(await stateOf(name)).toMatchObject({ done: 0, dead: 0, open: 0, lag: 1 });
   });
+
+  it("a job that dies just before the worker gets the signal is given back too", async () => {
+    await queue("earlier", ["1"], { maxAttempts: 1 });
+    const child = worker("earlier", ["--exec", "echo begun >&2; exec sleep 600"]);
+    await saying(child.stderr, "begun");
+    for (const pid of familyOf(Number(child.pid)).reverse()) process.kill(pid, "SIGTERM");
+    expect((await outcomeOf(child)).code).toBe(0);
+    expect(await stateOf("earlier")).toMatchObject({ done: 0, dead: 0, open: 0, lag: 1 });
+  });
 });
 
 describe("--exec ends its command", () => {
