@@ -2,6 +2,7 @@
  * A subscriber that knows one thing, the id of the last event it saw, and comes back with it. It sees every match once, in
  * order, or is told of a gap; what was deleted meanwhile it may miss.
  */
+import { UNKNOWN_TOPIC } from "../../src/store/repairs.js";
 import { FilterSet } from "../../src/topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../src/topics/subscriber.js";
 import type { Chance } from "./chance.js";
@@ -182,10 +183,13 @@ export class SimSubscriber {
       const floor = store.trimmedThrough({ ids: [id] });
       this.#floors.set(id, Math.max(floor, this.#floors.get(id) ?? 0));
     }
+    // Where damage took the index too, the node cannot tell whose messages it gave up (docs/damage.md).
+    const isOfAnyTopic = store.trimmedThrough({ ids: [UNKNOWN_TOPIC] }) >= resumedAt;
     world.check(
-      [...ids].some(
-        (id) => ledger.isDeleted(id) || ledger.hasEnded(id) || (this.#floors.get(id) ?? 0) >= resumedAt,
-      ),
+      isOfAnyTopic ||
+        [...ids].some(
+          (id) => ledger.isDeleted(id) || ledger.hasEnded(id) || (this.#floors.get(id) ?? 0) >= resumedAt,
+        ),
       () => `${this.name} is told of ${gap}, and nothing for it was trimmed there`,
     );
     this.#gapToldThrough = Math.max(this.#gapToldThrough, resumedAt);
