@@ -1,9 +1,10 @@
 /**
- * The submitter gathers the commands of this node into batches, gives each batch its sequence, hands it to Raft and answers
- * the callers when this node has applied it. While one batch is being written to disk the next one fills (group commit), so
- * that a batch is as large as the load makes it. In a cluster whose commits are slow, several are in flight. A batch that may be lost (another leader, nothing heard for long) is
- * proposed again as it is, until it is applied: the machine takes each sequence once and in order. A batch that reaches the
- * log after its deadline only uses up its sequence.
+ * The submitter gathers the commands of this node into batches, gives each batch its sequence, hands it to Raft and
+ * answers the callers when this node has applied it. While one batch is being written to disk the next one fills (group
+ * commit), so that a batch is as large as the load makes it. In a cluster whose commits are slow, several are in flight. A
+ * batch that may be lost (another leader, nothing heard for long) is proposed again as it is, until it is applied: the
+ * machine takes each sequence once and in order. A batch that reaches the log after its deadline only uses up its
+ * sequence.
  */
 
 import type { Command, Deadline } from "../commands/command.js";
@@ -109,7 +110,7 @@ export class Submitter {
   /** Ends at its first run with nothing pending, so that batches in a row share one timer. */
   #cancelWatch: Cancel | null = null;
   #resendMs = RESEND_MS;
-  /** The batches in flight are spread evenly over the time of a commit, so that a command waits for only a part of it. `null` for one at a time. */
+  /** Spreads the batches in flight over the time of a commit, so that a command waits for only a part of it. `null`: one at a time. */
   #spacingMs: number | null = null;
   /** When a batch in flight was last applied or proposed again. */
   #movedMs = 0;
