@@ -10,6 +10,9 @@ import type { Settings } from "./rounds.js";
 const SIZES = [
   "subs",
   "rates",
+  "publishers",
+  "round-trip",
+  "sync",
   "windows",
   "writers",
   "bytes",

@@ -16,8 +16,8 @@ await launch("bench", {
   ),
   fleet: comparison("pairs,share,broadcast,streams", "up to 18,000 clients that each send little"),
   cluster: comparison("cluster", "three nodes beside NATS JetStream, where installed"),
-  deployed: here(
-    "deployed/main",
+  deployed: comparison(
+    "deployed",
     "three nodes with a real network's and disk's delays, beside NATS JetStream",
   ),
   conditional: comparison(

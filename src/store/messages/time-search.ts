@@ -12,6 +12,7 @@ import {
   GROUP_HEADER_BYTES,
 } from "./block.js";
 import { openGroup, readBytes } from "./block-reader.js";
+import { TIMESTAMP } from "./message-page.js";
 import { MESSAGE_PIECE, openPiece, positionSince, TIME_PIECE } from "./piece.js";
 import type { RecentMessages } from "./recent-messages.js";
 import { type Segment, type SegmentCatalog, type SegmentHandle, SegmentReplaced } from "./segment-catalog.js";
@@ -28,7 +29,7 @@ export async function positionBefore(
 ): Promise<number> {
   const { firstPosition, lastPosition } = recent;
   const count = lastPosition - firstPosition + 1;
-  const older = lowerBound(count, (i) => recent.peek(firstPosition + i).timestampMs >= timeMs);
+  const older = lowerBound(count, (i) => recent.figureAt(firstPosition + i, TIMESTAMP) >= timeMs);
   if (older > 0) return firstPosition + older - 1;
   // The messages up to `after` are older, and those above `through` are not.
   let [after, through] = [0, firstPosition - 1];
