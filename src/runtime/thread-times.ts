@@ -21,7 +21,8 @@ export interface ThreadMeter {
 
 function times(): ThreadTimes {
   try {
-    const [running = 0, waiting = 0] = readFileSync("/proc/thread-self/schedstat", "latin1")
+    // With any other encoding, Node allocates buffers for each read.
+    const [running = 0, waiting = 0] = readFileSync("/proc/thread-self/schedstat", "utf8")
       .split(" ")
       .map(Number);
     if (running > 0) return { runningMs: running / 1e6, waitingMs: waiting / 1e6 };

@@ -16,9 +16,16 @@ import { isPiece, MESSAGE_PIECE, type OpenPiece, openPiece, PieceCursor, unpack 
 import type { SegmentHandle } from "./segment-catalog.js";
 import { corrupt } from "./segment-format.js";
 
-/** Bytes of a segment; throws `store_corrupt` when they are not there. */
-export async function readBytes(handle: SegmentHandle, offset: number, end: number): Promise<Scratch> {
-  const bytes = Buffer.allocUnsafeSlow(end - offset);
+/** Bytes of a segment, in `room` if they fit there; throws `store_corrupt` when they are not there. */
+export async function readBytes(
+  handle: SegmentHandle,
+  offset: number,
+  end: number,
+  room?: Buffer,
+): Promise<Scratch> {
+  const length = end - offset;
+  const bytes =
+    room !== undefined && length <= room.length ? room.subarray(0, length) : Buffer.allocUnsafeSlow(length);
   const got = await readFully(handle.file, bytes, offset);
   if (got !== bytes.length) throw endsEarly(handle, offset + got);
   return scratch(bytes);

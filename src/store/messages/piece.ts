@@ -54,7 +54,9 @@ export function isPiece(topicId: number): boolean {
 }
 
 export function deflate(content: Buffer): Buffer {
-  return deflateRawSync(content, { level: content.length > LONG_BYTES ? 1 : LEVEL });
+  // V8 starts a full garbage collection by the bytes of new buffers, and zlib's default is larger than a whole piece.
+  const chunkSize = 1024 + (content.length >>> 2);
+  return deflateRawSync(content, { chunkSize, level: content.length > LONG_BYTES ? 1 : LEVEL });
 }
 
 /** `null` unless the bytes inflate to `bytesMax` or less. */

@@ -107,8 +107,11 @@ export async function walkGroups(
   let lastPosition = after;
   let offset = from;
   let readBytes = READ_BYTES;
+  let room = Buffer.alloc(0);
   while (offset < to) {
-    const chunk = scratch(Buffer.allocUnsafeSlow(Math.min(readBytes, to - offset)));
+    const length = Math.min(readBytes, to - offset);
+    if (length > room.length) room = Buffer.allocUnsafeSlow(length);
+    const chunk = scratch(room.subarray(0, length));
     if ((await readFully(file, chunk.bytes, offset)) !== chunk.bytes.length)
       throw corrupt(path, "the segment is cut short");
     let at = 0;

@@ -29,9 +29,9 @@ export const PAGE_BYTES = 8;
 const MAGIC = 0x5849_474a; // "JGIX"
 const PLAIN_VERSION = 1;
 const PACKED_VERSION = 2;
-/** Rows written before other work gets a turn: a few milliseconds. */
-const ROWS_PER_TURN = 10_000;
-const PACKED_ROWS_PER_TURN = 2_000;
+/** Rows written before other work gets a turn: about a millisecond, because a message needs several turns to be delivered. */
+const ROWS_PER_TURN = 1_000;
+const PACKED_ROWS_PER_TURN = 250;
 
 export interface SidecarHeader {
   readonly number: number;

@@ -28,10 +28,12 @@ export function copyRun(
   const floorOf: FloorOf = (id) => table.get(id)?.floor ?? Number.POSITIVE_INFINITY;
   return writeCopy(catalog, { ...run, number }, async (copy) => {
     const packer = run.isPacked ? new Packer(copy, packSizes, pacing, floorOf) : null;
+    // A packer keeps no bytes that it is given. A new buffer for each step would cost a full garbage collection for each file.
+    const room = packer === null ? undefined : Buffer.allocUnsafeSlow(STEP_BYTES);
     for (const segment of run.segments) {
       await catalog
         .use(segment, async (handle) => {
-          for await (const group of liveGroups(handle, segment, floorOf))
+          for await (const group of liveGroups(handle, segment, floorOf, room))
             await (packer?.add(group) ?? copyLiveBlocks(group, copy, floorOf));
         })
         .catch((error: unknown) => {
@@ -55,11 +57,12 @@ function copyLiveBlocks(
   return copy.addGroup(firstPosition, live);
 }
 
-/** Reads only the groups in which the index shows a live message. */
+/** Reads only the groups in which the index shows a live message. With `room`, the next group may overwrite the last. */
 async function* liveGroups(
   handle: SegmentHandle,
   segment: SealedSegment,
   floorOf: FloorOf,
+  room: Buffer | undefined,
 ): AsyncGenerator<SourceGroup> {
   const { index } = handle;
   const kinds = await groupKinds(index, floorOf);
@@ -72,7 +75,7 @@ async function* liveGroups(
     for (let next = end; next < wanted.length && offsetOf(next + 1) - start <= STEP_BYTES; next += 1) {
       if (wanted[next] === HAS_LIVE) end = next + 1;
     }
-    const from = await readBytes(handle, start, offsetOf(end));
+    const from = await readBytes(handle, start, offsetOf(end), room);
     for (; group < end; group += 1) {
       if (wanted[group] !== HAS_LIVE) continue;
       const { head, blocks } = openGroup(handle, from, offsetOf(group) - start, start);

@@ -92,7 +92,7 @@ export class Packer {
     this.#records = new RecordTable(copy.basePosition, 0, 0);
   }
 
-  /** Takes the groups in the order of their positions. */
+  /** Takes the groups in the order of their positions, and copies what it keeps of them. */
   async add(group: SourceGroup): Promise<void> {
     const { from, blocks } = group;
     const { groupBytesMax, pieceBytes } = this.#sizes;
@@ -141,7 +141,7 @@ export class Packer {
     this.#copy.endGroup(firstPosition - 1);
     await this.#copy.flush();
     for (const at of blocks) {
-      this.#copy.add(from.bytes.subarray(at, at + from.view.getUint32(at, true)));
+      this.#copy.add(Buffer.from(from.bytes.subarray(at, at + from.view.getUint32(at, true))));
       if (this.#pacing.isDue(contentBytesOf(from, at))) await this.#pacing.pause();
     }
   }
