@@ -21,7 +21,16 @@ import {
   watchSteal,
 } from "./node.js";
 import { CHART, detailsOf, hourChartOf, hourSectionOf, KEPT_DIRECTORY, RUN_FILE, readRun } from "./page.js";
-import { byKind, KIND_NAMES, type Kind, type Plan, type Run, type Sample, type Size } from "./run.js";
+import {
+  byKind,
+  KIND_NAMES,
+  type Kind,
+  type Plan,
+  type Run,
+  type Sample,
+  type Size,
+  type Span,
+} from "./run.js";
 
 const SIZES: Readonly<Record<Kind, Size>> = {
   pairs: { count: 3_000, rate: 1_500 },
@@ -65,10 +74,12 @@ async function measure(run: Run, node: Node, load: Loader, keep: () => void): Pr
   const { seconds, sampleSeconds } = run.plan;
   const [nodeMeter, loadMeter] = [threadMeter(node.child.pid), threadMeter(load.child.pid)];
   const beganMs = performance.now();
+  const isMeasured = ({ endAtMs }: Span): boolean => endAtMs >= run.beganAtMs;
   const note = ({ peaks, pauses }: Notes): void => {
     run.peaks.push(...peaks);
     run.pauses.push(...pauses);
-    run.stalls.push(...node.stalls.splice(0).filter(({ endAtMs }) => endAtMs >= run.beganAtMs));
+    run.stalls.push(...node.stalls.splice(0).filter(isMeasured));
+    run.collections.push(...node.collections.splice(0).filter(isMeasured));
   };
   for (let count = 1; count * sampleSeconds <= seconds; count += 1) {
     await delay(Math.max(0, beganMs + count * sampleSeconds * 1000 - performance.now()));
@@ -117,7 +128,7 @@ async function runHour(plan: Plan, old: string | undefined, out: string): Promis
   const run: Run = {
     ...{ commit, machine: describeMachine(), nodeOptions: process.env["NODE_OPTIONS"] ?? "", plan },
     ...{ beganAtMs: Date.now(), first: await gaugesOf(node) },
-    ...{ samples: [], peaks: [], pauses: [], steals: [], stalls: [] },
+    ...{ samples: [], peaks: [], pauses: [], steals: [], stalls: [], collections: [] },
   };
   const keep = (): void => writeFileSync(join(out, RUN_FILE), JSON.stringify(run));
   const stopWatching = watchSteal(run.steals);

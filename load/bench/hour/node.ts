@@ -3,9 +3,10 @@ import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } fr
 import { join } from "node:path";
 import { Child } from "../../lib/children.js";
 import { askOnce } from "../../lib/http-client.js";
+import { builtFile } from "../../lib/paths.js";
 import { type Address, parseAddress } from "../../lib/server.js";
 import { temporaryDirectory } from "../../lib/support.js";
-import { type Gauges, MIB, type Plan, type Stall, type Steal } from "./run.js";
+import { type Gauges, MIB, type Plan, type Span, type Stall, type Steal } from "./run.js";
 
 export const DEFAULT_FILE_MIB = 64;
 const STEAL_PERIOD_MS = 100;
@@ -17,8 +18,9 @@ export interface Node {
   readonly mqtt: Address;
   readonly http: Address;
   readonly dataDir: string;
-  /** Grows as the node logs them. */
+  /** Both grow as the node prints them. */
   readonly stalls: Stall[];
+  readonly collections: Span[];
 }
 
 export function flagsOf({ retentionMib, fileMib }: Plan): string[] {
@@ -36,20 +38,29 @@ export function stallIn(line: string): Stall | undefined {
 export async function startNode(program: string, plan: Plan, logFile: string): Promise<Node> {
   const dataDir = temporaryDirectory("hour");
   const flags = ["--mqtt-port", "0", "--http-port", "0", "--data-dir", dataDir, ...flagsOf(plan)];
-  const child = await Child.start(process.execPath, [program, "serve", ...flags]);
-  const stalls: Stall[] = [];
+  const observer = ["--import", builtFile("load/bench/hour/collections.js")];
+  const child = await Child.start(process.execPath, [...observer, program, "serve", ...flags]);
+  const [stalls, collections] = [[] as Stall[], [] as Span[]];
   writeFileSync(logFile, "");
   child.onLine((line) => {
     appendFileSync(logFile, `${line}\n`);
     const stall = stallIn(line);
     if (stall !== undefined) stalls.push(stall);
+    if (line.startsWith('{"collection":')) collections.push(JSON.parse(line).collection);
   });
   const ready = await child.waitForLine(
     (line) => (line.includes('"msg":"ready"') ? (JSON.parse(line) as Record<string, unknown>) : undefined),
     60_000,
     "its ready line",
   );
-  return { child, mqtt: parseAddress(ready["mqtt"]), http: parseAddress(ready["http"]), dataDir, stalls };
+  return {
+    child,
+    mqtt: parseAddress(ready["mqtt"]),
+    http: parseAddress(ready["http"]),
+    dataDir,
+    stalls,
+    collections,
+  };
 }
 
 export async function gaugesOf({ http }: Node): Promise<Gauges> {

@@ -152,13 +152,14 @@ function verdictOf(run: Run): string {
 }
 
 function stallsOf(run: Run): string {
-  const { stalls, peaks, pauses, steals, samples, first } = run;
+  const { stalls, collections, peaks, pauses, steals, samples, first } = run;
   const causes = [...groupBy(stalls, ({ cause }) => cause)].map(([cause, own]) => `${cause}: ${own.length}`);
   const unlogged = (samples.at(-1)?.stalls ?? 0) - (first.stalls ?? 0) - stalls.length;
   const stolenMs = steals.reduce((sum, steal) => sum + steal.stolenMs, 0);
   return [
     `- peaks of latency over ${PEAK_MS} ms: ${peaks.length}, of which unexplained: ${peaks.filter((peak) => !explain(peak, run).isExplained).length}`,
     `- stalls that the node logged: ${stalls.length}${causes.length > 0 ? ` (${causes.join(", ")})` : ""}${unlogged > 0 ? `; it counted ${unlogged} more` : ""}`,
+    `- full garbage collections of the node: ${collections.length}${collections.length > 0 ? `, in the median ${formatNumber(median(collections.map(({ ms }) => ms)))} ms from the start of marking` : ""}`,
     `- pauses of the load over ${PEAK_MS} ms: ${pauses.filter(({ ms }) => ms > PEAK_MS).length}; steal time: ${formatNumber(stolenMs / 1000)} s`,
   ].join("\n");
 }

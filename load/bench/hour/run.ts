@@ -105,6 +105,8 @@ export interface Run {
   readonly pauses: Pause[];
   readonly steals: Steal[];
   readonly stalls: Stall[];
+  /** Full garbage collections of the node, with their marking. */
+  readonly collections: Span[];
   /** Missing if the run broke off. */
   outcomes?: Readonly<Record<Kind, Outcome>>;
   failure?: string;

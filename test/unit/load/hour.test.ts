@@ -39,7 +39,7 @@ function hour(change: (sample: Sample) => Partial<Sample> = () => ({}), seconds 
   const samples = Array.from({ length: seconds / 10 }, (_, at) => sampleAt(10 * (at + 1)));
   return {
     ...{ commit: "abc", machine: "a machine", nodeOptions: "", plan: { ...PLAN, seconds }, beganAtMs: 0 },
-    ...{ first: sampleAt(0), peaks: [], pauses: [], steals: [], stalls: [] },
+    ...{ first: sampleAt(0), peaks: [], pauses: [], steals: [], stalls: [], collections: [] },
     samples: samples.map((sample) => ({ ...sample, ...change(sample) })),
     outcomes: byKind(() => ({ latency: latency(1, 9), proof: "ok" })),
   };
@@ -171,6 +171,7 @@ describe("peaks", () => {
 
   it.each<[Partial<Run>, string]>([
     [{}, "unexplained"],
+    [{ collections: [{ endAtMs: 10_000, ms: 250 }] }, "a full garbage collection (250 ms with its marking)"],
     [{ stalls: [stall] }, "the node stalled (250 ms, work, during snapshot)"],
     [{ stalls: [{ ...stall, endAtMs: 9_000 }] }, "unexplained"],
     [{ pauses: [{ ...pause, ms: 180 }] }, "the load paused (180 ms, running for 2)"],
