@@ -1,15 +1,9 @@
 /** Figures over time as one SVG. It has its own background, because a page's theme may differ from the system's. */
-import { groupBy } from "../lib/support.js";
-import { OURS, type Point, proofOf, type Row } from "./report.js";
 
-const PANEL = { width: 420, height: 170 };
+const PANEL = { width: 420, height: 198 };
 const PLOT = { left: 56, top: 34, width: 336, height: 104 };
-const HEAD = 64;
+const HEAD = 40;
 const COLUMNS = 2;
-const AXES = [
-  { title: "processor, % of a core", read: ({ core }: Point) => core * 100 },
-  { title: "memory, MiB", read: ({ memory }: Point) => memory },
-] as const;
 
 const STYLE = `text{font:13px system-ui,sans-serif;fill:#24292f}rect{fill:#fff}
 path{fill:none;stroke:#d8dee4;stroke-linejoin:round}
@@ -32,8 +26,6 @@ export interface Panel {
   readonly title: string;
   readonly timeUnit: string;
   readonly curves: readonly Curve[];
-  /** Written into the plot. */
-  readonly notes?: readonly string[];
 }
 
 const line = (pen: Pen, path: string): string => `<path class="${pen}" d="M${path}"/>`;
@@ -50,7 +42,7 @@ function ticksTo(largest: number): number[] {
   return Array.from({ length: Math.ceil(largest / step) + 1 }, (_, at) => Number((at * step).toPrecision(3)));
 }
 
-function plot({ title, timeUnit, curves, notes = [] }: Panel): string[] {
+function plot({ title, timeUnit, curves }: Panel): string[] {
   const all = curves.flatMap(({ points }) => points);
   const times = ticksTo(Math.max(1, ...all.map(([time]) => time)));
   const values = ticksTo(Math.max(0.1, ...all.map(([, value]) => value)));
@@ -65,56 +57,30 @@ function plot({ title, timeUnit, curves, notes = [] }: Panel): string[] {
     ),
     ...times.map((time) => text(x(time), PLOT.height + 18, `${time} ${timeUnit}`, "middle")),
     ...curves.filter(({ points }) => points.length > 0).map((curve) => line(curve.pen, pathOf(curve))),
-    ...notes.map((note, at) => text(8, 16 * (at + 1), note)),
   ];
 }
 
-function legend(curves: readonly Omit<Curve, "points">[], left: number, top: number, step: number): string[] {
+function legend(curves: readonly Curve[]): string[] {
+  const [top, step] = [PLOT.height + 36, 126];
   return curves.map(
-    ({ name, pen }, at) =>
-      line(pen, `${left + at * step},${top}h29`) + text(left + at * step + 36, top + 4, name),
+    ({ name, pen }, at) => line(pen, `${at * step},${top}h29`) + text(at * step + 36, top + 4, name),
   );
 }
 
-/** Panels in two columns. Without a legend for all of them, each has its own below it. */
-export function svgOf(
-  title: string,
-  caption: string,
-  panels: readonly Panel[],
-  shared?: readonly Omit<Curve, "points">[],
-): string {
-  const [head, rowHeight] = shared === undefined ? [HEAD - 24, PANEL.height + 28] : [HEAD, PANEL.height];
-  const [width, height] = [COLUMNS * PANEL.width, head + Math.ceil(panels.length / COLUMNS) * rowHeight];
+/** Panels in two columns, each with its legend below it. */
+export function svgOf(title: string, caption: string, panels: readonly Panel[]): string {
+  const [width, height] = [COLUMNS * PANEL.width, HEAD + Math.ceil(panels.length / COLUMNS) * PANEL.height];
   const plots = panels.flatMap((panel, at) => [
-    `<g transform="translate(${(at % COLUMNS) * PANEL.width + PLOT.left} ${head + Math.floor(at / COLUMNS) * rowHeight + PLOT.top})">`,
+    `<g transform="translate(${(at % COLUMNS) * PANEL.width + PLOT.left} ${HEAD + Math.floor(at / COLUMNS) * PANEL.height + PLOT.top})">`,
     ...plot(panel),
-    ...(shared === undefined ? legend(panel.curves, 0, PLOT.height + 36, 126) : []),
+    ...legend(panel.curves),
     "</g>",
   ]);
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}">`,
     `<title>${title}</title><style>${STYLE}</style><rect width="100%" height="100%" rx="6"/>`,
-    ...[text(PLOT.left, 28, caption), ...legend(shared ?? [], PLOT.left, 50, 130), ...plots],
+    text(PLOT.left, 28, caption),
+    ...plots,
     "</svg>\n",
   ].join("\n");
-}
-
-export function chartOf(rows: readonly Row[], caption: string): string {
-  const named = (name: string): Omit<Curve, "points"> => ({ name, pen: name === OURS ? "ours" : "peer" });
-  const pointsOf = (row: Row): Point[] => row.samples.flatMap(({ series = [] }) => series);
-  const panels = [...groupBy(rows, ({ work }) => work)].flatMap(([work, own]) =>
-    AXES.map(
-      ({ title, read }): Panel => ({
-        title: `${work}: ${title}`,
-        timeUnit: "s",
-        curves: own.map((row) => ({
-          ...named(row.name),
-          points: pointsOf(row).map((point) => [point.second, read(point)]),
-        })),
-        notes: own.filter((row) => proofOf(row) !== "ok").map((row) => `${row.name}: ${proofOf(row)}`),
-      }),
-    ),
-  );
-  const names = [...new Set(rows.map(({ name }) => name))];
-  return svgOf("Processor and memory over time", caption, panels, names.map(named));
 }
