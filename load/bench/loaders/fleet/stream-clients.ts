@@ -99,7 +99,12 @@ export class Pool {
           this.#free(socket);
         }
       },
-      onClose: () => this.#events.onFailure("a publisher's connection was closed"),
+      onClose: () => {
+        // A server may close an idle connection (RFC 9112, 9.5), and Centrifugo does so after a minute.
+        const at = this.#idle.indexOf(socket);
+        if (at === -1) this.#events.onFailure("a publisher's connection was closed");
+        else this.#idle.splice(at, 1);
+      },
     });
     this.#free(socket);
   }
