@@ -18,7 +18,7 @@ const CAUSES = {
   work: "the node's own work held up its clients",
   collection: "a garbage collection held up the node's clients",
   processor:
-    "the node had to wait for a processor; other programs use them, or its container's CPU limit is too low",
+    "the node had to wait for a processor; other programs use them, its container's CPU limit is too low, or Node needs --v8-pool-size=1 on so few cores",
   suspended:
     "the node stood still without using a processor; it was paused, or waited for swap or for a disk",
   disk: "a write to the log was slow; the disk is busy or throttled",
