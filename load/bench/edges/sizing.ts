@@ -66,22 +66,18 @@ export function costTable(costs: Costs, alone: number): Table {
 }
 
 /** One core is the member's, and each of the others has a worker. */
-export function computedTable(costs: Costs, alone: number, sizes: readonly number[]): Table {
+export function computedTable(costs: Costs, sizes: readonly number[]): Table {
   const rounded = (rate: number): string => formatNumber(Number(rate.toPrecision(2)));
   const row = (cores: number): string[] => {
     const { member, edge } = ceilings(costs, cores - 1);
     const rate = rateWith(costs, cores - 1);
-    const gain = ((rate * alone) / MICROSECONDS).toFixed(1);
-    return [String(cores), String(cores - 1), ...[edge, member, rate].map(rounded), gain];
+    return [String(cores), String(cores - 1), ...[edge, member, rate].map(rounded)];
   };
   const best = bestEdges(costs, Math.max(...sizes) - 1);
   return {
     title: "Messages a second, computed from these costs",
-    columns: ["cores", "workers", "the workers' limit", "the member's limit", "rate", "times one core"],
-    rows: [
-      ["1", "0", "-", rounded(MICROSECONDS / alone), rounded(MICROSECONDS / alone), "1.0"],
-      ...sizes.map(row),
-    ],
+    columns: ["cores", "workers", "the workers' limit", "the member's limit", "rate"],
+    rows: sizes.map(row),
     notes: [
       "With N workers, their limit is 1 s / (apply + serve / N), and the member's is 1 s / (log + feed * N).",
       `The rate is highest with ${best} workers, at ${rounded(rateWith(costs, best))} messages a second.`,

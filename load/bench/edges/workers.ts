@@ -158,7 +158,7 @@ runMain(async () => {
       const [few, many] = [await pairsAtEdges(1), await pairsAtEdges(workers)];
       runs.push(few, many);
       const [costs, whole] = [costsOf(spreadOf(few), spreadOf(many)), spreadOf(alone).member];
-      tables.push(costTable(costs, whole), computedTable(costs, whole, COMPUTED_CORES));
+      tables.push(costTable(costs, whole), computedTable(costs, COMPUTED_CORES));
     }
     tables.unshift(pairsTable(runs));
   }
