@@ -330,7 +330,7 @@ export class SegmentRepairs implements Repairs {
     const { catalog, writer } = this.#parts;
     const { number } = segment;
     return writer.beside(async () => {
-      const copy = await writeCopy(catalog, segment, (to) =>
+      const copy = await writeCopy(this.#parts, segment, (to) =>
         this.#salvaging(segment, (from) => fill(from, to)),
       );
       if (copy === null) return null;

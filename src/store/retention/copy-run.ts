@@ -20,13 +20,13 @@ type FloorOf = (topicId: number) => number;
 
 /** `null` when nothing is left of the run. */
 export function copyRun(
-  { catalog, table, packSizes }: RewriteParts,
+  { catalog, writer, table, packSizes }: RewriteParts,
   run: Run,
   number: number,
   pacing: Pacing,
 ): Promise<SealedSegment | null> {
   const floorOf: FloorOf = (id) => table.get(id)?.floor ?? Number.POSITIVE_INFINITY;
-  return writeCopy(catalog, { ...run, number }, async (copy) => {
+  return writeCopy({ catalog, writer }, { ...run, number }, async (copy) => {
     const packer = run.isPacked ? new Packer(copy, packSizes, pacing, floorOf) : null;
     // A packer keeps no bytes that it is given. A new buffer for each step would cost a full garbage collection for each file.
     const room = packer === null ? undefined : Buffer.allocUnsafeSlow(STEP_BYTES);
