@@ -1,10 +1,12 @@
 /** The fleet's proof finds each kind of fault, and its clients and the floor work together. */
-import { expect, it, onTestFinished } from "vitest";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { numberedPayload } from "../../../load/bench/clients/sequence.js";
 import { floor, Group } from "../../../load/bench/contestants.js";
 import type { FleetArgs, FleetReport } from "../../../load/bench/loaders/fleet/main.js";
 import type { Plan, Shape } from "../../../load/bench/loaders/fleet/plan.js";
-import { findSequences } from "../../../load/bench/loaders/fleet/stream-clients.js";
+import { findSequences, Pool } from "../../../load/bench/loaders/fleet/stream-clients.js";
 import { FleetTally } from "../../../load/bench/loaders/fleet/tally.js";
 import { withLoader } from "../../../load/bench/rounds.js";
 
@@ -46,6 +48,26 @@ it("a stream's numbers are found once, however its text is split", () => {
       rest = findSequences(rest + text.slice(at, at + size), (number) => found.push(number));
     expect(found).toEqual(numbers);
   }
+});
+
+it("a server may close the back end's idle connection, but not one that waits for an answer", async () => {
+  let connections = 0;
+  const server = createServer((socket) => {
+    connections += 1;
+    const isFirst = connections === 1;
+    socket.on("data", () => socket.end(isFirst ? "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n" : ""));
+    if (isFirst) socket.on("close", () => setTimeout(() => pool.send("second"), 100));
+  });
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const events: string[] = [];
+  const pool = new Pool([{ host: "127.0.0.1", port: (server.address() as AddressInfo).port }], {
+    onAcknowledged: () => events.push("acknowledged"),
+    onFailure: (fault) => events.push(`${fault}: number ${connections}`),
+  });
+  pool.send("first");
+  await vi.waitFor(() => expect(events).toHaveLength(2), 10_000);
+  expect(events).toEqual(["acknowledged", "a publisher's connection was closed: number 2"]);
 });
 
 // The load reads /proc, and connects from loopback addresses that only Linux has.
