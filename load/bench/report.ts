@@ -39,7 +39,7 @@ export type Columns = Partial<Record<Figure, string>>;
 export const LATENCY: Columns = { p50: "p50", p99: "p99", p999: "p99.9" };
 export const CPU: Columns = { serverCpu: "server CPU", loadCpu: "load CPU" };
 
-export type Point = Record<"second" | "core" | "memory", number>;
+export type Point = Record<"core" | "memory", number>;
 
 export interface Sample extends Partial<Record<Figure, number>> {
   /** "ok", or the fault. */

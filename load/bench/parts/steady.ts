@@ -26,7 +26,7 @@ async function watch(group: Group, seconds: number): Promise<Point[]> {
   const series: Point[] = [];
   for (let second = 1; second <= seconds; second++) {
     await delay(startedAt + second * 1000 - performance.now());
-    series.push({ second, core: meters.reduce((sum, read) => sum + read().core, 0), memory: group.memory });
+    series.push({ core: meters.reduce((sum, read) => sum + read().core, 0), memory: group.memory });
   }
   return series;
 }
@@ -55,7 +55,7 @@ function inStretches({ series: whole = [], proof }: Sample): Sample[] {
     const series = whole.slice((whole.length * at) / STRETCHES, (whole.length * (at + 1)) / STRETCHES);
     const mean = (figure: keyof Point): number =>
       series.reduce((sum, one) => sum + one[figure], 0) / series.length;
-    return { series, proof, core: mean("core"), memory: mean("memory") };
+    return { proof, core: mean("core"), memory: mean("memory") };
   });
 }
 

@@ -1,6 +1,6 @@
 /** From samples to verdicts: proofs, rounds, tables and the chart. */
 import { expect, it } from "vitest";
-import { svgOf } from "../../../load/bench/chart.js";
+import { type Panel, svgOf } from "../../../load/bench/chart.js";
 import { PacedTally } from "../../../load/bench/clients/sequence.js";
 import { judgeQos2 } from "../../../load/bench/parts/mqtt.js";
 import { isProved, newOverOld, proofOf, type Row, tableOf } from "../../../load/bench/report.js";
@@ -120,8 +120,13 @@ it("a fleet's table has a ratio beside each figure of a peer, and compares the o
 });
 
 it("the chart draws to scale from zero, and its words stay text", () => {
-  const points = [30, 60].map((second) => [second, second] as const);
-  const svg = svgOf("", "a < b", [{ title: "", timeUnit: "s", curves: [{ name: "", pen: "ours", points }] }]);
+  const panel = (slope: number): Panel => ({
+    title: "",
+    timeUnit: "s",
+    curves: [{ name: "", pen: "ours", points: [30, 60].map((second) => [second, slope * second]) }],
+  });
+  const svg = svgOf("", "a < b", [panel(1), panel(0)]);
   expect(svg).toContain('d="M168,52 336,0"');
+  expect(svg).toContain('d="M168,104 336,104"');
   expect(svg).toContain("a &lt; b");
 });
