@@ -39,10 +39,13 @@ export async function writePast(dataDir: string, days: number): Promise<void> {
   const node = await startServer({ dataDir, nodeArgs: ["--import", clock] });
   try {
     await setRules(node.http);
+    // When the clock jumps, a command of the node's own that waits for the disk misses its deadline, and so do the publishes behind
+    // it. The node then closes the connection, and the client has to send them again.
     const client = await mqtt.connectAsync(`mqtt://${node.mqtt.host}:${node.mqtt.port}`, {
       keepalive: 0,
-      reconnectPeriod: 0,
+      reconnectPeriod: 100,
     });
+    void node.child.exited.then(() => client.end(true));
     await Promise.all(STATES.map((state) => publish(client, state)));
     const random = seededRandom(7);
     for (let round = 1; round < ROUNDS; round += 1) {
