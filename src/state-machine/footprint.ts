@@ -19,7 +19,7 @@ export const COSTS = Object.freeze({
   leaf: 70,
   branch: 290,
   pastTopic: 220,
-  key: 200,
+  key: 210,
   /** The table of a topic's idempotency keys. */
   keysOfTopic: 230,
   /** The queue of a user's idempotency keys, and the sums of what a user holds. */
@@ -102,7 +102,7 @@ export function keyCost({
   key,
   digest,
   places,
-}: Readonly<{ key: string; digest: string; places?: string }>): number {
+}: Readonly<{ key: string; digest: string; places?: string | undefined }>): number {
   return COSTS.key + textCost(key) + textCost(digest) + (places === undefined ? 0 : 48 + textCost(places));
 }
 

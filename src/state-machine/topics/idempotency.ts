@@ -16,11 +16,39 @@ export const NO_TOPIC_ID = 0;
 type Answer = Omit<IdempotencyRecord, "topicId" | "key" | "digest" | "user" | "places"> &
   Pick<Published, "places">;
 
+/**
+ * All entries have one shape. V8 gives each copy of an object that adds a property a hidden class of its own, 300 bytes. And once a
+ * field of a literal has held a large number, such as a due time, it boxes the small ones too, which it does not do in a declared field.
+ */
+class Entry implements IdempotencyRecord {
+  readonly topicId: number;
+  readonly key: string;
+  readonly digest: string;
+  readonly count: number;
+  readonly firstPosition: number;
+  readonly firstOffset: number;
+  readonly timestampMs: number;
+  readonly user: string;
+  readonly places: string | undefined;
+
+  constructor(record: IdempotencyRecord) {
+    this.topicId = record.topicId;
+    this.key = record.key;
+    this.digest = record.digest;
+    this.count = record.count;
+    this.firstPosition = record.firstPosition;
+    this.firstOffset = record.firstOffset;
+    this.timestampMs = record.timestampMs;
+    this.user = record.user;
+    this.places = record.places;
+  }
+}
+
 export class IdempotencyTable {
   readonly #keysMax: number;
   readonly #ageMs: number;
   /** Entries are numbered as they come, so that the lowest number is the oldest. */
-  readonly #byNumber = new Map<number, IdempotencyRecord>();
+  readonly #byNumber = new Map<number, Entry>();
   /** Topic id to key to number. */
   readonly #byTopic = new Map<number, Map<string, number>>();
   readonly #queues = new KeyQueues((number) => this.#byNumber.has(number));
@@ -76,12 +104,10 @@ export class IdempotencyTable {
   remember(topicId: number, key: string, digest: string, answer: Answer, user: string): void {
     const aged = this.#byTopic.get(topicId)?.get(key);
     if (aged !== undefined) this.#forget(aged);
-    const { count, firstPosition, firstOffset, timestampMs, places } = answer;
-    const entry = { topicId, key, digest, count, firstPosition, firstOffset, timestampMs, user };
-    this.#add(
-      this.#nextNumber,
-      places !== undefined && places.length > 1 ? { ...entry, places: places.join() } : entry,
-    );
+    const { count, firstPosition, firstOffset, timestampMs } = answer;
+    const places = answer.places !== undefined && answer.places.length > 1 ? answer.places.join() : undefined;
+    const record = { topicId, key, digest, count, firstPosition, firstOffset, timestampMs, user, places };
+    this.#add(this.#nextNumber, new Entry(record));
     this.#nextNumber += 1;
     while (this.#byNumber.size > this.#keysMax) this.#forget(this.#queues.takeSurplus());
   }
@@ -127,12 +153,12 @@ export class IdempotencyTable {
   }
 
   /** Records must be loaded in the order of their numbers. */
-  load(number: number, entry: IdempotencyRecord): void {
+  load(number: number, record: IdempotencyRecord): void {
     if (this.#byNumber.size === 0) this.#oldest = number;
-    this.#add(number, entry);
+    this.#add(number, new Entry(record));
   }
 
-  #add(number: number, entry: IdempotencyRecord): void {
+  #add(number: number, entry: Entry): void {
     this.#byNumber.set(number, entry);
     this.#queues.add(entry.user, number);
     this.#count(entry, 1);

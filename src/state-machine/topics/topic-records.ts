@@ -138,7 +138,7 @@ export interface IdempotencyRecord {
   readonly timestampMs: number;
   readonly user: string;
   /** `Published.places` of a transaction with several writes, joined by commas. With one write, `firstOffset` has its place. */
-  readonly places?: string;
+  readonly places: string | undefined;
 }
 
 const RECORD_VERSION_PLACES = 8;
@@ -169,10 +169,10 @@ export function decodeIdempotency(value: Uint8Array): IdempotencyRecord {
     firstOffset: reader.varint(),
     timestampMs: reader.varint(),
     user: hasPlaces ? reader.sharedText() : readUser(reader, value),
+    places: hasPlaces ? reader.text() : undefined,
   };
-  const whole = hasPlaces ? { ...record, places: reader.text() } : record;
   reader.end();
-  return whole;
+  return record;
 }
 
 export interface PastTopic {

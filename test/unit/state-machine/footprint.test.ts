@@ -1,6 +1,6 @@
 /** The counted memory of the state, against the heap after a collection. */
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
+import { type Command, immediateWrite } from "../../../src/commands/command.js";
 import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
@@ -8,6 +8,7 @@ import { Machine } from "../../../src/state-machine/machine.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";
 import { TopicTable } from "../../../src/store/messages/topic-table.js";
 import { collect } from "../../support/garbage.js";
+import { publishOf } from "../commands/arbitrary-command.js";
 import { put } from "../consumers/script.js";
 import { holdOf } from "../presence/script.js";
 import { cronOf, delayOf } from "./delay-script.js";
@@ -43,6 +44,16 @@ const LOADS: Record<string, (n: number) => Command[]> = {
   ],
   "idempotency keys": (n) => [publish("one", {}, `key-${n}`)],
   "a key for each topic": (n) => [publish(name(n), {}, `key-${n}`)],
+  "keys of transactions": (n) => [
+    {
+      kind: "transaction",
+      conditions: [],
+      writes: ["one", "two"].map((topic) => immediateWrite(publishOf(topic, "1"), null, 0)),
+      done: [],
+      idempotency: { key: `\nkey-${n}`, digest: `key-${n}`.padEnd(64, "0") },
+      clientId: "",
+    },
+  ],
   "delayed messages": (n) => [delayOf(name(n % 10), `key-of-the-message-${n}`)],
   schedules: (n) => [cronOf(name(n % 10), `key-${n}`, `${n % 60} ${n % 23} * * *`, 1_800_000_000_000)],
   "large delayed messages": (n) => [delayOf(name(n % 10), `key-${n}`, {}, { payload: new Uint8Array(600) })],
@@ -116,7 +127,7 @@ function filled(load: (n: number) => Command[]): { machine: Machine; stores: unk
 /** No state is let go: the compiler may hold one for a while, and its end would fall into another's measurement. */
 const held: unknown[] = [];
 
-describe.each(Object.entries(LOADS))("the memory of %s", (_, load) => {
+describe.each(Object.entries(LOADS))("the memory of %s", (title, load) => {
   it("is counted as the heap has it", () => {
     const before = heapBytes();
     const state = filled(load);
@@ -139,8 +150,8 @@ describe.each(Object.entries(LOADS))("the memory of %s", (_, load) => {
     for (const { number: consumer } of [...driver.machine.consumers.all()])
       driver.apply({ kind: "delete-consumer", consumer });
     for (let hold = 1; hold <= 50; hold += 1) driver.apply({ kind: "release-presence", hold });
-    // Displaced connections are remembered for a while, for their last words.
-    driver.timeMs += 60_000;
+    // Displaced connections are remembered for a while, for their last words. A transaction's key belongs to no topic, and goes by age.
+    driver.timeMs += title === "keys of transactions" ? 25 * 3_600_000 : 60_000;
     driver.apply({ kind: "tick" });
     for (const { name: topic } of [...driver.machine.allTopics()])
       driver.apply({ kind: "delete-topic", topic });
