@@ -69,7 +69,12 @@ export class MirrorStore {
   readRecent(query: ReadQuery): ReadPage | null {
     const { recent, reader } = this.#inMemory;
     const { topics, after } = query;
-    if (after + 1 >= recent.firstPosition) return reader.read(query);
+    if (after + 1 >= recent.firstPosition) {
+      const page = reader.read(query);
+      // Floors may come ahead of the newer messages that they made room for. The member's answer waits for those.
+      const isAllTrimmed = page?.messages.length === 0 && page.trimmedThrough > 0;
+      return isAllTrimmed && page.next === recent.lastPosition ? null : page;
+    }
     // A fleet that comes back has old cursors, and mostly topics in which nothing has happened.
     const machine = this.#options.machine();
     if (!("ids" in topics) || topics.ids.some((id) => (machine.topicById(id)?.newestPosition ?? 0) > after))

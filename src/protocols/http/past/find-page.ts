@@ -8,6 +8,7 @@ import { type Past, startOfPast } from "../../past-rules.js";
 import type { HttpContext } from "../context.js";
 import { type End, throughOf } from "./before.js";
 import { GUESSED_MIN, guessLast } from "./guess-last.js";
+import { readAgainIfOvertaken } from "./overtaken.js";
 import { assertWanted } from "./past-reads.js";
 
 export interface PageQuery {
@@ -43,7 +44,24 @@ export interface FoundPage extends ReadPage {
 /** JSON writes a control character as six. */
 const BACKWARD_BYTES_MAX = limits.historyTextBytesMax / 6;
 
-export async function findPage(
+/** `sourceOf` gives the source as it is at the time of the call. */
+export function findPage(
+  context: HttpContext,
+  response: ServerResponse,
+  sourceOf: () => Source,
+  query: PageQuery,
+): Promise<FoundPage> {
+  return readAgainIfOvertaken(context.broker, {
+    sourceOf,
+    end: query.end,
+    read: (source) => pageOf(context, response, source, query),
+    // A reader with a cursor is told of the gap.
+    isEmpty: ({ messages, isLast }) =>
+      messages.length === 0 && isLast && query.after === 0 && query.past?.last !== 0,
+  });
+}
+
+async function pageOf(
   context: HttpContext,
   response: ServerResponse,
   source: Source,

@@ -72,7 +72,7 @@ async function messages(
   });
   return context.pastReads.run(user, reply.raw, asked.limit, async () => {
     const page = await withinRights(context, request, filters, (readable) =>
-      findPage(context, reply.raw, sourceOf(readable), asked),
+      findPage(context, reply.raw, () => sourceOf(readable), asked),
     );
     return answerWith(context, reply, asked, page, placeOf(filters));
   });

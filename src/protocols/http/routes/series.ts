@@ -12,6 +12,7 @@ import { timestamp } from "../message/envelope.js";
 import { beforeParameter, type End, endOf, throughOf } from "../past/before.js";
 import { FIELD_RULE, type FieldPath, fieldPathOf, hintOf, numberAt } from "../past/field.js";
 import type { Source } from "../past/find-page.js";
+import { readAgainIfOvertaken } from "../past/overtaken.js";
 import {
   assertFewSteps,
   DEFAULT_STEPS_MAX,
@@ -166,12 +167,14 @@ async function series(call: SeriesCall, context: RouteContext): Promise<string |
   const end = await caughtUp(context, () => endOf(broker, query.before, past));
   const points = emptyPoints(query.step, past, end, broker.nowMs());
   const { user } = await loginOf(context, request);
-  const { id, source } = await caughtUp(context, () => {
-    const topic = topicNamed(broker, params.topic);
-    return { id: topic.id, source: topicSource(context, topic, limits.historyLimitMax) };
-  });
+  const { id } = await caughtUp(context, () => topicNamed(broker, params.topic));
   const found = await context.seriesTurns.run(user, reply.raw, () =>
-    sumUp(call, context, { user, source, past, end, path, points }),
+    readAgainIfOvertaken(broker, {
+      sourceOf: () => topicSource(context, topicNamed(broker, params.topic), limits.historyLimitMax),
+      end,
+      read: (source) => sumUp(call, context, { user, source, past, end, path, points }),
+      isEmpty: (series) => series.points.length === 0 && series.skipped === 0,
+    }),
   );
   // The part that was read before a deletion would pass for the whole.
   if (broker.topic(params.topic)?.id !== id) throw new JangadaError("topic_not_found");

@@ -1,0 +1,29 @@
+/**
+ * A read ends at the position at which it began. Until it is done, retention may remove all its messages to make room for newer
+ * ones, most of all on an edge whose member is ahead. The reader would then be told that a topic is empty which never was.
+ */
+import type { Broker } from "../../../broker.js";
+import type { End } from "./before.js";
+import type { Source } from "./find-page.js";
+
+export interface Reading<Result> {
+  /** As of this turn of the event loop. */
+  sourceOf(): Source;
+  readonly end: End | null;
+  read(source: Source): Promise<Result>;
+  /** Whether the result has neither messages nor a word of a gap. */
+  isEmpty(result: Result): boolean;
+}
+
+/** Reads once more if nothing was found, and the range has got new messages meanwhile. Rounds of retention are seconds apart. */
+export async function readAgainIfOvertaken<Result>(
+  broker: Pick<Broker, "head" | "nowMs">,
+  { sourceOf, end, read, isEmpty }: Reading<Result>,
+): Promise<Result> {
+  const source = sourceOf();
+  const result = await read(source);
+  const isOpen = end === null || (end.through > source.head && end.beforeMs > broker.nowMs());
+  if (!isOpen || !isEmpty(result) || broker.head === source.head) return result;
+  const newer = await source.read(source.head, 1, broker.head);
+  return newer.messages.length === 0 && newer.trimmedThrough === 0 ? result : read(sourceOf());
+}

@@ -1,0 +1,70 @@
+/** A topic keeps only its newest message, and retention removes the old one while a reader is on its way to it. */
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
+import { jsonOf } from "../../support/answers.js";
+import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+
+let host: HttpHost;
+beforeAll(async () => {
+  host = await startHttpHost();
+});
+afterAll(() => host.close());
+
+const publish = async (body: string): Promise<string> =>
+  (await jsonOf(await fetch(`${host.url}/topic/messages?topic=car/7`, { method: "POST", body }))).id;
+
+/** Stores 1, and replaces it by 2 before the first read of the store. `path` is given the id of 1. */
+async function overtaken(path: (id: string) => string) {
+  const { broker } = host;
+  const oldId = await publish("1");
+  const topicId = broker.topic("car/7")!.id;
+  broker.store.trim(topicId, broker.head - 1);
+  let replaced: Promise<string> | undefined;
+  const replace = async () => {
+    const id = await publish("2");
+    broker.store.trim(topicId, broker.head - 1);
+    return id;
+  };
+  for (const name of ["history", "messages", "startOfPast"] as const) {
+    const real = broker[name].bind(broker) as (...given: unknown[]) => Promise<never>;
+    const spy = vi.spyOn(broker, name).mockImplementation(async (...given: unknown[]) => {
+      replaced ??= replace();
+      await replaced;
+      return real(...given);
+    });
+    onTestFinished(() => spy.mockRestore());
+  }
+  const answer = await fetch(host.url + path(oldId));
+  return {
+    body: await jsonOf(answer),
+    position: answer.headers.get("jangada-position"),
+    oldId,
+    newId: await replaced,
+  };
+}
+
+it.each(
+  ["/topic/messages?topic=car/7", "/messages?topic=car/%2B"].flatMap((route) =>
+    ["", "&last=1", "&last=200", "&since=1h", "&before=now"].map((range) => route + range),
+  ),
+)("%s has the new message", async (path) => {
+  const { body, position, newId } = await overtaken(() => path);
+  expect(body).toMatchObject({ messages: [{ id: newId }], next: null });
+  expect(position).toBe(newId);
+});
+
+it("a series has the new value", async () => {
+  const { body, position, newId } = await overtaken(() => "/topic/series?topic=car/7&last=1");
+  expect(body).toMatchObject({ points: [{ count: 1, last: 2 }] });
+  expect(position).toBe(newId);
+});
+
+it("a range that ends in the past stays empty", async () => {
+  const { body } = await overtaken((id) => `/topic/messages?topic=car/7&before=${id}`);
+  expect(body.messages).toEqual([]);
+});
+
+it("a reader with a cursor is told of the gap", async () => {
+  const after = await publish("0");
+  const { body, oldId } = await overtaken(() => `/topic/messages?topic=car/7&after=${after}`);
+  expect(body).toMatchObject({ gap: { after, resumedAt: oldId } });
+});
