@@ -3,13 +3,13 @@ import type { ServerResponse } from "node:http";
 import { limits } from "../../../limits/limits.js";
 import { bodyBytes, type StoredMessage } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
 import { type Past, startOfPast } from "../../past-rules.js";
 import type { HttpContext } from "../context.js";
 import { type End, throughOf } from "./before.js";
 import { GUESSED_MIN, guessLast } from "./guess-last.js";
 import { readAgainIfOvertaken } from "./overtaken.js";
 import { assertWanted } from "./past-reads.js";
+import type { Source } from "./source.js";
 
 export interface PageQuery {
   /** Counts where `past` is `null`. */
@@ -19,18 +19,6 @@ export interface PageQuery {
   readonly limit: number;
   /** If the messages of `past` do not fit into the page, it has the newest of them. */
   readonly isBackward: boolean;
-}
-
-/** One topic, or filters. */
-export interface Source {
-  readonly filters: FilterSet;
-  /** The newest position of the stream when the request began. */
-  readonly head: number;
-  /** No message of the source lies above this position. */
-  readonly newest: number;
-  /** The room that a page needs in memory. */
-  readonly pageBytes: number;
-  read(after: number, limit: number, through: number): Promise<ReadPage>;
 }
 
 export interface FoundPage extends ReadPage {

@@ -4,7 +4,7 @@
  */
 import type { Broker } from "../../../broker.js";
 import type { End } from "./before.js";
-import type { Source } from "./find-page.js";
+import type { Source } from "./source.js";
 
 export interface Reading<Result> {
   /** As of this turn of the event loop. */

@@ -9,7 +9,8 @@ import { readableFilters } from "../access/stream-rights.js";
 import { awaitConsistency, caughtUp, consistency, positionHeader } from "../consistency.js";
 import { type HttpContext, loginOf } from "../context.js";
 import { envelopeSchema } from "../message/envelope.js";
-import { findPage, type Source } from "../past/find-page.js";
+import { findPage } from "../past/find-page.js";
+import type { Source } from "../past/source.js";
 import { cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.js";
 import { filtersOf } from "../stream/stream-plan.js";
 import {

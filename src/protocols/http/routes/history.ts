@@ -3,7 +3,8 @@
 import type { IncomingMessage } from "node:http";
 import { caughtUp } from "../consistency.js";
 import { loginOf } from "../context.js";
-import { findPage, type Source } from "../past/find-page.js";
+import { findPage } from "../past/find-page.js";
+import type { Source } from "../past/source.js";
 import { Query } from "../request/query.js";
 import { pathOf, publicPath, topicParams } from "../request/topic-path.js";
 import {

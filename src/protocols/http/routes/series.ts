@@ -11,7 +11,6 @@ import { loginOf } from "../context.js";
 import { timestamp } from "../message/envelope.js";
 import { beforeParameter, type End, endOf, throughOf } from "../past/before.js";
 import { FIELD_RULE, type FieldPath, fieldPathOf, hintOf, numberAt } from "../past/field.js";
-import type { Source } from "../past/find-page.js";
 import { readAgainIfOvertaken } from "../past/overtaken.js";
 import {
   assertFewSteps,
@@ -21,6 +20,7 @@ import {
   STEP_RULE,
   stepMsOf,
 } from "../past/points.js";
+import type { Source } from "../past/source.js";
 import { preferredType } from "../request/accept.js";
 import { pastOf, pastQuery } from "../request/past.js";
 import { Query } from "../request/query.js";
