@@ -1,10 +1,9 @@
 /** The node of the hour: its start, its log, and what can be seen of it from outside. */
-import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { Child } from "../../lib/children.js";
+import { appendFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { bytesUnder } from "../../lib/disk-use.js";
 import { askOnce } from "../../lib/http-client.js";
 import { builtFile } from "../../lib/paths.js";
-import { type Address, parseAddress } from "../../lib/server.js";
+import { type Server, startServer } from "../../lib/server.js";
 import { temporaryDirectory } from "../../lib/support.js";
 import { type Gauges, MIB, type Plan, type Span, type Stall, type Steal } from "./run.js";
 
@@ -13,10 +12,7 @@ const STEAL_PERIOD_MS = 100;
 /** /proc/stat counts hundredths of a second. */
 const TICK_MS = 10;
 
-export interface Node {
-  readonly child: Child;
-  readonly mqtt: Address;
-  readonly http: Address;
+export interface Node extends Server {
   readonly dataDir: string;
   /** Both grow as the node prints them. */
   readonly stalls: Stall[];
@@ -34,33 +30,24 @@ export function stallIn(line: string): Stall | undefined {
   return { endAtMs: Date.parse(time), ms, cause, during };
 }
 
-/** As the installed command starts it, without the options of Node that `startServer` adds. */
 export async function startNode(program: string, plan: Plan, logFile: string): Promise<Node> {
   const dataDir = temporaryDirectory("hour");
-  const flags = ["--mqtt-port", "0", "--http-port", "0", "--data-dir", dataDir, ...flagsOf(plan)];
-  const observer = ["--import", builtFile("load/bench/hour/collections.js")];
-  const child = await Child.start(process.execPath, [...observer, program, "serve", ...flags]);
   const [stalls, collections] = [[] as Stall[], [] as Span[]];
   writeFileSync(logFile, "");
-  child.onLine((line) => {
-    appendFileSync(logFile, `${line}\n`);
-    const stall = stallIn(line);
-    if (stall !== undefined) stalls.push(stall);
-    if (line.startsWith('{"collection":')) collections.push(JSON.parse(line).collection);
-  });
-  const ready = await child.waitForLine(
-    (line) => (line.includes('"msg":"ready"') ? (JSON.parse(line) as Record<string, unknown>) : undefined),
-    60_000,
-    "its ready line",
-  );
-  return {
-    child,
-    mqtt: parseAddress(ready["mqtt"]),
-    http: parseAddress(ready["http"]),
+  const server = await startServer({
+    program,
     dataDir,
-    stalls,
-    collections,
-  };
+    flags: flagsOf(plan),
+    isAsInstalled: true,
+    nodeArgs: ["--import", builtFile("load/bench/hour/collections.js")],
+    onLine: (line) => {
+      appendFileSync(logFile, `${line}\n`);
+      const stall = stallIn(line);
+      if (stall !== undefined) stalls.push(stall);
+      if (line.startsWith('{"collection":')) collections.push(JSON.parse(line).collection);
+    },
+  });
+  return { ...server, dataDir, stalls, collections };
 }
 
 export async function gaugesOf({ http }: Node): Promise<Gauges> {
@@ -86,20 +73,8 @@ export function descriptorsOf({ child }: Node): number {
   return readdirSync(`/proc/${child.pid}/fd`).length;
 }
 
-/** The blocks in use. A snapshot's hard links count once, and files may vanish meanwhile. */
 export function diskMibOf({ dataDir }: Node): number {
-  const blocks = new Map<number, number>();
-  const walk = (path: string): void => {
-    try {
-      const stats = statSync(path);
-      blocks.set(stats.ino, stats.blocks);
-      if (stats.isDirectory()) for (const name of readdirSync(path)) walk(join(path, name));
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
-    }
-  };
-  walk(dataDir);
-  return ([...blocks.values()].reduce((sum, count) => sum + count, 0) * 512) / MIB;
+  return bytesUnder(dataDir) / MIB;
 }
 
 /** Notes each period in which the machine's host took time from a core. Returns the way to stop. */

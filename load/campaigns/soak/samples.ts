@@ -1,8 +1,9 @@
 /** Samples of each node's descriptors, sockets, disk and memory, and of the lasting node's live memory. */
-import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
+import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
+import { bytesUnder } from "../../lib/disk-use.js";
 import { HttpConnection } from "../../lib/http-client.js";
 import type { Sample } from "./flatness.js";
 import { askMemory } from "./memory.js";
@@ -25,21 +26,6 @@ function descriptors(pid: number): { readonly all: number; readonly sockets: num
     }
   });
   return { all: targets.length, sockets: targets.filter((target) => target.startsWith("socket:")).length };
-}
-
-/** Bytes that the files take; one that goes while it is looked at takes none. */
-function bytesUnder(path: string, seen = new Set<number>()): number {
-  try {
-    const stat = statSync(path);
-    if (stat.isDirectory())
-      return readdirSync(path).reduce((sum, name) => sum + bytesUnder(join(path, name), seen), 0);
-    // A snapshot's files are links to the store's.
-    if (seen.has(stat.ino)) return 0;
-    seen.add(stat.ino);
-    return stat.blocks * 512;
-  } catch {
-    return 0;
-  }
 }
 
 /** Numbers that GET /metrics gives: each set of labels is one. `null` when it does not answer in time. */
