@@ -13,7 +13,9 @@ const METRICS_TIMEOUT_MS = 3_000;
 
 function rssMiB(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
-  return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1]) / 1024;
+  const kib = /^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1];
+  if (kib === undefined) throw new Error(`process ${pid} has ended, and its parent has yet to hear of it`);
+  return Number(kib) / 1024;
 }
 
 function descriptors(pid: number): { readonly all: number; readonly sockets: number } {
