@@ -32,17 +32,16 @@ export interface FoundPage extends ReadPage {
 /** JSON writes a control character as six. */
 const BACKWARD_BYTES_MAX = limits.historyTextBytesMax / 6;
 
-/** `sourceOf` gives the source as it is at the time of the call. */
 export function findPage(
   context: HttpContext,
   response: ServerResponse,
-  sourceOf: () => Source,
+  source: Source,
   query: PageQuery,
 ): Promise<FoundPage> {
   return readAgainIfOvertaken(context.broker, {
-    sourceOf,
+    source,
     end: query.end,
-    read: (source) => pageOf(context, response, source, query),
+    read: (from) => pageOf(context, response, from, query),
     // A reader with a cursor is told of the gap.
     isEmpty: ({ messages, isLast }) =>
       messages.length === 0 && isLast && query.after === 0 && query.past?.last !== 0,

@@ -7,8 +7,7 @@ import type { End } from "./before.js";
 import type { Source } from "./source.js";
 
 export interface Reading<Result> {
-  /** As of this turn of the event loop. */
-  sourceOf(): Source;
+  readonly source: Source;
   readonly end: End | null;
   read(source: Source): Promise<Result>;
   /** Whether the result has neither messages nor a word of a gap. */
@@ -18,12 +17,11 @@ export interface Reading<Result> {
 /** Reads once more if nothing was found, and the range has got new messages meanwhile. Rounds of retention are seconds apart. */
 export async function readAgainIfOvertaken<Result>(
   broker: Pick<Broker, "head" | "nowMs">,
-  { sourceOf, end, read, isEmpty }: Reading<Result>,
+  { source, end, read, isEmpty }: Reading<Result>,
 ): Promise<Result> {
-  const source = sourceOf();
   const result = await read(source);
   const isOpen = end === null || (end.through > source.head && end.beforeMs > broker.nowMs());
   if (!isOpen || !isEmpty(result) || broker.head === source.head) return result;
   const newer = await source.read(source.head, 1, broker.head);
-  return newer.messages.length === 0 && newer.trimmedThrough === 0 ? result : read(sourceOf());
+  return newer.messages.length === 0 && newer.trimmedThrough === 0 ? result : read(source.renewed());
 }

@@ -11,4 +11,6 @@ export interface Source {
   /** The room that a page needs in memory. */
   readonly pageBytes: number;
   read(after: number, limit: number, through: number): Promise<ReadPage>;
+  /** The same source with the messages that have come since. Throws `topic_not_found` for a topic that is gone. */
+  renewed(): Source;
 }

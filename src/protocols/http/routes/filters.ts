@@ -70,10 +70,11 @@ async function messages(
     newest: broker.head,
     pageBytes: pageBytes(context, asked.limit),
     read: (...range) => broker.messages(readable, ...range),
+    renewed: () => sourceOf(readable),
   });
   return context.pastReads.run(user, reply.raw, asked.limit, async () => {
     const page = await withinRights(context, request, filters, (readable) =>
-      findPage(context, reply.raw, () => sourceOf(readable), asked),
+      findPage(context, reply.raw, sourceOf(readable), asked),
     );
     return answerWith(context, reply, asked, page, placeOf(filters));
   });

@@ -21,6 +21,7 @@ import { preferredType } from "../request/accept.js";
 import { pastOf, pastQuery } from "../request/past.js";
 import { Query, type ValuesOf } from "../request/query.js";
 import { NDJSON_TYPE } from "../stream/stream-formats.js";
+import { topicNamed } from "./topics.js";
 
 export const JSON_TYPE = "application/json";
 
@@ -107,6 +108,7 @@ export function topicSource(context: HttpContext, topic: TopicView, limit: numbe
     newest: topic.newestPosition,
     pageBytes: pageBytes(context, limit, storedBytes),
     read: (...range) => broker.history(topic, ...range),
+    renewed: () => topicSource(context, topicNamed(broker, topic.name), limit),
   };
 }
 

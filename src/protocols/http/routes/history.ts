@@ -4,7 +4,6 @@ import type { IncomingMessage } from "node:http";
 import { caughtUp } from "../consistency.js";
 import { loginOf } from "../context.js";
 import { findPage } from "../past/find-page.js";
-import type { Source } from "../past/source.js";
 import { Query } from "../request/query.js";
 import { pathOf, publicPath, topicParams } from "../request/topic-path.js";
 import {
@@ -34,13 +33,13 @@ async function history(
   const { broker } = context;
   const { request, reply } = call;
   const { user } = await loginOf(context, request);
-  const asked = await caughtUp(context, () => {
-    topicNamed(broker, call.params.topic);
-    return askedOf(broker, call);
+  const { asked, source } = await caughtUp(context, () => {
+    const topic = topicNamed(broker, call.params.topic);
+    const asked = askedOf(broker, call);
+    return { asked, source: topicSource(context, topic, asked.limit) };
   });
-  const sourceOf = (): Source => topicSource(context, topicNamed(broker, call.params.topic), asked.limit);
   return context.pastReads.run(user, reply.raw, asked.limit, async () =>
-    answerWith(context, reply, asked, await findPage(context, reply.raw, sourceOf, asked), placeOf(request)),
+    answerWith(context, reply, asked, await findPage(context, reply.raw, source, asked), placeOf(request)),
   );
 }
 

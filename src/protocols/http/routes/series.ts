@@ -167,12 +167,15 @@ async function series(call: SeriesCall, context: RouteContext): Promise<string |
   const end = await caughtUp(context, () => endOf(broker, query.before, past));
   const points = emptyPoints(query.step, past, end, broker.nowMs());
   const { user } = await loginOf(context, request);
-  const { id } = await caughtUp(context, () => topicNamed(broker, params.topic));
+  const { id, source } = await caughtUp(context, () => {
+    const topic = topicNamed(broker, params.topic);
+    return { id: topic.id, source: topicSource(context, topic, limits.historyLimitMax) };
+  });
   const found = await context.seriesTurns.run(user, reply.raw, () =>
     readAgainIfOvertaken(broker, {
-      sourceOf: () => topicSource(context, topicNamed(broker, params.topic), limits.historyLimitMax),
+      source,
       end,
-      read: (source) => sumUp(call, context, { user, source, past, end, path, points }),
+      read: (from) => sumUp(call, context, { user, source: from, past, end, path, points }),
       isEmpty: (series) => series.points.length === 0 && series.skipped === 0,
     }),
   );
