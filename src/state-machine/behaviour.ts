@@ -15,12 +15,13 @@
  *         a subscription of a kept session can begin in the past; a login service closes the cluster, and its logins have grants of their own;
  *         the hashes of ended topics outlast their names;
  *         jobs that must wait are set aside, a message is blamed only for its own failures, and time without a leader ends no lease
+ *     8   a correction of the clocks changes dates and no duration; what becomes due waits for room; late occurrences keep their order
  */
 import { FatalError } from "../errors.js";
 
 /** A new group starts here, because its members may run any release. */
 export const FIRST_BEHAVIOUR = 1;
-export const NEWEST_BEHAVIOUR = 7;
+export const NEWEST_BEHAVIOUR = 8;
 export const ENDING_TOPICS_SINCE = 2;
 export const ROOM_SINCE = 2;
 export const INFLIGHT_TABLE_SINCE = 3;
@@ -46,6 +47,9 @@ export const DEADLINES_SINCE = 7;
 export const FAIR_SHARES_SINCE = 7;
 export const SET_ASIDE_SINCE = 7;
 export const LOGIN_SERVICES_SINCE = 7;
+export const CORRECTIONS_SINCE = 8;
+export const ADMISSION_SINCE = 8;
+export const LATE_OCCURRENCES_SINCE = 8;
 
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(
