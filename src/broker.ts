@@ -2,12 +2,14 @@
  * The edges' interface to the node, in two parts: `Broker` serves clients, and `Management` gives operators lists and
  * figures. Edges hold sockets and decide nothing durable.
  */
+
 import type { Login } from "./access/model.js";
 import type { AccessRules } from "./access/rules.js";
 import type { Command, Retention, RetentionChange, RetentionRule } from "./commands/command.js";
 import type { DelayedView } from "./state-machine/delays/delay-view.js";
 import type { CommandResult, Effect, StoredMessage, TopicRef } from "./state-machine/effects.js";
 import type { Session } from "./state-machine/sessions/session-view.js";
+import type { CalendarView } from "./state-machine/stream/calendar.js";
 import type { PastQuery, ReadPage } from "./store/message-store.js";
 import type { FilterSet } from "./topics/filter-set.js";
 import type { SubscribeRequest, Subscription } from "./topics/subscriber.js";
@@ -220,8 +222,11 @@ export interface Broker {
   otherNode(): string | null;
 
   readiness(): Readiness;
-  /** The log's time, for expiry and timestamps. */
+  /** The log's time, in which all times are stored. A client gives and gets dates, so `calendar` has to convert them. */
   nowMs(): number;
+  readonly calendar: CalendarView;
+  /** The date that a message would get now. */
+  dateMs(): number;
   /** The log's time at which a request that is read now may have arrived: earlier than `nowMs` if the process has just stood still. */
   arrivalMs(): number;
 }

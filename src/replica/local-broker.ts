@@ -31,6 +31,7 @@ import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import { PUBLISH, rulesOf } from "../state-machine/features.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/sessions/session-view.js";
+import type { CalendarView } from "../state-machine/stream/calendar.js";
 import type { Topic } from "../state-machine/topics/topics.js";
 import type { MessageStore, PastQuery, ReadPage, ReadQuery, TopicStats } from "../store/message-store.js";
 import { clientTopicOf } from "../topic-names/topic-name.js";
@@ -318,6 +319,14 @@ export class LocalBroker implements Broker, Management {
     return this.#options.nowMs();
   }
 
+  get calendar(): CalendarView {
+    return this.#options.replica.machine.calendar;
+  }
+
+  dateMs(): number {
+    return this.nowMs() + this.calendar.offsetMs;
+  }
+
   /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
   #admit(command: Command, done: Done, user: string): Done | null {
     const { memory } = this.#options;
@@ -394,7 +403,10 @@ export class LocalBroker implements Broker, Management {
     const { nowMs, wallMs } = this.#options;
     // Each clock is read once, so that a client's messages of equal delay keep their order.
     const logMs = nowMs();
-    const startMs = Math.min(Math.max(logMs, wallMs()), logMs + DELAY_CORRECTION_MS_MAX);
+    const startMs = Math.min(
+      Math.max(logMs, wallMs() - this.calendar.offsetMs),
+      logMs + DELAY_CORRECTION_MS_MAX,
+    );
     return { ...command, atMs: Math.max(command.atMs, startMs + command.delayMs + 1) };
   }
 

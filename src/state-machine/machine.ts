@@ -9,7 +9,7 @@ import type { Command, Envelope, PublishCommand } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import type { GivenMemory, StateSize } from "../limits/limits.js";
 import { applyCommand } from "./apply-command.js";
-import { LOGIN_SERVICES_SINCE } from "./behaviour.js";
+import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE } from "./behaviour.js";
 import type { Consumer } from "./consumers/consumer-view.js";
 import type { DelayedView } from "./delays/delay-view.js";
 import { type SchedulesView, schedulesOf } from "./delays/rules/recur.js";
@@ -39,6 +39,7 @@ import type { NodeUp } from "./sessions/nodes.js";
 import type { Session } from "./sessions/session-view.js";
 import type { ShareView } from "./shares/shared-groups.js";
 import { type MachineOptions, State } from "./state.js";
+import type { CalendarView } from "./stream/calendar.js";
 import { mayEnd } from "./topics/rules/topic-commands.js";
 import type { Topic } from "./topics/topics.js";
 
@@ -145,6 +146,10 @@ export class Machine {
   /** See `Envelope.lagMs`. */
   get lagMs(): number {
     return this.#state.lagMs;
+  }
+
+  get calendar(): CalendarView {
+    return this.#state.calendar;
   }
 
   /** The stream's identity; "" before genesis. */
@@ -255,7 +260,10 @@ export class Machine {
     if (outcome !== "applied") {
       return { origin, incarnation, sequence, outcome, results: NOTHING, effects: NOTHING };
     }
-    if (envelope.timeMs > state.timeMs) state.timeMs = envelope.timeMs;
+    if (envelope.timeMs > state.timeMs) {
+      if (state.behaviour >= CORRECTIONS_SINCE) state.calendar.advance(state.timeMs, envelope.timeMs);
+      state.timeMs = envelope.timeMs;
+    }
     state.lagMs = envelope.lagMs ?? state.lagMs;
     const isLate = followsLate || (deadline !== undefined && state.timeMs > deadline.atMs);
     if (isLate) state.origins.markLate(origin);

@@ -18,6 +18,7 @@ import { OpenPasses } from "./sessions/open-passes.js";
 import type { SessionState } from "./sessions/session-state.js";
 import { Sessions } from "./sessions/sessions.js";
 import { SharedGroups } from "./shares/shared-groups.js";
+import { Calendar } from "./stream/calendar.js";
 import { ForgottenNames } from "./topics/forgotten-names.js";
 import { IdempotencyTable } from "./topics/idempotency.js";
 import { PastTopics } from "./topics/past-topics.js";
@@ -69,6 +70,7 @@ export class State {
   readonly consumers: Consumers;
   readonly presences = new Presences((ms) => this.stretched(ms));
   readonly retention = new RetentionRules();
+  readonly calendar = new Calendar();
   /** The version of the rules in force (behaviour.ts); it only grows. */
   behaviour = 1;
   /** The log's time: never moves backwards. */
@@ -129,6 +131,11 @@ export class State {
   /** Position of the newest message; 0 before the first. */
   get head(): number {
     return this.nextPosition - 1;
+  }
+
+  /** The date of the present envelope. */
+  get dateMs(): number {
+    return this.timeMs + this.calendar.offsetMs;
   }
 
   get memoryParts(): MemoryParts {

@@ -4,9 +4,11 @@
  *     genesis   streamTag [renews] [through]
  *     tick
  *     adopt     behaviour
+ *     correct   offset, as in calendar.ts
  */
 import type { CommandCodec } from "../../commands/codec/command-codec.js";
-import type { AdoptBehaviourCommand, GenesisCommand, TickCommand } from "./commands.js";
+import { readOffset, writeOffset } from "./calendar.js";
+import type { AdoptBehaviourCommand, CorrectDatesCommand, GenesisCommand, TickCommand } from "./commands.js";
 
 /** Flags of a genesis: these fields follow. */
 const RENEWS = 0x08;
@@ -39,4 +41,10 @@ export const ADOPT_CODEC: CommandCodec<AdoptBehaviourCommand> = {
   code: [0x0f],
   write: (writer, { behaviour }) => writer.varint(behaviour),
   read: (reader) => ({ kind: "adopt-behaviour", behaviour: reader.varint() }),
+};
+
+export const CORRECT_DATES_CODEC: CommandCodec<CorrectDatesCommand> = {
+  code: [0x80, 1],
+  write: (writer, { offsetMs }) => writeOffset(writer, offsetMs),
+  read: (reader) => ({ kind: "correct-dates", offsetMs: readOffset(reader) }),
 };

@@ -22,4 +22,10 @@ export interface AdoptBehaviourCommand {
   readonly behaviour: number;
 }
 
-export type StreamCommand = GenesisCommand | TickCommand | AdoptBehaviourCommand;
+/** The clocks of a majority were set. From here on, the date is the log's time plus this offset. Since behaviour 8. */
+export interface CorrectDatesCommand {
+  readonly kind: "correct-dates";
+  readonly offsetMs: number;
+}
+
+export type StreamCommand = GenesisCommand | TickCommand | AdoptBehaviourCommand | CorrectDatesCommand;

@@ -395,6 +395,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     weight: 1,
   },
   { arbitrary: fc.record({ kind: fc.constant("adopt-behaviour"), behaviour: safeNumber }), weight: 1 },
+  { arbitrary: fc.record({ kind: fc.constant("correct-dates"), offsetMs: fc.maxSafeInteger() }), weight: 1 },
   { arbitrary: fc.record({ kind: fc.constant("admit-edge"), name: text }), weight: 1 },
   {
     arbitrary: fc.record({

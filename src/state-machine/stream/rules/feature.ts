@@ -1,10 +1,10 @@
-/** The stream as a whole. Its state is in the first record, which the machine itself writes and loads. */
-import { FIRST_BEHAVIOUR, TRANSACTIONS_SINCE } from "../../behaviour.js";
+/** The stream as a whole. Besides the calendar, its state is in the first record, which the machine itself writes and loads. */
+import { CORRECTIONS_SINCE, FIRST_BEHAVIOUR, TRANSACTIONS_SINCE } from "../../behaviour.js";
 import { DONE } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
-import { ADOPT_CODEC, GENESIS_CODEC, TICK_CODEC } from "../codec.js";
+import { ADOPT_CODEC, CORRECT_DATES_CODEC, GENESIS_CODEC, TICK_CODEC } from "../codec.js";
 import type { StreamCommand } from "../commands.js";
-import { applyAdopt, applyGenesis } from "./stream-commands.js";
+import { applyAdopt, applyCorrectDates, applyGenesis } from "./stream-commands.js";
 
 export const STREAM = {
   commands: {
@@ -33,9 +33,17 @@ export const STREAM = {
       outlivesDeadline: () => false,
       apply: applyAdopt,
     },
+    "correct-dates": {
+      since: () => CORRECTIONS_SINCE,
+      codec: CORRECT_DATES_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyCorrectDates,
+    },
   },
-  stored: [],
-  loader: null,
+  stored: ["calendar"],
+  loader: ({ calendar }) => ({ take: (record) => calendar.take(record), finish: () => undefined }),
   memoryBytes: () => 0,
   outsideBytes: () => 0,
   nextDueMs: () => 0,

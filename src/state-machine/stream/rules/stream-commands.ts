@@ -1,15 +1,21 @@
-/** Adopting the next behaviour, and the stream's tag. */
-import { DEADLINES_SINCE, NEWEST_BEHAVIOUR, unknownBehaviour } from "../../behaviour.js";
+/** Adopting the next behaviour, correcting the dates, and the stream's tag. */
+import { CORRECTIONS_SINCE, DEADLINES_SINCE, NEWEST_BEHAVIOUR, unknownBehaviour } from "../../behaviour.js";
 import { pausePushes } from "../../consumers/rules/consumer-changes.js";
-import { type CommandResult, DONE } from "../../effects.js";
+import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
 import { FORMER_TAGS_MAX } from "../../records/records.js";
 import type { State } from "../../state.js";
-import type { AdoptBehaviourCommand, GenesisCommand } from "../commands.js";
+import type { AdoptBehaviourCommand, CorrectDatesCommand, GenesisCommand } from "../commands.js";
 
 /** Throws `FatalError` `command_version` for an unknown behaviour, under which this node would diverge from its peers. */
 export function applyAdopt(state: State, { behaviour }: AdoptBehaviourCommand): CommandResult {
   if (behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("command_version", behaviour);
   if (behaviour > state.behaviour) state.behaviour = behaviour;
+  return DONE;
+}
+
+export function applyCorrectDates(state: State, { offsetMs }: CorrectDatesCommand): CommandResult {
+  if (state.behaviour < CORRECTIONS_SINCE) return UPGRADE_PENDING;
+  if (offsetMs !== state.calendar.offsetMs) state.calendar.correct(state.timeMs, offsetMs);
   return DONE;
 }
 
