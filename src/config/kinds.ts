@@ -11,11 +11,11 @@ import { isHost, splitPeer } from "./peer-address.js";
 import type { Founder } from "./serve-config.js";
 import {
   DAY_MS,
-  doubtOfDuration,
+  type DurationRule,
   formatBytes,
   formatDurationMs,
   parseBytes,
-  parseDurationMs,
+  readDuration,
 } from "./units.js";
 
 /** One kind of value. */
@@ -83,10 +83,23 @@ export const TIMER_MS_MAX = 24 * DAY_MS;
 export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): Kind<number> {
   const upTo = mostMs === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatDurationMs(mostMs)}`;
   const expected = `a time with a unit (ms, s, m, h, d, w, y), ${formatDurationMs(leastMs)} ${upTo}`;
-  return {
-    ...ranged("TIME", expected, [leastMs, mostMs], (text) => parseDurationMs(text), formatDurationMs),
-    doubt: (written) => doubtOfDuration(written, 1, mostMs),
+  const { read, doubt } = timeReader({ plain: "ms", mostMs }, 1);
+  return { ...ranged("TIME", expected, [leastMs, mostMs], read, formatDurationMs), doubt };
+}
+
+/** `read` counts in `unitMs`. Only `warningOf` knows where the value was written, so it asks `doubt` separately. */
+function timeReader(
+  rule: DurationRule,
+  unitMs: number,
+): { read(written: string): number | undefined; doubt(written: string): string | undefined } {
+  const reading = (written: string): { value: number | undefined; doubt: string | undefined } => {
+    let doubt: string | undefined;
+    const ms = readDuration(written, rule, (text) => {
+      doubt = text;
+    });
+    return { value: ms === undefined ? undefined : ms / unitMs, doubt };
   };
+  return { read: (written) => reading(written).value, doubt: (written) => reading(written).doubt };
 }
 
 const ON = /^(true|yes|on|1)$/i;
@@ -268,13 +281,29 @@ export function httpUrl(): Kind<string> {
 export function seconds(most = Number.MAX_SAFE_INTEGER): Kind<number> {
   const upTo = most === Number.MAX_SAFE_INTEGER ? "or more" : `to ${most}s`;
   const expected = `a time in whole seconds with a unit (s, m, h, d, w, y), 1s ${upTo}`;
-  const read = (written: string): number | undefined => {
-    const ms = parseDurationMs(written, 1_000);
-    return ms === undefined ? undefined : ms / 1_000;
-  };
+  const { read, doubt } = timeReader({ plain: "s", mostMs: most * 1_000 }, 1_000);
+  return { ...ranged("TIME", expected, [1, most], read, (value) => `${value}s`), doubt };
+}
+
+/** A time in seconds, which may be 0 or have a fraction; a plain number counts seconds. The node checks its range. */
+export function time(expected = "a time such as 0, 90s or 1h"): Kind<number> {
+  const { read, doubt } = timeReader({ plain: "s" }, 1_000);
+  const schema = z.preprocess((written) => read(String(written)), z.number(must(expected)));
+  return { placeholder: "TIME", expected, schema, format: String, doubt };
+}
+
+export function times(): Kind<readonly number[]> {
+  const { expected, schema: one, doubt } = time("times separated by commas, such as 1s,30s,5m");
   return {
-    ...ranged("TIME", expected, [1, most], read, (value) => `${value}s`),
-    doubt: (written) => doubtOfDuration(written, 1_000, most * 1_000),
+    placeholder: "TIMES",
+    expected,
+    schema: z.preprocess((written) => String(written).split(","), z.array(one)),
+    format: String,
+    doubt: (written) =>
+      written
+        .split(",")
+        .map((part) => doubt?.(part))
+        .find(Boolean),
   };
 }
 

@@ -62,28 +62,57 @@ export function parseBytes(text: string): number | undefined {
   return quantity(text, BYTE_UNITS, 1, 1);
 }
 
+/** Gets a sentence about something that is valid, but probably not what was meant. */
+export type Warn = (warning: string) => void;
+
+export interface DurationRule {
+  /** What a plain number counts. Left out, a unit is needed. */
+  readonly plain?: "ms" | "s";
+  readonly mostMs?: number;
+}
+
+const MONTH_MS = 30 * DAY_MS;
+
 /**
- * Milliseconds from `1500ms`, `90s`, `1h30m`, `7d`, `1w`, `1y` or `30 days`; a plain number counts `plainUnitMs` each.
- * `undefined` when it is none of these.
+ * Milliseconds from `1500ms`, `90s`, `1h30m`, `7d`, `1w`, `1y` or `30 days`; `undefined` for anything else, and above the
+ * rule's limit. Every duration is read here, and no caller can leave out `onDoubt`. That gets the end of a sentence ("is read
+ * as ...") for a valid time that other programs read differently, and warns or throws.
  */
+export function readDuration(written: string, rule: DurationRule, onDoubt: Warn): number | undefined {
+  const { plain, mostMs = Number.POSITIVE_INFINITY } = rule;
+  const text = written.trim();
+  if (plain === undefined && NUMBER.test(text)) return undefined;
+  const ms = quantity(text, DURATION_UNITS, plain === "ms" ? 1 : 1_000, Number.POSITIVE_INFINITY);
+  if (ms === undefined || ms > mostMs) return undefined;
+  const doubt =
+    plain === "ms" && NUMBER.test(text) ? doubtOfNumber(text, mostMs) : doubtOfMinutes(text, mostMs);
+  if (doubt !== undefined) onDoubt(doubt);
+  return ms;
+}
+
+/** For mosquitto and MQTT a plain number counts seconds. */
+function doubtOfNumber(text: string, mostMs: number): string | undefined {
+  const number = Number(text);
+  if (number === 0 || number * 1_000 > mostMs) return undefined;
+  const seconds = number >= 1_000 ? ` (${number / 1_000}s)` : "";
+  return `is read as ${text} milliseconds${seconds}; write ${text}s if you mean seconds, or ${text}ms to keep it`;
+}
+
+/** For systemd and Grafana `6M` is six months. Nobody means that where not even one month is allowed. */
+function doubtOfMinutes(text: string, mostMs: number): string | undefined {
+  // Behind hours or days it is plainly minutes, as in `1H30M`.
+  const months = Number(/^(?:[\d.]+\s*[yY][a-zA-Z]*\s*)?([\d.]+)\s*M(?![A-Za-z])/.exec(text)?.[1]);
+  if (!(months > 0 && MONTH_MS <= mostMs)) return undefined;
+  const meant = months === 1 ? "a month" : `${months} months`;
+  return `is read with M as minutes; write ${Math.round(months * 30)}d if you mean ${meant}, or ${months}m to keep it`;
+}
+
 export function parseDurationMs(text: string, plainUnitMs = 1): number | undefined {
   return quantity(text, DURATION_UNITS, plainUnitMs, Number.POSITIVE_INFINITY);
 }
 
-/**
- * A warning for a valid time that other programs read differently: a plain number of milliseconds (seconds for mosquitto
- * and MQTT) and `6M` (months for systemd). There is none where the other reading is above `mostMs`.
- */
-export function doubtOfDuration(written: string, plainUnitMs: number, mostMs: number): string | undefined {
-  const text = written.trim();
-  const number = Number(text);
-  if (NUMBER.test(text) && plainUnitMs === 1 && number > 0 && number * 1_000 <= mostMs) {
-    const seconds = number >= 1_000 ? ` (${number / 1_000}s)` : "";
-    return `is read as ${text} milliseconds${seconds}; write ${text}s if you mean seconds, or ${text}ms to keep it`;
-  }
-  const months = Number(/(?<![\d.])([\d.]+)\s*M(?![A-Za-z])/.exec(text)?.[1]);
-  if (!(months > 0 && months * 30 * DAY_MS <= mostMs)) return undefined;
-  return `is read with M as minutes; write ${Math.round(months * 30)}d if you mean ${months} months, or ${months}m to keep it`;
+export function doubtOfDuration(written: string, _plainUnitMs: number, mostMs: number): string | undefined {
+  return doubtOfMinutes(written, mostMs);
 }
 
 function inLargestUnit(value: number, units: readonly (readonly [string, number])[]): string {

@@ -35,9 +35,8 @@ export interface Option<Value> {
 
 /** A flag that may be given several times. */
 export function repeatable<Value>(kind: Kind<Value>, help: string): Option<readonly Value[]> {
-  const { placeholder, expected } = kind;
   const schema = kind.schema.transform((value) => [value]);
-  return { kind: { placeholder, expected, schema, format: String }, help, isRepeatable: true };
+  return { kind: { ...kind, schema, format: String }, help, isRepeatable: true };
 }
 
 /** The flags of a client command by name. */

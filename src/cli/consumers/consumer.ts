@@ -1,7 +1,7 @@
 /** `jangada consumer`: manages the named cursors that workers pull from, or that the cluster pushes. */
 import { consumerPath } from "../../../clients/js/src/pulling.js";
 import type { Advice } from "../../config/flags.js";
-import { oneOf, text, toggle } from "../../config/kinds.js";
+import { oneOf, text, time, toggle } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
 import { textOf } from "../../runtime/http-request.js";
 import { jsonOption, report } from "../access/api.js";
@@ -24,7 +24,7 @@ import { explained, withJson } from "./api.js";
 import { BRIDGE_FIELDS, isBrokerAddress } from "./bridge-flags.js";
 import { awaitLink, bridgeColumns, isBridge, noteLink, shownBridge } from "./bridge-state.js";
 import { discard, listJobs, redrive, showJob } from "./jobs.js";
-import { bodyOf, settings, time } from "./settings.js";
+import { bodyOf, settings } from "./settings.js";
 
 /** What `--unset` takes, and the field of each. */
 const REMOVABLE = {

@@ -1,27 +1,12 @@
 /** A consumer's settings as flags, and as the body of a request. */
 import * as z from "zod";
-import { count, type Kind, oneOf, printable, seconds } from "../../config/kinds.js";
-import { parseDurationMs } from "../../config/units.js";
+import { count, type Kind, oneOf, printable, seconds, times } from "../../config/kinds.js";
 import { limits } from "../../limits/limits.js";
 import { type Given, repeatable } from "../base/command.js";
 import { bridgeBodyOf, bridgeSettings, isBrokerAddress } from "./bridge-flags.js";
 import { headerSettings, headersOf } from "./headers.js";
 
 const WAIT_SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
-
-/** A time in seconds, from 0. A plain number counts seconds. */
-export function time(expected = "a time such as 0, 90s or 1h"): Kind<number> {
-  const read = (written: unknown): number =>
-    (parseDurationMs(String(written).trim(), 1_000) ?? Number.NaN) / 1_000;
-  const schema = z.preprocess(read, z.number({ error: `must be ${expected}` }));
-  return { placeholder: "TIME", expected, schema, format: String };
-}
-
-function times(): Kind<readonly number[]> {
-  const expected = "times separated by commas, such as 1s,30s,5m";
-  const schema = z.preprocess((written) => String(written).split(","), z.array(time(expected).schema));
-  return { placeholder: "TIMES", expected, schema, format: String };
-}
 
 function rate(): Kind<number> {
   const expected = "a number of messages a second above 0, such as 100 or 0.5";

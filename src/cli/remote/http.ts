@@ -5,13 +5,13 @@ import {
   ESCAPED_SLASH_ERRORS,
   topicPath as pathOfTopic,
 } from "../../../clients/js/src/address.js";
-import type { Request } from "../../../clients/js/src/exchange.js";
+import { isNewWarning, type Request, WARNING_HEADER } from "../../../clients/js/src/exchange.js";
 import { retrying } from "../../../clients/js/src/retry.js";
 import { checkValue, httpUrl } from "../../config/kinds.js";
 import { type HttpAnswer, type HttpRequest, sendRequest, textOf } from "../../runtime/http-request.js";
 import type { Option } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
-import { note } from "../base/output.js";
+import { note, oneLine } from "../base/output.js";
 import { clientTls } from "../tls/client-tls.js";
 import { connectionFailure, problemOf, retryWaitMs } from "./http-failure.js";
 import { proofFor } from "./identity.js";
@@ -124,7 +124,9 @@ async function openAt(url: URL, asked: HttpRequest): Promise<HttpAnswer> {
     httpsAgent: clientTls().agent,
     isLoginForFirstAddress: proof.isLocal,
   }).catch(fail);
-  const { statusCode = 0 } = answer.head;
+  const { statusCode = 0, headers } = answer.head;
+  const warning = headers[WARNING_HEADER]?.toString();
+  if (isNewWarning(warning)) note(`warning: ${oneLine(warning)}`);
   if (statusCode < 300) return { head: answer.head, body: withFailures(answer.body, url) };
   const problem = await problemOf(answer).catch(fail);
   // The node has started, and written a new secret, while the request was on its way.

@@ -12,7 +12,7 @@ import { settingSections, settingsHelp } from "../../../src/config/help.js";
 import { isLoopback } from "../../../src/config/hosts.js";
 import { nearestWord } from "../../../src/config/nearest.js";
 import { SETTINGS, settingKeys, variableOf } from "../../../src/config/settings.js";
-import { formatBytes, formatDurationMs, parseBytes, parseDurationMs } from "../../../src/config/units.js";
+import { formatBytes, formatDurationMs, parseBytes, readDuration } from "../../../src/config/units.js";
 import { ConfigError } from "../../../src/errors.js";
 import { also, other } from "./values.js";
 
@@ -310,7 +310,24 @@ describe("units", () => {
     ["1w", 604_800_000],
     ["soon", undefined],
   ])("%j is %s ms", (text, expected) => {
-    expect(parseDurationMs(text)).toBe(expected);
+    expect(readDuration(text, { plain: "ms" }, () => undefined)).toBe(expected);
+  });
+
+  test.each([
+    ["1M", {}, 60_000, "write 30d if you mean a month, or 1m to keep it"],
+    ["18 M", { mostMs: 365 * 86_400_000 }, 1_080_000, "write 540d if you mean 18 months"],
+    ["1H30M", {}, 5_400_000, undefined],
+    ["1y6M", {}, 31_536_360_000, "if you mean 6 months"],
+    ["5M", { mostMs: 3_600_000 }, 300_000, undefined],
+    ["5MIN", {}, 300_000, undefined],
+    ["30", { plain: "ms" }, 30, "write 30s if you mean seconds"],
+    ["30", { plain: "s" }, 30_000, undefined],
+    ["30", {}, undefined, undefined],
+    ["2h", { mostMs: 3_600_000 }, undefined, undefined],
+  ] as const)("%j under %j is %s ms, with the doubt %s", (text, rule, ms, doubt) => {
+    const doubts: string[] = [];
+    expect(readDuration(text, rule, (said) => doubts.push(said))).toBe(ms);
+    expect(doubts).toEqual(doubt === undefined ? [] : [expect.stringContaining(doubt)]);
   });
 
   test.each([1, 1023, 1024, 1025, 65_536, 3 * 1024 ** 3])("a size of %i reads back", (bytes) => {
@@ -318,7 +335,7 @@ describe("units", () => {
   });
 
   test.each([1, 1_000, 1_001, 86_400_000, 172_800_000, 604_800_001])("a time of %i reads back", (ms) => {
-    expect(parseDurationMs(formatDurationMs(ms))).toBe(ms);
+    expect(readDuration(formatDurationMs(ms), {}, expect.unreachable)).toBe(ms);
   });
 });
 
