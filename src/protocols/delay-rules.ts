@@ -1,7 +1,7 @@
 /** The rules for a delay, its key and its schedule, which are the same on every edge. */
 
 import type { DelayCommand, Schedule } from "../commands/command.js";
-import { DAY_MS, parseDurationMs } from "../config/units.js";
+import { DAY_MS, readDuration, type Warn } from "../config/units.js";
 import { JangadaError } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import { nextOccurrence } from "../schedules/cron.js";
@@ -19,9 +19,9 @@ export type Timing = Pick<DelayCommand, "delayMs" | "atMs" | "schedule">;
 const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 /** `undefined` for a text that breaks `DELAY_RULE`. */
-export function delayMsOf(text: string): number | undefined {
-  const delayMs = parseDurationMs(text, 1_000);
-  return delayMs !== undefined && delayMs <= limits.delayDaysMax * DAY_MS ? delayMs : undefined;
+export function delayMsOf(text: string, label: string, warn: Warn): number | undefined {
+  const rule = { plain: "s", mostMs: limits.delayDaysMax * DAY_MS } as const;
+  return readDuration(text, rule, (doubt) => warn(`${label} ${doubt}`));
 }
 
 export function isDelayKey(key: string): boolean {
@@ -36,6 +36,7 @@ export function scheduleOf(
   option: (name: string) => string | undefined,
   label: (name: string) => string,
   startMs: number | undefined,
+  warn: Warn,
 ): Schedule | undefined {
   const every = option("every");
   const cron = option("cron");
@@ -54,7 +55,7 @@ export function scheduleOf(
     throw invalid(
       `${label("every")} is a fixed period and has no zone; use ${label("cron")} for a time of day`,
     );
-  const everyMs = delayMsOf(every ?? "") ?? 0;
+  const everyMs = delayMsOf(every ?? "", label("every"), warn) ?? 0;
   if (everyMs < EVERY_MS_MIN) throw invalid(`${label("every")} is ${EVERY_RULE}`);
   return { everyMs, startMs: startMs ?? everyMs };
 }

@@ -1,6 +1,6 @@
 /** How HTTP and MQTT name a point in time, and where a reader of the past begins. */
 import type { Broker } from "../broker.js";
-import { parseDurationMs } from "../config/units.js";
+import { readDuration, type Warn } from "../config/units.js";
 import { JangadaError } from "../errors.js";
 import type { FilterSet } from "../topics/filter-set.js";
 
@@ -40,12 +40,12 @@ export interface Past {
 export const SINCE_RULE = `a duration with a unit, such as 30s, 10m or 1h30m, or ${TIME_RULE}`;
 
 /** A time, or a duration back from now. Throws like `timeOf`. */
-export function sinceOf(text: string, label: string, rule = SINCE_RULE): Past["since"] {
+export function sinceOf(text: string, label: string, warn: Warn, rule = SINCE_RULE): Past["since"] {
   if (text === "0") return { atMs: 0 };
   // Too short even for seconds since 1970, so it is meant as a duration.
   if (/^\d{1,8}$/.test(text))
     throw new JangadaError("invalid_request", `${label} needs a unit, such as ${text}s or ${text}m`);
-  const agoMs = /[a-z]$/i.test(text) ? parseDurationMs(text, 1_000) : undefined;
+  const agoMs = readDuration(text, {}, (doubt) => warn(`${label} ${doubt}`));
   return agoMs === undefined ? { atMs: timeOf(label, text, rule) } : { agoMs };
 }
 

@@ -1,9 +1,10 @@
 /** The rules for a presence's topic, info and grace, which are the same on every edge. */
-import { parseDurationMs } from "../config/units.js";
+import { readDuration } from "../config/units.js";
 import { JangadaError } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { PresenceRequest } from "../presence/presences.js";
 import { isTopicName, utf8Bytes } from "../topic-names/topic-name.js";
+import { refuseDoubt } from "./duration-rules.js";
 
 /** The texts as a client gave them. */
 export type PresenceTexts = Readonly<Record<"presence" | "info" | "grace", string | undefined>>;
@@ -27,12 +28,15 @@ export function presenceOf(
   }
   if (info !== undefined && (!info.isWellFormed() || utf8Bytes(info) > limits.presenceInfoBytesMax))
     throw invalid(`${named("info")} is text of at most ${limits.presenceInfoBytesMax} bytes`);
-  const graceMs = grace === undefined ? limits.presenceGraceMs : parseDurationMs(grace.slice(0, 64), 1_000);
-  if (graceMs === undefined || graceMs > limits.presenceGraceMsMax) {
+  const graceMs =
+    grace === undefined
+      ? limits.presenceGraceMs
+      : readDuration(grace, { plain: "s", mostMs: limits.presenceGraceMsMax }, refuseDoubt(named("grace")));
+  if (graceMs === undefined) {
     const most = limits.presenceGraceMsMax / 1_000;
     throw invalid(
       `${named("grace")} is a number of seconds from 0 to ${most}, or a time with a unit, such as 2m`,
     );
   }
-  return { topic, info: info ?? null, graceMs: Math.round(graceMs) };
+  return { topic, info: info ?? null, graceMs };
 }

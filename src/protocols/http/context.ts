@@ -34,6 +34,7 @@ import type { BodyReader } from "./request/body.js";
 import type { Cors, CorsHeaders, HostNames } from "./request/origins.js";
 import type { RequestHead, WholeResponse } from "./request/request-head.js";
 import type { UnknownParameters } from "./request/unknown-parameters.js";
+import type { Warnings } from "./request/warnings.js";
 
 /** The answer of GET /node; routes/ops.ts describes the fields. */
 export interface NodeFacts {
@@ -122,6 +123,7 @@ export interface HttpContext extends NodeServices {
   readonly guard: Guard;
   readonly audit: Audit;
   readonly unknownParameters: UnknownParameters;
+  readonly warnings: Warnings;
   /** A node that proves knowledge of this secret may join without a login. */
   readonly clusterSecret: Uint8Array | null;
   readonly listensBeyondLoopback: boolean;

@@ -1,6 +1,7 @@
 /** Reads a publish to `$delayed/SECONDS/topic`, which is published to `topic` after so many seconds. */
 
 import { readMessageProperties } from "../../commands/message-properties.js";
+import type { Warn } from "../../config/units.js";
 import { ERROR_CODES, JangadaError } from "../../errors.js";
 import type { Random } from "../../runtime/random.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
@@ -38,11 +39,13 @@ const BAD_KEY: MessageFault = {
 };
 
 /** Reads a well-formed name that is not itself a topic: it is a delayed topic, or else it is refused. */
-export function delayedTopicOf(name: string): DelayedTopic | MessageFault {
+export function delayedTopicOf(name: string, warn: Warn): DelayedTopic | MessageFault {
   if (!name.startsWith(DELAYED_PREFIX)) return INVALID_TOPIC;
   const slash = name.indexOf("/", DELAYED_PREFIX.length);
   const isLevel = slash !== -1 && slash <= DELAYED_PREFIX.length + DELAY_LENGTH_MAX;
-  const delayMs = isLevel ? delayMsOf(name.slice(DELAYED_PREFIX.length, slash)) : undefined;
+  const delayMs = isLevel
+    ? delayMsOf(name.slice(DELAYED_PREFIX.length, slash), "the delay of $delayed", warn)
+    : undefined;
   if (delayMs === undefined) return MALFORMED;
   const topic = name.slice(slash + 1);
   return isTopicName(topic) ? { topic, delayMs } : INVALID_TOPIC;
@@ -61,6 +64,7 @@ export function timingOf(
   { delayMs }: DelayedTopic,
   properties: Uint8Array,
   nowMs: number,
+  warn: Warn,
 ): Timing | MessageFault {
   const { userProperties } = readMessageProperties(properties);
   const label = (name: string): string => `the user property jangada-${name}`;
@@ -70,7 +74,7 @@ export function timingOf(
     return first?.[1];
   };
   try {
-    const schedule = scheduleOf(option, label, delayMs);
+    const schedule = scheduleOf(option, label, delayMs, warn);
     return timingAt({ delayMs, atMs: 0, ...(schedule && { schedule }) }, nowMs);
   } catch (error) {
     if (!(error instanceof JangadaError)) throw error;

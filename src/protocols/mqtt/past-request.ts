@@ -1,5 +1,6 @@
 /** The stored messages that a SUBSCRIBE asks for by the user properties `jangada-last` and `jangada-since`, and what its SUBACK says of them. */
 import type { SubscriptionOptions } from "../../commands/command.js";
+import type { Warn } from "../../config/units.js";
 import { ERROR_CODES, type ErrorCode, JangadaError } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import { FilterSet } from "../../topics/filter-set.js";
@@ -35,7 +36,7 @@ export class PastRequest {
   #hasRepeated = false;
 
   /** `null` when the packet has neither property. */
-  static in(userProperties: Uint8Array | undefined): PastRequest | null {
+  static in(userProperties: Uint8Array | undefined, warn: Warn): PastRequest | null {
     if (userProperties === undefined) return null;
     const request = new PastRequest();
     try {
@@ -44,7 +45,7 @@ export class PastRequest {
       if (request.#given.length === 0) return null;
       request.#past = {
         last: lastOf(textOf("last")),
-        since: sinceOf(textOf("since") ?? "0", named("since")),
+        since: sinceOf(textOf("since") ?? "0", named("since"), warn),
       };
     } catch (error) {
       if (!(error instanceof JangadaError)) throw error;

@@ -33,7 +33,7 @@ import {
   reasonFor,
 } from "./packets/refusal.js";
 import { type PublishAnswer, PublishWindow, type ReceivedMessage } from "./publish-window.js";
-import { logRefused } from "./refusal-notices.js";
+import { logRefused, warningsOf } from "./refusal-notices.js";
 
 const NOT_AUTHORIZED: MessageFault = { code: "not_authorized", detail: ERROR_CODES.not_authorized };
 const RATE_LIMITED: MessageFault = { code: "rate_limited", detail: ERROR_CODES.rate_limited };
@@ -184,13 +184,13 @@ export class Publisher {
     if (alias === 0) {
       const topic = topics.read(bytes, topicStart, topicEnd, this.#lastTopic);
       this.#lastTopic = topic ?? "";
-      return topic ?? specialTargetOf(bytes.toString("utf8", topicStart, topicEnd));
+      return topic ?? specialTargetOf(bytes.toString("utf8", topicStart, topicEnd), this.#client);
     }
     this.#aliases ??= new Map();
     const isNamed = topicStart !== topicEnd;
     const topic = isNamed
       ? (topics.read(bytes, topicStart, topicEnd) ??
-        specialTargetOf(bytes.toString("utf8", topicStart, topicEnd)))
+        specialTargetOf(bytes.toString("utf8", topicStart, topicEnd), this.#client))
       : this.#aliases.get(alias);
     // MQTT-3.3.2-9
     if (alias > limits.topicAliasesMax)
@@ -294,7 +294,7 @@ export class Publisher {
     const { context, access, id: clientId } = this.#client;
     const { payload, qos, expirySeconds, properties, packetId } = packet;
     const { topic } = target;
-    const timing = timingOf(target, properties, context.broker.nowMs());
+    const timing = timingOf(target, properties, context.broker.nowMs(), warningsOf(this.#client));
     if ("code" in timing) {
       this.#refuse(packet, topic, payload.length, timing);
       return;
@@ -400,8 +400,8 @@ function messageOf(
 }
 
 /** The meaning of a well-formed name that is no topic. */
-function specialTargetOf(name: string): Target {
-  return isReplyTopic(name) ? name : delayedTopicOf(name);
+function specialTargetOf(name: string, client: PublishingClient): Target {
+  return isReplyTopic(name) ? name : delayedTopicOf(name, warningsOf(client));
 }
 
 function answerType(qos: 0 | 1 | 2): AckType | 0 {

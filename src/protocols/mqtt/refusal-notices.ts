@@ -5,6 +5,7 @@
 
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import type { Broker } from "../../broker.js";
+import type { Warn } from "../../config/units.js";
 import type { ClientEvents } from "../../overview/clients/events.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
@@ -115,6 +116,12 @@ export function logRefused(
     { id: clientId, edge: "mqtt", user, address: connection.address },
     { kind, code, detail: facts.detail, topic: facts.topic ?? facts.filter },
   );
+}
+
+/** Logs a value that was taken as written but is probably a mistake. Libraries show nothing of a positive answer. */
+export function warningsOf({ context, id: clientId }: RefusedClient): Warn {
+  const text = "an MQTT client has sent a value that is probably a mistake";
+  return (warning) => context.refusalLog.warn(`${text} ${clientId}`, { clientId, warning }, text);
 }
 
 /** Logs why a connection ended before CONNACK. */

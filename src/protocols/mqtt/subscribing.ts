@@ -11,7 +11,7 @@ import { Reason } from "./packets/reason-codes.js";
 import { isTransient, isUnanswerable, reasonFor } from "./packets/refusal.js";
 import { decodeSubscribe, encodeSuback } from "./packets/subscribe.js";
 import { PastRequest, withRetainedOnce } from "./past-request.js";
-import { logRefused } from "./refusal-notices.js";
+import { logRefused, warningsOf } from "./refusal-notices.js";
 import { nameOf, type SubscribingClient, wantsRetained } from "./subscriptions.js";
 import { isSysFilter } from "./sys/sys-board.js";
 
@@ -48,7 +48,7 @@ export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start:
 function takeSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
   const { packetId, subscriptions: asked, userProperties } = decodeSubscribe(client.level, bytes, start, end);
   const subscriptions = client.connect.isBridge ? asked.map(subscriptionOfBridge) : asked;
-  const past = PastRequest.in(userProperties);
+  const past = PastRequest.in(userProperties, warningsOf(client));
   if (past === null) subscribeWithRoom(client, { packetId, subscriptions, past });
   else
     void subscribeWithPast(

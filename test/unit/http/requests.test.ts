@@ -237,6 +237,7 @@ describe("a publish target", () => {
       acknowledged: true,
       delay: null,
       marks: null,
+      warnings: [],
     });
   });
 
@@ -253,6 +254,7 @@ describe("a publish target", () => {
       acknowledged: false,
       delay: null,
       marks: null,
+      warnings: [],
     });
   });
 

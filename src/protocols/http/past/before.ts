@@ -1,6 +1,7 @@
 /** The parameter `before`, with which history and series end in the past. */
 import * as z from "zod";
 import type { Broker } from "../../../broker.js";
+import type { Warn } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { type Past, SINCE_RULE, sinceOf, startOfPast, timeMsOf } from "../../past-rules.js";
@@ -26,7 +27,7 @@ export interface End {
 }
 
 /** `null` without the parameter. Throws `invalid_request` or `invalid_cursor`. */
-export function endOf(broker: Broker, text: string | undefined, past: Past | null): End | null {
+export function endOf(broker: Broker, text: string | undefined, past: Past | null, warn: Warn): End | null {
   if (text === undefined) return null;
   const open: End = { text, beforeMs: Number.POSITIVE_INFINITY, through: Number.POSITIVE_INFINITY };
   if (text === "now") return open;
@@ -36,7 +37,7 @@ export function endOf(broker: Broker, text: string | undefined, past: Past | nul
     return { ...open, through: isLost(text, position) ? position : Math.max(0, position - 1) };
   }
   const nowMs = broker.nowMs();
-  const beforeMs = timeMsOf(sinceOf(text, "?before=", BEFORE_RULE), nowMs);
+  const beforeMs = timeMsOf(sinceOf(text, "?before=", warn, BEFORE_RULE), nowMs);
   if (past !== null && timeMsOf(past.since, nowMs) > beforeMs)
     throw new JangadaError(
       "invalid_request",

@@ -1,6 +1,7 @@
 /** The points of a series: values summed up by steps of time, which are counted from 1970. Pure. */
-import { DAY_MS, doubtOfDuration, formatDurationMs, parseDurationMs } from "../../../config/units.js";
+import { DAY_MS, formatDurationMs, readDuration } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
+import { refuseDoubt } from "../../duration-rules.js";
 
 /** A week by the minute fits. */
 export const POINTS_MAX = 11_000;
@@ -25,12 +26,10 @@ type Sums = Record<"time" | "count" | "min" | "max" | "scaledSum" | "last", numb
 /** Throws `invalid_request`. */
 export function stepMsOf(text: string): number {
   const invalid = (cause: string): JangadaError => new JangadaError("invalid_request", `?step= ${cause}`);
-  const stepMs = parseDurationMs(text, 1_000);
+  const stepMs = readDuration(text, { plain: "s" }, refuseDoubt("?step="));
   if (stepMs === undefined) throw invalid(`is ${STEP_RULE}`);
   if (stepMs === 0) throw invalid("is at least 1ms");
   if (!/[a-z]/i.test(text)) throw invalid(`needs a unit, such as ${Number(text)}s or ${Number(text)}m`);
-  const doubt = doubtOfDuration(text, 1_000, Number.POSITIVE_INFINITY);
-  if (doubt !== undefined) throw invalid(doubt);
   return stepMs;
 }
 

@@ -1,8 +1,10 @@
 /** The URL of a publish: its topic and options. */
 
 import * as z from "zod";
+import { readDuration } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
 import { isReplyTopic } from "../../../topic-names/topic-name.js";
+import { refuseDoubt } from "../../duration-rules.js";
 import { checkedEventName, type Marks } from "../message/marks.js";
 import { type Delay, delayOf, delayQuery } from "../request/delay.js";
 import { flag, flagAlias, Query } from "../request/query.js";
@@ -33,6 +35,8 @@ export interface PublishTarget {
   readonly delay: Delay | null;
   /** `null` without `?event=` and `?end=true`. */
   readonly marks: Marks | null;
+  /** Kept with the target, because every request of a cached URL gets them. */
+  readonly warnings: readonly string[];
 }
 
 function marksOf(query: Query): Marks | null {
@@ -40,6 +44,21 @@ function marksOf(query: Query): Marks | null {
   const end = query.flag("end");
   if (event === undefined && !end) return null;
   return { event: event === undefined ? null : checkedEventName(event, "?event="), end };
+}
+
+function expiresSecondsOf(query: Query): number {
+  const text = query.one("expires");
+  if (text === undefined) return 0;
+  const ms = readDuration(
+    text,
+    { plain: "s", mostMs: EXPIRES_SECONDS_MAX * 1_000 },
+    refuseDoubt("?expires="),
+  );
+  if (ms && ms % 1_000 === 0) return ms / 1_000;
+  throw new JangadaError(
+    "invalid_request",
+    `?expires= is a whole number from 1 to ${EXPIRES_SECONDS_MAX}, or whole seconds with a unit, such as 10m`,
+  );
 }
 
 function qosOf(query: Query): 0 | 1 | 2 {
@@ -59,7 +78,11 @@ function isAcknowledged(query: Query): boolean {
 export const publishQuery = {
   retain: flag.describe("Becomes the topic's retained message; an empty body deletes it."),
   retained: flagAlias("retain"),
-  expires: z.int().min(1).optional().describe("Seconds after which it is not delivered."),
+  expires: z
+    .int()
+    .min(1)
+    .optional()
+    .describe("Seconds after which it is not delivered. A unit works too: `10m`."),
   qos: z.int().min(0).max(2).default(1).describe("The QoS that MQTT subscribers see at most."),
   ack: z.enum(["none"]).optional().describe("Answers 202 as soon as it is queued."),
   event: z
@@ -77,17 +100,19 @@ export function publishTargetOf(url: string): PublishTarget {
   const name = topicNameOf(url);
   const query = new Query(url);
   const json = JSON.stringify(name);
+  const warnings: string[] = [];
   return {
     name,
     json,
     isAscii: Buffer.byteLength(json) === json.length,
     isReply: isReplyTopic(name),
     retain: query.flag("retain", "retained"),
-    expiresSeconds: query.integer("expires", 1, EXPIRES_SECONDS_MAX) ?? 0,
+    expiresSeconds: expiresSecondsOf(query),
     qos: qosOf(query),
     acknowledged: isAcknowledged(query),
-    delay: delayOf(query),
+    delay: delayOf(query, (warning) => warnings.push(warning)),
     marks: marksOf(query),
+    warnings,
   };
 }
 

@@ -337,6 +337,7 @@ export class PublishRoute {
         ? messages.reduce((bytes, { payload }) => bytes + payload.length, 0)
         : body.length;
       this.#guard.confirm(exchange, login, messages.length, payloadBytes);
+      if (target.warnings.length > 0) target.warnings.forEach(this.#context.warnings.to(response));
       const command: PublishCommand = {
         kind: "publish",
         topic: target.name,

@@ -1,9 +1,10 @@
 /** The URL of a request that waits for its reply, beyond what it has in common with a publish. */
 import * as z from "zod";
-import { parseDurationMs } from "../../../config/units.js";
+import { readDuration } from "../../../config/units.js";
 import { ERROR_CODES, JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { isTopicName } from "../../../topic-names/topic-name.js";
+import { refuseDoubt } from "../../duration-rules.js";
 import { FIELD_RULE, type FieldPath, parseFieldPath } from "../past/field.js";
 import { Query } from "../request/query.js";
 import { assertWritable } from "../request/topic-path.js";
@@ -56,8 +57,13 @@ const ONLY_OF_PUBLISHES = Object.keys(publishQuery).filter((name) => !(name in r
 const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 function timeoutMsOf(query: Query): number {
-  const timeoutMs = parseDurationMs(query.one("timeout") ?? `${TIMEOUT_SECONDS_DEFAULT}`, 1_000) ?? 0;
-  if (timeoutMs > 0 && timeoutMs <= limits.requestTimeoutMsMax) return Math.ceil(timeoutMs);
+  const text = query.one("timeout") ?? `${TIMEOUT_SECONDS_DEFAULT}`;
+  const timeoutMs = readDuration(
+    text,
+    { plain: "s", mostMs: limits.requestTimeoutMsMax },
+    refuseDoubt("?timeout="),
+  );
+  if (timeoutMs) return timeoutMs;
   throw invalid(
     `?timeout= is a number of seconds above 0 and up to ${TIMEOUT_SECONDS_MAX}, or has a unit, as in 500ms`,
   );

@@ -2,7 +2,7 @@
 import { createHash, randomBytes } from "node:crypto";
 import * as z from "zod";
 import type { DelayCommand, PublishCommand, Schedule } from "../../../commands/command.js";
-import { formatDurationMs } from "../../../config/units.js";
+import { formatDurationMs, type Warn } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
 import { CRON_RULE, ZONE_RULE } from "../../../schedules/cron.js";
 import {
@@ -69,11 +69,11 @@ export function scheduleJson(schedule: Schedule | undefined): {
 }
 
 /** `null` for a publish that takes effect now. Throws `invalid_request`. */
-export function delayOf(query: Pick<Query, "one">): Delay | null {
+export function delayOf(query: Pick<Query, "one">, warn: Warn): Delay | null {
   const delay = query.one("delay");
   const at = query.one("at");
   if (delay !== undefined && at !== undefined) throw invalid("give either ?delay= or ?at=, not both");
-  const delayMs = delay === undefined ? 0 : delayMsOf(delay);
+  const delayMs = delay === undefined ? 0 : delayMsOf(delay, "?delay=", warn);
   if (delayMs === undefined) throw invalid(`?delay= is ${DELAY_RULE}`);
   const atMs = at === undefined ? 0 : timeOf("?at=", at);
   const startMs = (delay ?? at) === undefined ? undefined : delayMs + atMs;
@@ -81,6 +81,7 @@ export function delayOf(query: Pick<Query, "one">): Delay | null {
     (name) => query.one(name),
     (name) => `?${name}=`,
     startMs,
+    warn,
   );
   // Earlier releases ignored ?key=, so alone it is not refused.
   if (startMs === undefined && schedule === undefined) return null;

@@ -8,11 +8,12 @@ import { PropertyHeader } from "../message/properties.js";
 import type { RequestHead } from "./request-head.js";
 import { isTicketAddress, publicOrigin } from "./ticket-address.js";
 import { UNKNOWN_PARAMETERS_HEADER } from "./unknown-parameters.js";
+import { WARNING_HEADER } from "./warnings.js";
 
 /** Response headers that a page may read. */
 const EXPOSED = [
   ...["Accept-Encoding", "Allow", "ETag", "Idempotent-Replayed", "Jangada-Position"],
-  ...["Jangada-Skipped", "Link", "Location", "Retry-After", UNKNOWN_PARAMETERS_HEADER],
+  ...["Jangada-Skipped", "Link", "Location", "Retry-After", UNKNOWN_PARAMETERS_HEADER, WARNING_HEADER],
   ...Object.values(PropertyHeader),
 ].join(", ");
 /** The request headers that this API uses; sent when a preflight has no valid list. */

@@ -1,5 +1,6 @@
 /** The parameters `last` and `since`, with which history and streams begin in the past. */
 import * as z from "zod";
+import type { Warn } from "../../../config/units.js";
 import { limits } from "../../../limits/limits.js";
 import { type Past, SINCE_RULE, sinceOf } from "../../past-rules.js";
 import type { Query } from "./query.js";
@@ -21,9 +22,9 @@ export const pastQuery = {
 };
 
 /** `null` when neither parameter is given. Throws `invalid_request`. */
-export function pastOf(query: Query): Past | null {
+export function pastOf(query: Query, warn: Warn): Past | null {
   const last = query.integer("last", 0, limits.lastMax);
   const since = query.one("since");
   if (last === undefined && since === undefined) return null;
-  return { last: last ?? Number.POSITIVE_INFINITY, since: sinceOf(since ?? "0", "?since=") };
+  return { last: last ?? Number.POSITIVE_INFINITY, since: sinceOf(since ?? "0", "?since=", warn) };
 }

@@ -63,7 +63,7 @@ async function messages(
   const { request, reply } = call;
   const filters = filtersOf(call.query.topic);
   const { user } = await loginOf(context, request);
-  const asked = await caughtUp(context, () => askedOf(broker, call));
+  const asked = await caughtUp(context, () => askedOf(broker, call, context.warnings.to(call.reply.raw)));
   const sourceOf = (readable: FilterSet): Source => ({
     filters: readable,
     head: broker.head,

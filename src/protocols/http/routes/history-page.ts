@@ -3,6 +3,7 @@ import type { IncomingMessage } from "node:http";
 import type { FastifyReply } from "fastify";
 import * as z from "zod";
 import type { Broker, TopicView } from "../../../broker.js";
+import type { Warn } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
@@ -149,10 +150,11 @@ interface Asked extends PageQuery {
 export function askedOf(
   broker: Broker,
   { request, query }: { readonly request: IncomingMessage; readonly query: Asked["query"] },
+  warn: Warn,
 ): Asked {
   const { after, before, last, limit } = query;
   const written = new Query(request.url ?? "");
-  const given = pastOf(written);
+  const given = pastOf(written, warn);
   const isByLast = last !== undefined && last > 0 && written.one("limit") === undefined;
   const isBackward = before !== undefined && after === undefined && given === null;
   const begin: Past | null = isBackward ? { last: limit, since: { atMs: 0 } } : given;
@@ -163,7 +165,7 @@ export function askedOf(
     query,
     after: after === undefined ? 0 : broker.positionOf(after),
     past,
-    end: endOf(broker, before, past),
+    end: endOf(broker, before, past, warn),
     limit: isByLast ? Math.min(last, limits.historyLimitMax) : limit,
     isBackward,
   };

@@ -35,7 +35,7 @@ async function history(
   const { user } = await loginOf(context, request);
   const { asked, source } = await caughtUp(context, () => {
     const topic = topicNamed(broker, call.params.topic);
-    const asked = askedOf(broker, call);
+    const asked = askedOf(broker, call, context.warnings.to(reply.raw));
     return { asked, source: topicSource(context, topic, asked.limit) };
   });
   return context.pastReads.run(user, reply.raw, asked.limit, async () =>

@@ -1,9 +1,10 @@
 /** The routes of workers: they pull a consumer's messages and acknowledge them. */
 import * as z from "zod";
-import { parseDurationMs } from "../../../config/units.js";
+import { readDuration } from "../../../config/units.js";
 import type { Answer, Delivery } from "../../../consumers/consumers.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
+import { refuseDoubt } from "../../duration-rules.js";
 import { AnswerText } from "../answer-text.js";
 import { asWorker, consumerParams } from "../consumers/consumer-access.js";
 import { millisecondsOf, seconds } from "../consumers/consumer-settings.js";
@@ -18,9 +19,12 @@ const ACK_PATH = "/consumers/:name/ack";
 const WORKERS = "this needs the consumer's user, or the right to read all its filters";
 const ERRORS = ["not_authorized", "consumer_not_found", "consumer_pushed", ...WRITE_ERRORS] as const;
 
+const waitMsOf = (text: string): number =>
+  readDuration(text, { plain: "s", mostMs: limits.pullWaitMsMax }, refuseDoubt("?wait=")) ?? Number.NaN;
+
 const wait = z
   .preprocess(
-    (text) => (typeof text === "string" ? (parseDurationMs(text, 1_000) ?? Number.NaN) / 1_000 : text),
+    (text) => (typeof text === "string" ? waitMsOf(text) / 1_000 : text),
     z.number(`?wait= is a number of seconds from 0 to ${WAIT_SECONDS_MAX}`).min(0).max(WAIT_SECONDS_MAX),
   )
   .default(0)

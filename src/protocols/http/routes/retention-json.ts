@@ -2,8 +2,9 @@
 import * as z from "zod";
 import type { TopicRetention } from "../../../broker.js";
 import type { RetentionRule } from "../../../commands/command.js";
-import { doubtOfDuration, formatDurationMs, parseBytes, parseDurationMs } from "../../../config/units.js";
+import { formatDurationMs, parseBytes, readDuration } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
+import { refuseDoubt } from "../../duration-rules.js";
 import { type Json, positive } from "./route.js";
 
 const AGE_RULE = 'a duration with a unit, such as "12h", "30d" or "1y", or "forever"';
@@ -32,10 +33,8 @@ const invalid = (detail: string): JangadaError => new JangadaError("invalid_requ
 /** An age that could be meant otherwise is refused, since one that is too short removes messages for good. */
 function ageMsOf(age: string): number {
   if (/^for ?ever$/i.test(age)) return Number.POSITIVE_INFINITY;
-  const ageMs = /[a-z]/i.test(age) ? parseDurationMs(age) : undefined;
+  const ageMs = readDuration(age, {}, refuseDoubt(`age: ${age}`));
   if (ageMs === undefined) throw invalid(`age: expected ${AGE_RULE}`);
-  const doubt = doubtOfDuration(age, 1, Number.POSITIVE_INFINITY);
-  if (doubt !== undefined) throw invalid(`age: ${age} ${doubt}`);
   return ageMs;
 }
 

@@ -163,8 +163,9 @@ async function series(call: SeriesCall, context: RouteContext): Promise<string |
   const { broker } = context;
   const type = typeOf(call);
   const path = fieldPathOf(query.field);
-  const past = pastOf(new Query(request.url ?? ""));
-  const end = await caughtUp(context, () => endOf(broker, query.before, past));
+  const warn = context.warnings.to(reply.raw);
+  const past = pastOf(new Query(request.url ?? ""), warn);
+  const end = await caughtUp(context, () => endOf(broker, query.before, past, warn));
   const points = emptyPoints(query.step, past, end, broker.nowMs());
   const { user } = await loginOf(context, request);
   const { id, source } = await caughtUp(context, () => {

@@ -112,7 +112,10 @@ async function open(
   )
     throw new JangadaError("forbidden", NO_FOREIGN_PRESENCE);
   const admit: Admit = (judge) => guard.admit(request.raw, judge);
-  const plan = await caughtUp(context, () => streamPlanOf(context, streamFormats, request.raw, subject));
+  const warn = context.warnings.to(reply.raw);
+  const plan = await caughtUp(context, () =>
+    streamPlanOf(context, streamFormats, request.raw, subject, warn),
+  );
   // Before the client may learn whether a topic exists.
   const { readable, head, user } = await admit((login) => ({
     user: login.user,

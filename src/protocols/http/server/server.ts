@@ -17,6 +17,7 @@ import { problemOf } from "../problem.js";
 import { BodyReader } from "../request/body.js";
 import { Cors, HostNames } from "../request/origins.js";
 import { UnknownParameters } from "../request/unknown-parameters.js";
+import { Warnings } from "../request/warnings.js";
 import { EventStreams } from "../stream/streams.js";
 import { buildApp } from "./app.js";
 import { HttpListener, type HttpListenerOptions, type Service } from "./listener.js";
@@ -73,6 +74,7 @@ class NodeHttpEdge implements HttpEdge {
       guard: new Guard({ ...options, cors }),
       audit: new Audit(options.logger, options.clock),
       unknownParameters: new UnknownParameters(options.logger, options.clock),
+      warnings: new Warnings(options.logger, options.clock),
       clusterSecret: options.clusterSecret ?? null,
       hostNames: new HostNames(
         options.httpHosts,

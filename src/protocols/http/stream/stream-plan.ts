@@ -4,6 +4,7 @@
  * (polyfills), `?from=` with an id, `?last=` and `?since=`, `?from=earliest`.
  */
 import type { IncomingMessage } from "node:http";
+import type { Warn } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { PresenceRequest } from "../../../presence/presences.js";
@@ -139,6 +140,7 @@ export function streamPlanOf(
   formats: StreamFormats,
   request: IncomingMessage,
   { filters, presence, isBare }: StreamSubject,
+  warn: Warn,
 ): StreamPlan {
   const query = new Query(request.url ?? "");
   const resumed = headerCursor(request);
@@ -146,7 +148,7 @@ export function streamPlanOf(
   const given = resumed ?? queryCursor(query) ?? query.one("from");
   const cursor = given === undefined ? undefined : readCursor(given);
   const style = styleOf(request, query, isBare);
-  const past = pastOf(query);
+  const past = pastOf(query, warn);
   const start = startOf(context, cursor?.id, resumed === undefined);
   return {
     filters,

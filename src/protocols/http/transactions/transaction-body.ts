@@ -9,6 +9,7 @@ import {
   type VersionCondition,
   type Write,
 } from "../../../commands/command.js";
+import type { Warn } from "../../../config/units.js";
 import { parseReceipt, type Receipt } from "../../../consumers/receipt.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
@@ -85,11 +86,18 @@ export async function partsOf(
   request: IncomingMessage,
   body: z.output<typeof transactionSchema>,
   idempotency: Idempotency,
+  warn: Warn,
 ): Promise<Parts> {
   const conditions = await each("if", body.if, (it) => ("topic" in it ? versionConditionOf(it) : jobOf(it)));
   // Each delayed message without a key needs another one, and the same again at a repeat.
   const writes = await each("publish", body.publish, (it, nth) =>
-    writeOf(context, request, it, idempotency && { ...idempotency, key: `${idempotency.key}\n${nth}` }),
+    writeOf(
+      context,
+      request,
+      it,
+      idempotency && { ...idempotency, key: `${idempotency.key}\n${nth}` },
+      (warning) => warn(`publish[${nth}]: ${withFieldNames(warning)}`),
+    ),
   );
   return { conditions, writes, done: await each("done", body.done, jobOf) };
 }
@@ -132,6 +140,7 @@ function writeOf(
   request: IncomingMessage,
   given: z.output<typeof message>,
   idempotency: Idempotency,
+  warn: Warn,
 ): Write {
   const { topic, qos = 1, retain = false, expires } = given;
   if (!isReplyTopic(topic)) assertWritable(topic);
@@ -151,21 +160,25 @@ function writeOf(
     publisher: 0,
     receipt: null,
   };
-  const delay = delayIn(given);
+  const delay = delayIn(given, warn);
   if (delay === null) return immediateWrite(publish, expires ?? null);
   if (isReplyTopic(topic))
     throw new JangadaError("invalid_request", "a reply is sent at once: leave its delay or schedule out");
   return { ...delayed(publish, expires ?? 0, delay, broker.nowMs()), idempotency: null };
 }
 
+function withFieldNames(text: string): string {
+  return text.replaceAll(/\?(\w+)=/g, '"$1"');
+}
+
 /** The fields have the names and the rules of a publish's parameters. */
-function delayIn(given: Readonly<Record<string, unknown>>): Delay | null {
+function delayIn(given: Readonly<Record<string, unknown>>, warn: Warn): Delay | null {
   try {
-    const delay = delayOf({ one: (name) => given[name]?.toString() });
+    const delay = delayOf({ one: (name) => given[name]?.toString() }, warn);
     if (delay !== null || given["key"] === undefined) return delay;
   } catch (error) {
     if (!(error instanceof JangadaError)) throw error;
-    throw new JangadaError(error.code, error.message.replaceAll(/\?(\w+)=/g, '"$1"'));
+    throw new JangadaError(error.code, withFieldNames(error.message));
   }
   throw new JangadaError(
     "invalid_request",

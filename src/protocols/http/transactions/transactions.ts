@@ -130,7 +130,7 @@ export const transactionRoute: Route = route({
     const bytes = reply.request.body as Buffer;
     const idempotency =
       key === undefined ? null : { key: `\n${keyOf(login, key)}`, digest: digestOf([], bytes) };
-    const parts = await partsOf(context, request, body, idempotency);
+    const parts = await partsOf(context, request, body, idempotency, context.warnings.to(reply.raw));
     chargeRate(context, login, Math.max(0, parts.writes.length - 1), payloadBytesOf(parts.writes));
     const result = await despiteLag(context, () =>
       commit(context, reply, login, commandOf(context, login, parts, idempotency)),

@@ -1,0 +1,10 @@
+/** What the edges do about a doubtful duration where they do not warn. */
+import type { Warn } from "../config/units.js";
+import { JangadaError } from "../errors.js";
+
+/** For a place that has never taken such a duration, so that no program can rely on it. Throws `invalid_request`. */
+export function refuseDoubt(label: string): Warn {
+  return (doubt) => {
+    throw new JangadaError("invalid_request", `${label} ${doubt}`);
+  };
+}
