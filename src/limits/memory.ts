@@ -15,6 +15,8 @@ export interface StateSize {
   /** The part of it that lies outside the heap. */
   readonly outsideBytes: number;
   readonly topicCount: number;
+  /** Not held now, but needed for the next checkpoint or for what will become due. It keeps growth out, and hinders no start. */
+  readonly reservedBytes?: number;
 }
 
 export interface MemoryUse {
@@ -111,13 +113,23 @@ export const TOPIC_AT_WORK_BYTES = 550;
 const COPIED_BYTES_MAX = 128 * MIB;
 
 /** The bytes that count against the limit: the state at rest, and the room to work on it. */
-export function chargedBytesOf({ memoryBytes, outsideBytes, topicCount }: StateSize): number {
-  return memoryBytes + TOPIC_AT_WORK_BYTES * topicCount + Math.min(outsideBytes, COPIED_BYTES_MAX);
+export function chargedBytesOf(size: StateSize): number {
+  const { memoryBytes, topicCount, reservedBytes = 0 } = size;
+  return (
+    memoryBytes +
+    reservedBytes +
+    TOPIC_AT_WORK_BYTES * topicCount +
+    Math.min(copiedBytesOf(size), COPIED_BYTES_MAX)
+  );
+}
+
+function copiedBytesOf({ outsideBytes, reservedBytes = 0 }: StateSize): number {
+  return outsideBytes + reservedBytes;
 }
 
 /** The part of `chargedBytesOf(all)` that counts to a user. Its `memoryBytes` include the room to work on its topics. */
 export function chargedPartOf(held: Omit<StateSize, "topicCount">, all: StateSize): number {
-  return held.memoryBytes + held.outsideBytes * Math.min(1, COPIED_BYTES_MAX / all.outsideBytes);
+  return held.memoryBytes + held.outsideBytes * Math.min(1, COPIED_BYTES_MAX / copiedBytesOf(all));
 }
 
 /** The bytes of state and clients at which a node is full. */

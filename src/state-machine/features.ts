@@ -73,5 +73,10 @@ export function sizeOf(state: State): StateSize {
     memoryBytes += feature.memoryBytes(state);
     outsideBytes += feature.outsideBytes(state);
   }
-  return { memoryBytes, outsideBytes, topicCount: state.topics.size };
+  return {
+    memoryBytes,
+    outsideBytes,
+    topicCount: state.topics.size,
+    reservedBytes: state.delays.reservedBytes,
+  };
 }

@@ -143,7 +143,7 @@ export class State {
       topicMemory:
         this.topics.memoryBytes + TOPIC_AT_WORK_BYTES * this.topics.size + this.retention.memoryBytes,
       retainedMemory: this.retained.memoryBytes + this.presences.memoryBytes,
-      delayMemory: this.delays.memoryBytes,
+      delayMemory: this.delays.memoryBytes + this.delays.reservedBytes,
       sessionMemory: this.sessions.memoryBytes + this.passes.memoryBytes + this.shares.memoryBytes,
       keyMemory: this.idempotency.memoryBytes,
       consumerMemory: this.consumers.memoryBytes,

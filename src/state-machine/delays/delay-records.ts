@@ -81,6 +81,12 @@ export function loginIn(body: Uint8Array): Login {
   return readLogin(new ByteReader(body, "store_corrupt"));
 }
 
+export function loginLengthIn(body: Uint8Array): number {
+  const reader = new ByteReader(body, "store_corrupt");
+  readLogin(reader);
+  return body.byteLength - reader.remaining;
+}
+
 function readMessage(reader: ByteReader, expiresAtMs: number): OutgoingMessage {
   const flags = reader.byte();
   const qos = flags & QOS_MASK;

@@ -17,6 +17,7 @@ import {
   decodeNextNumber,
   encodeDelay,
   encodeNextNumber,
+  loginLengthIn,
 } from "./delay-records.js";
 import type { DelayedView } from "./delay-view.js";
 
@@ -31,6 +32,19 @@ export interface DelayQuota {
   readonly bytesMax: number;
 }
 
+/** Begins the key of a will that waits for room. A publisher's key cannot have a tab. */
+const WILL_PREFIX = "will\t";
+
+export function willKeyOf(clientId: string): string {
+  return WILL_PREFIX + clientId;
+}
+
+/** A long login that begins the bodies of neighbouring publishes. One transaction can make a thousand copies of it. */
+interface SharedLogin {
+  readonly bytes: Buffer;
+  holders: number;
+}
+
 export class Waiting implements DelayedView {
   readonly number: number;
   dueMs: number;
@@ -42,6 +56,8 @@ export class Waiting implements DelayedView {
   readonly retains: boolean;
   /** A checkpoint has its record. */
   isStored = false;
+  sharedLogin: SharedLogin | null = null;
+  /** Without `sharedLogin`. */
   #body: string | Uint8Array;
 
   /** Keeps a copy of `record.body`, whose content is `body`. */
@@ -54,16 +70,23 @@ export class Waiting implements DelayedView {
     this.count = messages.length;
     this.payloadBytes = messages.reduce((bytes, { payload }) => bytes + payload.byteLength, 0);
     this.retains = messages.some(({ retain }) => retain);
-    this.#body = record.body.byteLength > INLINE_BYTES_MAX ? ownedCopy(record.body) : packed(record.body);
+    this.#body = kept(record.body);
   }
 
-  /** A small body is copied at each call. */
+  /** A small body, and one with a shared login, is copied at each call. */
   get body(): Uint8Array {
-    return typeof this.#body === "string" ? unpacked(this.#body) : this.#body;
+    const own = typeof this.#body === "string" ? unpacked(this.#body) : this.#body;
+    return this.sharedLogin === null ? own : Buffer.concat([this.sharedLogin.bytes, own]);
   }
 
   get bodyBytes(): number {
-    return this.#body.length;
+    return this.#body.length + (this.sharedLogin?.bytes.byteLength ?? 0);
+  }
+
+  /** The body must begin with the login. */
+  share(login: SharedLogin): void {
+    this.#body = kept(this.body.subarray(login.bytes.byteLength));
+    this.sharedLogin = login;
   }
 
   /** See footprint.ts. */
@@ -75,7 +98,12 @@ export class Waiting implements DelayedView {
   end(): void {
     this.dueMs = 0;
     this.#body = "";
+    this.sharedLogin = null;
   }
+}
+
+function kept(bytes: Uint8Array): string | Uint8Array {
+  return bytes.byteLength > INLINE_BYTES_MAX ? ownedCopy(bytes) : packed(bytes);
 }
 
 /** A class of its own, so that a single delay pays for none of these fields. */
@@ -112,6 +140,8 @@ export class Delays {
   /** By number. */
   readonly schedules = new Map<number, Repeating>();
   readonly dueSchedules = new DueTimes<Repeating>();
+  /** The wills among the publishes, by key. */
+  readonly wills = new Map<string, Waiting>();
   readonly #holdings: Holdings;
   readonly #topics: Pick<Topics, "expect">;
   readonly #byTopic = new Map<string, OfTopic>();
@@ -123,6 +153,9 @@ export class Delays {
   #bytes = 0;
   #memoryBytes = 0;
   #outsideBytes = 0;
+  #sharedBytes = 0;
+  #awaitedBytes = 0;
+  #lastLogin: SharedLogin | null = null;
   readonly #added: Waiting[] = [];
   readonly #removed: number[] = [];
 
@@ -143,11 +176,16 @@ export class Delays {
 
   /** See footprint.ts. */
   get memoryBytes(): number {
-    return this.#memoryBytes;
+    return this.#memoryBytes - this.#sharedBytes;
   }
 
   get outsideBytes(): number {
-    return this.#outsideBytes;
+    return this.#outsideBytes - this.#sharedBytes;
+  }
+
+  /** Each record has its own copy of a shared login, and a schedule keeps its body beside the retained message that it will make. */
+  get reservedBytes(): number {
+    return this.#sharedBytes + this.#awaitedBytes;
   }
 
   find(topic: string, key: string): Waiting | undefined {
@@ -190,14 +228,11 @@ export class Delays {
   }
 
   /**
-   * Adds a publish in place of the one with its topic and key. Returns false, having changed nothing, when the quota has no room.
+   * Adds a publish in place of the one with its topic and key. The caller has looked at the quota.
    * A schedule that `continues` the old one keeps its number, so an occurrence that is being proposed still counts.
    */
-  put(record: DelayRecord, body: DelayBody, continues = false): boolean {
+  put(record: DelayRecord, body: DelayBody, continues = false): void {
     const replaced = this.find(record.topic, record.key);
-    const messages = body.messages.length - (replaced?.count ?? 0);
-    const bytes = record.body.byteLength - (replaced?.bodyBytes ?? 0);
-    if (!this.hasRoom(messages, bytes, replaced !== undefined)) return false;
     const continued = continues ? replaced : undefined;
     const waiting = waitingOf(continued?.number ?? this.#nextNumber, record, body);
     if (continued === undefined) this.#nextNumber += 1;
@@ -207,13 +242,13 @@ export class Delays {
       continued.isStored = false;
     }
     if (replaced !== undefined) this.remove(replaced);
-    this.#add(waiting);
+    this.#add(waiting, record.body);
     this.#store(waiting);
-    return true;
   }
 
   moveOn(waiting: Repeating, dueMs: number): void {
     waiting.dueMs = dueMs;
+    this.#countAwaited(waiting, -1);
     waiting.hasOccurred = true;
     this.dueSchedules.changed(waiting);
     this.#tidySchedules();
@@ -229,6 +264,7 @@ export class Delays {
       this.#countTable(topic, ofTopic, -1);
     }
     this.#count(waiting, -1);
+    this.wills.delete(key);
     if (waiting.isStored) this.#removed.push(waiting.number);
     waiting.end();
     if (this.schedules.delete(waiting.number)) this.#tidySchedules();
@@ -270,7 +306,7 @@ export class Delays {
       throw corrupt(`two delayed publishes of one topic and key, ${key} among them`);
     const waiting = waitingOf(numberOf("d", key), record, decodeBody(record.body, 0));
     waiting.isStored = true;
-    this.#add(waiting);
+    this.#add(waiting, record.body);
     return true;
   }
 
@@ -280,8 +316,10 @@ export class Delays {
       if (number >= this.#nextNumber) throw corrupt("a delayed publish is newer than the state");
   }
 
-  #add(waiting: Waiting): void {
+  #add(waiting: Waiting, body: Uint8Array): void {
     const { topic, key } = waiting;
+    if (body.byteLength > INLINE_BYTES_MAX) this.#shareLogin(waiting, body);
+    if (key.startsWith(WILL_PREFIX)) this.wills.set(key, waiting);
     const ofTopic = this.#byTopic.get(topic);
     if (ofTopic === undefined) {
       const table = new OfTopic().set(key, waiting);
@@ -294,6 +332,18 @@ export class Delays {
       this.schedules.set(waiting.number, waiting);
       this.dueSchedules.changed(waiting);
     } else this.#due.changed(waiting);
+  }
+
+  /** Publishes are added and loaded in the order of their numbers, so those of one transaction follow each other. */
+  #shareLogin(waiting: Waiting, body: Uint8Array): void {
+    let login = this.#lastLogin;
+    if (login?.bytes.equals(body.subarray(0, login.bytes.byteLength)) !== true) {
+      const length = loginLengthIn(body);
+      if (length <= INLINE_BYTES_MAX) return;
+      login = { bytes: ownedCopy(body.subarray(0, length)), holders: 0 };
+      this.#lastLogin = login;
+    }
+    waiting.share(login);
   }
 
   #store(waiting: Waiting): void {
@@ -314,7 +364,14 @@ export class Delays {
     this.dueSchedules.tidy(this.schedules.values(), this.schedules.size);
   }
 
-  #count({ topic, user, count, bodyBytes, memoryBytes }: Waiting, sign: 1 | -1): void {
+  #count(waiting: Waiting, sign: 1 | -1): void {
+    const { topic, user, count, bodyBytes, memoryBytes, sharedLogin } = waiting;
+    if (sharedLogin !== null) {
+      const others = sign === 1 ? sharedLogin.holders : sharedLogin.holders - 1;
+      sharedLogin.holders += sign;
+      if (others > 0) this.#sharedBytes += sign * sharedLogin.bytes.byteLength;
+    }
+    if (waiting instanceof Repeating) this.#countAwaited(waiting, sign);
     this.#size += sign;
     this.#messages += sign * count;
     this.#bytes += sign * bodyBytes;
@@ -327,6 +384,14 @@ export class Delays {
     holding.delayedBytes += sign * bodyBytes;
     holding.delayMemory += sign * memoryBytes;
     holding.outsideBytes += outsideBytes;
+  }
+
+  #countAwaited({ retains, hasOccurred, bodyBytes, user }: Repeating, sign: 1 | -1): void {
+    if (!retains || hasOccurred) return;
+    this.#awaitedBytes += sign * bodyBytes;
+    const holding = this.#holdings.count(user, sign);
+    holding.delayMemory += sign * bodyBytes;
+    holding.outsideBytes += sign * bodyBytes;
   }
 
   #countTable(topic: string, { user }: OfTopic, sign: 1 | -1): void {

@@ -80,7 +80,9 @@ export function keepDelay(state: State, { command, body, bytes }: EncodedDelay):
     continues(old, { schedule, dueMs: firstMs }, state.timeMs);
   const dueMs = isContinued ? old.dueMs : firstMs;
   const record = { dueMs, topic, key, body: bytes, schedule, hasOccurred: isContinued && old.hasOccurred };
-  if (!state.delays.put(record, body, isContinued)) return { kind: "failed", code: "delayed_full" };
+  const more = [messages.length - (old?.count ?? 0), bytes.byteLength - (old?.bodyBytes ?? 0)] as const;
+  if (!state.delays.hasRoom(...more, old !== undefined)) return { kind: "failed", code: "delayed_full" };
+  state.delays.put(record, body, isContinued);
   return { kind: "delayed", topic, key, dueMs, count: messages.length, replayed: false };
 }
 
