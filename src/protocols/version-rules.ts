@@ -1,4 +1,4 @@
-/** The versions in a condition, as HTTP and MQTT clients write them. */
+/** Conditions and their versions, as HTTP and MQTT clients write them. */
 import type { Version, VersionCondition } from "../commands/command.js";
 import { JangadaError } from "../errors.js";
 
@@ -30,4 +30,19 @@ export function versionOf(text: string, field: string): Version {
     "invalid_request",
     `${field} is not a version such as 17-0-k3x9: send the id of the retained message, or its ETag, as it came`,
   );
+}
+
+/** These two match a name in lower case, without its hyphens and underscores. */
+const REHEARSAL =
+  /^(?:dry(?:r.*)?|preview|simulate|pretend|rehearse|noop|whatif|peek|validate|(?:check|test|validate)only)$/;
+const GUARD =
+  /^(?:(?:only)?if(?:|(?:no|un)?m[ao].*|no[nt].*|ver.*|exist.*|absent|present|missing|new|unchanged|etag|rev.*)|unless.*|(?:pre)?conditions?|(?:expect(?:ed)?|prev(?:ious)?|last)(?:version|rev|revision|offset|seq|id|value|exist)|etag|cas|[nx]x|absent|createonly|(?:no)?overwrite|idempotencykey|before|after|since|until|(?:old|new)er(?:than)?|where|filter|prefix)$/;
+
+const plain = (name: string): string => name.toLowerCase().replace(/[-_. ]/g, "");
+
+export const isRehearsalName = (name: string): boolean => REHEARSAL.test(plain(name));
+
+/** Whether other systems use an option of this name to narrow, guard or rehearse a write. To ignore it would do more than was asked. */
+export function isGuardName(name: string): boolean {
+  return isRehearsalName(name) || GUARD.test(plain(name));
 }

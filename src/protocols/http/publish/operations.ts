@@ -41,6 +41,7 @@ export const PUBLISH: Operation = {
   tag: "messages",
   summary: "Publishes the body, or a batch of lines that are committed together",
   requires: "write",
+  isLenient: true,
   params: topicParams,
   query: publishQuery,
   headers: { ...keyHeader, ...traceHeaderSchemas, ...conditionHeaders, ...propertyHeaderSchemas },

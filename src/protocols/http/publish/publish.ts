@@ -30,6 +30,7 @@ import { announcedLength, sendContinue } from "../request/body.js";
 import { delayed, scheduleJson } from "../request/delay.js";
 import { checkedKey, digestOf, keyOf } from "../request/idempotency-key.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
+import { assertHeeded } from "../request/unheeded.js";
 import type { Operation } from "../routes/route.js";
 import { conditionalWrite, conditionsOf, errorOf } from "./conditions.js";
 import { OpenRequests } from "./open-requests.js";
@@ -303,6 +304,7 @@ export class PublishRoute {
     const hasRecords = operation === PUBLISH_RECORDS;
     const target = operation === PUBLISH ? this.#targets.of(url) : publishTargetOf(url);
     const requested = operation === REQUEST ? requestTargetOf(url, target.name) : null;
+    assertHeeded(request, operation);
     const contentType = hasRecords ? RECORDS_TYPE : this.#contentTypeOf(request);
     const key = checkedKey(request);
     const properties = propertiesOf(request);

@@ -1,6 +1,7 @@
 /**
- * Names the query parameters that a route ignores, in a response header and in the log, so that `?ttl=5` does not pass
+ * Names the query parameters that a route does not know, in a response header and in the log, so that `?ttl=5` does not pass
  * for an expiry. The known ones are those that the route declares. Values are never repeated: they may be secrets.
+ * unheeded.ts refuses those that a change must not ignore.
  */
 import { unescape as unescaped } from "node:querystring";
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
@@ -45,7 +46,7 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   presence: ["online", "present"],
   sort: ["order", "orderby"],
   dryRun: ["preview"],
-  preview: ["dryrun"],
+  preview: ["dryrun", "dry_run", "dry-run"],
 };
 
 /** The part of a route's declaration that names its parameters. */
@@ -80,22 +81,46 @@ function knownOf({ params, query }: Described): Known {
   };
 }
 
-function unknownIn(url: string, { names, suspect }: Known): readonly Unknown[] {
-  const found = new Set<string>();
-  for (const pair of url.slice(url.indexOf("?") + 1).split("&")) {
-    const [written = "", value] = pair.split("=", 2);
-    // Unlike `Query`, this takes malformed escapes: a route that reads no parameter serves them.
-    const name = unescaped(written.replaceAll("+", " "));
-    const isKnown = !suspect.test(
-      `&${encodeURIComponent(name)}=${encodeURIComponent(unescaped(value ?? ""))}`,
-    );
-    if (!isKnown && !SILENT.test(name)) found.add([...name].slice(0, NAME_LENGTH_MAX).join(""));
-    if (found.size === NAMES_MAX) break;
+const KNOWN = new WeakMap<Described, Known>();
+
+function knownTo(route: Described): Known {
+  let known = KNOWN.get(route);
+  if (known === undefined) {
+    known = knownOf(route);
+    KNOWN.set(route, known);
   }
-  return [...found].map((name) => ({
-    name,
-    nearest: names.find((known) => SYNONYMS[known]?.includes(name.toLowerCase())) ?? nearestWord(name, names),
-  }));
+  return known;
+}
+
+export interface Undeclared {
+  readonly name: string;
+  /** `undefined` without an equals sign. */
+  readonly value: string | undefined;
+  readonly isFirst: boolean;
+}
+
+const NONE: readonly Undeclared[] = [];
+
+/** The parameters of a request target that its route does not declare. If there are none, it allocates nothing. */
+export function undeclaredIn(url: string, route: Described): readonly Undeclared[] {
+  if (!url.includes("?")) return NONE;
+  const { suspect } = knownTo(route);
+  if (!suspect.test(url)) return NONE;
+  const pairs = url.slice(url.indexOf("?") + 1).split("&");
+  return pairs.flatMap((pair, nth) => {
+    // Unlike `Query`, this takes malformed escapes: a route that reads no parameter serves them.
+    const [name = "", value] = pair.split("=", 2).map((piece) => unescaped(piece.replaceAll("+", " ")));
+    const isKnown = !suspect.test(`&${encodeURIComponent(name)}=${encodeURIComponent(value ?? "")}`);
+    return isKnown || pair === "" ? [] : { name, value, isFirst: nth === 0 };
+  });
+}
+
+export const isCacheBuster = (name: string): boolean => SILENT.test(name);
+
+/** The declared parameter that was probably meant. */
+export function nearestParameter(name: string, route: Described): string | undefined {
+  const { names } = knownTo(route);
+  return names.find((known) => SYNONYMS[known]?.includes(name.toLowerCase())) ?? nearestWord(name, names);
 }
 
 /** The value of the header: `ttl; nearest=expires, colour`, with percent-encoded names. */
@@ -107,7 +132,6 @@ export function unknownHeader(unknown: readonly Unknown[]): string {
 
 export class UnknownParameters {
   readonly #log: RateLimitedLog;
-  readonly #known = new WeakMap<Described, Known>();
   readonly #mistakes = new Set<string>();
 
   constructor(logger: Logger, clock: Clock) {
@@ -116,15 +140,16 @@ export class UnknownParameters {
 
   /** The unknown parameters of a request; `null` if it has none, which allocates nothing. */
   of({ url = "" }: RequestHead, route: Described): readonly Unknown[] | null {
-    if (!url.includes("?")) return null;
-    let known = this.#known.get(route);
-    if (known === undefined) {
-      known = knownOf(route);
-      this.#known.set(route, known);
+    const undeclared = undeclaredIn(url, route);
+    if (undeclared.length === 0) return null;
+    const found = new Set<string>();
+    for (const { name } of undeclared) {
+      if (!isCacheBuster(name)) found.add([...name].slice(0, NAME_LENGTH_MAX).join(""));
+      if (found.size === NAMES_MAX) break;
     }
-    if (!known.suspect.test(url)) return null;
-    const unknown = unknownIn(url, known);
-    return unknown.length === 0 ? null : unknown;
+    return found.size === 0
+      ? null
+      : [...found].map((name) => ({ name, nearest: nearestParameter(name, route) }));
   }
 
   log({ socket }: RequestHead, { operationId: route }: Described, unknown: readonly Unknown[]): void {

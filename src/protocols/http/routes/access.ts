@@ -32,7 +32,7 @@ import {
 import { explain } from "../access/why.js";
 import { type HttpContext, managed } from "../context.js";
 import { entryLimit } from "../request/json-body.js";
-import { flag, Query } from "../request/query.js";
+import { flag } from "../request/query.js";
 import { count, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 /** The change that gives the cluster its key for cookies and tickets, if it has none. */
@@ -72,18 +72,6 @@ function warningsOf(changes: readonly AccessChange[]): { warnings?: string[] } {
 
 /** Reads of the rules wait for a leader. */
 const READ_ERRORS = ["invalid_request", "no_leader"] as const;
-
-/** Ignoring a misspelt `dryRun` would replace the rules. */
-function refuseMisspeltDryRun({ url = "" }: IncomingMessage): void {
-  const misspelt = new Query(url)
-    .names()
-    .find((name) => name !== "dryRun" && /^(dry[-_]?run|preview)$/i.test(name));
-  if (misspelt !== undefined)
-    throw new JangadaError(
-      "invalid_request",
-      `?${misspelt}= is unknown, and nothing was changed: write ?dryRun=true`,
-    );
-}
 
 const differenceSchema = z.object({
   line: count,
@@ -133,7 +121,6 @@ const documentRoutes: readonly Route[] = [
       body: z.object({ changes: z.array(z.string()), closed: closedFlag, warnings: warningList }),
     },
     errors: WRITE_ERRORS,
-    before: refuseMisspeltDryRun,
     async handle({ query: { dryRun }, body, request }, context) {
       await nextTurn();
       const changes = changesTo(context.broker.access, body);
@@ -174,7 +161,6 @@ const documentRoutes: readonly Route[] = [
       }),
     },
     errors: WRITE_ERRORS,
-    before: refuseMisspeltDryRun,
     async handle({ query, body: { dryRun, ...files }, request }, context) {
       const { broker } = context;
       const isDryRun = query.dryRun || dryRun;

@@ -22,6 +22,7 @@ export const backupRoute: Route = route({
   tag: "cluster",
   summary: "Streams a backup of all replicated state, for jangada restore; refused to web pages",
   requires: "admin",
+  isLenient: true,
   answer: {
     status: 200,
     description: "It holds every write acknowledged before the request. A failure breaks the connection.",

@@ -120,13 +120,12 @@ export const clearDelayedRoute: Route = route({
   },
 });
 
-/** A misspelt or forgotten parameter would cancel too much. */
+/** A forgotten parameter would cancel everything. */
 function assertSelects({ url = "" }: IncomingMessage): void {
-  const names = new Query(url).names().filter((name) => name !== "preview");
-  if (names.length === 0 || names.some((name) => name !== "topic" && name !== "user"))
+  if (!new Query(url).names().some((name) => name === "topic" || name === "user"))
     throw new JangadaError(
       "invalid_request",
-      "this route needs ?topic=FILTER, ?user=NAME or both, and takes only ?preview=true besides; write # as %23",
+      "this route needs ?topic=FILTER, ?user=NAME or both; write # as %23",
     );
 }
 

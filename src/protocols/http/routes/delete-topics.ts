@@ -7,7 +7,7 @@ import type { Management, TopicView } from "../../../broker.js";
 import { JangadaError } from "../../../errors.js";
 import { assertMet } from "../access/requirement.js";
 import { type HttpContext, submitted } from "../context.js";
-import { flag, refuseOthers } from "../request/query.js";
+import { flag } from "../request/query.js";
 import { count, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const LISTED_PER_TURN = 5_000;
@@ -46,8 +46,6 @@ export const deleteTopicsRoute: Route = route({
       .meta({ id: "DeletedTopics" }),
   },
   errors: WRITE_ERRORS,
-  // A misspelt `preview`, or an unescaped `&` in the prefix, would delete too much.
-  before: ({ url = "" }) => refuseOthers(url, ["prefix", "preview"], "?prefix= and ?preview=true"),
   async handle({ query: { prefix, preview }, request }, context) {
     const { audit, broker, cluster, gate, guard } = context;
     await cluster.readBarrier();

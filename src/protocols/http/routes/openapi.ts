@@ -13,7 +13,8 @@ const DESCRIPTION = `A Raft-replicated topic broker: publish and subscribe over 
 A topic stands in the path, percent-encoded, or in the query: \`/topics/room%2F1/messages\` is \`/topic/messages?topic=room/1\`, and so it is with all
 that a topic has. Proxies leave a query as it is; many change paths. A client id has both forms too: \`/session?id=\` and \`/client?id=\`.
 
-A parameter that a route does not know is ignored, and named in the response header \`Jangada-Unknown-Parameters\`.`;
+A parameter that a route does not know is named in the response header \`Jangada-Unknown-Parameters\`. A read ignores it. A route that changes
+something answers 400 to any parameter, conditional header or body that it does not list here and that could have narrowed, guarded or rehearsed the change.`;
 
 type JsonSchema = z.core.JSONSchema.JSONSchema;
 /** The named schemas that the document has used so far. */
@@ -85,7 +86,7 @@ function responseOf({ description, body, headers }: Answer, components: Componen
 /** The route's own errors, and those of the checks before it: see `originProblem`, `guardRoutes` and `route`. */
 function errorsOf({ errors = [], method, requires, params, query, body }: Operation): readonly ErrorCode[] {
   const codes: ErrorCode[] = [...errors, "misdirected_request"];
-  if (!isReading(method)) codes.push("forbidden");
+  if (!isReading(method)) codes.push("forbidden", "invalid_request");
   if (requires !== "nothing") codes.push("login_required", "rate_limited");
   if (requires !== "nothing" && requires !== "admission") codes.push("not_authorized");
   if (params ?? query ?? body) codes.push("invalid_request");

@@ -127,6 +127,7 @@ export const pullRoutes: readonly Route[] = [
     tag: "consumers",
     summary: `Leases a consumer's next messages; ${WORKERS}`,
     requires: "admission",
+    isLenient: true,
     params: consumerParams,
     query: { max: z.int().min(1).max(limits.pullMessagesMax).default(1), wait },
     // Settings in a body would be ignored without a word.
@@ -155,6 +156,7 @@ export const pullRoutes: readonly Route[] = [
     tag: "consumers",
     summary: `Says what became of pulled messages; ${WORKERS}`,
     requires: "admission",
+    isLenient: true,
     params: consumerParams,
     body: ackSchema,
     bodyBytesMax: limits.ackBodyBytesMax,

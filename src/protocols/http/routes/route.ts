@@ -14,7 +14,11 @@
  *       handle: ({ query }, { broker }) => ({ count: broker.topics(query.prefix, null, Infinity).length }),
  *     })
  *
- * A request is checked in this order: `requires`, `assertRights`, `before`, path, query, body. A new list is named in server/app.ts.
+ * A request is checked in this order: `requires`, `assertRights`, what the route does not declare, `before`, path, query, body. A new
+ * list is named in server/app.ts.
+ *
+ * A route that is no GET refuses the parameters, the conditional headers and the body that it does not declare (request/unheeded.ts).
+ * Its body is made of `z.strictObject`, for the same reason.
  *
  * A route's memory is bounded without its doing: its body is measured before it is parsed, reads and large bodies take turns, and
  * a large answer is written outside the heap.
@@ -90,7 +94,12 @@ export interface Operation {
   readonly isAnsweredByEdges?: boolean;
   readonly params?: Fields;
   readonly query?: Fields;
-  /** Request headers are only described; the handler reads them. */
+  /**
+   * Of the parameters that it does not know, the route refuses only those whose names narrow, guard or rehearse. This is for the
+   * everyday requests of devices and workers, which may carry parameters of their own.
+   */
+  readonly isLenient?: boolean;
+  /** The handler reads them, and must obey each condition among them. */
   readonly headers?: Fields;
   /** With `.optional()` a request may have no body. */
   readonly body?: Content;

@@ -65,6 +65,7 @@ export const topicRoutes: readonly Route[] = [
     tag: "topics",
     summary: "Creates a topic",
     requires: "admin",
+    isLenient: true,
     body: z
       // The handler checks the name, because a bad one has an error code of its own.
       .strictObject({ name: z.string().meta({ minLength: 1 }), retention: retentionSchema.optional() })

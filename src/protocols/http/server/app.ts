@@ -22,6 +22,7 @@ import { isLarge } from "../request/json-body.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import { assertNoStrayTicket } from "../request/ticket-address.js";
 import { pathOf, topicSpellings, withIdInPath, withTopicInPath } from "../request/topic-path.js";
+import { assertHeeded } from "../request/unheeded.js";
 import { UNKNOWN_PARAMETERS_HEADER, unknownHeader } from "../request/unknown-parameters.js";
 import { accessRoutes } from "../routes/access.js";
 import { backupRoute } from "../routes/backup.js";
@@ -361,8 +362,11 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
       url: route.path,
       config: { operation: route, requires: route.requires, isPassedOn: member !== undefined },
       onRequest: assertRights === undefined ? [] : [async ({ raw }) => assertRights(raw, context)],
-      handler: (request, reply) =>
-        member ? passOn(context, member, request, reply) : route.serve(request, reply, context),
+      handler(request, reply) {
+        // Also before it is passed on, because the member may be of a release that ignores it.
+        assertHeeded(request.raw, route, request.body);
+        return member ? passOn(context, member, request, reply) : route.serve(request, reply, context);
+      },
     });
   }
 }

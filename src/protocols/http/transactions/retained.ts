@@ -186,6 +186,7 @@ export const retainedRoutes: readonly Route[] = [
     summary:
       "Applies a JSON Merge Patch to the retained message and publishes the result; this needs the right to read too",
     requires: "write",
+    isLenient: true,
     params: topicParams,
     query: {
       expires: publishQuery.expires.describe(

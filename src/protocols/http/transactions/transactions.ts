@@ -96,6 +96,7 @@ export const transactionRoute: Route = route({
   tag: "messages",
   summary: "Publishes messages and finishes jobs if all conditions hold; each part needs its own right",
   requires: "admission",
+  isLenient: true,
   headers: { ...keyHeader, ...traceHeaderSchemas },
   body: transactionSchema,
   bodyBytesMax: limits.batchBytesMax,
