@@ -23,7 +23,7 @@ import type { Replica } from "../replica/replica.js";
 import type { Storage } from "../replica/storage.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
-import { HOLES_SINCE } from "../state-machine/behaviour.js";
+import { HOLES_SINCE, PACKING_SINCE } from "../state-machine/behaviour.js";
 import { messagesDamaged } from "../store/message-store.js";
 import type { Hole, RepairOutcome, Repairs, Shortfall } from "../store/repairs.js";
 import { RepairPeers } from "./repair-peers.js";
@@ -308,6 +308,7 @@ export class SelfRepair implements DamageControl {
     const { replica, storage } = this.#options;
     const outcome = (await this.#repairs?.repair(name, {
       givesUp,
+      mayPack: replica.machine.behaviour >= PACKING_SINCE,
       sources: this.#peers.sources(),
       // The other half is for the log.
       roomBytes: storage.space.freeBytes() / 2,

@@ -233,8 +233,9 @@ export class RuleKeeper implements RetentionControl {
 
   #limits(ruleOf: RuleOf): RetentionLimits {
     const { machine, currentAtMs } = this.#options;
+    const nowMs = currentAtMs();
     return {
-      nowMs: currentAtMs(),
+      cutoffOf: (ageMs) => machine().calendar.cutoffOf(nowMs, ageMs),
       bytesMax: this.defaults.bytes,
       topic: (id) => {
         const topic = machine().topicById(id);

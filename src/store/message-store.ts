@@ -108,7 +108,7 @@ export interface RuleFigures {
   isCut: boolean;
 }
 
-/** What a round would do if nothing were held. */
+/** What a round would do. */
 export interface Survey {
   /** By filter. A rule that has had no messages may be missing. */
   readonly rules: ReadonlyMap<string, Readonly<RuleFigures>>;
@@ -117,17 +117,23 @@ export interface Survey {
 }
 
 export interface RetentionLimits {
-  readonly nowMs: number;
+  /** The timestamp before which messages are older than this age, which may be Infinity. */
+  readonly cutoffOf: (ageMs: number) => number;
   /** The limit on live bytes on disk outside budgets. The oldest messages of ordinary topics go first, then those of the largest protected ones. */
   readonly bytesMax: number;
   /** `null` for a topic that is gone. */
   readonly topic: (topicId: number) => TopicLimits | null;
+  /** The limit on held bytes beyond `bytesMax`. Defaults to 0. */
+  readonly heldBytesMax?: number;
+  /**
+   * Called after `holds` when too much is held. Gives each cell a whole number that does not rise along a row. The highest are
+   * dropped first, and of equal ones the oldest. By default all are equal.
+   */
+  readonly rankHeld?: (table: HeldTable) => Promise<Float64Array>;
 }
 
 /** Everything that one round of retention needs. */
 export interface RetentionPolicy extends RetentionLimits {
-  /** The limit on held bytes beyond `bytesMax`. Defaults to 0. */
-  readonly heldBytesMax?: number;
   /** All members know behaviour 5: until the next round, files may get ranges of dropped segments and very sparse groups. */
   readonly isSparseKnown?: boolean;
   /** Leaves out `bytesMax` and the budgets. */
@@ -143,11 +149,6 @@ export interface RetentionPolicy extends RetentionLimits {
    * round trims nothing that it did not ask about.
    */
   readonly holds?: (wouldGo: ReadonlyMap<number, number>) => Promise<HoldAbove>;
-  /**
-   * Called after `holds` when too much is held. Gives each cell a whole number that does not rise along a row. The highest are
-   * dropped first, and of equal ones the oldest. By default all are equal.
-   */
-  readonly rankHeld?: (table: HeldTable) => Promise<Float64Array>;
 }
 
 /** The held messages that a round of retention had to drop. */
@@ -254,8 +255,8 @@ export interface MessageStore {
   /** Applies the limits: hides the messages past them, and drops the segments that have no others. */
   retain(policy: RetentionPolicy): Promise<RetentionOutcome>;
 
-  /** Tries each of the limits on the same messages, and removes none. Those in force come last. Gives nothing if it meets damage. */
-  survey(limits: readonly RetentionLimits[]): Promise<readonly Survey[]>;
+  /** Tries each of the limits on the same messages, and removes none. Those in force come last. Without `holds`, nothing is held. May give nothing. */
+  survey(limits: readonly RetentionLimits[], holds?: RetentionPolicy["holds"]): Promise<readonly Survey[]>;
 
   /** Packs segments, and frees the room of dead messages among live ones. One at a time; it ends early if `retain` drops segments. */
   rewrite(policy: RewritePolicy): Promise<RewriteOutcome>;

@@ -45,7 +45,8 @@ export type BlockSource = (query: BlockQuery) => Promise<BlockPage>;
 export type Shortfall = "unanswered" | "damaged" | "removed";
 
 export interface RepairPolicy {
-  /** Both as in `RewritePolicy`. */
+  /** These three as in `RewritePolicy`. */
+  readonly mayPack?: boolean;
   readonly roomBytes: number;
   readonly atCheckpoint: <T>(work: (mark: { readonly segment: number }) => Promise<T>) => Promise<T>;
   readonly sources: readonly BlockSource[];

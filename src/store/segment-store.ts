@@ -262,8 +262,8 @@ export class SegmentStore implements MessageStore {
     return this.#round((reclaimer) => reclaimer.retain(policy));
   }
 
-  survey(limits: readonly RetentionLimits[]): Promise<readonly Survey[]> {
-    return this.#round((reclaimer) => reclaimer.survey(limits));
+  survey(limits: readonly RetentionLimits[], holds?: RetentionPolicy["holds"]): Promise<readonly Survey[]> {
+    return this.#round((reclaimer) => reclaimer.survey(limits, holds));
   }
 
   /** Rounds come one after the other. */

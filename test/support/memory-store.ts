@@ -154,12 +154,19 @@ export class MemoryMessageStore implements MessageStore {
     return { lost, lostMessages };
   }
 
-  async survey(limits: readonly RetentionLimits[]): Promise<readonly Survey[]> {
-    return limits.map((it) => this.#survey(it));
+  async survey(
+    limits: readonly RetentionLimits[],
+    holds?: RetentionPolicy["holds"],
+  ): Promise<readonly Survey[]> {
+    const through = new Map<number, number>();
+    for (const [id, floor] of holds ? limits.flatMap((it) => [...this.#plan(it, null).floors]) : [])
+      through.set(id, Math.max(floor, through.get(id) ?? 0));
+    const consent = holds ? { through, holdAbove: await holds(through) } : null;
+    return limits.map((it) => this.#survey(it, consent));
   }
 
-  #survey(limits: RetentionLimits): Survey {
-    const { floors } = this.#plan(limits, null);
+  #survey(limits: RetentionLimits, consent: Consent | null = null): Survey {
+    const { floors } = this.#plan(limits, consent);
     const rules = new Map<string, RuleFigures>();
     const trims = new Map<number, { messages: number; bytes: number }>();
     for (const all of groupedByTopic(this.#messages)) {
@@ -337,7 +344,7 @@ function pastTopicLimits(messages: readonly StoredMessage[], policy: RetentionPo
     const { topic, timestampMs, payload } = message;
     const limits = policy.topic(topic.id);
     if (limits === null) break;
-    const isOld = timestampMs < policy.nowMs - limits.ageMs;
+    const isOld = timestampMs < policy.cutoffOf(limits.ageMs);
     const isSurplus = messages.length - past.length > (limits.last ?? messages.length);
     if (!isOld && !isSurplus && rest - payload.length < limits.bytes) break;
     rest -= payload.length;

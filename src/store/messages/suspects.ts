@@ -51,6 +51,14 @@ export class Suspects {
     return error instanceof Error && (this.#noted.has(error) || this.explains(error.cause));
   }
 
+  /** `null` if the read meets damage that a repair will see to. `number` names the segment of a read within `SegmentCatalog.use`. */
+  unlessDamaged<T>(read: Promise<T>, number?: number): Promise<T | null> {
+    return read.catch((error: unknown) => {
+      if (number === undefined ? this.explains(error) : this.note(number, error)) return null;
+      throw error;
+    });
+  }
+
   unlistedIn(after: number, through: number, ranges = this.unlisted): Unlisted | undefined {
     if (ranges.length === 0) return undefined;
     return ranges.find((range) => Math.min(range.through, through) > Math.max(range.after, after));

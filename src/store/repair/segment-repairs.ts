@@ -28,15 +28,16 @@ import type { SegmentWriter } from "../messages/segment-writer.js";
 import { encodeSidecar } from "../messages/sidecar.js";
 import { TRIMS } from "../messages/suspects.js";
 import type { TopicTable } from "../messages/topic-table.js";
-import type {
-  BlockPage,
-  BlockQuery,
-  DamagedFile,
-  Hole,
-  RepairOutcome,
-  RepairPolicy,
-  Repairs,
-  Shortfall,
+import {
+  type BlockPage,
+  type BlockQuery,
+  type DamagedFile,
+  type Hole,
+  type RepairOutcome,
+  type RepairPolicy,
+  type Repairs,
+  type Shortfall,
+  UNKNOWN_TOPIC,
 } from "../repairs.js";
 import { type Copy, removeCopy, writeCopy } from "../retention/copy.js";
 import { Packer, type PackSizes } from "../retention/packer.js";
@@ -144,9 +145,12 @@ export class SegmentRepairs implements Repairs {
     return alone(async () => {
       if (this.#segment(number) !== segment || isHeld()) return { kind: "busy" };
       const lost = new HoleList();
+      // A file that is lost with its index may have been packed. Unpacked, it would push the member's other messages out of their budget.
+      const isUnknown = damage.holes.some(({ topicId }) => topicId === UNKNOWN_TOPIC);
+      const isPacked = segment.isPacked || (isUnknown && policy.mayPack === true);
       try {
-        const copy = await this.#verifiedCopy(segment, (salvage, to) =>
-          this.#fill(salvage, to, { damage, refill, policy, lost, isPacked: segment.isPacked }),
+        const copy = await this.#verifiedCopy(segment, isPacked, (salvage, to) =>
+          this.#fill(salvage, to, { damage, refill, policy, lost, isPacked }),
         );
         if (!(await this.#swap(segment, copy, lost.holes, policy))) return { kind: "busy" };
         this.#damage.delete(number);
@@ -325,12 +329,13 @@ export class SegmentRepairs implements Repairs {
 
   #verifiedCopy(
     segment: SealedSegment,
+    isPacked: boolean,
     fill: (salvage: Salvage, copy: Copy) => Promise<void>,
   ): Promise<SealedSegment | null> {
     const { catalog, writer } = this.#parts;
     const { number } = segment;
     return writer.beside(async () => {
-      const copy = await writeCopy(this.#parts, segment, (to) =>
+      const copy = await writeCopy(this.#parts, { ...segment, isPacked }, (to) =>
         this.#salvaging(segment, (from) => fill(from, to)),
       );
       if (copy === null) return null;

@@ -1,10 +1,11 @@
 /** Finds the positions up to which rules that exceed their budgets lose their oldest messages. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
 import { type Account, accountOf, isBudgeted, ordinaryRoom } from "../messages/account.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import { messagesAbove } from "../messages/block-reader.js";
-import type { Segment, SegmentCatalog, SegmentHandle } from "../messages/segment-catalog.js";
+import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
 import type { TopicTable } from "../messages/topic-table.js";
 import { bytesByAccount, diskBytesOfPart, type Usage, visitTopics } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
@@ -72,7 +73,7 @@ async function cutsWithin(
     const state = table.get(id);
     return state !== undefined && plan.firstOf(state) <= (searches.get(state.account)?.through ?? -1);
   };
-  await catalog.use(segment, async (handle) => {
+  const reading = catalog.use(segment, async (handle) => {
     for (const id of handle.index.topicIds()) {
       if (turns.isDue()) await nextTurn();
       const state = table.get(id);
@@ -81,7 +82,13 @@ async function cutsWithin(
     while (searches.size > 0) {
       await visitTopics(handle.index, wants, async (id, blocks) => {
         const state = table.get(id);
-        if (state !== undefined) await searches.get(state.account)?.add(handle, blocks, plan.floorOf(state));
+        if (state === undefined) return;
+        const floor = plan.floorOf(state);
+        await searches
+          .get(state.account)
+          ?.add(blocks, floor, (block) =>
+            catalog.suspects.unlessDamaged(messagesAbove(handle, block, floor), segment.number),
+          );
       });
       for (const [account, search] of searches) {
         const cut = await search.cutOrWiden();
@@ -89,6 +96,9 @@ async function cutsWithin(
       }
     }
   });
+  await catalog.suspects.unlessDamaged(reading);
+  // The index is damaged, so only what is older than this file goes.
+  for (const account of searches.keys()) cuts.set(account, segment.basePosition);
   return cuts;
 }
 
@@ -119,7 +129,12 @@ class Search {
     if (position > 0) this.#first = Math.min(this.#first, Math.max(position, this.#segment.basePosition));
   }
 
-  async add(handle: SegmentHandle, blocks: readonly BlockEntry[], floor: number): Promise<void> {
+  /** A block for which `read` gives nothing counts as one message. */
+  async add(
+    blocks: readonly BlockEntry[],
+    floor: number,
+    read: (block: BlockEntry) => Promise<readonly StoredMessage[] | null>,
+  ): Promise<void> {
     const { through } = this;
     const note = (position: number, bytes: number): void => {
       if (position > through) return;
@@ -128,9 +143,10 @@ class Search {
     };
     for (const block of blocks) {
       if (block.lastPosition <= floor || block.firstPosition > through) continue;
-      if (block.messages === 1) note(block.lastPosition, diskBytesOf(block));
+      const messages = block.messages === 1 ? null : await read(block);
+      if (messages === null) note(block.lastPosition, diskBytesOf(block, floor));
       else
-        for (const { position, payload } of await messagesAbove(handle, block, floor))
+        for (const { position, payload } of messages)
           note(position, diskBytesOfPart(block, { messages: 1, bytes: payload.length }));
       if (this.#turns.isDue(block.messages)) await nextTurn();
     }

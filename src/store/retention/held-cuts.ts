@@ -76,7 +76,7 @@ async function measure(
   for (let span = 0; span < spans; span += 1) {
     let [counted, onDisk] = [0, 0];
     for (const part of segments.slice(span * perSpan, (span + 1) * perSpan)) {
-      await catalog.use(part.segment, ({ index }) =>
+      const reading = catalog.use(part.segment, ({ index }) =>
         visitTopics(
           index,
           (id) => rows.has(id),
@@ -91,6 +91,7 @@ async function measure(
           },
         ),
       );
+      await catalog.suspects.unlessDamaged(reading);
       onDisk += part.bytes;
       ends[span] = part.segment.lastPosition;
     }

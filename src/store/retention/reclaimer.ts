@@ -41,7 +41,7 @@ export class Reclaimer {
   #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
   constructor(parts: ReclaimerParts, kept: KeptTrims) {
-    const usage = new SegmentUsage(parts.catalog, parts.table);
+    const usage = new SegmentUsage(parts.catalog, parts.table, parts.recent);
     const drop = async (numbers: ReadonlySet<number>): Promise<void> =>
       parts.remove(await this.#persist(new Map(), numbers));
     this.#parts = { ...parts, usage, drop, isSparseKnown: () => this.#isSparseKnown };
@@ -84,19 +84,32 @@ export class Reclaimer {
     });
   }
 
-  async survey(all: readonly RetentionLimits[]): Promise<readonly Survey[]> {
+  async survey(
+    all: readonly RetentionLimits[],
+    holds?: RetentionPolicy["holds"],
+  ): Promise<readonly Survey[]> {
     const { writer } = this.#parts;
     if (writer.isClosed) return [];
-    return this.#unlessDamaged([], async () => {
-      const surveys: Survey[] = [];
-      for (const limits of all) {
-        if (writer.isClosed) return [];
-        const round = new RetentionRound(this.#counted(), limits);
-        await round.propose((topicId) => this.forget(topicId));
-        surveys.push({ rules: round.rules, trims: round.plan.trims });
-      }
-      return surveys;
+    const rounds = all.map((limits) => new RetentionRound(this.#parts, limits));
+    const forEach = async (step: (round: RetentionRound) => Promise<void>): Promise<boolean> =>
+      !writer.isClosed &&
+      this.#unlessDamaged(false, async () => {
+        for (const round of rounds) if (!writer.isClosed) await step(round);
+        return !writer.isClosed;
+      });
+    const isProposed = await forEach((round) => {
+      this.#counted();
+      return round.propose((topicId) => this.forget(topicId));
     });
+    if (!isProposed) return [];
+    if (holds !== undefined) {
+      const wouldGo = new Map<number, number>();
+      for (const { plan } of rounds)
+        for (const [id, floor] of plan.moved()) wouldGo.set(id, Math.max(floor, wouldGo.get(id) ?? 0));
+      const holdAbove = await holds(wouldGo);
+      if (!(await forEach((round) => round.spare(holdAbove)))) return [];
+    }
+    return rounds.map(({ rules, plan }) => ({ rules, trims: plan.trims }));
   }
 
   async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
@@ -127,15 +140,10 @@ export class Reclaimer {
     this.#parts.usage.outdateAll();
   }
 
-  /** Takes a turn of the writer. A round reads before it changes anything, so one that meets damage can wait for the repair. */
+  /** Takes a turn of the writer. A round passes over damaged files. If one fails it all the same, it has changed nothing yet. */
   #unlessDamaged<T>(otherwise: T, work: () => Promise<T>): Promise<T> {
     const { writer, catalog } = this.#parts;
-    return writer.exclusive(() =>
-      work().catch((error: unknown) => {
-        if (catalog.suspects.explains(error)) return otherwise;
-        throw error;
-      }),
-    );
+    return writer.exclusive(async () => (await catalog.suspects.unlessDamaged(work())) ?? otherwise);
   }
 
   /** The parts with every appended message counted. */

@@ -131,8 +131,10 @@ export class RetentionRound implements RetentionOutcome {
   /** Numbers of the segments in which the plan leaves nothing. The active one may be among them. */
   async drops(): Promise<Set<number>> {
     const drops = new Set<number>();
-    for (const segment of this.#segments.catalog.filled()) {
-      if (!(await this.#isNeeded(segment))) drops.add(segment.number);
+    const { catalog } = this.#segments;
+    for (const segment of catalog.filled()) {
+      if ((await catalog.suspects.unlessDamaged(this.#isNeeded(segment))) === false)
+        drops.add(segment.number);
     }
     return drops;
   }
@@ -160,7 +162,7 @@ export class RetentionRound implements RetentionOutcome {
       state.account = account;
       hasRules ||= account.rule !== undefined;
       if (state.bytes > bytes || state.messages > last) large.push(state);
-      else if (state.messages > 0 && state.firstTimestampMs < this.#policy.nowMs - ageMs) old.push(state);
+      else if (state.messages > 0 && state.firstTimestampMs < this.#policy.cutoffOf(ageMs)) old.push(state);
     }
     usage.outdateFrom(changedFrom);
     const goes: Goes = (portion, { state, bytes, messages }) => {
@@ -168,7 +170,7 @@ export class RetentionRound implements RetentionOutcome {
       const limits = this.#policy.topic(state.ref.id);
       if (limits === null) return false;
       return (
-        portion.newestTimestampMs < this.#policy.nowMs - limits.ageMs ||
+        portion.newestTimestampMs < this.#policy.cutoffOf(limits.ageMs) ||
         state.bytes - bytes - portion.bytes >= limits.bytes ||
         state.messages - messages - portion.messages >= (limits.last ?? Number.POSITIVE_INFINITY)
       );
@@ -252,7 +254,7 @@ export class RetentionRound implements RetentionOutcome {
       return false;
     };
     for (const segment of segments) {
-      await catalog.use(segment, ({ index }) =>
+      const reading = catalog.use(segment, ({ index }) =>
         visitTopics(
           index,
           (id) => needsRows(index, id),
@@ -263,6 +265,7 @@ export class RetentionRound implements RetentionOutcome {
           },
         ),
       );
+      await catalog.suspects.unlessDamaged(reading);
     }
     const level = levelFor(sizes.values(), sum(sizes.values()) * share);
     const largest = [...sizes].filter(([, size]) => size > level).map(([state]) => state);

@@ -6,6 +6,8 @@ import type { HeldBytes } from "../message-store.js";
 import { type Account, isBudgeted, ORDINARY, TIERS, type Tier, tierOf } from "../messages/account.js";
 import { type BlockEntry, diskBytesOf, GROUP_HEADER_BYTES, ROW_BYTES } from "../messages/block.js";
 import { partAbove } from "../messages/block-reader.js";
+import { PAYLOAD_BYTES } from "../messages/message-page.js";
+import type { RecentMessages } from "../messages/recent-messages.js";
 import {
   diskBytes,
   type Segment,
@@ -97,17 +99,25 @@ export async function visitTopics(
   }
 }
 
+/** The bytes of a file whose index cannot be read count for no topic, so that no sound message goes in their place. */
+const UNREADABLE = {
+  ordinary: 0,
+  protected: 0,
+  budgeted: 0,
+  accounts: new Map<Account, number>(),
+  deleted: 0,
+};
+
 export class SegmentUsage {
   readonly #catalog: SegmentCatalog;
   readonly #table: TopicTable;
+  readonly #recent: RecentMessages;
   #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<Usage> }>();
-  /** What is left of a budgeted topic's oldest block. */
-  readonly #parts = new WeakMap<
-    TopicState,
-    Part & { readonly floor: number; readonly lastPosition: number }
-  >();
+  /** What is left of a topic's oldest block, if that is budgeted or damaged. */
+  #parts = new WeakMap<TopicState, Part & { readonly floor: number; readonly lastPosition: number }>();
 
-  constructor(catalog: SegmentCatalog, table: TopicTable) {
+  constructor(catalog: SegmentCatalog, table: TopicTable, recent: RecentMessages) {
+    this.#recent = recent;
     this.#catalog = catalog;
     this.#table = table;
   }
@@ -119,7 +129,8 @@ export class SegmentUsage {
     if (known?.total === total) return known.usage;
     const usage = this.measure(segment, ({ floor }) => floor);
     this.#known.set(segment, { total, usage });
-    usage.catch(() => this.#known.delete(segment));
+    const forget = (): boolean => this.#known.delete(segment);
+    usage.then(({ accounts }) => accounts === UNREADABLE.accounts && forget(), forget);
     return usage;
   }
 
@@ -159,15 +170,48 @@ export class SegmentUsage {
 
   outdateAll(): void {
     this.#known = new WeakMap();
+    this.#parts = new WeakMap();
+  }
+
+  /** What is left of the block in which a topic's floor lies, if it need not be read again. */
+  knownPart(state: TopicState, block: BlockEntry, floor: number): Part | undefined {
+    const part = this.#parts.get(state);
+    if (part?.floor !== floor || part.lastPosition !== block.lastPosition) return undefined;
+    return { messages: part.messages, bytes: part.bytes };
+  }
+
+  /** The same for a block that cannot be read: the topic's counts, less all its later messages. No message may be written meanwhile. */
+  async inferPart(state: TopicState, { lastPosition }: BlockEntry): Promise<Part> {
+    const { id } = state.ref;
+    let [messages, bytes, writtenThrough] = [0, 0, lastPosition];
+    for (const segment of this.#catalog.between(lastPosition, Number.POSITIVE_INFINITY)) {
+      writtenThrough = segment.lastPosition;
+      if (segment.kind === "sealed" && !segment.marks.mayHave(id)) continue;
+      const blocks = await this.#catalog.use(segment, ({ index }) =>
+        index.blocks(id, lastPosition, Number.POSITIVE_INFINITY),
+      );
+      for (const block of blocks) [messages, bytes] = [messages + block.messages, bytes + block.bytes];
+    }
+    for (let at = writtenThrough + 1; at <= state.lastPosition; at += 1)
+      if (this.#recent.topicAt(at).id === id)
+        [messages, bytes] = [messages + 1, bytes + this.#recent.figureAt(at, PAYLOAD_BYTES)];
+    const part = { messages: state.messages - messages, bytes: state.bytes - bytes };
+    this.#parts.set(state, { ...part, floor: state.floor, lastPosition });
+    return part;
+  }
+
+  async measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
+    const usage = await this.#catalog.suspects.unlessDamaged(this.#measure(segment, floorOf));
+    return usage ?? { ...UNREADABLE, total: diskBytes(segment) };
   }
 
   /** Reads no rows of wholly live topics in the most common account: their bytes are the remainder. */
-  measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
+  #measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
     return this.#catalog.use(segment, async (handle) => {
       const { index } = handle;
       const { lastPosition, kind } = segment;
       const total = diskBytes(segment);
-      if (index.isPacked) return this.#measurePacked(handle, total, floorOf);
+      if (index.isPacked) return this.#measurePacked(segment, handle, floorOf);
       const indexed = kind === "sealed" ? 1 : 0;
       const headerBytes = (groups: number): number =>
         SEGMENT_HEADER_BYTES +
@@ -200,7 +244,7 @@ export class SegmentUsage {
           liveBlocks -= 1;
         }
         if (state !== undefined)
-          addTo(accounts, state.account, await this.#bytesAbove(handle, blocks, state, floor));
+          addTo(accounts, state.account, await this.#bytesAbove(segment, handle, blocks, state, floor));
       });
       const { trimmed, deleted } = sums;
       if (liveBlocks === 0) return { total, ordinary: 0, protected: 0, budgeted: 0, accounts, deleted };
@@ -212,6 +256,7 @@ export class SegmentUsage {
 
   /** For a budget, the block with the floor in it is read, because an estimate that is too high would remove or refuse messages. */
   async #bytesAbove(
+    { number }: Segment,
     handle: SegmentHandle,
     blocks: readonly BlockEntry[],
     state: TopicState,
@@ -224,13 +269,12 @@ export class SegmentUsage {
         sum += diskBytesOf(block, floor);
         continue;
       }
-      let part = this.#parts.get(state);
-      if (part?.floor !== floor || part.lastPosition !== lastPosition) {
-        const { messages, bytes } = await partAbove(handle, block, floor);
-        part = { floor, lastPosition, messages, bytes };
-        this.#parts.set(state, part);
-      }
-      sum += diskBytesOfPart(block, part);
+      const part =
+        this.knownPart(state, block, floor) ??
+        (await this.#catalog.suspects.unlessDamaged(partAbove(handle, block, floor), number));
+      if (part !== null)
+        this.#parts.set(state, { floor, lastPosition, messages: part.messages, bytes: part.bytes });
+      sum += diskBytesOfPart(block, part ?? { messages: 1, bytes: 0 });
     }
     return sum;
   }
@@ -247,10 +291,11 @@ export class SegmentUsage {
 
   /** Reads only the rows of topics whose floors lie within the segment. */
   async #measurePacked(
+    segment: Segment,
     handle: SegmentHandle,
-    total: number,
     floorOf: (state: TopicState) => number,
   ): Promise<Usage> {
+    const total = diskBytes(segment);
     const accounts = new Map<Account, number>();
     let deleted = 0;
     const { index } = handle;
@@ -265,7 +310,8 @@ export class SegmentUsage {
     };
     await visitTopics(index, isCut, async (id, blocks) => {
       const state = this.#table.get(id);
-      if (state !== undefined) add(state, await this.#bytesAbove(handle, blocks, state, floorOf(state)));
+      if (state !== undefined)
+        add(state, await this.#bytesAbove(segment, handle, blocks, state, floorOf(state)));
     });
     // Rounded up, because a segment without live bytes counts as empty.
     const live = Math.min(total, Math.ceil(totalOf(accounts)));

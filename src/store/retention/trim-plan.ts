@@ -2,6 +2,7 @@
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import { messagesAbove, partAbove } from "../messages/block-reader.js";
 import {
@@ -38,6 +39,9 @@ export interface Portion {
 /** Decides on a topic's oldest portion. After a no for all blocks of a segment, it is asked block by block. */
 export type Goes = (portion: Portion, trim: TopicTrim) => boolean;
 
+/** Damaged blocks that one plan counts. Each takes a look at the index of every later file, while no message is written. */
+const INFERRED_MAX = 8;
+
 export class TrimPlan {
   /** Also has topics that lose nothing, to refresh the position and time of their oldest block. */
   readonly trims = new Map<number, TopicTrim>();
@@ -46,6 +50,7 @@ export class TrimPlan {
   /** By number, the segments that lose messages, with their usage if it was measured since. */
   readonly #touched = new Map<number, Usage | null>();
   readonly #turns = new TurnCounter();
+  #inferred = 0;
 
   constructor(catalog: SegmentCatalog, usage: SegmentUsage) {
     this.#catalog = catalog;
@@ -108,20 +113,74 @@ export class TrimPlan {
         else if (mayHaveAbove(segment, trim)) here.push(trim);
       }
       if (here.length === 0) continue;
-      await this.#catalog.use(segment, async (handle) => {
+      let done = 0;
+      const reading = this.#catalog.use(segment, async (handle) => {
         if (here.length >= PRELOAD_TOPICS_MIN) await handle.index.preload();
         const turns = new TurnCounter(TOPICS_READ_PER_TURN);
         for (const trim of here) {
           if (turns.isDue()) await nextTurn();
           const { floor } = trim;
-          const { rule } = trim.state.account;
-          const isExact = handle.index.isPacked || (rule?.last ?? rule?.bytes) !== undefined;
-          if (await takeBlocks(handle, trim, goes, isExact)) pending.delete(trim);
+          if (await this.#takeBlocks(segment, handle, trim, goes)) pending.delete(trim);
           if (trim.floor > floor) this.#touched.set(segment.number, null);
+          done += 1;
         }
         handle.index.unload();
       });
+      await this.#catalog.suspects.unlessDamaged(reading);
+      for (const trim of here.slice(done)) {
+        waitForRepair(trim);
+        pending.delete(trim);
+      }
     }
+  }
+
+  /** Takes a topic's oldest blocks in a segment while `goes` says so. True when one stays, which is then noted as the oldest. */
+  async #takeBlocks(segment: Segment, handle: SegmentHandle, trim: TopicTrim, goes: Goes): Promise<boolean> {
+    const { id } = trim.state.ref;
+    const { rule } = trim.state.account;
+    const isExact = handle.index.isPacked || (rule?.last ?? rule?.bytes) !== undefined;
+    const summary = handle.index.summary(id);
+    if (summary === undefined || summary.lastPosition <= trim.floor) return false;
+    // The summary suffices when all of the topic's blocks here are untrimmed and all are to go.
+    if (summary.firstPosition > trim.floor && goes({ ...summary, diskBytes: undefined }, trim)) {
+      take(trim, summary);
+      return false;
+    }
+    const { suspects } = this.#catalog;
+    for (const block of await handle.index.blocks(id, trim.floor, Number.POSITIVE_INFINITY)) {
+      const part =
+        (await suspects.unlessDamaged(partAbove(handle, block, trim.floor), segment.number)) ??
+        (await this.#damagedPart(block, trim));
+      if (part === null) {
+        waitForRepair(trim);
+        return true;
+      }
+      const whole = { ...part, diskBytes: diskBytesOf(block, trim.floor) };
+      if (goes(whole, trim)) {
+        take(trim, whole);
+        continue;
+      }
+      const messages =
+        isExact && whole.messages > 1
+          ? await suspects.unlessDamaged(messagesAbove(handle, block, trim.floor), segment.number)
+          : null;
+      const oldest = messages === null ? whole : takeMessages(messages, block, trim, goes);
+      if (oldest === null) continue;
+      trim.firstPosition = oldest.firstPosition;
+      trim.firstTimestampMs = oldest.newestTimestampMs;
+      return true;
+    }
+    return false;
+  }
+
+  /** Lets a damaged block go once all of it is due. Otherwise its topic would keep every later file until someone gives it up. */
+  async #damagedPart(block: BlockEntry, { state, floor }: TopicTrim): Promise<BlockEntry | null> {
+    let part = this.#usage.knownPart(state, block, floor) ?? null;
+    if (part === null && floor === state.floor && this.#inferred < INFERRED_MAX) {
+      this.#inferred += 1;
+      part = await this.#catalog.suspects.unlessDamaged(this.#usage.inferPart(state, block));
+    }
+    return part && { ...block, ...part, firstPosition: Math.max(state.firstPosition, floor + 1) };
   }
 }
 
@@ -129,47 +188,20 @@ function mayHaveAbove(segment: Segment, { state, floor }: TopicTrim): boolean {
   return segment.lastPosition > floor && (segment.kind === "active" || segment.marks.mayHave(state.ref.id));
 }
 
-/** Takes a topic's oldest blocks in a segment while `goes` says so. True when one stays, which is then noted as the oldest. */
-async function takeBlocks(
-  handle: SegmentHandle,
-  trim: TopicTrim,
-  goes: Goes,
-  isExact: boolean,
-): Promise<boolean> {
-  const { id } = trim.state.ref;
-  const summary = handle.index.summary(id);
-  if (summary === undefined || summary.lastPosition <= trim.floor) return false;
-  // The summary suffices when all of the topic's blocks here are untrimmed and all are to go.
-  if (summary.firstPosition > trim.floor && goes({ ...summary, diskBytes: undefined }, trim)) {
-    take(trim, summary);
-    return false;
-  }
-  for (const block of await handle.index.blocks(id, trim.floor, Number.POSITIVE_INFINITY)) {
-    const whole = {
-      ...(await partAbove(handle, block, trim.floor)),
-      diskBytes: diskBytesOf(block, trim.floor),
-    };
-    if (goes(whole, trim)) {
-      take(trim, whole);
-      continue;
-    }
-    const oldest = isExact && whole.messages > 1 ? await takeMessages(handle, block, trim, goes) : whole;
-    if (oldest === null) continue;
-    trim.firstPosition = oldest.firstPosition;
-    trim.firstTimestampMs = oldest.newestTimestampMs;
-    return true;
-  }
-  return false;
+/** The topic goes no further in this round. Its oldest message is looked up again in the next. */
+function waitForRepair(trim: TopicTrim): void {
+  trim.firstPosition = Math.max(trim.state.firstPosition, trim.floor + 1);
+  trim.firstTimestampMs = trim.state.firstTimestampMs;
 }
 
 /** Gives the first message of the block that stays. */
-async function takeMessages(
-  handle: SegmentHandle,
+function takeMessages(
+  messages: readonly StoredMessage[],
   block: BlockEntry,
   trim: TopicTrim,
   goes: Goes,
-): Promise<Pick<BlockEntry, "firstPosition" | "newestTimestampMs"> | null> {
-  for (const { position, payload, timestampMs } of await messagesAbove(handle, block, trim.floor)) {
+): Pick<BlockEntry, "firstPosition" | "newestTimestampMs"> | null {
+  for (const { position, payload, timestampMs } of messages) {
     const one: Portion = {
       messages: 1,
       bytes: payload.length,

@@ -97,8 +97,11 @@ export const query = (parts: Partial<ReadQuery> = {}): ReadQuery => ({
 export const FOREVER = { ageMs: 1e12, bytes: 1e12 };
 
 /** Retention that takes nothing, unless `parts` say otherwise. */
-export const policy = (parts: Partial<RetentionPolicy>): RetentionPolicy => ({
-  nowMs: 0,
+export const policy = ({
+  nowMs = 0,
+  ...parts
+}: Partial<RetentionPolicy> & { nowMs?: number }): RetentionPolicy => ({
+  cutoffOf: (ageMs) => nowMs - ageMs,
   bytesMax: 1e12,
   topic: () => FOREVER,
   ...parts,

@@ -96,7 +96,15 @@ export class PackedStore {
     const kinds: string[] = [];
     for (const { name } of await this.damaged())
       kinds.push(
-        (await this.store.repairs!.repair(name, { sources, givesUp, roomBytes: 1e9, atCheckpoint })).kind,
+        (
+          await this.store.repairs!.repair(name, {
+            sources,
+            givesUp,
+            mayPack: true,
+            roomBytes: 1e9,
+            atCheckpoint,
+          })
+        ).kind,
       );
     return kinds;
   }

@@ -62,7 +62,7 @@ class Life {
       if (isByAge ? isOld : true) this.mayBeTrimmed[id] = Math.max(this.mayBeTrimmed[id]!, message.position);
     }
     await this.store.retain({
-      nowMs: this.stream.timeMs,
+      cutoffOf: (age) => this.stream.timeMs - age,
       bytesMax,
       topic: (id) => (isByAge && id === topic ? { ...FOREVER, ageMs } : FOREVER),
     });

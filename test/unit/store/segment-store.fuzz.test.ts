@@ -166,7 +166,7 @@ describe("retention leaves of every topic a suffix that keeps its limits", () =>
         ageMs: id % 3 === 0 ? ageMs : 1e12,
         bytes: id % 3 === 1 ? bytes : 1e12,
       });
-      await store.retain({ nowMs: stream.timeMs, bytesMax: 1e12, topic: limitsOf });
+      await store.retain({ cutoffOf: (ageMs) => stream.timeMs - ageMs, bytesMax: 1e12, topic: limitsOf });
       if (round % 2 === 1)
         await rewriteAll(store, (committed) => {
           mark = committed;
@@ -226,7 +226,7 @@ describe("what is held stays of every topic, unless it was said to be lost", () 
       const bytesMax = chance.below(40_000);
       const heldBytesMax = chance.below(3) === 0 ? chance.below(60_000) : 1e12;
       const outcome = await store.retain({
-        nowMs: stream.timeMs,
+        cutoffOf: (ageMs) => stream.timeMs - ageMs,
         bytesMax,
         heldBytesMax,
         topic: (id) => ({
