@@ -68,8 +68,9 @@ export class WallClocks {
     const atMs = own.monotonicMs();
     // A node that was frozen may read an old answer before its timer runs.
     if (answer === null || atMs - askedMs > this.#timeoutMs) return null;
-    const { wallMs, timeMs, lagMs } = fieldsOf(answer.params);
-    if (isCount(timeMs) && isCount(lagMs)) onLogTime({ timeMs, lagMs });
+    const { wallMs, timeMs, lagMs, offsetMs } = fieldsOf(answer.params);
+    if (isCount(timeMs) && isCount(lagMs))
+      onLogTime({ timeMs, lagMs, ...(typeof offsetMs === "number" && { offsetMs }) });
     return isCount(wallMs) ? { offsetMs: wallMs - atMs, isOlder: timeMs === undefined } : null;
   }
 }

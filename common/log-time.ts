@@ -4,6 +4,8 @@
 export interface LogTime {
   readonly timeMs: number;
   readonly lagMs: number;
+  /** The date minus the log's time, as the node has applied it. Missing means 0. */
+  readonly offsetMs?: number | undefined;
 }
 
 /** The true time lies between these two, unless a majority's clocks are wrong. They differ when a voter is silent. */

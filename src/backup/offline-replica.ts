@@ -23,7 +23,7 @@ export interface Contents {
 export function contentsOf(machine: Machine): Contents {
   return {
     eventId: new EventIds(GROUP, machine).format(machine.head),
-    timeMs: machine.timeMs,
+    timeMs: machine.calendar.dateOf(machine.timeMs),
     topics: machine.topicCount,
     sessions: machine.sessionCounts().sessions,
   };

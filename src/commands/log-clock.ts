@@ -1,6 +1,7 @@
 /**
  * The log's time on this node: the latest that it has heard of, plus the monotonic time since. The leader dates each entry with it, so
- * that no single wall clock moves an expiry. It slews towards the voters' wall clocks (replica/timekeeper.ts).
+ * that no single wall clock moves an expiry. It slews towards the voters' wall clocks (replica/timekeeper.ts). Once the group has a
+ * calendar (state-machine/stream/calendar.ts), a difference of more than two seconds corrects the dates instead.
  *
  * A step forward cuts every running duration short. The time therefore steps over the cluster's downtime before the first entry is
  * dated. A lag that remains is written into the entries, and the state machine stretches new durations by what slewing will take.
@@ -17,6 +18,8 @@ export interface LogClockOptions {
   /** As of the last entry that was applied here; the time is 0 before the first. */
   readonly applied: () => LogTime;
   readonly leads: () => boolean;
+  /** Whether the group has adopted the behaviour in which dates are corrected. */
+  readonly hasCalendar?: () => boolean;
   /** The wall clock was set by so much: forward is positive. */
   readonly onJump: (jumpMs: number) => void;
 }
@@ -26,11 +29,13 @@ export interface ClockReport extends LogTime, TimeBounds {}
 
 /** Clocks that differ by less than this agree. */
 const SLACK_MS = 1_000;
+/** Slewing makes up a difference of this size within a minute. */
+const SLEWED_ERROR_MS_MAX = 2_000;
 /** How often the clocks are compared. */
 const LOOK_MS = 1_000;
 /** A lag from a start is slewed away up to this size, which takes 100 minutes. A larger one would falsify timestamps for days. */
 const SLEWED_LAG_MS_MAX = 300_000;
-/** The start of 2025: a log with an earlier time began under a clock that was never set. */
+/** The start of 2025: an earlier time comes from a clock that was never set. */
 const PLAUSIBLE_MS = 1_735_689_600_000;
 
 export class LogClock implements Clock {
@@ -50,6 +55,7 @@ export class LogClock implements Clock {
   /** The date of the last entry, and the part of its lag that this clock is known to share. */
   #appliedMs = 0;
   #appliedLagMs = 0;
+  #appliedOffsetMs = 0;
   #jumps = 0;
   #lookedWallMs: number;
   #lookedUptimeMs: number;
@@ -97,31 +103,44 @@ export class LogClock implements Clock {
     return this.#jumps;
   }
 
-  /** How far this node's wall clock is ahead of the log's time, milliseconds. */
+  /** How far this node's wall clock is ahead of the date, milliseconds. */
   get wallOffsetMs(): number {
-    return this.#options.clock.nowMs() - this.nowMs();
+    return this.#options.clock.nowMs() - this.nowMs() - this.#offsetMs;
   }
 
   /** The date of a new entry; `null` until the clock is set. */
   logTime(): LogTime | null {
-    return this.#isSet ? { timeMs: this.nowMs(), lagMs: Math.floor(this.#lagMs()) } : null;
+    if (!this.#isSet) return null;
+    const [timeMs, offsetMs] = [this.nowMs(), this.#offsetMs];
+    return { timeMs, lagMs: Math.floor(this.#lagMs()), ...(offsetMs !== 0 && { offsetMs }) };
+  }
+
+  /** The offset with which the dates would agree with the voters' clocks, and by how much it differs; `null` if none is needed. */
+  correction(): { readonly offsetMs: number; readonly stepMs: number } | null {
+    const dateMs = this.nowMs() + this.#offsetMs;
+    const stepMs = this.#isSet ? this.#errorMs() : 0;
+    // A clock that was never set knows less than the log.
+    const isUnset = dateMs + stepMs < PLAUSIBLE_MS && dateMs >= PLAUSIBLE_MS;
+    return stepMs === 0 || isUnset ? null : { offsetMs: this.#offsetMs + stepMs, stepMs };
   }
 
   /**
-   * The time by the voters' wall clocks, for dates that the outside world gives or checks, such as the end of a token. Unlike the
-   * log's time it follows at once when those clocks are corrected.
+   * The time by the voters' wall clocks, for dates that the outside world gives or checks, such as the end of a token. It needs no
+   * leader to follow a correction of those clocks.
    */
   calendarMs(): number {
     const ownMs = this.#options.clock.nowMs();
     if (this.#isAlone || !this.#isSet) return ownMs;
-    const timeMs = this.nowMs();
-    const { earliestMs, latestMs } = this.#bounds();
-    const agreedMs = Math.min(Math.max(timeMs, earliestMs), latestMs);
+    const dateMs = this.nowMs() + this.#offsetMs;
+    const { earliestMs, latestMs } = this.#dates();
+    const agreedMs = Math.min(Math.max(dateMs, earliestMs), latestMs);
     return Math.abs(ownMs - agreedMs) <= SLACK_MS ? ownMs : Math.floor(agreedMs);
   }
 
   /** Takes the time of a node whose clock is set. */
-  heard({ timeMs, lagMs }: LogTime): void {
+  heard({ timeMs, lagMs, offsetMs = 0 }: LogTime): void {
+    // One of the two has missed a correction, and may have kept a time from which the cluster has fallen back.
+    if (offsetMs !== this.#offsetMs) return;
     this.#advance(timeMs);
     if (this.#isSet) {
       // A node that has not learnt of the lag yet would make the time step over it.
@@ -140,15 +159,16 @@ export class LogClock implements Clock {
     this.#advance();
     this.#isSet = true;
     this.#doubtMs = SLEWED_LAG_MS_MAX;
-    return this.#stepTo(earliestMs - (lagMs > SLEWED_LAG_MS_MAX ? 0 : lagMs));
+    return this.#stepTo(earliestMs - this.#offsetMs - (lagMs > SLEWED_LAG_MS_MAX ? 0 : lagMs));
   }
 
   /** Takes what the voters' wall clocks say. Returns the step in milliseconds, if the leader learns of a long downtime only now. */
-  agreed({ earliestMs, latestMs }: TimeBounds, isAlone = false): number {
-    this.#advance(earliestMs);
-    this.#offsets = { earliestMs: earliestMs - this.#monotonicMs, latestMs: latestMs - this.#monotonicMs };
+  agreed(dates: TimeBounds, isAlone = false): number {
+    this.#advance(dates.earliestMs - this.#offsetMs);
+    this.#offsets = shifted(dates, -this.#monotonicMs);
     this.#isAlone = isAlone;
     if (!this.#isSet) return 0;
+    const { earliestMs, latestMs } = this.#bounds();
     const behindMs = earliestMs - this.#timeMs;
     const mayStep = (this.#mayStep || this.#timeMs < PLAUSIBLE_MS) && this.#options.leads();
     const stepMs = mayStep && behindMs > SLEWED_LAG_MS_MAX + SLACK_MS ? this.#stepTo(earliestMs) : 0;
@@ -164,14 +184,17 @@ export class LogClock implements Clock {
 
   report(): ClockReport | null {
     const time = this.logTime();
-    return time && { ...time, ...this.#bounds() };
+    return time && { ...time, ...this.#dates() };
   }
 
   /** An edge takes its member's report, which may have been on its way for long. */
   follow(report: ClockReport): void {
     this.heard(report);
-    const ageMs = this.#timeMs - report.timeMs;
-    this.agreed({ earliestMs: report.earliestMs + ageMs, latestMs: report.latestMs + ageMs });
+    if ((report.offsetMs ?? 0) === this.#offsetMs) this.agreed(shifted(report, this.#timeMs - report.timeMs));
+  }
+
+  get #offsetMs(): number {
+    return this.#options.applied().offsetMs ?? 0;
   }
 
   #stepTo(timeMs: number): number {
@@ -180,12 +203,23 @@ export class LogClock implements Clock {
     return beforeMs === 0 ? 0 : this.#timeMs - beforeMs;
   }
 
-  /** As of the last `#advance`. Until a majority has answered, the log's own time is the best guess. */
+  /** The true date as of the last `#advance`. Until a majority has answered, the log's own is the best guess. */
+  #dates(): TimeBounds {
+    if (this.#offsets !== null) return shifted(this.#offsets, this.#monotonicMs);
+    return shifted({ earliestMs: 0, latestMs: this.#doubtMs }, this.#timeMs + this.#offsetMs);
+  }
+
+  /** How far the true date is ahead of the log's, if that is left to a correction; else 0. */
+  #errorMs(): number {
+    if (this.#options.hasCalendar?.() !== true) return 0;
+    const { earliestMs, latestMs } = shifted(this.#dates(), -this.#timeMs - this.#offsetMs);
+    const errorMs = Math.round(Math.min(Math.max(0, earliestMs), latestMs));
+    return Math.abs(errorMs) > SLEWED_ERROR_MS_MAX ? errorMs : 0;
+  }
+
+  /** What the log's time should be. It neither slews nor steps towards a date that a correction will bring. */
   #bounds(): TimeBounds {
-    const offsets = this.#offsets;
-    if (offsets === null) return { earliestMs: this.#timeMs, latestMs: this.#timeMs + this.#doubtMs };
-    const atMs = this.#monotonicMs;
-    return { earliestMs: atMs + offsets.earliestMs, latestMs: atMs + offsets.latestMs };
+    return shifted(this.#dates(), -this.#offsetMs - this.#errorMs());
   }
 
   /** How much the log's time may have to gain. A lag that was once noticed is slewed away to its end. */
@@ -205,11 +239,13 @@ export class LogClock implements Clock {
     this.#monotonicMs = monotonicMs;
     if (this.#timeMs > 0) this.#timeMs += passedMs;
     if (this.#rate !== 1) this.#slew(passedMs);
-    const { timeMs: appliedMs, lagMs } = applied();
+    const { timeMs: appliedMs, lagMs, offsetMs = 0 } = applied();
     // A much later time may include a suspension of this machine, which a later look would add again.
     const isBehind = Math.max(appliedMs, heardMs) - this.#timeMs > SLACK_MS;
     if (isBehind || monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look(monotonicMs);
     this.#timeMs = Math.max(this.#timeMs, appliedMs);
+    if (offsetMs > this.#appliedOffsetMs) this.#fallBack(appliedMs, offsetMs - this.#appliedOffsetMs);
+    this.#appliedOffsetMs = offsetMs;
     if (appliedMs === this.#appliedMs) return;
     this.#appliedMs = appliedMs;
     if (lagMs - this.#appliedLagMs > SLACK_MS) this.#fallBack(appliedMs, lagMs - this.#appliedLagMs);
@@ -247,10 +283,7 @@ export class LogClock implements Clock {
     this.#lookedWallMs = wallMs;
     this.#lookedUptimeMs = upMs;
     if (this.#timeMs > 0) this.#timeMs += suspendedMs;
-    this.#offsets &&= {
-      earliestMs: this.#offsets.earliestMs + suspendedMs,
-      latestMs: this.#offsets.latestMs + suspendedMs,
-    };
+    this.#offsets &&= shifted(this.#offsets, suspendedMs);
     this.#rate = this.#isSet ? this.#chooseRate() : 1;
     if (Math.abs(jumpMs) <= SLACK_MS) return;
     this.#jumps += 1;
@@ -262,4 +295,8 @@ export class LogClock implements Clock {
     if (this.#timeMs - this.#bounds().latestMs > SLACK_MS) return 1 - SLEW;
     return this.#lagMs() > 0 && this.#options.leads() ? 1 + SLEW : 1;
   }
+}
+
+function shifted({ earliestMs, latestMs }: TimeBounds, byMs: number): TimeBounds {
+  return { earliestMs: earliestMs + byMs, latestMs: latestMs + byMs };
 }

@@ -8,6 +8,7 @@ import {
 import { limits } from "../limits/limits.js";
 import type { Job } from "../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../state-machine/effects.js";
+import type { CalendarView } from "../state-machine/stream/calendar.js";
 import type { Delivery } from "./consumers.js";
 
 export type Original = Pick<Delivery, "message" | "id">;
@@ -18,9 +19,13 @@ const NAMES = ["topic", "id", "offset", "timestamp", "attempts", "reason"].map((
 /** A request's expiry: its caller was told that it is not sent later. The letter itself has none, so that an operator can still read it. It stands before the others. */
 const EXPIRY = "jangada-expires-at";
 
-export function letterOf({ message, id }: Original, { attempt, reason }: Job): BuryCommand["letter"] {
+export function letterOf(
+  { message, id }: Original,
+  { attempt, reason }: Job,
+  calendar: CalendarView,
+): BuryCommand["letter"] {
   const { topic, offset, timestampMs, payload, contentType, properties } = message;
-  const values = [topic.name, id, offset, timestampMs, attempt, reason];
+  const values = [topic.name, id, offset, calendar.dateOf(timestampMs), attempt, reason];
   // Only a letter about a letter can be above the limit. Two consumers of each other's letters would let it grow without end.
   const own =
     properties.length > limits.messagePropertiesBytesMax
@@ -30,25 +35,26 @@ export function letterOf({ message, id }: Original, { attempt, reason }: Job): B
   const expiresAtMs = own.responseTopic === "" ? 0 : message.expiresAtMs;
   // A publisher's own property of that name must not pass for it.
   const hasExpiry = expiresAtMs !== 0 || own.userProperties.at(-1)?.[0] === EXPIRY;
-  const expiry = hasExpiry ? [[EXPIRY, String(expiresAtMs)] as const] : [];
+  const expiry = hasExpiry ? [[EXPIRY, String(expiresAtMs && calendar.dateOf(expiresAtMs))] as const] : [];
   const userProperties = [...own.userProperties, ...expiry, ...origin];
   return { payload, contentType, properties: buildMessageProperties({ ...own, userProperties }) };
 }
 
 /** The message that a letter stands for. It keeps the letter's position and topic id. */
-export function originalOf(letter: StoredMessage): Original {
+export function originalOf(letter: StoredMessage, calendar: CalendarView): Original {
   const all = readMessageProperties(letter.properties);
   const [name = "", id = "", offset, timestamp] = all.userProperties
     .slice(-NAMES.length)
     .map(([, value]) => value);
   const userProperties = all.userProperties.slice(0, -NAMES.length);
   const expiry = userProperties.at(-1)?.[0] === EXPIRY ? userProperties.pop() : undefined;
+  const expiresAt = Number(expiry?.[1]) || 0;
   const message = {
     ...letter,
     topic: { id: letter.topic.id, name },
     offset: Number(offset),
-    timestampMs: Number(timestamp),
-    expiresAtMs: Number(expiry?.[1]) || 0,
+    timestampMs: calendar.logTimeOf(Number(timestamp)),
+    expiresAtMs: expiresAt && Math.max(1, calendar.logTimeOf(expiresAt)),
     properties: buildMessageProperties({ ...all, userProperties }),
   };
   return { message, id };

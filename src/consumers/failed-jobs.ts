@@ -9,7 +9,10 @@ import { FilterSet } from "../topics/filter-set.js";
 import { type Original, originalOf } from "./dead-letter.js";
 
 export interface Search {
-  readonly broker: Pick<Broker, "topic" | "history" | "messageAt" | "eventId" | "positionOf" | "startOfPast">;
+  readonly broker: Pick<
+    Broker,
+    "topic" | "history" | "messageAt" | "eventId" | "positionOf" | "startOfPast" | "calendar"
+  >;
   /** A getter, because the state changes between reads. Throws when the consumer is gone. */
   readonly consumer: () => Consumer;
   /** Awaited between reads, so that other work goes on. Rejects when nobody waits for the result any more. */
@@ -40,17 +43,17 @@ const LETTERS_AT_ONCE = 1_000;
 /** A page ends early after so many reads, since the letters between two dead ones may all have been discarded. */
 const READS_MAX = 50;
 
-function ofLetter(letter: StoredMessage): FailedJob {
+function ofLetter({ broker }: Search, letter: StoredMessage): FailedJob {
   // The node's properties come last, so a publisher's own of the same name cannot pass for them.
   const origin = new Map(readMessageProperties(letter.properties).userProperties);
   const [attempts, reason] = [Number(origin.get("jangada-attempts")), origin.get("jangada-reason") ?? ""];
-  return { ...originalOf(letter), job: null, letter, attempts, reason };
+  return { ...originalOf(letter, broker.calendar), job: null, letter, attempts, reason };
 }
 
 function ofJob({ broker }: Search, job: Job, message: StoredMessage): FailedJob {
   const { attempt: attempts, reason } = job;
   return job.isRedriven
-    ? { ...originalOf(message), job, letter: message, attempts, reason }
+    ? { ...originalOf(message, broker.calendar), job, letter: message, attempts, reason }
     : { message, id: broker.eventId(message.position), job, letter: null, attempts, reason };
 }
 
@@ -111,7 +114,7 @@ export async function deadPage<Row>(
     const consumer = search.consumer();
     for (const letter of letters.filter(({ position }) => consumer.isDead(position))) {
       if (rows.length === limit) return { rows, next: last };
-      rows.push(rowOf(ofLetter(letter)));
+      rows.push(rowOf(ofLetter(search, letter)));
       last = letter.position;
     }
     reads += 1;
@@ -127,7 +130,7 @@ async function jobAt(search: Search, position: number): Promise<Job | undefined>
 
 /** What has become of a letter, if it is dead still, or is open or failing after a redrive. */
 async function fateOf(search: Search, letter: StoredMessage): Promise<FailedJob | null> {
-  if (search.consumer().isDead(letter.position)) return ofLetter(letter);
+  if (search.consumer().isDead(letter.position)) return ofLetter(search, letter);
   const job = await jobAt(search, letter.position);
   return job === undefined ? null : ofJob(search, job, letter);
 }
@@ -157,7 +160,7 @@ export async function findJob(search: Search, id: string): Promise<FailedJob> {
   // A letter is written after its message, so this finds it by either id.
   const text = Buffer.from(id);
   const isOfId = (letter: StoredMessage): boolean =>
-    Buffer.from(letter.properties).includes(text) && originalOf(letter).id === id;
+    Buffer.from(letter.properties).includes(text) && originalOf(letter, search.broker.calendar).id === id;
   for await (const { letters } of lettersAfter(search, Math.max(0, position - 1), 1))
     for (const letter of letters) {
       const isOwn = isExact && letter.position === position;

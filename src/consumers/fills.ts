@@ -118,7 +118,7 @@ function jobOf(
   isRedrive: boolean,
 ): JobSource | null {
   const { position, topic } = message;
-  const original = isRedrive ? originalOf(message).message : message;
+  const original = isRedrive ? originalOf(message, parts.broker.calendar).message : message;
   const { name } = original.topic;
   if (hasExpired(parts, original) || !consumer.reads(name)) return null;
   if (message.publisher === publisherOf(consumer)) return null;

@@ -48,7 +48,9 @@ export async function readJobs(
 }
 
 export function originalAt({ broker }: ConsumerParts, job: Place, message: StoredMessage): Original {
-  return job.isRedriven ? originalOf(message) : { message, id: broker.eventId(message.position) };
+  return job.isRedriven
+    ? originalOf(message, broker.calendar)
+    : { message, id: broker.eventId(message.position) };
 }
 
 export function hasExpired({ clock }: ConsumerParts, { expiresAtMs }: StoredMessage): boolean {

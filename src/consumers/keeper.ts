@@ -109,7 +109,10 @@ export class Keeper {
     await Promise.all(
       jobs.map((job) => {
         const message = messages.get(job.position);
-        const letter = message === undefined ? null : letterOf(originalAt(this.#parts, job, message), job);
+        const letter =
+          message === undefined
+            ? null
+            : letterOf(originalAt(this.#parts, job, message), job, this.#parts.broker.calendar);
         return this.#submit({ kind: "bury", consumer: number, job: job.number, letter });
       }),
     );

@@ -13,7 +13,7 @@ import type { FilterSet } from "../topics/filter-set.js";
 export interface ConsumerParts {
   readonly broker: Pick<
     Broker,
-    "submit" | "eventId" | "trimmedThrough" | "head" | "saturated" | "onceDrained"
+    "submit" | "eventId" | "trimmedThrough" | "head" | "saturated" | "onceDrained" | "calendar"
   >;
   /** For what a bridge brings in. */
   readonly config: { readonly autoCreate: boolean; readonly payloadBytesMax: number };

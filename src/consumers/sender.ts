@@ -1,5 +1,6 @@
 /** Port: takes one message to a consumer's destination. Retries, order and outages are the pusher's concern. */
 import type { Cancel } from "../runtime/clock.js";
+import type { Dates } from "../state-machine/stream/calendar.js";
 import type { Delivery } from "./consumers.js";
 
 export interface Push extends Omit<Delivery, "receipt" | "isAlone"> {
@@ -11,6 +12,8 @@ export interface Push extends Omit<Delivery, "receipt" | "isAlone"> {
   readonly timeoutMs: number;
   /** The date in the signature, which endpoints compare with their clock. Without it the sender's own clock gives it. */
   readonly sentAtMs?: number;
+  /** Gives the dates of the message. */
+  readonly dates: Dates;
   /** Called when the push has a connection, never before `send` has returned. If this cancels the push, nothing is sent on it. */
   readonly onConnected?: () => void;
 }

@@ -94,6 +94,7 @@ export function startMonitoring(
     events: parts.clientEvents,
     sessions: () => serving.broker.sessions(0, Number.POSITIVE_INFINITY),
     sessionOf: (clientId) => serving.broker.sessionOf(clientId),
+    dateOf: (timeMs) => serving.broker.calendar.dateOf(timeMs),
   });
   const nodeClients = new NodeClients({
     ...shared,

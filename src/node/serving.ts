@@ -19,7 +19,7 @@ import { Submitter, type SubmitterOptions } from "../replica/submitter.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
 import { Requests } from "../requests/requests.js";
 import { StallWatch } from "../runtime/stall-watch.js";
-import { DEADLINES_SINCE } from "../state-machine/behaviour.js";
+import { CORRECTIONS_SINCE, DEADLINES_SINCE } from "../state-machine/behaviour.js";
 import { isEdge, isSameOwner, nodeOf } from "../state-machine/effects.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";
@@ -143,11 +143,12 @@ function createLogClock(
     uptimeMs,
     applied: () => replica.machine,
     leads,
+    hasCalendar: () => replica.machine.behaviour >= CORRECTIONS_SINCE,
     onJump: (jumpMs) => {
       metrics.wallClockJumps.inc();
       logger.warn(
         { jumpMs },
-        "this node's wall clock was set to another time; the cluster's time, which decides timestamps and expiry, does not jump with it",
+        "this node's wall clock was set to another time; dates follow the clocks of a majority of the members, and no duration changes",
       );
     },
   });

@@ -101,7 +101,10 @@ export class Overview {
       ...(rules?.overbooked().map(overbookedProblem) ?? []),
       ...floodProblems(reports),
       ...slowProblems(slow, [...shares, ...unnamed]),
-      ...consumerProblems(consumers, consumerLags, { nowMs: clock.nowMs(), isAdmin }),
+      ...consumerProblems(consumers, consumerLags, {
+        nowMs: machine().calendar.logTimeOf(clock.nowMs()),
+        isAdmin,
+      }),
     ];
     return {
       nodeId: status.nodeId,

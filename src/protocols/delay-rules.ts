@@ -62,7 +62,7 @@ export function scheduleOf(
 
 /**
  * The timing for the command, with the first occurrence of a cron expression. That search can take milliseconds, so it must come after the
- * publisher's login. `nowMs` is the log's time. Throws `invalid_request`.
+ * publisher's login. `nowMs` is the date. Throws `invalid_request`.
  */
 export function timingAt({ delayMs, atMs, schedule }: Timing, nowMs: number): Timing {
   if (schedule === undefined) return { delayMs, atMs };

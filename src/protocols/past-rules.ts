@@ -64,6 +64,7 @@ export function startOfPast(
   { last, since }: Past,
   through = broker.head,
 ): Promise<number> {
-  const sinceMs = timeMsOf(since, broker.nowMs());
+  const dateMs = timeMsOf(since, broker.dateMs());
+  const sinceMs = dateMs === 0 ? 0 : Math.max(0, broker.calendar.logTimeOf(dateMs));
   return broker.startOfPast(filters, { last, sinceMs, through, isWanted: () => !response.destroyed });
 }

@@ -1,6 +1,6 @@
 /**
  * Keeps the log's time. Every member polls the voters' clocks for its log clock. The leader submits a tick when the log has been idle,
- * so that a starting cluster finds a recent time there.
+ * so that a starting cluster finds a recent time there, and a correction when the dates differ from those clocks.
  */
 
 import type { WallClocks } from "../../cluster/wall-clocks.js";
@@ -8,6 +8,7 @@ import type { Command } from "../commands/command.js";
 import type { LogClock } from "../commands/log-clock.js";
 import type { Cancel } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
+import type { CommandResult } from "../state-machine/effects.js";
 import type { Done } from "./submitter.js";
 
 export interface TimekeeperOptions {
@@ -29,6 +30,8 @@ const TICK_AFTER_MS = 60_000;
 const SETTLE_POLL_MS = 20;
 /** Every start steps the time a little. */
 const LOGGED_STEP_MS_MIN = 1_000;
+const CORRECTED =
+  "the dates were corrected to match the clocks of a majority of the members; running durations keep their length";
 
 export class Timekeeper {
   readonly #options: TimekeeperOptions;
@@ -36,6 +39,7 @@ export class Timekeeper {
   /** The jumps of the wall clock before the last poll. */
   #jumps = 0;
   #isTicking = false;
+  #correcting: Promise<void> | null = null;
   #cancel: Cancel | null = null;
 
   constructor(options: TimekeeperOptions) {
@@ -55,6 +59,7 @@ export class Timekeeper {
         void this.#ask(resolve);
       });
     }
+    await this.#correcting;
   }
 
   stop(): void {
@@ -72,7 +77,9 @@ export class Timekeeper {
     if (isLeader() && appliedMs() > 0 && nowMs - appliedMs() >= TICK_AFTER_MS) this.#tick();
     // Only the leader's time runs fast. A member that fell behind it would date the expiry of messages too early.
     const lags = (clock.logTime()?.lagMs ?? 0) > 0;
-    if (lags || clock.monotonicMs() >= this.#askAtMs || clock.jumps > this.#jumps) void this.#ask();
+    const isWrong = isLeader() && clock.correction() !== null;
+    if (lags || isWrong || clock.monotonicMs() >= this.#askAtMs || clock.jumps > this.#jumps)
+      void this.#ask();
   }
 
   async #ask(onSet?: () => void): Promise<void> {
@@ -89,6 +96,7 @@ export class Timekeeper {
     if (!clock.isSet && agreed.hasOlderVoter) await this.#learnFromLog();
     if (!clock.isSet) return;
     this.#askAtMs = clock.monotonicMs() + ASK_MS;
+    this.#correcting ??= this.#correct();
     onSet?.();
     const stepMs = Math.round(resumedMs + correctedMs);
     if (stepMs <= LOGGED_STEP_MS_MIN || !isLeader()) return;
@@ -97,6 +105,20 @@ export class Timekeeper {
       "the cluster's time was corrected to match the clocks of a majority of its members",
     );
     this.#tick();
+  }
+
+  /** `null` if there is nothing to do. */
+  #correct(): Promise<void> | null {
+    const { clock, isLeader, submit, logger } = this.#options;
+    const correction = isLeader() ? clock.correction() : null;
+    if (correction === null) return null;
+    const { offsetMs, stepMs } = correction;
+    return new Promise<CommandResult>((done) => submit({ kind: "correct-dates", offsetMs }, done)).then(
+      ({ kind }) => {
+        this.#correcting = null;
+        if (kind === "done") logger.info({ stepMs }, CORRECTED);
+      },
+    );
   }
 
   /** A leader of an older release tells no time, but answers a late envelope with a tick. That lies before this node's second envelope. */

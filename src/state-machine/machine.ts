@@ -148,6 +148,11 @@ export class Machine {
     return this.#state.lagMs;
   }
 
+  /** See `LogTime`. */
+  get offsetMs(): number {
+    return this.#state.calendar.offsetMs;
+  }
+
   get calendar(): CalendarView {
     return this.#state.calendar;
   }

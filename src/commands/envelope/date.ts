@@ -2,16 +2,20 @@
 import type { LogTime } from "../../../common/log-time.js";
 import * as format from "./format.js";
 
+/** A node that is further ahead has kept its time while the others restarted with wrong clocks. */
+const AHEAD_MS_MAX = 1_000;
+
 /**
- * The envelope with this time. A later time of its own stays, unless it could step over a lag. A change is made in a copy, because the
+ * The envelope with this time. A later time of its own stays, unless it could step over a lag or a correction. A change is made in a copy, because the
  * bytes may be in the log already.
  */
-export function dated(payload: Uint8Array, { timeMs, lagMs }: LogTime): Uint8Array {
+export function dated(payload: Uint8Array, { timeMs, lagMs, offsetMs = 0 }: LogTime): Uint8Array {
   const given = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
-  const isOlder = given.readBigUInt64LE(format.TIME_AT) < timeMs;
+  const ownMs = given.readBigUInt64LE(format.TIME_AT);
+  const isOff = ownMs < timeMs || (offsetMs !== 0 && ownMs > timeMs + AHEAD_MS_MAX);
   const hasDeadline = (given.readUInt8(format.FLAGS_AT) & format.HAS_DEADLINE) !== 0;
   const lags = hasDeadline && lagMs > 0;
-  if (!isOlder && !lags) return payload;
+  if (!isOff && !lags) return payload;
   const copy = Buffer.allocUnsafeSlow(given.length);
   given.copy(copy);
   copy.writeBigUInt64LE(BigInt(timeMs), format.TIME_AT);

@@ -126,7 +126,7 @@ export class ClientFinder {
       stored === undefined || (isGone && !stored.isKept)
         ? null
         : {
-            ...sessionFacts(stored),
+            ...sessionFacts(stored, this.#sources),
             node: isGone || owner === null ? null : nodeOf(owner),
             lag,
             lagExact,
@@ -150,7 +150,7 @@ export class ClientFinder {
 
   /** The sessions that are away, and those at nodes that did not answer. */
   async #sessionRows(search: Search, lags: LagTable, unanswered: readonly string[]): Promise<NodeRow[]> {
-    const { meters, sessions } = this.#sources;
+    const { meters, sessions, dateOf } = this.#sources;
     const rates = meters.rates(null);
     const leaders = new Leaders<NodeRow>(search.limit, orderOf(search));
     const offer = (session: Session): void => {
@@ -165,7 +165,7 @@ export class ClientFinder {
         named: true,
         state: owner === null ? "away" : "connected",
         node: owner && nodeOf(owner.node),
-        since: sinceMs,
+        since: dateOf(sinceMs),
         subscriptions: owner === null ? [] : firstFilters(session),
         rates,
         ...(lags.get(clientId) ?? NO_LAG),
@@ -251,14 +251,14 @@ function firstFilters(session: Session): string[] {
     .map(({ filter }) => filter);
 }
 
-function sessionFacts(session: Session) {
+function sessionFacts(session: Session, { dateOf }: FinderSources) {
   const { login, isKept, sinceMs, expirySeconds, endsAtMs } = session;
   return {
     user: login.user,
     kept: isKept,
-    since: sinceMs,
+    since: dateOf(sinceMs),
     expirySeconds: expirySeconds === SESSION_NEVER_EXPIRES ? null : expirySeconds,
-    endsAt: endsAtMs === 0 ? null : endsAtMs,
+    endsAt: endsAtMs === 0 ? null : dateOf(endsAtMs),
     inFlight: inFlightOf(session),
   };
 }

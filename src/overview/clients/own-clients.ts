@@ -33,6 +33,8 @@ export interface OwnSources {
   readonly meters: Meters;
   readonly lags: Pick<Lags, "ofConnections">;
   readonly sessionOf: (clientId: string) => Session | undefined;
+  /** The times of a session are the log's. */
+  readonly dateOf: (timeMs: number) => number;
 }
 
 export const ROW_FILTERS_MAX = 5;
@@ -180,11 +182,11 @@ export class OwnClients {
 
   /** `null` for a client that has connected to another node or worker since. */
   #absentRow({ id, edge, named, events }: Trail): NodeRow | null {
-    const { meters, nodeId, sessionOf } = this.#sources;
+    const { meters, nodeId, sessionOf, dateOf } = this.#sources;
     const session = edge === "mqtt" ? sessionOf(id) : undefined;
     // A session has its owner until the departure is committed.
     const isElsewhere = session?.owner != null && session.owner.node !== nodeId();
-    const event = tellingEvent(events, isElsewhere ? session.sinceMs : null);
+    const event = tellingEvent(events, isElsewhere ? dateOf(session.sinceMs) : null);
     if (event === null) return null;
     return {
       id,

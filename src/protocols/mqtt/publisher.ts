@@ -294,7 +294,7 @@ export class Publisher {
     const { context, access, id: clientId } = this.#client;
     const { payload, qos, expirySeconds, properties, packetId } = packet;
     const { topic } = target;
-    const timing = timingOf(target, properties, context.broker.nowMs(), warningsOf(this.#client));
+    const timing = timingOf(target, properties, context.broker.dateMs(), warningsOf(this.#client));
     if ("code" in timing) {
       this.#refuse(packet, topic, payload.length, timing);
       return;

@@ -9,7 +9,7 @@ type Headers = Readonly<Record<string, string | string[]>>;
 
 /** How the HTTP edge writes a message. A receiver gets the same. */
 export interface MessageForms {
-  readonly envelopeJson: (message: StoredMessage, id: string) => string;
+  readonly envelopeJson: (message: StoredMessage, id: string, dates: Push["dates"]) => string;
   readonly propertyHeaders: (message: StoredMessage) => Headers;
 }
 
@@ -55,13 +55,13 @@ function basicLogin({ username, password }: URL): Headers {
 }
 
 /** What the record would have said. */
-function payloadHeaders({ message, id }: Push, forms: MessageForms): Headers {
+function payloadHeaders({ message, id, dates }: Push, forms: MessageForms): Headers {
   return {
     "Content-Type": MEDIA_TYPE.test(message.contentType) ? message.contentType : "application/octet-stream",
     "Jangada-Id": id,
     "Jangada-Topic": encoded(message.topic.name),
     "Jangada-Offset": String(message.offset),
-    "Jangada-Timestamp": String(message.timestampMs),
+    "Jangada-Timestamp": String(dates.dateOf(message.timestampMs)),
     ...(message.retain && { "Jangada-Retain": "true" }),
     ...forms.propertyHeaders(message),
   };
@@ -72,7 +72,9 @@ export function requestOf(push: Push, forms: MessageForms, nowMs: number): Webho
   const destination = readDestination(push.destination);
   const url = new URL(destination.url);
   const isRecord = destination.body === "record";
-  const body = isRecord ? Buffer.from(forms.envelopeJson(push.message, push.id)) : push.message.payload;
+  const body = isRecord
+    ? Buffer.from(forms.envelopeJson(push.message, push.id, push.dates))
+    : push.message.payload;
   const id = webhookId(push);
   const timestamp = String(Math.floor(nowMs / 1_000));
   const hasOwnTrace = Object.keys(destination.headers ?? {}).some((name) => isTraceName(name.toLowerCase()));

@@ -29,6 +29,7 @@ interface Placed {
 }
 
 export type CalendarView = Pick<Calendar, "offsetMs" | "dateOf" | "logTimeOf" | "cutoffOf">;
+export type Dates = Pick<Calendar, "dateOf">;
 
 const KEY = "y";
 const RECORD_VERSION = 8;

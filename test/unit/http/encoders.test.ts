@@ -5,9 +5,11 @@ import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
 import { BatchBuffer, chunkOf, NO_BYTES } from "../../../src/protocols/http/stream/chunked.js";
 import { createStreamFormats } from "../../../src/protocols/http/stream/stream-formats.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import { Calendar } from "../../../src/state-machine/stream/calendar.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { anyText } from "../../support/any-text.js";
 
+const calendar = new Calendar();
 const TOPIC = { id: 1, name: 'a/"b"' };
 const EVERYTHING = new FilterSet([{ filter: "#", qos: 0 }]);
 
@@ -32,7 +34,7 @@ function stored(
   };
 }
 
-const styles = createStreamFormats({ eventId: (position) => `e${position}`, nowMs: () => 5_000 });
+const styles = createStreamFormats({ calendar, eventId: (position) => `e${position}`, nowMs: () => 5_000 });
 const formats = {
   raw: styles.of({ body: "raw", naming: "none", untilEnd: false }),
   records: styles.of({ body: "json", naming: "none", untilEnd: false }),
@@ -57,7 +59,7 @@ describe("an envelope", () => {
       { payload: "x", userProperties: [["a", "b"]] },
     ],
   ])("%s", (_name, message, expected) => {
-    expect(JSON.parse(envelopeJson(message, "e1"))).toEqual({
+    expect(JSON.parse(envelopeJson(message, "e1", calendar))).toEqual({
       id: "e1",
       topic: 'a/"b"',
       offset: 0,
@@ -69,7 +71,7 @@ describe("an envelope", () => {
   it("keeps every text exactly, on one line", () => {
     fc.assert(
       fc.property(anyText(), (text) => {
-        const json = envelopeJson(stored(1, text), "e1");
+        const json = envelopeJson(stored(1, text), "e1", calendar);
         expect(JSON.parse(json).payload).toBe(text);
         expect(json).not.toMatch(/[\r\n]/);
       }),
@@ -78,7 +80,9 @@ describe("an envelope", () => {
 
   it("names the topic of each message", () => {
     const topics = ["a", "b", "a"].map((name, at) => ({ id: at, name }));
-    const names = topics.map((topic) => JSON.parse(envelopeJson(stored(1, "x", { topic }), "e1")).topic);
+    const names = topics.map(
+      (topic) => JSON.parse(envelopeJson(stored(1, "x", { topic }), "e1", calendar)).topic,
+    );
     expect(names).toEqual(["a", "b", "a"]);
   });
 });
@@ -102,7 +106,7 @@ describe("a batch", () => {
     const raw = formats.raw.encoder.encode(batch, EVERYTHING);
     expect(raw.bare.toString()).toBe("id: e1\ndata: one\n\nid: e3\ndata: three\n\n");
     expect(raw.messages).toBe(2);
-    const [first = "", second = ""] = [1, 3].map((at) => envelopeJson(batch[at - 1]!, `e${at}`));
+    const [first = "", second = ""] = [1, 3].map((at) => envelopeJson(batch[at - 1]!, `e${at}`, calendar));
     const records = formats.records.encoder.encode(batch, EVERYTHING);
     expect(records.bare.toString()).toBe(`id: e1\ndata: ${first}\n\nid: e3\ndata: ${second}\n\n`);
     const lines = formats.lines.encoder.encode(batch, EVERYTHING);

@@ -11,6 +11,7 @@ import { createGuard } from "../../../src/protocols/webhook/guard.js";
 import { createWebhookSender, type SenderParts } from "../../../src/protocols/webhook/sender.js";
 import { systemClock } from "../../../src/runtime/clock.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import { Calendar } from "../../../src/state-machine/stream/calendar.js";
 
 export const MESSAGE: StoredMessage = {
   ...{ position: 7, offset: 3, topic: { id: 1, name: "orders/1" }, timestampMs: 1_234 },
@@ -20,7 +21,7 @@ export const MESSAGE: StoredMessage = {
 
 export function pushTo(url: string, other: Partial<Push> = {}): Push {
   const { destination } = makeDestination({ url, body: "record" }, "");
-  const delivery = { message: MESSAGE, id: "7-0-abcd", attempt: 1 };
+  const delivery = { message: MESSAGE, id: "7-0-abcd", attempt: 1, dates: new Calendar() };
   return { ...delivery, consumer: "crm", destination, timeoutMs: 25_000, ...other };
 }
 

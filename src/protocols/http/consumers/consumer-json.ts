@@ -7,6 +7,7 @@ import { stateOf } from "../../../overview/consumers.js";
 import { type LagTable, NO_LAG } from "../../../overview/lags.js";
 import { CONSUMER_STATES } from "../../../overview/report.js";
 import { type Consumer, hasOwnRetries, isBridge } from "../../../state-machine/consumers/consumer-view.js";
+import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { describeBridge } from "../../bridge/destination.js";
 import { describeDestination, type ShownDestination } from "../../webhook/destination.js";
 import { mayName } from "../access/readable-topics.js";
@@ -91,6 +92,7 @@ export function consumerJson(
   const { lag, lagExact } = lags.get(name) ?? NO_LAG;
   // The path of an address may be a secret too, and an error may quote the address or a message.
   const maySeeError = rights.isAdmin || (isOwn && pushed === null);
+  const { calendar } = context.broker;
   return {
     name,
     filters: settings.filters.filter((filter) => isOwn || mayName(rights, filter)),
@@ -116,9 +118,12 @@ export function consumerJson(
     retried: counts.retried,
     lost: counts.lost,
     dead: counts.dead,
-    lastError: lastError && { message: maySeeError ? lastError.message : HIDDEN, at: lastError.atMs },
-    createdAt: consumer.createdAtMs,
-    ...(isBridge(settings.destination) && linkOf(consumer)),
+    lastError: lastError && {
+      message: maySeeError ? lastError.message : HIDDEN,
+      at: calendar.dateOf(lastError.atMs),
+    },
+    createdAt: calendar.dateOf(consumer.createdAtMs),
+    ...(isBridge(settings.destination) && linkOf(consumer, calendar)),
     ...(rights.isAdmin && pushed),
   };
 }
@@ -129,10 +134,13 @@ function pushOf(destination: string): Pick<ShownDestination, "to" | "body"> | nu
   return destination === "" ? null : describeDestination(destination);
 }
 
-function linkOf({ link, downSinceMs, counts }: Consumer): Pick<ConsumerJson, keyof typeof bridgeState> {
+function linkOf(
+  { link, downSinceMs, counts }: Consumer,
+  dates: Dates,
+): Pick<ConsumerJson, keyof typeof bridgeState> {
   const since = link?.sinceMs ?? (downSinceMs || null);
   return {
-    link: { connected: link !== null, since, protocol: link?.protocol ?? null },
+    link: { connected: link !== null, since: since && dates.dateOf(since), protocol: link?.protocol ?? null },
     received: counts.received,
     refused: counts.refused,
   };

@@ -5,6 +5,7 @@
 import { isUtf8 } from "node:buffer";
 import * as z from "zod";
 import type { StoredMessage, TopicRef } from "../../../state-machine/effects.js";
+import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { base64Text, propertiesJson } from "./properties.js";
 
 export const eventId = z.string().describe("An event id: opaque, the place in the whole stream.");
@@ -60,13 +61,13 @@ function topicJson(topic: TopicRef): string {
  * The envelope on one line. `timestamp` is milliseconds since 1970; content type, retain flag and properties appear
  * only if the publisher gave them. `id` must need no escaping. `more` is further fields, each after a comma.
  */
-export function envelopeJson(message: StoredMessage, id: string, more = ""): string {
+export function envelopeJson(message: StoredMessage, id: string, dates: Dates, more = ""): string {
   const payload = asBuffer(message.payload);
   const body = isUtf8(payload)
     ? `"payload":${JSON.stringify(payload.toString("utf8"))}`
     : `"payloadBase64":"${payload.toString("base64")}"`;
   const type = message.contentType === "" ? "" : `,"contentType":${JSON.stringify(message.contentType)}`;
   const retain = message.retain ? ',"retain":true' : "";
-  const place = `"offset":${message.offset},"timestamp":${message.timestampMs}`;
+  const place = `"offset":${message.offset},"timestamp":${dates.dateOf(message.timestampMs)}`;
   return `{"id":"${id}","topic":${topicJson(message.topic)},${place},${body}${type}${retain}${propertiesJson(message)}${more}}`;
 }

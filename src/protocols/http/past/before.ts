@@ -36,7 +36,7 @@ export function endOf(broker: Broker, text: string | undefined, past: Past | nul
     // An id that a restore has lost leads to the last message that is older.
     return { ...open, through: isLost(text, position) ? position : Math.max(0, position - 1) };
   }
-  const nowMs = broker.nowMs();
+  const nowMs = broker.dateMs();
   const beforeMs = timeMsOf(sinceOf(text, "?before=", warn, BEFORE_RULE), nowMs);
   if (past !== null && timeMsOf(past.since, nowMs) > beforeMs)
     throw new JangadaError(

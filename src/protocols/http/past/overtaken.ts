@@ -16,11 +16,11 @@ export interface Reading<Result> {
 
 /** Reads once more if nothing was found, and the range has got new messages meanwhile. Rounds of retention are seconds apart. */
 export async function readAgainIfOvertaken<Result>(
-  broker: Pick<Broker, "head" | "nowMs">,
+  broker: Pick<Broker, "head" | "dateMs">,
   { source, end, read, isEmpty }: Reading<Result>,
 ): Promise<Result> {
   const result = await read(source);
-  const isOpen = end === null || (end.through > source.head && end.beforeMs > broker.nowMs());
+  const isOpen = end === null || (end.through > source.head && end.beforeMs > broker.dateMs());
   if (!isOpen || !isEmpty(result) || broker.head === source.head) return result;
   const newer = await source.read(source.head, 1, broker.head);
   return newer.messages.length === 0 && newer.trimmedThrough === 0 ? result : read(source.renewed());

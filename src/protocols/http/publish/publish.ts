@@ -147,7 +147,7 @@ function commandOf(publish: PublishCommand, { target, conditions }: Head, { brok
   if (conditions.length > 0) return conditionalWrite(publish, conditions, target.expiresSeconds);
   return target.delay === null
     ? publish
-    : delayed(publish, target.expiresSeconds, target.delay, broker.nowMs());
+    : delayed(publish, target.expiresSeconds, target.delay, broker.dateMs());
 }
 
 /** A message with a name of its own keeps it, and only the last one ends the stream. */
@@ -168,20 +168,21 @@ function answerText(
   { target, isBatch, contentType }: Head,
   result: Published | Delayed,
 ): string {
+  const { broker } = context;
   if (result.kind === "delayed")
     return JSON.stringify({
       topic: target.name,
       key: result.key,
-      due: result.dueMs,
+      due: broker.calendar.dateOf(result.dueMs),
       ...scheduleJson(target.delay?.schedule),
     });
-  const { broker } = context;
+  const timestamp = broker.calendar.dateOf(result.timestampMs);
   const first = broker.eventId(result.firstPosition);
   if (!isBatch) {
-    return `{"topic":${target.json},"id":"${first}","offset":${result.firstOffset},"timestamp":${result.timestampMs}}`;
+    return `{"topic":${target.json},"id":"${first}","offset":${result.firstOffset},"timestamp":${timestamp}}`;
   }
   if (contentType === RECORDS_TYPE) {
-    const { count, firstPosition, firstOffset, timestampMs: timestamp } = result;
+    const { count, firstPosition, firstOffset } = result;
     const all = Array.from({ length: count }, (_, nth) => broker.eventId(firstPosition + nth));
     return JSON.stringify({ topic: target.name, ids: all, firstOffset, timestamp });
   }

@@ -104,7 +104,7 @@ export const delayedRoutes: readonly Route[] = [
           return {
             topic,
             key,
-            due: dueMs,
+            due: context.broker.calendar.dateOf(dueMs),
             ...scheduleJson(schedule),
             count,
             bytes: payloadBytes,

@@ -70,7 +70,7 @@ export function pageText(
   let { next } = page;
   for (const [at, message] of messages.entries()) {
     if (!isLines && at > 0) text.add(",");
-    text.add(envelopeJson(message, broker.eventId(message.position)));
+    text.add(envelopeJson(message, broker.eventId(message.position), broker.calendar));
     if (isLines) text.add("\n");
     if (text.length < limits.historyTextBytesMax || at === messages.length - 1 || nextAfter === null)
       continue;

@@ -4,6 +4,7 @@ import { readDuration } from "../../../config/units.js";
 import type { Answer, Delivery } from "../../../consumers/consumers.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
+import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { refuseDoubt } from "../../duration-rules.js";
 import { AnswerText } from "../answer-text.js";
 import { asWorker, consumerParams } from "../consumers/consumer-access.js";
@@ -48,7 +49,7 @@ const pulledSchema = z
   })
   .meta({ id: "Pulled" });
 
-function pulledJson(deliveries: readonly Delivery[], ackWaitMs: number): string | Buffer {
+function pulledJson(deliveries: readonly Delivery[], ackWaitMs: number, dates: Dates): string | Buffer {
   const text = new AnswerText().add('{"messages":[');
   for (const [at, { message, id, receipt, attempt, isAlone }] of deliveries.entries()) {
     if (at > 0) text.add(",");
@@ -56,6 +57,7 @@ function pulledJson(deliveries: readonly Delivery[], ackWaitMs: number): string 
       envelopeJson(
         message,
         id,
+        dates,
         `,"receipt":"${receipt}","attempt":${attempt}${isAlone ? ',"alone":true' : ""}`,
       ),
     );
@@ -144,7 +146,7 @@ export const pullRoutes: readonly Route[] = [
       return asWorker(context, login, params.name, async (consumer) => {
         const deliveries = await context.pulls.pull(reply.raw, consumer, login, asked);
         reply.type(JSON_ANSWER_TYPE);
-        return pulledJson(deliveries, consumer.settings.ackWaitMs);
+        return pulledJson(deliveries, consumer.settings.ackWaitMs, context.broker.calendar);
       });
     },
   }),

@@ -134,7 +134,7 @@ async function sumUp(
     for (const { payload, timestampMs } of page.messages) {
       const value = numberAt(payload, path);
       if (value === null) [skipped, lastSkipped] = [skipped + 1, payload];
-      else points.add(timestampMs, value);
+      else points.add(broker.calendar.dateOf(timestampMs), value);
       if (turns.isDue(payload.length)) await nextTurn();
     }
     after = page.next;
@@ -166,7 +166,7 @@ async function series(call: SeriesCall, context: RouteContext): Promise<string |
   const warn = context.warnings.to(reply.raw);
   const past = pastOf(new Query(request.url ?? ""), warn);
   const end = await caughtUp(context, () => endOf(broker, query.before, past, warn));
-  const points = emptyPoints(query.step, past, end, broker.nowMs());
+  const points = emptyPoints(query.step, past, end, broker.dateMs());
   const { user } = await loginOf(context, request);
   const { id, source } = await caughtUp(context, () => {
     const topic = topicNamed(broker, params.topic);

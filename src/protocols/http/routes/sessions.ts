@@ -7,6 +7,7 @@ import { inTurns } from "../../../overview/pacing.js";
 import { inFlightOf, isStanding } from "../../../overview/sessions.js";
 import { nodeOf } from "../../../state-machine/effects.js";
 import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
+import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { mayName } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { managed, rightsOf } from "../context.js";
@@ -56,7 +57,7 @@ const filterSchema = z
   })
   .meta({ id: "SessionFilter" });
 
-function sessionJson(lags: LagTable, session: Session): Json<typeof sessionSchema> {
+function sessionJson(lags: LagTable, session: Session, dates: Dates): Json<typeof sessionSchema> {
   const { clientId, owner, isKept, expirySeconds, endsAtMs, createdAtMs, sinceMs } = session;
   const subscriptions = session.subscriptions.filter(isStanding).length;
   return {
@@ -66,9 +67,9 @@ function sessionJson(lags: LagTable, session: Session): Json<typeof sessionSchem
     node: owner && nodeOf(owner.node),
     kept: isKept,
     expirySeconds: expirySeconds === SESSION_NEVER_EXPIRES ? null : expirySeconds,
-    endsAt: endsAtMs === 0 ? null : endsAtMs,
-    createdAt: createdAtMs,
-    since: sinceMs,
+    endsAt: endsAtMs === 0 ? null : dates.dateOf(endsAtMs),
+    createdAt: dates.dateOf(createdAtMs),
+    since: dates.dateOf(sinceMs),
     subscriptions,
     ...(lags.get(clientId) ?? NO_LAG),
     inFlight: inFlightOf(session),
@@ -123,7 +124,7 @@ export const sessionRoutes: readonly Route[] = [
       const isByLag = query.sort === "lag";
       const { rows, next } = await (isByLag ? pageByLag : pageByAge)(context, query);
       const counted = await context.overview.lags.ofSessions(rows);
-      const sessions = rows.map((session) => sessionJson(counted, session));
+      const sessions = rows.map((session) => sessionJson(counted, session, context.broker.calendar));
       // A page is counted later and more exactly than the whole list.
       return { sessions: isByLag ? sessions.sort((one, other) => other.lag - one.lag) : sessions, next };
     },
@@ -153,7 +154,7 @@ export const sessionRoutes: readonly Route[] = [
       if (session === undefined) throw new JangadaError("session_not_found");
       const counted = await context.overview.lags.ofSessions([session]);
       const named = session.subscriptions.filter((one) => isStanding(one) && mayName(rights(), one.filter));
-      return { ...sessionJson(counted, session), filters: named.map(filterJson) };
+      return { ...sessionJson(counted, session, context.broker.calendar), filters: named.map(filterJson) };
     },
   }),
 

@@ -43,7 +43,7 @@ function topicJson({ broker, meters }: HttpContext, topic: TopicView): Json<type
     bytes,
     nextOffset,
     newestId,
-    createdAt: createdAtMs,
+    createdAt: broker.calendar.dateOf(createdAtMs),
     retention,
     retentionInForce,
     rates,

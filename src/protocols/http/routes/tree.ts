@@ -121,7 +121,7 @@ async function treePage(
     offset,
     total: outline.rowCount,
     topics: range.end - range.start,
-    now: context.broker.nowMs(),
+    now: context.broker.dateMs(),
   };
 }
 

@@ -267,26 +267,26 @@ const NAMINGS: Readonly<Record<StreamStyle["naming"], (message: StoredMessage) =
   topic: ({ topic: { name } }) => (isEventName(name) ? name : null),
 };
 
-function writerOf({ body, naming }: StreamStyle): WriteOne {
+function writerOf({ body, naming }: StreamStyle, broker: Pick<Broker, "calendar">): WriteOne {
   const nameOf = NAMINGS[naming];
   if (body === "raw")
     return (out, message, id, setsId) =>
       writePayload(out, setsId ? id : null, message.payload, nameOf(message));
   if (body === "json")
     return (out, message, id, setsId) =>
-      writeRecord(out, setsId ? id : null, envelopeJson(message, id), nameOf(message));
+      writeRecord(out, setsId ? id : null, envelopeJson(message, id, broker.calendar), nameOf(message));
   return (out, message, id) => {
-    out.utf8(envelopeJson(message, id));
+    out.utf8(envelopeJson(message, id, broker.calendar));
     out.byte(LF);
   };
 }
 
 function encodingOf(
-  broker: Pick<Broker, "eventId" | "nowMs">,
+  broker: Pick<Broker, "eventId" | "nowMs" | "calendar">,
   writer: BatchBuffer,
   style: StreamStyle,
 ): Encoding {
-  const write = writerOf(style);
+  const write = writerOf(style, broker);
   const encode = (messages: readonly StoredMessage[], setsId: boolean, end: End | null): EncodedBatch => {
     const nowMs = broker.nowMs();
     let written = 0;
@@ -332,7 +332,7 @@ function kept<Value>(values: Map<string, Value>, key: string, make: () => Value)
 }
 
 /** The formats of one edge; ids and the time come from its broker. */
-export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs">): StreamFormats {
+export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs" | "calendar">): StreamFormats {
   const writer = new BatchBuffer();
   const encodings = new Map<string, Encoding>();
   const formats = new Map<string, StreamFormat>();

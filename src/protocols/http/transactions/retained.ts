@@ -110,8 +110,8 @@ async function recordOf(
           .matchAt(new FilterSet([{ filter: topic, qos: 0 }]), firstPosition)
           .catch(() => undefined);
   return message === undefined
-    ? JSON.stringify({ id, topic, offset: firstOffset, timestamp: timestampMs })
-    : envelopeJson(message, id);
+    ? JSON.stringify({ id, topic, offset: firstOffset, timestamp: broker.calendar.dateOf(timestampMs) })
+    : envelopeJson(message, id, broker.calendar);
 }
 
 async function patch(
@@ -174,7 +174,7 @@ export const retainedRoutes: readonly Route[] = [
       reply.headers({ ETag: `"${id}"`, "Cache-Control": "no-store" });
       if (isKnownTo(request, id)) return void reply.code(304);
       reply.type(JSON_TYPE).headers(propertyHeaders(message));
-      return envelopeJson(message, id);
+      return envelopeJson(message, id, broker.calendar);
     },
   }),
 

@@ -164,7 +164,7 @@ function writeOf(
   if (delay === null) return immediateWrite(publish, expires ?? null);
   if (isReplyTopic(topic))
     throw new JangadaError("invalid_request", "a reply is sent at once: leave its delay or schedule out");
-  return { ...delayed(publish, expires ?? 0, delay, broker.nowMs()), idempotency: null };
+  return { ...delayed(publish, expires ?? 0, delay, broker.dateMs()), idempotency: null };
 }
 
 function withFieldNames(text: string): string {

@@ -78,11 +78,16 @@ function refusalOf(broker: Broker, { conditions }: Parts, failed: Failed): Janga
 function answerOf(broker: Broker, { writes }: Parts, result: Published): Json<typeof committed> {
   let newest = result.firstPosition - 1;
   return {
-    timestamp: result.timestampMs,
+    timestamp: broker.calendar.dateOf(result.timestampMs),
     published: writes.map((write, nth) => {
       const place = result.places?.[nth] ?? 0;
       if (write.kind === "delay")
-        return { topic: write.topic, key: write.key, due: place, ...scheduleJson(write.schedule) };
+        return {
+          topic: write.topic,
+          key: write.key,
+          due: broker.calendar.dateOf(place),
+          ...scheduleJson(write.schedule),
+        };
       if (!isReplyTopic(write.topic)) newest += 1;
       return { topic: write.topic, id: broker.eventId(newest), offset: place };
     }),

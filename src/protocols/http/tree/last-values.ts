@@ -42,7 +42,10 @@ export interface LastValue {
 
 export const NO_VALUE: LastValue = { retained: false, value: null };
 
-type Reads = Pick<Broker, "topic" | "retained" | "history" | "startOfPast" | "eventId" | "nowMs">;
+type Reads = Pick<
+  Broker,
+  "topic" | "retained" | "history" | "startOfPast" | "eventId" | "nowMs" | "calendar"
+>;
 
 const only = (name: string): FilterSet => new FilterSet([{ filter: name, qos: 0 }]);
 
@@ -107,7 +110,11 @@ export class LastValues {
   #startOf(message: StoredMessage): Preview {
     const payload = asBuffer(message.payload);
     const bytes = payload.length;
-    const about = { id: this.#broker.eventId(message.position), timestamp: message.timestampMs, bytes };
+    const about = {
+      id: this.#broker.eventId(message.position),
+      timestamp: this.#broker.calendar.dateOf(message.timestampMs),
+      bytes,
+    };
     let end = Math.min(bytes, TEXT_BYTES_MAX);
     // A character has up to three bytes after its first, each of the form 10xxxxxx.
     while (end > TEXT_BYTES_MAX - 3 && ((payload[end] ?? 0) & 0xc0) === 0x80) end -= 1;

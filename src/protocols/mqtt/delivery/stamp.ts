@@ -18,7 +18,8 @@ export function stamped(
   const id = context.broker.eventId(message.position);
   const copy = withStamp(
     message,
-    pair("jangada-timestamp", String(message.timestampMs)) + pair("jangada-id", id),
+    pair("jangada-timestamp", String(context.broker.calendar.dateOf(message.timestampMs))) +
+      pair("jangada-id", id),
   );
   if (packetBytesMax === Number.POSITIVE_INFINITY) return copy;
   const head = encoder.head(copy, match, false, null, 0);

@@ -43,9 +43,9 @@ export function applyChangeAccess(
 }
 
 export function applyLogOut(state: State, { user, cookie, expiresAtMs }: LogOutCommand): CommandResult {
-  const { access, accessRecords, timeMs } = state;
+  const { access, accessRecords, dateMs } = state;
   if (access.logouts.of(user)?.recent.some((logout) => logout.cookie === cookie)) return DONE;
-  for (const expired of access.logouts.expire(timeMs)) accessRecords.touchLogouts(expired);
+  for (const expired of access.logouts.expire(dateMs)) accessRecords.touchLogouts(expired);
   access.logOut(user, cookie, expiresAtMs);
   accessRecords.touchLogouts(user);
   return DONE;

@@ -37,7 +37,7 @@ export function applyHold(
   // Its message may have been deleted by hand since the first holder came.
   if (present === undefined || !state.retained.has(state.topics.byName(topic)?.id ?? 0, timeMs)) {
     const user = command.actor?.login?.user ?? "";
-    const result = retain(state, topic, { user, since: timeMs, info }, effects, { autoCreate, user });
+    const result = retain(state, topic, { user, since: state.dateMs, info }, effects, { autoCreate, user });
     if (result.kind !== "published") return result;
   }
   const presence = present ?? presences.create(state.takeSource(), topic);
@@ -78,7 +78,7 @@ export function applyAnnounceClients(state: State, { isOn }: AnnounceClientsComm
 
 /** Runs after each command, when no session is half changed. An event that finds no room is left out. */
 export function announceClients(state: State, effects: EffectList): void {
-  const { timeMs: time, topics } = state;
+  const { timeMs, dateMs: time, topics } = state;
   for (const { clientId, user, node, reason, isPassing, makesTopic } of state.presences.clientEvents.splice(
     0,
   )) {
@@ -88,7 +88,7 @@ export function announceClients(state: State, effects: EffectList): void {
         createTopic(state, topic, NO_RETENTION, chargedUser(state, { onBehalfOf: user })).ref,
       );
     // Many clients draw a new id for each connection, and those would stay for ever.
-    const expiresAtMs = reason !== null && isPassing ? time + limits.goneClientMs : 0;
+    const expiresAtMs = reason !== null && isPassing ? timeMs + limits.goneClientMs : 0;
     const value = { clientId, connected: reason === null, user, node, time, reason };
     // At the ceiling of retained messages only the empty one fits, and the last one must not stay when it is wrong.
     if (retain(state, topic, value, effects, { expiresAtMs, user }).kind === "failed")
