@@ -83,6 +83,7 @@ export async function startHttpHost(
     lags: overview.lags,
     sessions: () => broker.sessions(0, Number.POSITIVE_INFINITY),
     sessionOf: (clientId) => broker.sessionOf(clientId),
+    dateOf: (timeMs) => broker.calendar.dateOf(timeMs),
   });
   const edge: HttpEdge = createHttpEdge({
     clientEvents,

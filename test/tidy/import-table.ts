@@ -35,6 +35,7 @@ const VALUES = [
   "src/state-machine/consumers/consumer-view.ts",
   "src/state-machine/effects.ts",
   "src/state-machine/sessions/session-view.ts",
+  "src/state-machine/stream/calendar.ts",
 ];
 
 const FEATURE_COMMANDS = "src/state-machine/*/commands.ts";
@@ -44,6 +45,8 @@ const EDGES_SHARE = [
   "src/protocols/listen/",
   "src/protocols/connection-log.ts",
   "src/protocols/delay-rules.ts",
+  "src/protocols/duration-rules.ts",
+  "src/config/units.ts",
   "src/schedules/cron.ts",
   "src/protocols/edge.ts",
   "src/protocols/trace.ts",
@@ -327,7 +330,11 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
   { files: "src/protocols/version-rules.ts", may: EDGE_VIEW },
   { files: "src/protocols/past-rules.ts", may: [...EDGE_VIEW, "src/config/units.ts"] },
-  { files: "src/protocols/presence-rules.ts", may: [...EDGE_VIEW, "src/config/units.ts"] },
+  { files: "src/protocols/duration-rules.ts", may: [...COMMON, "src/config/units.ts"] },
+  {
+    files: "src/protocols/presence-rules.ts",
+    may: [...EDGE_VIEW, "src/config/units.ts", "src/protocols/duration-rules.ts"],
+  },
   { files: "src/protocols/trace.ts", may: [...COMMON, ...VALUES, "node:http", "npm:zod"] },
   { files: "src/protocols/socket-budget.ts", may: [] },
   { files: "src/protocols/retained-queue.ts", may: EDGE_VIEW },

@@ -39,6 +39,7 @@ export class Node {
     const { driver, store } = this;
     const isSaturated = () => this.isSaturated;
     const broker = {
+      calendar: driver.machine.calendar,
       submit: (command: Command, done: (result: CommandResult) => void) =>
         command.kind === this.refuses
           ? done({ kind: "failed", code: this.refusal })
