@@ -156,7 +156,7 @@ function createLogClock(
 
 function createBroker(
   { config, limits, lifecycle, clock: wallClock }: ServingPorts,
-  { group, replica, store, liveness, status, retention }: Upstream,
+  { group, replica, store, liveness, status, retention, refusal }: Upstream,
   { clock, ...parts }: Parts,
 ): LocalBroker {
   let eventIds: EventIds | undefined;
@@ -167,6 +167,7 @@ function createBroker(
     liveness,
     status,
     retention,
+    fitsDisk: (command, bytes) => refusal(command, parts.submitter.pendingBytes + bytes) !== "disk_full",
     // Made at the first use, because the stream gets its tag during the start.
     eventIds: () => {
       eventIds ??= new EventIds(group, replica.machine);

@@ -30,6 +30,7 @@ import type { DelayedView } from "../state-machine/delays/delay-view.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import { PUBLISH, rulesOf } from "../state-machine/features.js";
 import type { Machine } from "../state-machine/machine.js";
+import type { Needs } from "../state-machine/needs.js";
 import type { Session } from "../state-machine/sessions/session-view.js";
 import type { CalendarView } from "../state-machine/stream/calendar.js";
 import type { Topic } from "../state-machine/topics/topics.js";
@@ -61,6 +62,8 @@ export interface LocalBrokerOptions {
     MemoryWatch,
     "admit" | "hasRoomFor" | "lackFor" | "takesClients" | "holdList" | "saturated" | "onceDrained"
   >;
+  /** Whether the disk has room for the command if it writes so many bytes beyond its own. */
+  readonly fitsDisk?: (command: Command, causedBytes: number) => boolean;
   readonly stalls?: Pick<StallWatch, "unreadMs">;
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly liveness: Pick<NodeLiveness, "otherNode">;
@@ -82,12 +85,17 @@ export interface LocalBrokerOptions {
 const STALLED =
   "this node has just stood still for so long that the request may be out of date, so it was not applied; send it again";
 
+/** The margins of a disk allow for so much from each command in flight. */
+const CAUSED_BYTES_FREE = 4096;
+
 /** Sorting so many names takes a few milliseconds. */
 const TOPICS_SORTED_PER_TURN = 5_000;
 
 export class LocalBroker implements Broker, Management {
   readonly #options: LocalBrokerOptions;
   readonly #pools: PoolWatch;
+  /** Of the commands that are submitted and not answered. */
+  #causedBytes = 0;
 
   constructor(options: LocalBrokerOptions) {
     this.#options = options;
@@ -96,18 +104,22 @@ export class LocalBroker implements Broker, Management {
 
   submit(command: Command, done: Done, login?: Login): void {
     const { machine } = this.#options.replica;
-    if (this.#wouldExceedTopics(command)) done({ kind: "failed", code: "too_many_topics" });
+    const completed = withActor(
+      machine,
+      command.kind === "publish" ? command : this.#completed(command),
+      login,
+    );
+    const needs = machine.needsOf(completed);
     // The machine checks again. This check keeps a refused flood out of the log.
-    else if (machine.exceedsBudget(command)) done({ kind: "failed", code: "retention_full" });
+    const refusal = machine.refusalOf(needs);
+    if (this.#wouldExceedTopics(needs)) done({ kind: "failed", code: "too_many_topics" });
+    else if (refusal !== null) done(refusal);
     // An older member could not read the entry.
     else if (!machine.supports(command, login)) done({ kind: "failed", code: "upgrade_pending" });
     else if (this.#mayBeGivenUp(command, login)) done({ kind: "failed", code: "not_ready", detail: STALLED });
     else {
-      const { submitter } = this.#options;
-      const admitted = this.#admit(command, done, login?.user ?? machine.userOf(command));
-      if (admitted === null) return;
-      const completed = command.kind === "publish" ? command : this.#completed(command);
-      submitter.submit(withActor(machine, completed, login), admitted);
+      const admitted = this.#admit(completed, needs, done, login?.user ?? needs.user);
+      if (admitted !== null) this.#options.submitter.submit(completed, admitted);
     }
   }
 
@@ -328,32 +340,43 @@ export class LocalBroker implements Broker, Management {
   }
 
   /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
-  #admit(command: Command, done: Done, user: string): Done | null {
+  #admit(command: Command, needs: Needs, done: Done, user: string): Done | null {
     const { memory } = this.#options;
-    const admitted = memory === undefined ? done : memory.admit(command, done, user);
-    // The usual publish books no memory, and so takes nothing of the other limits either.
-    if (admitted === null || (admitted === done && command.kind === "publish")) return admitted;
-    return this.#pools.admit(command, admitted, user);
+    const inMemory = memory === undefined ? done : memory.admit(command, done, user, needs);
+    const inPools = inMemory && this.#pools.admit(command, inMemory, user, needs);
+    return inPools && needs.causedBytes > CAUSED_BYTES_FREE
+      ? this.#bookDisk(command, needs, inPools)
+      : inPools;
   }
 
-  /**
-   * The limit is checked here, not in the machine: an operator may lower it, and a replay of the log must give the
-   * acknowledged results. `others` are the further topics of the command whose part this is.
-   */
-  #wouldExceedTopics(command: Command, others = 0): boolean {
-    const { machine } = this.#options.replica;
-    const parts = command.kind === "publish" ? undefined : rulesOf(command).parts?.(command);
-    if (parts !== undefined) {
-      const making = parts.filter((part) => machine.makesTopic(part));
-      const { size } = new Set(making.map((part) => rulesOf(part).growth.topic(part)));
-      return making.some((part) => this.#wouldExceedTopics(part, size - 1));
+  /** Only such commands wait for each other, so that one user's patches do not make the disk look full to all. */
+  #bookDisk(command: Command, { causedBytes }: Needs, done: Done): Done | null {
+    const { fitsDisk } = this.#options;
+    if (fitsDisk?.(command, this.#causedBytes + causedBytes) === false) {
+      done({ kind: "failed", code: fitsDisk(command, causedBytes) ? "overloaded" : "disk_full" });
+      return null;
     }
+    this.#causedBytes += causedBytes;
+    return (result) => {
+      this.#causedBytes -= causedBytes;
+      done(result);
+    };
+  }
+
+  /** The limit is checked here, not in the machine: an operator may lower it, and a replay of the log must give the acknowledged results. */
+  #wouldExceedTopics({ writes }: Needs): boolean {
+    const { replica, topicsMax } = this.#options;
+    const { machine } = replica;
+    if (machine.topicCount + machine.expectedTopicCount + writes.length <= topicsMax) return false;
+    const making = writes.filter(
+      ({ topic, autoCreate }) => autoCreate && machine.topicByName(topic) === undefined,
+    );
+    const count = machine.topicCount + new Set(making.map(({ topic }) => topic)).size;
     // Nothing refuses a delayed publish its topic once it is due, so the names that are waited for count here.
-    const awaited =
-      command.kind === "delay" ? Math.min(machine.delayedCounts().topics, machine.expectedTopicCount) : 0;
-    if (machine.topicCount + awaited + others < this.#options.topicsMax) return false;
-    if (command.kind === "delay" && machine.isAwaited(command.topic)) return false;
-    return machine.makesTopic(command);
+    const awaited = Math.min(machine.delayedCounts().topics, machine.expectedTopicCount);
+    return making.some(({ topic, delay }) =>
+      delay === undefined ? count > topicsMax : count + awaited > topicsMax && !machine.isAwaited(topic),
+    );
   }
 
   /** A client's request may have passed its deadline in a socket. */

@@ -21,8 +21,8 @@ import {
   WORK_SHARE,
 } from "../limits/limits.js";
 import type { Logger } from "../runtime/logger.js";
-import type { Growth } from "../state-machine/growth.js";
 import type { Machine } from "../state-machine/machine.js";
+import type { Growth, Needs } from "../state-machine/needs.js";
 import { memoryAdvice } from "./memory-advice.js";
 import type { Done } from "./submitter.js";
 
@@ -32,7 +32,7 @@ export interface MemoryWatchOptions {
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Pick<
     Machine,
-    "size" | "growthOf" | "appliedIndex" | "edgeCount" | "access" | "holdings" | "memoryParts"
+    "size" | "needsOf" | "appliedIndex" | "edgeCount" | "access" | "holdings" | "memoryParts"
   >;
   /** See `DiskPressure.memories`. */
   readonly peers: () => ReadonlyMap<string, MemberMemory>;
@@ -153,13 +153,18 @@ export class MemoryWatch {
   }
 
   /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
-  admit(command: Command, done: Done, user = ""): Done | null {
+  admit(
+    command: Command,
+    done: Done,
+    user = "",
+    needs: Needs = this.#options.machine().needsOf(command),
+  ): Done | null {
     const lack = command.kind === "open-session" ? this.lackFor(user) : null;
     if (lack !== null) {
       done({ kind: "failed", code: "memory_full", detail: lack });
       return null;
     }
-    const growth = this.#options.machine().growthOf(command);
+    const growth = needs.memory;
     if (growth === null || (growth.leavesNothing === true && this.#hasFewClients)) return done;
     return this.#book(growth, done, user);
   }

@@ -5,9 +5,9 @@
 import type { Command } from "../commands/command.js";
 import type { ErrorCode } from "../errors.js";
 import { fairRoom, GROWTH_SHARE, WORK_SHARE } from "../limits/limits.js";
-import type { Demand, Pool } from "../state-machine/demand.js";
 import { Holdings } from "../state-machine/holdings.js";
 import type { Machine } from "../state-machine/machine.js";
+import type { Demand, Needs, Pool } from "../state-machine/needs.js";
 import type { Done } from "./submitter.js";
 
 const CLEAR = "delete some by retaining an empty payload";
@@ -25,7 +25,9 @@ const REFUSALS: Readonly<Record<Pool, readonly [code: ErrorCode, subject: string
   willBytes: ["too_many_sessions", "bytes of wills", END],
 };
 
-type Source = Pick<Machine, "access" | "demandsOf" | "holdings">;
+const NONE: readonly Demand[] = Object.freeze([]);
+
+type Source = Pick<Machine, "access" | "needsOf" | "holdings">;
 
 export class PoolWatch {
   readonly #machine: () => Source;
@@ -41,12 +43,17 @@ export class PoolWatch {
   }
 
   hasRoom(command: Command, user: string): boolean {
-    return this.#firstRefused(this.#demandsOf(command), user) === undefined;
+    return this.#firstRefused(this.#demandsOf(this.#machine().needsOf(command)), user) === undefined;
   }
 
   /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
-  admit(command: Command, done: Done, user: string): Done | null {
-    const demands = this.#demandsOf(command);
+  admit(
+    command: Command,
+    done: Done,
+    user: string,
+    needs: Needs = this.#machine().needsOf(command),
+  ): Done | null {
+    const demands = this.#demandsOf(needs);
     if (demands.length === 0) return done;
     const refused = this.#firstRefused(demands, user);
     if (refused !== undefined) {
@@ -62,10 +69,11 @@ export class PoolWatch {
     };
   }
 
-  #demandsOf(command: Command): readonly Demand[] {
-    const machine = this.#machine();
-    if (!machine.access.hasSeveralUsers) return [];
-    return machine.demandsOf(command).filter(({ more, topic }) => more > 0 && !this.#bookedTopics.has(topic));
+  #demandsOf({ demands }: Needs): readonly Demand[] {
+    if (demands.length === 0 || !this.#machine().access.hasSeveralUsers) return NONE;
+    const open = demands.filter(({ more, topic }) => more > 0 && !this.#bookedTopics.has(topic));
+    // Several writes make their topic only once.
+    return [...new Map(open.map((demand) => [demand.topic ?? demand, demand])).values()];
   }
 
   /** A transaction may have many demands on one pool. */

@@ -1,13 +1,12 @@
-/** Checks the right of a command's actor and the budget of its topic, and hands the command to the function that applies it. */
+/** Checks the right of a command's actor and the budgets of its topics, and hands the command to the function that applies it. */
 
 import type { Login } from "../access/model.js";
-import type { Command, DelayCommand, Envelope, PublishCommand } from "../commands/command.js";
+import type { Command, Envelope } from "../commands/command.js";
 import { LOGIN_ENDED } from "../errors.js";
 import type { Actor } from "./access/commands.js";
-import { firstAnswerTo } from "./delays/rules/delay-commands.js";
 import { type CommandResult, DISPLACED, type EffectList } from "./effects.js";
-import { PUBLISH, rulesOf } from "./features.js";
-import { refusalOfBudget } from "./retention/rules/budgets.js";
+import { needsOf, PUBLISH, rulesOf } from "./features.js";
+import { refusalOfBudgets } from "./room.js";
 import type { State } from "./state.js";
 
 /** A refused command gives a `failed` result and does not throw. */
@@ -18,21 +17,15 @@ export function applyCommand(
   effects: EffectList,
 ): CommandResult {
   const refusal =
-    (command.actor === undefined ? null : refusalOfActor(state, command, command.actor, envelope)) ??
-    refusalOfBudget(state, command, isRepeat);
+    command.actor === undefined ? null : refusalOfActor(state, command, command.actor, envelope);
   if (refusal !== null) return refusal;
-  return command.kind === "publish"
-    ? PUBLISH.apply(state, command, effects, envelope)
-    : rulesOf(command).apply(state, command, effects, envelope);
-}
-
-function isRepeat(state: State, command: PublishCommand | DelayCommand): boolean {
-  const { publisher, receipt, idempotency } = command;
-  if (receipt !== null && state.sessions.byNumber(publisher)?.incoming.has(receipt.packetId)) return true;
-  if (command.kind === "delay") return firstAnswerTo(state, command) !== undefined;
-  const topic = state.topics.byName(command.topic);
-  if (topic === undefined || idempotency === null) return false;
-  return state.idempotency.find(topic.id, idempotency.key, state.timeMs) !== undefined;
+  // A publish looks at its budget itself, so that no command which publishes can get around one.
+  if (command.kind === "publish") return PUBLISH.apply(state, command, effects, envelope);
+  const needs = state.retention.mayRefuse ? needsOf(state, command) : null;
+  return (
+    (needs === null || needs.hasParts ? null : refusalOfBudgets(state, needs)) ??
+    rulesOf(command).apply(state, command, effects, envelope)
+  );
 }
 
 /**

@@ -4,11 +4,10 @@
  */
 import type { Login } from "../access/model.js";
 import type { CommandCodec } from "../commands/codec/command-codec.js";
-import type { Command, DelayCommand, Envelope } from "../commands/command.js";
+import type { DelayCommand, Envelope } from "../commands/command.js";
 import type { Actor } from "./access/commands.js";
-import type { Demand } from "./demand.js";
 import type { CommandResult, EffectList } from "./effects.js";
-import type { Growth } from "./growth.js";
+import type { Needs } from "./needs.js";
 import type { RecordBatch } from "./records/record-batch.js";
 import type { Meta, StateRecord } from "./records/records.js";
 import type { State } from "./state.js";
@@ -47,8 +46,6 @@ export interface CommandRules<Kind> {
   readonly outlivesDeadline: (command: Kind) => boolean;
   /** True if a node that has stood still may submit it all the same. Any other command of a client is refused then, as perhaps out of date. */
   readonly outlivesStall?: (command: Kind) => boolean;
-  /** For a command that is made of others, each of which may make a topic. */
-  readonly parts?: (command: Kind) => readonly Command[];
   /** For a command that is or holds delayed publishes: the same with each of them changed, since the node corrects their times. */
   readonly withDelays?: (command: Kind, changed: (delay: DelayCommand) => DelayCommand) => Kind;
   /** A refused command gives a `failed` result and does not throw. */
@@ -60,26 +57,17 @@ export interface CommandRules<Kind> {
   ) => CommandResult;
 }
 
-/** What a command would add to the state as it is now. The node that submits it refuses it if there is no room. */
 export interface GrowthRules<Kind> {
   /** A full disk refuses a command that "takes" room, and gives its last bytes to one that "frees" some. */
   readonly disk: (command: Kind) => "takes" | "none" | "frees";
-  /** `null` if it adds nothing. */
-  readonly memory: (state: State, command: Kind) => Growth | null;
-  readonly demands: (state: State, command: Kind) => readonly Demand[];
-  /** The topic that it makes if that is missing, for a node's own limit on topics. */
-  readonly topic: (command: Kind) => string | null;
-  /** The user to whom all this counts if the command is submitted without a login; "" for none. */
-  readonly user: (state: State, command: Kind) => string;
+  /**
+   * Adds what the command would store, in the state as it is now, and changes nothing. test/unit/state-machine/admission.test.ts
+   * compares that with what it really stores.
+   */
+  readonly check: (state: State, command: Kind & { readonly actor?: Actor }, needs: Needs) => void;
 }
 
-export const NO_GROWTH: GrowthRules<unknown> = {
-  disk: () => "none",
-  memory: () => null,
-  demands: () => [],
-  topic: () => null,
-  user: () => "",
-};
+export const NO_GROWTH: GrowthRules<unknown> = { disk: () => "none", check: () => undefined };
 
 export const FREES_DISK: GrowthRules<unknown> = { ...NO_GROWTH, disk: () => "frees" };
 

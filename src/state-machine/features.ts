@@ -6,6 +6,7 @@ import { ACCESS } from "./access/rules/feature.js";
 import { CONSUMERS } from "./consumers/rules/feature.js";
 import { DELAYS } from "./delays/rules/feature.js";
 import type { CommandRules, Feature, StoredName } from "./feature.js";
+import { Needs } from "./needs.js";
 import { PRESENCE } from "./presence/rules/feature.js";
 import { REQUESTS } from "./requests/rules/feature.js";
 import { RETENTION } from "./retention/rules/feature.js";
@@ -64,6 +65,13 @@ export function rulesOf({ kind }: Command): CommandRules<Command> {
 
 /** The path of every publish calls these rules by name, so that it needs no look-up and V8 can inline them. */
 export const PUBLISH: CommandRules<PublishCommand> = TOPICS.commands.publish;
+
+export function needsOf(state: State, command: Command): Needs {
+  const needs = new Needs();
+  if (command.kind === "publish") PUBLISH.growth.check(state, command, needs);
+  else rulesOf(command).growth.check(state, command, needs);
+  return needs;
+}
 
 /** See footprint.ts. */
 export function sizeOf(state: State): StateSize {

@@ -5,7 +5,7 @@
 
 import type { Login } from "../access/model.js";
 import type { AccessRules } from "../access/rules.js";
-import type { Command, Envelope, PublishCommand } from "../commands/command.js";
+import type { Command, Envelope } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import type { GivenMemory, StateSize } from "../limits/limits.js";
 import { applyCommand } from "./apply-command.js";
@@ -13,28 +13,28 @@ import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE } from "./behaviour.js";
 import type { Consumer } from "./consumers/consumer-view.js";
 import type { DelayedView } from "./delays/delay-view.js";
 import { type SchedulesView, schedulesOf } from "./delays/rules/recur.js";
-import type { Demand } from "./demand.js";
 import {
   type Applied,
   type CommandResult,
   EffectList,
+  type Failed,
   LATE,
   type SessionOwner,
   type StoredMessage,
 } from "./effects.js";
 import type { StoredPart } from "./feature.js";
-import { FEATURES, PUBLISH, rulesOf, STEPS, sizeOf } from "./features.js";
-import type { Growth } from "./growth.js";
+import { FEATURES, needsOf, PUBLISH, rulesOf, STEPS, sizeOf } from "./features.js";
 import { RecordSetHash } from "./hash.js";
 import type { BacklogHold, Holdings, MemoryParts } from "./holdings.js";
 import { leaveCluster } from "./leave-cluster.js";
 import { loadState } from "./load-state.js";
+import type { Needs } from "./needs.js";
 import type { Presences } from "./presence/presences.js";
 import { announceClients } from "./presence/rules/presence-commands.js";
 import { RecordBatch, type StateChange } from "./records/record-batch.js";
 import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records/records.js";
 import type { RetentionRules } from "./retention/retention-rules.js";
-import { refusalOfBudget } from "./retention/rules/budgets.js";
+import { refusalOfBudgets } from "./room.js";
 import type { NodeUp } from "./sessions/nodes.js";
 import type { Session } from "./sessions/session-view.js";
 import type { ShareView } from "./shares/shared-groups.js";
@@ -100,10 +100,6 @@ export interface DelayedCounts {
 /** The earlier of two due times, of which 0 means never. */
 function earlier(oneMs: number, otherMs: number): number {
   return oneMs === 0 || (otherMs !== 0 && otherMs < oneMs) ? otherMs : oneMs;
-}
-
-function mayBeRepeat(_: State, { receipt, idempotency }: Omit<PublishCommand, "kind">): boolean {
-  return receipt !== null || idempotency !== null;
 }
 
 export class Machine {
@@ -207,26 +203,13 @@ export class Machine {
     return this.#state.behaviour >= since;
   }
 
-  /** This and the next three: see `GrowthRules`. */
-  growthOf(command: Command): Growth | null {
-    return command.kind === "publish"
-      ? PUBLISH.growth.memory(this.#state, command)
-      : rulesOf(command).growth.memory(this.#state, command);
+  needsOf(command: Command): Needs {
+    return needsOf(this.#state, command);
   }
 
-  userOf(command: Command): string {
-    return command.kind === "publish"
-      ? PUBLISH.growth.user(this.#state, command)
-      : rulesOf(command).growth.user(this.#state, command);
-  }
-
-  demandsOf(command: Command): readonly Demand[] {
-    return rulesOf(command).growth.demands(this.#state, command);
-  }
-
-  makesTopic(command: Command): boolean {
-    const topic = rulesOf(command).growth.topic(command);
-    return topic !== null && this.topicByName(topic) === undefined;
+  /** The refusal that the machine would give, as far as it is known before. A possible repeat is left to the log. */
+  refusalOf(needs: Needs): Failed | null {
+    return needs.contradiction ?? (needs.mayBeRepeat ? null : refusalOfBudgets(this.#state, needs));
   }
 
   /** The missing topics that wills and delayed publishes will make. */
@@ -421,11 +404,6 @@ export class Machine {
 
   get retention(): Pick<RetentionRules, "size" | "current" | "get" | "uses" | "isRefusing"> {
     return this.#state.retention;
-  }
-
-  /** Whether a full budget refuses the command. A possible repeat is left to the log, because this state may not have the first try yet. */
-  exceedsBudget(command: Command): boolean {
-    return refusalOfBudget(this.#state, command, mayBeRepeat) !== null;
   }
 
   get consumers(): ConsumersView {

@@ -42,10 +42,38 @@ const QOS_MASK = 0x03;
 const RETAIN = 0x04;
 const scratch = new ByteWriter(16 * 1024);
 
+/** The last login that was measured. The delays of a transaction all have the same. */
+let measured: { readonly login: Login; readonly length: number } | null = null;
+
 /** The bytes are in a buffer of their own. */
 export function encodeBody(body: DelayBody): Buffer {
   scratch.rewind(0);
   writeLogin(scratch, body.login);
+  writeAfterLogin(body, (bytes) => scratch.blob(bytes));
+  return scratch.take();
+}
+
+/** The length of `encodeBody`, without copying a payload. */
+export function bodyLengthOf(body: DelayBody): number {
+  let length = loginLengthOf(body.login);
+  scratch.rewind(0);
+  writeAfterLogin(body, ({ byteLength }) => {
+    scratch.varint(byteLength);
+    length += byteLength;
+  });
+  return length + scratch.length;
+}
+
+export function loginLengthOf(login: Login): number {
+  if (measured?.login !== login) {
+    scratch.rewind(0);
+    writeLogin(scratch, login);
+    measured = { login, length: scratch.length };
+  }
+  return measured.length;
+}
+
+function writeAfterLogin(body: DelayBody, writeBlob: (bytes: Uint8Array) => void): void {
   scratch.text(body.clientId);
   scratch.varint(body.publisher);
   scratch.byte(Number(body.autoCreate));
@@ -54,10 +82,9 @@ export function encodeBody(body: DelayBody): Buffer {
   for (const { qos, retain, contentType, properties, payload } of body.messages) {
     scratch.byte(qos | (retain ? RETAIN : 0));
     scratch.text(contentType);
-    scratch.blob(properties);
-    scratch.blob(payload);
+    writeBlob(properties);
+    writeBlob(payload);
   }
-  return scratch.take();
 }
 
 /** The messages are views of `bytes`, and their expiry counts from `nowMs`. Throws `FatalError` `store_corrupt`. */

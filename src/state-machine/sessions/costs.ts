@@ -20,9 +20,8 @@ const PLACE_COST = 12;
 
 /** What a login takes beyond `sessionCost`. */
 export function loginCost({ groups, grants }: Login): number {
-  if (grants === undefined) return 0;
-  let bytes = ANSWER_COST;
-  for (const list of [groups, grants.read, grants.write])
+  let bytes = grants === undefined ? 0 : ANSWER_COST;
+  for (const list of grants === undefined ? [groups] : [groups, grants.read, grants.write])
     for (const text of list) bytes += PLACE_COST + textCost(text);
   return bytes;
 }

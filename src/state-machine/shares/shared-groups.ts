@@ -78,9 +78,10 @@ export class SharedGroups {
     return this.#byKey.has(keyOf(share, filter));
   }
 
-  /** How many shares get the messages of a topic. */
-  countFor(topic: TopicRef): number {
-    return this.#byNumber.size === 0 ? 0 : this.#groupsOf(topic).length;
+  /** How many shares get the messages of a topic, which may be missing yet. */
+  countFor(name: string, topic: TopicRef | undefined): number {
+    if (this.#byNumber.size === 0) return 0;
+    return topic === undefined ? this.#byFilter.match(name).size : this.#groupsOf(topic).length;
   }
 
   get byNumber(): ReadonlyMap<number, ShareView> {

@@ -93,7 +93,11 @@ export class RetainedMessages {
     if (message.payload.byteLength === 0) return 0;
     const present = topicId === undefined ? undefined : this.#byTopic.get(topicId);
     if (present === undefined) return retainedCost(message) + retainedOutside(message) + treeCostMax(name);
-    return Math.max(0, retainedCost(message) - retainedCost(present.sized));
+    const { sized } = present;
+    return Math.max(
+      0,
+      retainedCost(message) + retainedOutside(message) - retainedCost(sized) - retainedOutside(sized),
+    );
   }
 
   /** The payload and properties of the topic's message, expired or not; 0 for none. */

@@ -95,7 +95,7 @@ describe("a full budget", () => {
     expect(driver.machine.topicByName("audit/b")).toBeUndefined();
     driver.checkpoint();
     driver.restart();
-    expect(driver.machine.exceedsBudget(FILL)).toBe(true);
+    expect(driver.machine.refusalOf(driver.machine.needsOf(FILL)) !== null).toBe(true);
     expect(outcomes(AUDIT, FILL)).toBe("done retention_full");
   });
 
@@ -104,7 +104,9 @@ describe("a full budget", () => {
     const exact = (packetId: number) =>
       publishOf("audit/a", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
     const { driver, outcomes } = setUp(AUDIT, open("c"), keyed, exact(1), FILL);
-    expect([keyed, exact(1)].map((it) => driver.machine.exceedsBudget(it))).toEqual([false, false]);
+    expect(
+      [keyed, exact(1)].map((it) => driver.machine.refusalOf(driver.machine.needsOf(it)) !== null),
+    ).toEqual([false, false]);
     expect(outcomes(keyed, exact(1), exact(2), exact(2))).toBe(
       "published done retention_full retention_full",
     );

@@ -100,7 +100,7 @@ it("a kept session has its grants across a restart and other changes, and those 
 it("the grants of a session count as memory", () => {
   const { machine } = served();
   const many = answered(Array.from({ length: 200 }, (_, nth) => `devices/${nth}/`.padEnd(50, "x")));
-  const bytesOf = (login: Login) => machine.growthOf(open("c", { login }))?.bytes ?? 0;
+  const bytesOf = (login: Login) => machine.needsOf(open("c", { login })).memory?.bytes ?? 0;
   expect(bytesOf(many) - bytesOf(answered([]))).toBeGreaterThan(200 * 50);
 });
 

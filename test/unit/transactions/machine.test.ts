@@ -193,19 +193,19 @@ it("a reply goes out only with its transaction, and takes no topic and no positi
   const writes = [set("$reply/k1", "done"), set("a", "1")];
   expect(story(driver.apply(when([at("a", 1)], ...writes)))).toBe("");
   const command = keyed(when([absent("a")], ...writes));
-  expect(driver.machine.demandsOf(when([], ...writes.slice(0, 1)))).toEqual([]);
+  expect(driver.machine.needsOf(when([], ...writes.slice(0, 1))).demands).toEqual([]);
   expect(story(driver.apply(command))).toBe("replied $reply/k1 +a [a@1]");
   expect([story(driver.apply(command)), outcomes(command)]).toEqual(["", "published"]);
 });
 
-it("a write that fails despite the checks is not reported as a success", () => {
+it("a write that has passed the checks is not refused after another was applied", () => {
   const { driver } = setUp();
   driver.apply(when([], set("a", "1"), set("b", "2")));
   driver.checkpoint();
   // No node lowers this ceiling, so the checks take it for granted that it holds.
   driver.restart({ retainedMessagesMax: 1 });
   expect(driver.result(when([], set("a", ""), set("a", "3")))).toMatchObject({
-    code: "internal",
-    detail: expect.stringContaining("publish[1] failed with retained_full"),
+    kind: "published",
+    count: 2,
   });
 });

@@ -3,7 +3,6 @@ import { addsRule } from "../../../access/check.js";
 import { REVOCATIONS_SINCE } from "../../behaviour.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { COSTS } from "../../footprint.js";
-import { growthBy } from "../../growth.js";
 import { CHANGE_ACCESS_CODEC, LOG_OUT_CODEC } from "../codec.js";
 import type { AccessCommand } from "../commands.js";
 import { applyChangeAccess, applyLogOut, sinceOfChanges } from "./access-commands.js";
@@ -17,10 +16,8 @@ export const ACCESS = {
       growth: {
         disk: ({ changes }) => (changes.some(addsRule) ? "takes" : "none"),
         // An operator may need a user or a grant in order to delete.
-        memory: (_, { changes }) => growthBy("passing", COSTS.accessRule * changes.filter(addsRule).length),
-        demands: () => [],
-        topic: () => null,
-        user: () => "",
+        check: (_, { changes }, needs) =>
+          needs.grow("passing", COSTS.accessRule * changes.filter(addsRule).length),
       },
       outlivesDeadline: () => false,
       apply: applyChangeAccess,

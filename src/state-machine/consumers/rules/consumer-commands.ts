@@ -222,6 +222,7 @@ export function applyBury(
       idempotency: null,
       publisher: 0,
       receipt: null,
+      isOwed: true,
     },
     effects,
   );

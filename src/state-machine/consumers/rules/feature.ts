@@ -45,7 +45,7 @@ import {
   sinceOfPut,
   withConsumer,
 } from "./consumer-commands.js";
-import { PUT_CONSUMER_GROWTH, RECEIVE_GROWTH } from "./growth.js";
+import { BURY_GROWTH, PUT_CONSUMER_GROWTH, RECEIVE_GROWTH } from "./growth.js";
 import { consumerLoader } from "./load.js";
 import { applySteerJob } from "./steer-job.js";
 
@@ -112,7 +112,7 @@ export const CONSUMERS = {
       since: () => CONSUMERS_SINCE,
       codec: BURY_CODEC,
       right: isAdmin,
-      growth: { ...NO_GROWTH, disk: () => "takes" },
+      growth: BURY_GROWTH,
       outlivesDeadline: () => false,
       apply: applyBury,
     }),

@@ -1,23 +1,39 @@
-/** What a new consumer, and a message that a bridge receives, add to the disk, the memory and the shared limits. */
+/** What a consumer, a dead letter, and a message that a bridge receives will store. */
 import type { GrowthRules } from "../../feature.js";
-import { growthBy } from "../../growth.js";
-import { autoCreatedTopic, demandsOfTopic, PUBLISH_GROWTH } from "../../topics/rules/growth.js";
-import type { PutConsumerCommand, ReceiveCommand } from "../commands.js";
+import { newTopicCost } from "../../footprint.js";
+import { JITTER_BYTES } from "../../needs.js";
+import { checkPublish } from "../../topics/rules/growth.js";
+import type { BuryCommand, PutConsumerCommand, ReceiveCommand } from "../commands.js";
 import { consumerCost } from "../costs.js";
 import { publishOf } from "./consumer-commands.js";
 
 export const PUT_CONSUMER_GROWTH: GrowthRules<PutConsumerCommand> = {
   disk: ({ revision }) => (revision === 0 ? "takes" : "none"),
-  memory: (_, command) => (command.revision === 0 ? growthBy("lasting", consumerCost(command)) : null),
-  demands: () => [],
-  topic: () => null,
-  user: () => "",
+  check({ consumers }, command, needs) {
+    const present = consumers.byName(command.name);
+    const bytes = consumerCost(command) - (present === undefined ? 0 : consumerCost(present));
+    // Another address may be the way to get rid of the jobs that fill the memory.
+    if (present === undefined || bytes > JITTER_BYTES)
+      needs.grow(present === undefined ? "lasting" : "passing", bytes);
+  },
+};
+
+export const BURY_GROWTH: GrowthRules<BuryCommand> = {
+  disk: () => "takes",
+  check({ consumers, topics }, { consumer, letter }, needs) {
+    const topic = consumers.byNumber(consumer)?.deadTopic;
+    if (topic === undefined || letter === null) return;
+    const messages = [{ ...letter, qos: 1, retain: false, expiresAtMs: 0 } as const];
+    // No node's own limit on topics keeps a job from dying.
+    needs.writes.push({ topic, autoCreate: false, messages, isOwed: true });
+    if (topics.byName(topic) === undefined) needs.grow("passing", newTopicCost(topic));
+  },
 };
 
 export const RECEIVE_GROWTH: GrowthRules<ReceiveCommand> = {
   disk: () => "takes",
-  memory: (state, command) => PUBLISH_GROWTH.memory(state, publishOf(command)),
-  demands: (state, { topic, autoCreate }) => demandsOfTopic(state, topic, autoCreate),
-  topic: autoCreatedTopic,
-  user: ({ consumers }, { consumer }) => consumers.byNumber(consumer)?.settings.user ?? "",
+  check(state, command, needs) {
+    needs.user = state.consumers.byNumber(command.consumer)?.settings.user ?? "";
+    checkPublish(state, publishOf(command), needs);
+  },
 };

@@ -1,41 +1,24 @@
 /** Accepting and cancelling delayed publishes, and publishing them when they are due. */
 
-import { OPEN_LOGIN } from "../../../access/model.js";
-import { limits } from "../../../limits/limits.js";
-import type { Actor } from "../../access/commands.js";
 import { DEADLINES_SINCE, DELAYS_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import { Needs } from "../../needs.js";
+import { refusalOfRoom } from "../../room.js";
 import type { State } from "../../state.js";
-import type { PublishCommand } from "../../topics/commands.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
-import { type Charged, chargedUser } from "../../topics/rules/charged-user.js";
-import { applyPublish, refusalOfNewTopic, takesTurn, withReceipt } from "../../topics/rules/publish.js";
-import type { IdempotencyRecord } from "../../topics/topic-records.js";
+import { chargedUser } from "../../topics/rules/charged-user.js";
+import { applyPublish, type Publishing, takesTurn, withReceipt } from "../../topics/rules/publish.js";
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
-import { type DelayBody, decodeBody, encodeBody, loginIn } from "../delay-records.js";
+import { decodeBody, encodeBody, loginIn } from "../delay-records.js";
 import { Repeating, type Waiting } from "../delays.js";
 import { continues, nextOnGrid } from "../schedule-times.js";
+import { type ActedDelay, bodyOf, checkDelay, firstAnswerTo } from "./growth.js";
 
 /** These bound the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
 const DUE_MESSAGES_PER_ENVELOPE_MAX = 2_048;
 const DUE_BYTES_PER_ENVELOPE_MAX = 4 * 1024 * 1024;
 
-const TOO_FAR: CommandResult = Object.freeze({
-  kind: "failed",
-  code: "invalid_request",
-  detail: `a message can be delayed by at most ${limits.delayDaysMax} days`,
-});
-const DAY_MS = 86_400_000;
-
-type ActedDelay = DelayCommand & { readonly actor?: Actor };
-
-/** A delay with its body as it is stored. */
-export interface EncodedDelay {
-  readonly kind: "delay";
-  readonly command: DelayCommand;
-  readonly body: DelayBody;
-  readonly bytes: Uint8Array;
-}
+type Delayed = Extract<CommandResult, { kind: "delayed" }>;
 
 export function behaviourOfDelay({ schedule }: DelayCommand): number {
   return schedule === undefined ? DELAYS_SINCE : SCHEDULES_SINCE;
@@ -54,11 +37,12 @@ function delay(state: State, command: ActedDelay): CommandResult {
     if (first.digest !== idempotency?.digest) return { kind: "failed", code: "idempotency_conflict" };
     return { kind: "delayed", topic, key, dueMs: first.firstPosition, count: first.count, replayed: true };
   }
-  const isMissing = state.topics.byName(topic) === undefined;
-  const refusal = refusalOfTime(state, command) ?? (isMissing ? refusalOfNewTopic(state, command) : null);
+  const needs = new Needs();
+  checkDelay(state, command, needs);
+  const refusal = refusalOfRoom(state, needs);
   if (refusal !== null) return refusal;
-  const result = keepDelay(state, withBody(command));
-  if (result.kind === "delayed" && idempotency !== null)
+  const result = storeDelay(state, command);
+  if (idempotency !== null)
     state.idempotency.remember(
       NO_TOPIC_ID,
       `${topic}\n${idempotency.key}`,
@@ -69,8 +53,9 @@ function delay(state: State, command: ActedDelay): CommandResult {
   return result;
 }
 
-/** The caller has made every check but that of the quota. */
-export function keepDelay(state: State, { command, body, bytes }: EncodedDelay): CommandResult {
+/** For a delay that `refusalOfRoom` has passed. */
+export function storeDelay(state: State, command: ActedDelay): Delayed {
+  const body = bodyOf(command);
   const { topic, key, messages, schedule } = command;
   const firstMs = dueMsOf(state, command);
   const old = state.delays.find(topic, key);
@@ -79,23 +64,16 @@ export function keepDelay(state: State, { command, body, bytes }: EncodedDelay):
     old instanceof Repeating &&
     continues(old, { schedule, dueMs: firstMs }, state.timeMs);
   const dueMs = isContinued ? old.dueMs : firstMs;
-  const record = { dueMs, topic, key, body: bytes, schedule, hasOccurred: isContinued && old.hasOccurred };
-  const more = [messages.length - (old?.count ?? 0), bytes.byteLength - (old?.bodyBytes ?? 0)] as const;
-  if (!state.delays.hasRoom(...more, old !== undefined)) return { kind: "failed", code: "delayed_full" };
+  const record = {
+    dueMs,
+    topic,
+    key,
+    body: encodeBody(body),
+    schedule,
+    hasOccurred: isContinued && old.hasOccurred,
+  };
   state.delays.put(record, body, isContinued);
   return { kind: "delayed", topic, key, dueMs, count: messages.length, replayed: false };
-}
-
-export function refusalOfTime({ timeMs }: State, { delayMs, atMs }: DelayCommand): CommandResult | null {
-  // In whole days, because a node adds a little to the longest delay.
-  return Math.floor(Math.max(delayMs, atMs - timeMs) / DAY_MS) > limits.delayDaysMax ? TOO_FAR : null;
-}
-
-export function withBody(command: ActedDelay): EncodedDelay {
-  const { clientId, publisher, autoCreate, expirySeconds, messages } = command;
-  const login = command.actor?.login ?? OPEN_LOGIN;
-  const body = { login, clientId, publisher, autoCreate, expirySeconds, messages };
-  return { kind: "delay", command, body, bytes: encodeBody(body) };
 }
 
 function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): number {
@@ -106,15 +84,6 @@ function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): numbe
   const isCorrection = delayMs > 0 && state.behaviour >= DEADLINES_SINCE;
   // A due time of 0 would mean never.
   return Math.max(1, endsMs, isCorrection ? Math.min(atMs, endsMs + DELAY_CORRECTION_MS_MAX + 1) : atMs);
-}
-
-/** The record of the command's Idempotency-Key, if that was seen before. */
-export function firstAnswerTo(
-  state: State,
-  { topic, idempotency }: DelayCommand,
-): IdempotencyRecord | undefined {
-  if (idempotency === null) return undefined;
-  return state.idempotency.find(NO_TOPIC_ID, `${topic}\n${idempotency.key}`, state.timeMs);
 }
 
 export function applyCancelDelay(state: State, { topic, key }: CancelDelayCommand): CommandResult {
@@ -151,7 +120,7 @@ export function publishWaiting(
 ): keyof State["delays"]["tally"] {
   const { login, clientId, publisher, autoCreate, messages } = decodeBody(body, state.timeMs);
   if (!state.access.rightsOf(login, clientId).mayWrite(topic, clientId)) return "unauthorized";
-  const command: PublishCommand & Charged = {
+  const command: Publishing = {
     kind: "publish",
     topic,
     messages,
@@ -160,6 +129,7 @@ export function publishWaiting(
     publisher,
     receipt: null,
     onBehalfOf: login.user,
+    isOwed: true,
   };
   return applyPublish(state, command, effects).kind === "published" ? "published" : "refused";
 }

@@ -5,7 +5,7 @@ import { isOfSession } from "../../topics/rules/publish.js";
 import { CANCEL_DELAY_CODEC, DELAY_CODEC, RECUR_CODEC } from "../codec.js";
 import type { DelayingCommand } from "../commands.js";
 import { applyCancelDelay, applyDelay, behaviourOfDelay, publishDue } from "./delay-commands.js";
-import { DELAY_GROWTH } from "./growth.js";
+import { DELAY_GROWTH, RECUR_GROWTH } from "./growth.js";
 import { applyRecur } from "./recur.js";
 
 export const DELAYS = {
@@ -33,8 +33,7 @@ export const DELAYS = {
       since: () => SCHEDULES_SINCE,
       codec: RECUR_CODEC,
       right: isAdmin,
-      // The memory of its topics and retained messages was booked with the schedules.
-      growth: { ...NO_GROWTH, disk: () => "takes" },
+      growth: RECUR_GROWTH,
       outlivesDeadline: () => false,
       apply: applyRecur,
     },

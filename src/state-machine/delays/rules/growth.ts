@@ -1,57 +1,102 @@
-/** What a delayed publish adds to the disk, the memory and the shared limits. */
-import type { Demand } from "../../demand.js";
-import { bodyBytes } from "../../effects.js";
+/** What a delayed publish will store: its body now, and later its messages. */
+import { OPEN_LOGIN } from "../../../access/model.js";
+import { limits } from "../../../limits/limits.js";
+import type { Actor } from "../../access/commands.js";
+import type { Failed } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
-import { INLINE_BYTES_MAX, keyCost } from "../../footprint.js";
-import { type Growth, growthBy, JITTER_BYTES } from "../../growth.js";
+import { INLINE_BYTES_MAX } from "../../footprint.js";
+import { JITTER_BYTES, type Needs } from "../../needs.js";
 import type { State } from "../../state.js";
-import { autoCreatedTopic, demandsOfTopic } from "../../topics/rules/growth.js";
-import { lastRetained } from "../../topics/rules/publish.js";
-import type { DelayCommand } from "../commands.js";
+import { NO_TOPIC_ID } from "../../topics/idempotency.js";
+import { checkKey, checkShares, demandTopic, isReceived, lastRetained } from "../../topics/rules/growth.js";
+import type { IdempotencyRecord } from "../../topics/topic-records.js";
+import type { DelayCommand, RecurCommand } from "../commands.js";
 import { delayCost, delayedTopicCost } from "../costs.js";
-import { firstAnswerTo } from "./delay-commands.js";
+import { bodyLengthOf, type DelayBody, loginLengthOf } from "../delay-records.js";
+import { Repeating, type Waiting } from "../delays.js";
 
-export const DELAY_GROWTH: GrowthRules<DelayCommand> = {
+export type ActedDelay = DelayCommand & { readonly actor?: Actor };
+
+const TOO_FAR: Failed = Object.freeze({
+  kind: "failed",
+  code: "invalid_request",
+  detail: `a message can be delayed by at most ${limits.delayDaysMax} days`,
+});
+const DAY_MS = 86_400_000;
+
+export const DELAY_GROWTH: GrowthRules<DelayCommand> = { disk: () => "takes", check: checkDelay };
+
+/** The memory of its topics and retained messages was booked with the schedules. */
+export const RECUR_GROWTH: GrowthRules<RecurCommand> = {
   disk: () => "takes",
-  memory: memoryOfDelay,
-  demands: (state, command) =>
-    firstAnswerTo(state, command) === undefined ? demandsOfDelay(state, command) : [],
-  topic: autoCreatedTopic,
-  user: () => "",
+  check({ delays }, { occurrences }, needs) {
+    for (const { number } of occurrences) needs.causedBytes += delays.schedules.get(number)?.bodyBytes ?? 0;
+  },
 };
 
-/** A renewal of about the same size passes on a full node, or the alarm that it holds back would go off. */
-function memoryOfDelay(state: State, command: DelayCommand): Growth | null {
-  if (firstAnswerTo(state, command) !== undefined) return null;
-  const { topic, key, messages, idempotency } = command;
-  const { delays } = state;
-  const stored = messages.reduce((bytes, one) => bytes + bodyBytes(one) + one.contentType.length, 0);
-  const replaced = delays.find(topic, key);
-  let bytes = delayCost(command, stored, lastRetained(messages) !== undefined) - (replaced?.memoryBytes ?? 0);
-  // A large body counts twice; see `chargedBytesOf`.
-  if (bytes > JITTER_BYTES && stored > INLINE_BYTES_MAX)
-    bytes += Math.max(0, stored - (replaced?.bodyBytes ?? 0));
-  if (!delays.hasTopic(topic)) bytes += delayedTopicCost(topic);
-  const passing = idempotency === null || state.idempotency.isFull ? 0 : keyCost(idempotency);
-  return growthBy(bytes > JITTER_BYTES ? "lasting" : "passing", bytes + passing);
+export function bodyOf(command: ActedDelay): DelayBody {
+  const { clientId, publisher, autoCreate, expirySeconds, messages, actor } = command;
+  return { login: actor?.login ?? OPEN_LOGIN, clientId, publisher, autoCreate, expirySeconds, messages };
 }
 
-function demandsOfDelay(state: State, { topic, key, messages, autoCreate }: DelayCommand): Demand[] {
+/** The record of the command's Idempotency-Key, if that was seen before. */
+export function firstAnswerTo(
+  state: State,
+  { topic, idempotency }: DelayCommand,
+): IdempotencyRecord | undefined {
+  if (idempotency === null) return undefined;
+  return state.idempotency.find(NO_TOPIC_ID, `${topic}\n${idempotency.key}`, state.timeMs);
+}
+
+export function checkDelay(state: State, command: ActedDelay, needs: Needs): void {
+  if (isReceived(state, command, needs) || firstAnswerTo(state, command) !== undefined) return;
+  const { topic, key, messages, autoCreate, idempotency } = command;
   const { delays } = state;
-  const { messagesMax, bytesMax } = delays.quota;
+  const body = bodyOf(command);
+  const bodyBytes = bodyLengthOf(body);
+  const write = {
+    topic,
+    autoCreate,
+    messages,
+    delay: { key, bodyBytes, refusal: refusalOfTime(state, command) },
+  };
+  needs.writes.push(write);
+  needs.causedBytes += loginLengthOf(body.login);
+  if (idempotency !== null) checkKey(state, { ...idempotency, key: `${topic}\n${idempotency.key}` }, needs);
+  checkShares(state, write, state.topics.byName(topic), needs);
   const replaced = delays.find(topic, key);
   const count = messages.length - (replaced?.count ?? 0);
-  // The stored body also has the login, so a renewal may be a little longer without counting as growth.
-  const bytes = messages.reduce((sum, one) => sum + bodyBytes(one), 0) - (replaced?.bodyBytes ?? 0);
-  return [
-    ...demandsOfTopic(state, topic, autoCreate),
-    { pool: "delayed", more: count, used: delays.messages, max: messagesMax },
-    {
-      pool: "delayedBytes",
-      more: bytes,
-      isWork: replaced !== undefined && bytes <= JITTER_BYTES,
-      used: delays.bytes,
-      max: bytesMax,
-    },
-  ];
+  const more = bodyBytes - (replaced?.bodyBytes ?? 0);
+  // A renewal of about the same size passes on a full node, or the alarm that it holds back would go off.
+  const isWork = replaced !== undefined && more <= JITTER_BYTES;
+  const bytes =
+    memoryOf(command, bodyBytes, replaced) + (delays.hasTopic(topic) ? 0 : delayedTopicCost(topic));
+  needs.grow(bytes > (isWork ? 2 : 1) * JITTER_BYTES ? "lasting" : "passing", bytes);
+  if (autoCreate) demandTopic(state, topic, needs);
+  needs.demands.push(
+    { pool: "delayed", more: count, used: delays.messages, max: delays.quota.messagesMax },
+    { pool: "delayedBytes", more, isWork, used: delays.bytes, max: delays.quota.bytesMax },
+  );
+}
+
+function refusalOfTime({ timeMs }: State, { delayMs, atMs }: DelayCommand): Failed | null {
+  // In whole days, because a node adds a little to the longest delay.
+  return Math.floor(Math.max(delayMs, atMs - timeMs) / DAY_MS) > limits.delayDaysMax ? TOO_FAR : null;
+}
+
+function memoryOf(command: DelayCommand, bodyBytes: number, replaced: Waiting | undefined): number {
+  const retains = lastRetained(command.messages) !== undefined;
+  const bytes =
+    delayCost(command, bodyBytes, retains) + copiesOf(bodyBytes, retains && command.schedule !== undefined);
+  if (replaced === undefined) return bytes;
+  return (
+    bytes -
+    replaced.memoryBytes -
+    copiesOf(replaced.bodyBytes, replaced.retains && replaced instanceof Repeating)
+  );
+}
+
+/** A large body counts twice, and so does the retained message that a schedule keeps beside its own; see `chargedBytesOf`. */
+function copiesOf(bodyBytes: number, isKeptBeside: boolean): number {
+  return bodyBytes * (Number(bodyBytes > INLINE_BYTES_MAX) + 2 * Number(isKeptBeside));
 }

@@ -3,7 +3,7 @@ import { PRESENCE_SINCE } from "../../behaviour.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { ANNOUNCE_CLIENTS_CODEC, HOLD_PRESENCE_CODEC, RELEASE_PRESENCE_CODEC } from "../codec.js";
 import type { PresenceCommand } from "../commands.js";
-import { HOLD_GROWTH } from "./growth.js";
+import { ANNOUNCE_GROWTH, HOLD_GROWTH } from "./growth.js";
 import {
   applyAnnounceClients,
   applyHold,
@@ -34,7 +34,7 @@ export const PRESENCE = {
       since: () => PRESENCE_SINCE,
       codec: ANNOUNCE_CLIENTS_CODEC,
       right: isAdmin,
-      growth: NO_GROWTH,
+      growth: ANNOUNCE_GROWTH,
       outlivesDeadline: () => false,
       apply: applyAnnounceClients,
     },

@@ -122,6 +122,7 @@ function retain(
       publisher: 0,
       receipt: null,
       onBehalfOf: user,
+      isOwed: true,
     },
     effects,
   );

@@ -1,7 +1,6 @@
 /** Retention rules. */
 import { RETENTION_RULES_SINCE } from "../../behaviour.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
-import { growthBy } from "../../growth.js";
 import { MEASURE_BUDGETS_CODEC, REMOVE_RETENTION_CODEC, SET_RETENTION_CODEC } from "../codec.js";
 import type { RetentionCommand } from "../commands.js";
 import { ruleCost } from "../retention-rules.js";
@@ -16,8 +15,9 @@ export const RETENTION = {
       growth: {
         ...FREES_DISK,
         // Not "lasting", because a rule that empties topics is a way out of a full memory.
-        memory: ({ retention }, { rule: { filter } }) =>
-          retention.get(filter) === undefined ? growthBy("passing", ruleCost(filter)) : null,
+        check({ retention }, { rule: { filter } }, needs) {
+          if (retention.get(filter) === undefined) needs.grow("passing", ruleCost(filter));
+        },
       },
       outlivesDeadline: () => false,
       apply: applyChange,

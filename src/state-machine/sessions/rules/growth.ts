@@ -1,49 +1,79 @@
-/** What connections and subscriptions add to the disk, the memory and the shared limits. */
+/** What connections and subscriptions will store. */
 import { OPEN_LOGIN } from "../../../access/model.js";
-import type { Demand } from "../../demand.js";
 import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
 import { COSTS } from "../../footprint.js";
-import { type Growth, growthBy, JITTER_BYTES } from "../../growth.js";
+import { type Growth, JITTER_BYTES, Needs } from "../../needs.js";
+import { announcementCost } from "../../presence/rules/growth.js";
 import type { State } from "../../state.js";
-import { demandsOfTopic } from "../../topics/rules/growth.js";
-import type { OpenSessionCommand, SubscribeCommand, SubscriptionOptions, Will } from "../commands.js";
+import { checkWrite, demandTopic } from "../../topics/rules/growth.js";
+import type { OpenSessionCommand, SubscribeCommand, Will } from "../commands.js";
 import { loginCost, passCost, sessionCost, subscriptionsCost, willCost } from "../costs.js";
+import type { SessionState } from "../session-state.js";
 import { willBytesOf } from "../sessions.js";
+import { areSameTerms } from "../subscription.js";
+import { publishOf } from "./session-lifecycle.js";
 import { keyOf } from "./subscription-commands.js";
 
 /** Each repeated SUBSCRIBE may begin a pass over retained messages. They pile up only for a client that acknowledges nothing. */
 const FEW_PASSES_BYTES = 16 * 1024;
 
-export const OPEN_SESSION_GROWTH: GrowthRules<OpenSessionCommand> = {
-  disk: () => "takes",
-  memory: memoryOfOpen,
-  demands: demandsOfOpen,
-  // The topic of a will is not made yet, and a client gets in even when there is no room for it.
-  topic: () => null,
-  user: (_, { login }) => login?.user ?? "",
-};
+export const OPEN_SESSION_GROWTH: GrowthRules<OpenSessionCommand> = { disk: () => "takes", check: checkOpen };
+export const SUBSCRIBE_GROWTH: GrowthRules<SubscribeCommand> = { disk: () => "takes", check: checkSubscribe };
 
-export const SUBSCRIBE_GROWTH: GrowthRules<SubscribeCommand> = {
-  disk: () => "takes",
-  memory: memoryOfSubscribe,
-  demands: demandsOfSubscribe,
-  topic: () => null,
-  user: ({ sessions }, { session }) => sessions.byNumber(session)?.login.user ?? "",
-};
+/** The topic of a will is no write: it is not made yet, and a client gets in even when the node has its most topics. */
+function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): void {
+  const { clientId, will, login } = command;
+  const { sessions, sessionsMax, willBytesMax } = state;
+  const known = sessions.byClientId(clientId);
+  needs.user = login?.user ?? "";
+  needs.memory = memoryOfOpen(state, command, known);
+  needs.causedBytes += willBytesOf(known?.will ?? null);
+  const more = willBytesOf(will) - willBytesOf(known?.will ?? null);
+  const own = new Needs();
+  if (will !== null) demandTopic(state, will.topic, own);
+  own.demands.push(
+    { pool: "sessions", more: Number(known === undefined), used: sessions.size, max: sessionsMax },
+    { pool: "willBytes", more, used: sessions.willBytes, max: willBytesMax },
+  );
+  // A device that returns with its will must reach its backlog.
+  for (const demand of own.demands) needs.demands.push({ ...demand, isWork: known?.isKept === true });
+}
 
-function memoryOfOpen(state: State, command: OpenSessionCommand): Growth | null {
+function memoryOfOpen(
+  state: State,
+  command: OpenSessionCommand,
+  known: SessionState | undefined,
+): Growth | null {
   const { clientId, expirySeconds, will, login = OPEN_LOGIN } = command;
-  const known = state.sessions.byClientId(clientId);
   const moreGrants = Math.max(0, loginCost(login) - loginCost(known?.login ?? OPEN_LOGIN));
-  const bytes = (known === undefined ? sessionCost(clientId) : 0) + moreGrants + willCost(will);
+  const isAnnounced = state.presences.announcesClients && command.withoutTopic !== true;
+  const bytes =
+    (known === undefined ? sessionCost(clientId) : 0) +
+    moreGrants +
+    chargedWillBytes(will) +
+    (isAnnounced ? announcementCost(state, clientId, login.user) : 0);
   const isNewlyKept = expirySeconds > 0 && known?.isKept !== true;
   if (isNewlyKept) return { kind: "lasting", bytes };
   if (will === null || isHarmless(state, will))
     return bytes === 0 ? null : { kind: "session", bytes, leavesNothing: true };
   // A client that came and went with ever new wills would otherwise fill the allowance for connections with topics.
   const leavesTopic = !known?.isKept && state.topics.byName(will.topic) === undefined;
-  return growthBy(leavesTopic ? "lasting" : "session", bytes - willCost(known?.will ?? null));
+  const more = bytes - freedBytes(state, known?.will ?? null);
+  return more > 0 ? { kind: leavesTopic ? "lasting" : "session", bytes: more } : null;
+}
+
+/** Its body counts twice; see `chargedBytesOf`. */
+function chargedWillBytes(will: Will | null): number {
+  return willCost(will) + willBytesOf(will);
+}
+
+/** The will of the connection that is taken over gives back only what it does not leave as a topic and a retained message. */
+function freedBytes(state: State, will: Will | null): number {
+  if (will === null) return 0;
+  const left = new Needs();
+  checkWrite(state, publishOf(will, 0, state.timeMs), left);
+  return Math.max(0, chargedWillBytes(will) - (left.memory?.bytes ?? 0));
 }
 
 /** A short will for a topic that exists, which at most replaces its retained message. */
@@ -53,46 +83,28 @@ function isHarmless({ topics, retained, timeMs }: State, will: Will): boolean {
   return !will.retain || retained.has(topic.id, timeMs);
 }
 
-function demandsOfOpen(state: State, { clientId, will }: OpenSessionCommand): Demand[] {
-  const { sessions, sessionsMax, willBytesMax } = state;
-  const known = sessions.byClientId(clientId);
-  const bytes = willBytesOf(will) - willBytesOf(known?.will ?? null);
-  const demands: Demand[] = [
-    ...(will === null ? [] : demandsOfTopic(state, will.topic, true)),
-    { pool: "sessions", more: Number(known === undefined), used: sessions.size, max: sessionsMax },
-    { pool: "willBytes", more: bytes, used: sessions.willBytes, max: willBytesMax },
-  ];
-  // A device that returns with its will must reach its backlog.
-  return known?.isKept ? demands.map((demand) => ({ ...demand, isWork: true })) : demands;
-}
-
-/** Many clients repeat their filters at each connection, which adds nothing. */
-function addedSubscriptions(state: State, command: SubscribeCommand): readonly SubscriptionOptions[] {
-  const present = state.sessions.byNumber(command.session)?.subscriptions ?? [];
-  const standing = new Set(present.filter((it) => it.stands).map((it) => keyOf(it.filter, it.share)));
-  return command.subscriptions.filter(({ filter, share }) => !standing.has(keyOf(filter, share)));
-}
-
-function memoryOfSubscribe(state: State, command: SubscribeCommand): Growth | null {
+function checkSubscribe(state: State, command: SubscribeCommand, needs: Needs): void {
   const session = state.sessions.byNumber(command.session);
-  if (session === undefined) return null;
-  const added = addedSubscriptions(state, command);
-  if (added.length === 0) {
-    const bytes = passCost(command);
-    return session.passes.length * bytes < FEW_PASSES_BYTES ? null : growthBy("session", bytes);
-  }
-  const shares = added.filter(({ filter, share }) => share !== "" && !state.shares.has(share, filter));
-  return growthBy(
-    session.isKept ? "lasting" : "session",
-    subscriptionsCost(added) +
-      COSTS.share * shares.length +
-      (command.pastAfter === undefined ? 0 : passCost(command)),
+  if (session === undefined) return;
+  needs.user = session.login.user;
+  const rights = state.access.rightsOf(session.login, session.clientId);
+  // A filter of one character is stored with each of the user's grants that it covers.
+  const asked = command.subscriptions.map((options) => rights.narrow(options));
+  const standing = new Map(
+    session.subscriptions.filter((it) => it.stands).map((it) => [keyOf(it.filter, it.share), it]),
   );
-}
-
-function demandsOfSubscribe(state: State, command: SubscribeCommand): Demand[] {
-  const [used, max] = [state.sessions.subscriptions, state.subscriptionsMax];
-  // Telling new filters from repeated ones takes a look at the whole session, and matters only near the limit.
-  const added = used > max / 2 ? addedSubscriptions(state, command) : command.subscriptions;
-  return [{ pool: "subscriptions", more: added.length, used, max }];
+  // Many clients repeat their filters at each connection. One with other terms is kept beside the earlier one for a while.
+  const added = asked.filter(({ filter, share }) => !standing.has(keyOf(filter, share)));
+  const changed = asked.filter((options) => {
+    const present = standing.get(keyOf(options.filter, options.share));
+    return present !== undefined && !areSameTerms(present, options);
+  });
+  const shares = added.filter(({ filter, share }) => share !== "" && !state.shares.has(share, filter));
+  needs.grow(session.isKept ? "lasting" : "session", subscriptionsCost(added) + COSTS.share * shares.length);
+  const passBytes = session.isKept ? passCost(command) : 0;
+  const bytes = passBytes + subscriptionsCost(changed);
+  if (added.length > 0 || bytes + session.passes.length * passBytes >= FEW_PASSES_BYTES)
+    needs.grow("session", bytes);
+  const { sessions, subscriptionsMax: max } = state;
+  needs.demands.push({ pool: "subscriptions", more: added.length, used: sessions.subscriptions, max });
 }

@@ -2,8 +2,7 @@
 import { DEADLINES_SINCE, REVOCATIONS_SINCE } from "../../behaviour.js";
 import type { DisplacedReason, EffectList } from "../../effects.js";
 import type { State } from "../../state.js";
-import type { PublishCommand } from "../../topics/commands.js";
-import { applyPublish } from "../../topics/rules/publish.js";
+import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
 import { SESSION_NEVER_EXPIRES, type Will } from "../commands.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "../session-state.js";
 
@@ -139,7 +138,7 @@ function hasLoginEnded({ access, behaviour }: State, { login }: SessionState): b
   return behaviour >= REVOCATIONS_SINCE && login.user !== "" && !access.admits(login);
 }
 
-function publishOf(will: Will, publisher: number, nowMs: number): PublishCommand {
+export function publishOf(will: Will, publisher: number, nowMs: number): Publishing {
   const { topic, payload, contentType, qos, retain, properties, expirySeconds } = will;
   const expiresAtMs = expirySeconds === 0 ? 0 : nowMs + expirySeconds * 1000;
   return {
@@ -150,5 +149,6 @@ function publishOf(will: Will, publisher: number, nowMs: number): PublishCommand
     idempotency: null,
     publisher,
     receipt: null,
+    isOwed: true,
   };
 }

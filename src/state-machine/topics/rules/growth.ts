@@ -1,83 +1,123 @@
-/** What publishes and new topics add to the disk, the memory and the shared limits. */
-import type { Demand } from "../../demand.js";
+/** What publishes and new topics will store. */
 import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
 import { COSTS, keyCost, newTopicCost } from "../../footprint.js";
-import { type Growth, growthBy, JITTER_BYTES } from "../../growth.js";
+import { JITTER_BYTES, type Needs, type TopicWrite } from "../../needs.js";
 import type { State } from "../../state.js";
-import type { CreateTopicCommand, PublishCommand } from "../commands.js";
-import { lastRetained } from "./publish.js";
+import type { CreateTopicCommand, OutgoingMessage, PublishCommand } from "../commands.js";
+import type { Topic } from "../topics.js";
 
 export const PUBLISH_GROWTH: GrowthRules<PublishCommand> = {
   // An empty retained message deletes the stored one (MQTT 5.0, 3.3.1.3).
   disk: ({ messages }) =>
     messages.some(({ retain, payload }) => !retain || payload.byteLength > 0) ? "takes" : "none",
-  memory: memoryOfPublish,
-  demands: (state, command) => [
-    ...demandsOfTopic(state, command.topic, command.autoCreate),
-    ...demandsOfRetained(state, command),
-  ],
-  topic: autoCreatedTopic,
-  user: () => "",
+  check: checkPublish,
 };
 
 export const CREATE_TOPIC_GROWTH: GrowthRules<CreateTopicCommand> = {
   disk: () => "takes",
-  memory: ({ topics }, { topic }) =>
-    topics.byName(topic) === undefined ? growthBy("lasting", newTopicCost(topic)) : null,
-  demands: (state, { topic }) => demandsOfTopic(state, topic, true),
-  topic: ({ topic }) => topic,
-  user: () => "",
+  check: (state, { topic }, needs) => checkWrite(state, { topic, autoCreate: true, messages: [] }, needs),
 };
 
-export function autoCreatedTopic({
-  topic,
-  autoCreate,
-}: Pick<PublishCommand, "topic" | "autoCreate">): string | null {
-  return autoCreate ? topic : null;
+/** Only the last retained message of a command can become the topic's retained message. */
+export function lastRetained(messages: readonly OutgoingMessage[]): OutgoingMessage | undefined {
+  for (let i = messages.length - 1; i >= 0; i -= 1) {
+    const message = messages[i];
+    if (message?.retain) return message;
+  }
+  return undefined;
 }
 
 /** Every publish asks, and the usual one costs a look-up. */
-function memoryOfPublish(state: State, command: PublishCommand): Growth | null {
-  const { topic: name, messages, idempotency } = command;
-  const topic = state.topics.byName(name);
-  if (topic === undefined && !command.autoCreate) return null;
-  let passing =
-    topic === undefined ? 0 : COSTS.sharedHeld * messages.length * state.shares.countFor(topic.ref);
+export function checkPublish(state: State, command: PublishCommand, needs: Needs): void {
+  const { idempotency } = command;
+  if (isReceived(state, command, needs)) return;
   if (idempotency !== null) {
-    if (topic !== undefined && state.idempotency.find(topic.id, idempotency.key, state.timeMs)) return null;
-    if (!state.idempotency.isFull) passing += keyCost(idempotency);
+    const topic = state.topics.byName(command.topic);
+    if (topic !== undefined && state.idempotency.find(topic.id, idempotency.key, state.timeMs)) return;
+    checkKey(state, idempotency, needs);
   }
+  checkWrite(state, command, needs);
+}
+
+/** Whether the command's receipt shows a repeat. */
+export function isReceived(
+  { sessions }: State,
+  { publisher, receipt }: Pick<PublishCommand, "publisher" | "receipt">,
+  needs: Needs,
+): boolean {
+  if (receipt === null) return false;
+  needs.mayBeRepeat = true;
+  return sessions.byNumber(publisher)?.incoming.has(receipt.packetId) === true;
+}
+
+/** For an idempotency key that is new. */
+export function checkKey({ idempotency }: State, key: Parameters<typeof keyCost>[0], needs: Needs): void {
+  needs.mayBeRepeat = true;
+  if (!idempotency.isFull) needs.grow("passing", keyCost(key));
+}
+
+/** For messages that are published at once. */
+export function checkWrite(state: State, write: TopicWrite, needs: Needs): void {
+  const { topic: name, messages } = write;
+  needs.writes.push(write);
+  const topic = state.topics.byName(name);
+  if (topic === undefined) {
+    if (!write.autoCreate) return;
+    needs.grow("lasting", newTopicCost(name));
+    demandTopic(state, name, needs);
+  }
+  checkShares(state, write, topic, needs);
   const retained = lastRetained(messages);
-  let lasting = topic === undefined ? newTopicCost(name) : 0;
-  const retainedBytes = retained === undefined ? 0 : state.retained.growthBy(topic?.id, name, retained);
-  if (retainedBytes > JITTER_BYTES) lasting += retainedBytes;
-  else passing += retainedBytes;
-  return growthBy(lasting > 0 ? "lasting" : "passing", lasting + passing);
+  if (retained === undefined) return;
+  const bytes = state.retained.growthBy(topic?.id, name, retained);
+  // A large body counts twice; see `chargedBytesOf`.
+  const isLonger = bodyBytes(retained) - state.retained.bytesOf(topic?.id ?? 0) > JITTER_BYTES;
+  needs.grow(bytes > (isLonger ? 1 : 2) * JITTER_BYTES ? "lasting" : "passing", bytes);
+  demandRetained(state, topic, retained, needs);
 }
 
-export function demandsOfTopic({ topics, topicsMax: max }: State, topic: string, isMade: boolean): Demand[] {
-  if (!isMade || !topics.isNew(topic)) return [];
-  return [{ pool: "topics", more: 1, used: topics.size + topics.expectedCount, max, topic }];
+export function checkShares(
+  { shares }: State,
+  write: TopicWrite,
+  topic: Topic | undefined,
+  needs: Needs,
+): void {
+  needs.grow("passing", COSTS.sharedHeld * write.messages.length * shares.countFor(write.topic, topic?.ref));
 }
 
-function demandsOfRetained(
-  { retained, topics, timeMs }: State,
-  { topic, messages }: PublishCommand,
-): Demand[] {
-  const message = lastRetained(messages);
+export function demandTopic({ topics, topicsMax: max }: State, topic: string, needs: Needs): void {
+  if (topics.isNew(topic))
+    needs.demands.push({ pool: "topics", more: 1, used: topics.size + topics.expectedCount, max, topic });
+}
+
+function demandRetained(
+  { retained, timeMs }: State,
+  topic: Topic | undefined,
+  message: OutgoingMessage,
+  needs: Needs,
+): void {
   // Expired messages give their room back only with the next entry, so they must not keep this one out.
-  if (message === undefined || message.payload.byteLength === 0 || retained.mayHaveExpired(timeMs)) return [];
-  const presentBytes = retained.bytesOf(topics.byName(topic)?.id ?? 0);
-  const { ceiling } = retained;
-  return [
-    { pool: "retained", more: Number(presentBytes === 0), used: retained.count, max: ceiling.messages },
-    {
-      pool: "retainedBytes",
-      more: bodyBytes(message) - presentBytes,
-      isWork: presentBytes > 0 && bodyBytes(message) - presentBytes <= JITTER_BYTES,
-      used: retained.bytes,
-      max: ceiling.bytes,
-    },
-  ];
+  if (message.payload.byteLength === 0 || retained.mayHaveExpired(timeMs)) return;
+  const presentBytes = retained.bytesOf(topic?.id ?? 0);
+  if (presentBytes === 0)
+    needs.demands.push({ pool: "retained", more: 1, used: retained.count, max: retained.ceiling.messages });
+  demandRetainedBytes(retained, bodyBytes(message) - presentBytes, presentBytes > 0, needs);
+}
+
+export function demandRetainedBytes(
+  retained: State["retained"],
+  more: number,
+  replaces: boolean,
+  needs: Needs,
+): void {
+  if (more <= 0) return;
+  const isWork = replaces && more <= JITTER_BYTES;
+  needs.demands.push({
+    pool: "retainedBytes",
+    more,
+    isWork,
+    used: retained.bytes,
+    max: retained.ceiling.bytes,
+  });
 }

@@ -13,20 +13,23 @@ import {
   type Published,
   type StoredMessage,
 } from "../../effects.js";
+import { Needs, type TopicWrite } from "../../needs.js";
 import { chargeBudget } from "../../retention/rules/budgets.js";
+import { refusalOfBudgets, refusalOfRoom } from "../../room.js";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
 import { connectedSession, type State } from "../../state.js";
 import type { OutgoingMessage, PublishCommand } from "../commands.js";
 import { type IdempotencyRecord, NO_RETENTION } from "../topic-records.js";
 import type { TopicState } from "../topics.js";
 import { type Charged, chargedUser } from "./charged-user.js";
-import { createTopic, isValidName } from "./topic-commands.js";
+import { checkPublish, lastRetained } from "./growth.js";
+import { createTopic } from "./topic-commands.js";
 
-export function applyPublish(
-  state: State,
-  command: PublishCommand & Charged,
-  effects: EffectList,
-): CommandResult {
+export type Publishing = PublishCommand & Charged & Pick<TopicWrite, "isOwed">;
+
+export function applyPublish(state: State, command: Publishing, effects: EffectList): CommandResult {
+  const refusal = state.retention.mayRefuse ? refusalOfBudgets(state, needsOf(state, command)) : null;
+  if (refusal !== null) return refusal;
   if (!takesTurn(state, command)) return DISPLACED;
   return command.receipt === null
     ? publish(state, command, effects)
@@ -75,25 +78,38 @@ export function withReceipt<Received extends Pick<PublishCommand, "publisher" | 
   return result;
 }
 
-function publish(state: State, command: PublishCommand, effects: EffectList): CommandResult {
+function needsOf(state: State, command: Publishing): Needs {
+  const needs = new Needs();
+  checkPublish(state, command, needs);
+  return needs;
+}
+
+function publish(state: State, command: Publishing, effects: EffectList): CommandResult {
   const { topic: name, messages, idempotency } = command;
-  let topic = state.topics.byName(name);
-  if (topic === undefined) {
-    const refusal = refusalOfNewTopic(state, command);
-    if (refusal !== null) return refusal;
-  } else if (idempotency !== null) {
+  const topic = state.topics.byName(name);
+  if (topic !== undefined && idempotency !== null) {
     const first = state.idempotency.find(topic.id, idempotency.key, state.timeMs);
     if (first !== undefined) return repeated(name, first, idempotency.digest);
   }
-  const retained = lastRetained(messages);
-  if (retained !== undefined && !state.retained.makeRoom(topic?.id, retained, state.timeMs)) {
-    return { kind: "failed", code: "retained_full" };
-  }
-  if (topic === undefined) {
-    topic = createTopic(state, name, NO_RETENTION, chargedUser(state, command));
-    effects.topicCreated(topic.ref);
-  }
-  const published = append(state, topic, messages, retained, effects, command);
+  // The usual publish adds nothing that has a ceiling.
+  const isUsual = topic !== undefined && lastRetained(messages) === undefined;
+  return (
+    (isUsual ? null : refusalOfRoom(state, needsOf(state, command))) ??
+    storePublish(state, command, effects, topic)
+  );
+}
+
+/** For a publish that `refusalOfRoom` has passed. */
+export function storePublish(
+  state: State,
+  command: Publishing,
+  effects: EffectList,
+  present = state.topics.byName(command.topic),
+): Published {
+  const { topic: name, messages, idempotency } = command;
+  const topic = present ?? createTopic(state, name, NO_RETENTION, chargedUser(state, command));
+  if (present === undefined) effects.topicCreated(topic.ref);
+  const published = append(state, topic, messages, lastRetained(messages), effects, command);
   if (idempotency !== null) {
     state.idempotency.remember(
       topic.id,
@@ -106,29 +122,11 @@ function publish(state: State, command: PublishCommand, effects: EffectList): Co
   return published;
 }
 
-export function refusalOfNewTopic(
-  state: State,
-  { topic, autoCreate }: Pick<PublishCommand, "topic" | "autoCreate">,
-): CommandResult | null {
-  if (!isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
-  if (!autoCreate) return { kind: "failed", code: "topic_not_found" };
-  return state.topics.size >= state.topicsMax ? { kind: "failed", code: "too_many_topics" } : null;
-}
-
 /** The answer to a key that was seen before. */
 export function repeated(topic: string, first: IdempotencyRecord, digest: string): CommandResult {
   if (first.digest !== digest) return { kind: "failed", code: "idempotency_conflict" };
   const { count, firstPosition, firstOffset, timestampMs } = first;
   return published(topic, count, firstPosition, firstOffset, timestampMs, true);
-}
-
-/** Only the last retained message of a command can become the topic's retained message. */
-export function lastRetained(messages: readonly OutgoingMessage[]): OutgoingMessage | undefined {
-  for (let i = messages.length - 1; i >= 0; i -= 1) {
-    const message = messages[i];
-    if (message?.retain) return message;
-  }
-  return undefined;
 }
 
 function append(

@@ -6,8 +6,8 @@ import type { Feature } from "../../feature.js";
 import type { State } from "../../state.js";
 import { TRANSACTION_CODEC } from "../codec.js";
 import { isPatch, type TransactionCommand } from "../commands.js";
-import { TRANSACTION_GROWTH } from "./growth.js";
-import { applyTransaction, isReply } from "./transact.js";
+import { isReply, TRANSACTION_GROWTH } from "./growth.js";
+import { applyTransaction } from "./transact.js";
 
 export const TRANSACTIONS = {
   commands: {
@@ -17,7 +17,6 @@ export const TRANSACTIONS = {
       right: mayTransact,
       growth: TRANSACTION_GROWTH,
       outlivesStall: ({ clientId }) => clientId !== "",
-      parts: ({ writes }) => writes.filter((write) => !isReply(write)),
       withDelays: (command, changed) => ({
         ...command,
         writes: command.writes.map((write) => (write.kind === "delay" ? changed(write) : write)),

@@ -1,15 +1,25 @@
-/** What a transaction adds to the disk, the memory and the shared limits: the sum of its writes. */
-import { DELAY_GROWTH } from "../../delays/rules/growth.js";
-import type { Demand } from "../../demand.js";
+/** What a transaction will store: the sum of what its writes would store alone. */
+import { isReplyTopic } from "../../../topic-names/topic-name.js";
+import type { Actor } from "../../access/commands.js";
+import { checkDelay } from "../../delays/rules/growth.js";
 import { bodyBytes } from "../../effects.js";
-import { type GrowthRules, NO_GROWTH } from "../../feature.js";
-import { keyCost } from "../../footprint.js";
-import { type Growth, growthBy, JITTER_BYTES } from "../../growth.js";
+import type { GrowthRules } from "../../feature.js";
+import { textCost } from "../../footprint.js";
+import { JITTER_BYTES, type Needs } from "../../needs.js";
 import type { State } from "../../state.js";
-import { PUBLISH_GROWTH } from "../../topics/rules/growth.js";
+import { NO_TOPIC_ID } from "../../topics/idempotency.js";
+import {
+  checkKey,
+  checkShares,
+  checkWrite,
+  demandRetainedBytes,
+  isReceived,
+  PUBLISH_GROWTH,
+} from "../../topics/rules/growth.js";
+import type { IdempotencyRecord } from "../../topics/topic-records.js";
 import { type ImmediateWrite, isPatch, type TransactionCommand, type Write } from "../commands.js";
-import { retainedOf } from "./conditions.js";
-import { firstAnswerTo, isReply } from "./transact.js";
+
+export type Acted = TransactionCommand & { readonly actor?: Actor };
 
 /** See `IdempotencyRecord.places`. */
 const PLACE_BYTES_MAX = 16;
@@ -19,57 +29,81 @@ export const TRANSACTION_GROWTH: GrowthRules<TransactionCommand> = {
     writes.some((write) => write.kind !== "publish" || PUBLISH_GROWTH.disk(write) === "takes")
       ? "takes"
       : "none",
-  memory: (state, command) => (firstAnswerTo(state, command) === undefined ? memoryOf(state, command) : null),
-  demands: (state, command) => (firstAnswerTo(state, command) === undefined ? demandsOf(state, command) : []),
-  // The node asks about each write.
-  topic: () => null,
-  user: () => "",
+  check: checkTransaction,
 };
 
-/** A patch makes a retained message longer by its own length at most. */
-const PATCH_GROWTH: GrowthRules<ImmediateWrite> = {
-  ...NO_GROWTH,
-  memory: (_, write) => growthBy(bytesOf(write) > JITTER_BYTES ? "lasting" : "passing", bytesOf(write)),
-  demands: ({ retained }, write) => {
-    const more = bytesOf(write);
-    return [
-      {
-        pool: "retainedBytes",
-        more,
-        isWork: more <= JITTER_BYTES,
-        used: retained.bytes,
-        max: retained.ceiling.bytes,
-      },
-    ];
-  },
-};
-
-function bytesOf({ messages }: ImmediateWrite): number {
-  return messages.reduce((sum, message) => sum + bodyBytes(message), 0);
+/** Such a write answers a request. It is not stored, and so takes no room and no position. */
+export function isReply(write: Write): boolean {
+  return write.kind === "publish" && !isPatch(write) && isReplyTopic(write.topic);
 }
 
-/** The caller must give the rules no other write. */
-function rulesOf(state: State, write: Write): GrowthRules<Write> {
-  if (write.kind === "delay") return DELAY_GROWTH as GrowthRules<Write>;
-  if (isReply(write)) return NO_GROWTH;
-  const isMerged = isPatch(write) && retainedOf(state, write.topic) !== undefined;
-  return (isMerged ? PATCH_GROWTH : PUBLISH_GROWTH) as GrowthRules<Write>;
+/** The record of the command's Idempotency-Key, if that was seen before. */
+export function firstAnswerTo(
+  state: State,
+  { idempotency }: TransactionCommand,
+): IdempotencyRecord | undefined {
+  return idempotency === null
+    ? undefined
+    : state.idempotency.find(NO_TOPIC_ID, idempotency.key, state.timeMs);
 }
 
-function memoryOf(state: State, { writes, idempotency }: TransactionCommand): Growth | null {
-  let bytes = idempotency === null || state.idempotency.isFull ? 0 : keyCost(idempotency);
-  if (idempotency !== null && writes.length > 1) bytes += PLACE_BYTES_MAX * writes.length;
-  let isLasting = false;
-  for (const write of writes) {
-    const growth = rulesOf(state, write).memory(state, write);
-    bytes += growth?.bytes ?? 0;
-    isLasting ||= growth?.kind === "lasting";
+function checkTransaction(state: State, command: Acted, needs: Needs): void {
+  const { writes, idempotency } = command;
+  const [first] = writes;
+  needs.hasParts = true;
+  if (first?.kind === "publish" && isReceived(state, first, needs)) return;
+  if (firstAnswerTo(state, command) !== undefined) return;
+  if (idempotency !== null) {
+    checkKey(state, idempotency, needs);
+    if (writes.length > 1) needs.grow("passing", PLACE_BYTES_MAX * writes.length);
   }
-  return growthBy(isLasting ? "lasting" : "passing", bytes);
+  checkWrites(
+    state,
+    writes.filter((write) => !isReply(write)),
+    command.actor,
+    needs,
+  );
 }
 
-function demandsOf(state: State, { writes }: TransactionCommand): Demand[] {
-  const demands = writes.flatMap((write) => rulesOf(state, write).demands(state, write));
-  // Several writes make their topic only once.
-  return [...new Map(demands.map((demand) => [demand.topic ?? demand, demand])).values()];
+/** The writes must not be replies. */
+export function checkWrites(
+  state: State,
+  writes: readonly Write[],
+  actor: Actor | undefined,
+  needs: Needs,
+): void {
+  needs.hasParts = true;
+  const keys = new Set<string>();
+  for (const write of writes) {
+    if (write.kind === "publish") {
+      (isPatch(write) ? checkPatch : checkWrite)(state, write, needs);
+      continue;
+    }
+    const { topic, key } = write;
+    checkDelay(state, { ...write, receipt: null, idempotency: null, ...(actor && { actor }) }, needs);
+    if (keys.has(`${topic}\n${key}`)) {
+      const detail = `${JSON.stringify(topic)}: two delayed messages have the key ${JSON.stringify(key)}, so the second would replace the first; give each its own key, or none`;
+      needs.contradiction ??= { kind: "failed", code: "invalid_request", detail };
+    }
+    keys.add(`${topic}\n${key}`);
+  }
+}
+
+/** A patch makes a retained message longer by its own length at most, but the whole result is stored as a message. */
+function checkPatch(state: State, write: ImmediateWrite, needs: Needs): void {
+  const { topics, retained, timeMs } = state;
+  const topic = topics.byName(write.topic);
+  if (topic === undefined || !retained.has(topic.id, timeMs)) {
+    checkWrite(state, write, needs);
+    return;
+  }
+  needs.writes.push(write);
+  checkShares(state, write, topic, needs);
+  for (const message of write.messages) {
+    const more = bodyBytes(message);
+    needs.causedBytes += retained.bytesOf(topic.id);
+    // A large body counts twice; see `chargedBytesOf`.
+    needs.grow(more > JITTER_BYTES ? "lasting" : "passing", 2 * more + textCost(message.contentType));
+    demandRetainedBytes(retained, more, true, needs);
+  }
 }

@@ -1,0 +1,79 @@
+/**
+ * Judges what a command will store against the ceilings and budgets that all nodes share. Whatever passes here is stored by functions
+ * that cannot refuse, so a command of many writes never applies in part.
+ */
+import { ERROR_CODES } from "../errors.js";
+import { bodyBytes, type Failed } from "./effects.js";
+import type { Needs, TopicWrite } from "./needs.js";
+import { exceedsBudget } from "./retention/rules/budgets.js";
+import type { State } from "./state.js";
+import { lastRetained } from "./topics/rules/growth.js";
+import { isValidName } from "./topics/rules/topic-commands.js";
+
+const BUDGET_FULL: Failed = Object.freeze({ kind: "failed", code: "retention_full" });
+
+/** Changes nothing, so a node may ask before it submits. */
+export function refusalOfBudgets(state: State, needs: Needs): Failed | null {
+  for (const write of needs.writes) if (exceedsBudget(state, write)) return named(BUDGET_FULL, write, needs);
+  return null;
+}
+
+/** Only for the machine: it deletes expired retained messages that are in the way. */
+export function refusalOfRoom(state: State, needs: Needs): Failed | null {
+  const { topics } = state;
+  let missing: Set<string> | null = null;
+  for (const write of needs.writes) {
+    const isMissing = topics.byName(write.topic) === undefined;
+    const refusal =
+      write.delay?.refusal ??
+      (isMissing ? refusalOfNewTopic(state, write) : null) ??
+      (exceedsBudget(state, write) ? BUDGET_FULL : null);
+    if (refusal !== null) return named(refusal, write, needs);
+    if (isMissing) missing = (missing ?? new Set<string>()).add(write.topic);
+  }
+  if (missing !== null && topics.size + missing.size > state.topicsMax)
+    return { kind: "failed", code: "too_many_topics" };
+  if (!delaysFit(state, needs)) return { kind: "failed", code: "delayed_full" };
+  return retainedFit(state, needs) ? null : { kind: "failed", code: "retained_full" };
+}
+
+function named(refusal: Failed, { topic }: TopicWrite, { hasParts }: Needs): Failed {
+  if (!hasParts) return refusal;
+  return { ...refusal, detail: `${JSON.stringify(topic)}: ${refusal.detail ?? ERROR_CODES[refusal.code]}` };
+}
+
+function refusalOfNewTopic(state: State, { topic, autoCreate }: TopicWrite): Failed | null {
+  if (!isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
+  if (!autoCreate) return { kind: "failed", code: "topic_not_found" };
+  return state.topics.size >= state.topicsMax ? { kind: "failed", code: "too_many_topics" } : null;
+}
+
+/** Here and below, the room that one write frees does not count for another, so their order does not matter. */
+function delaysFit({ delays }: State, { writes }: Needs): boolean {
+  let count = 0;
+  let bytes = 0;
+  let onlyReplaces = true;
+  for (const { topic, messages, delay } of writes) {
+    if (delay === undefined) continue;
+    const replaced = delays.find(topic, delay.key);
+    count += Math.max(0, messages.length - (replaced?.count ?? 0));
+    bytes += Math.max(0, delay.bodyBytes - (replaced?.bodyBytes ?? 0));
+    onlyReplaces &&= replaced !== undefined;
+  }
+  return count + bytes === 0 || delays.hasRoom(count, bytes, onlyReplaces);
+}
+
+function retainedFit({ topics, retained, timeMs }: State, { writes, hasParts }: Needs): boolean {
+  const more = { messages: 0, bytes: 0 };
+  for (const { topic, messages, delay } of writes) {
+    const message = delay === undefined ? lastRetained(messages) : undefined;
+    if (message === undefined || message.payload.byteLength === 0) continue;
+    const id = topics.byName(topic)?.id;
+    // A lone write takes the room of the expired message that it replaces.
+    if (!hasParts) return retained.makeRoom(id, message, timeMs);
+    const presentBytes = id !== undefined && retained.has(id, timeMs) ? retained.bytesOf(id) : 0;
+    if (presentBytes === 0) more.messages += 1;
+    more.bytes += Math.max(0, bodyBytes(message) - presentBytes);
+  }
+  return more.bytes === 0 || retained.makeRoomFor(more, timeMs);
+}
