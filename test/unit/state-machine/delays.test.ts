@@ -112,7 +112,7 @@ it("a repeated Idempotency-Key gives the first answer, also after a start and af
   expect(driver.result(keyed)).toEqual(again);
   expect(outcome(driver, { ...keyed, idempotency: { key: "i", digest: "e" } })).toBe("idempotency_conflict");
   expect(payloadsAt(driver, 1_000)).toEqual(["k"]);
-  expect([driver.result(keyed), driver.machine.growthOf(keyed)]).toEqual([again, null]);
+  expect([driver.result(keyed), driver.machine.needsOf(keyed).memory]).toEqual([again, null]);
   expect(payloadsAt(driver, 9_000)).toEqual([]);
   expect(driver.result({ ...keyed, topic: "u" })).toMatchObject({ replayed: false });
 });
@@ -269,12 +269,12 @@ describe("rights", () => {
 it("a new message is lasting growth, at least as the state counts it, and a renewal is none", () => {
   const driver = started();
   const command = delayOf("t", "k", {}, { retain: true, payload: Buffer.alloc(2_000) });
-  const growth = driver.machine.growthOf(command);
+  const growth = driver.machine.needsOf(command).memory;
   driver.apply(command);
   expect(growth?.kind).toBe("lasting");
   const { memoryBytes, outsideBytes } = driver.machine.size;
   expect((growth?.bytes ?? 0) / (memoryBytes + outsideBytes)).toBeCloseTo(1, 1);
-  expect(driver.machine.growthOf(command)).toBeNull();
+  expect(driver.machine.needsOf(command).memory).toBeNull();
 });
 
 describe("records", () => {
