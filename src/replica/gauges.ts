@@ -143,8 +143,8 @@ function registerDelayGauges(metrics: Metrics, machine: () => Machine): void {
     () => machine().delayedCounts().bytes,
   );
   metrics.totals("delayed_messages_due", "Delayed messages whose time came, by outcome", "outcome", () => {
-    const { published, unauthorized, refused } = machine().delayedCounts();
-    return Object.entries({ published, unauthorized, refused });
+    const { published, unauthorized, refused, expired } = machine().delayedCounts();
+    return Object.entries({ published, unauthorized, refused, expired });
   });
 }
 

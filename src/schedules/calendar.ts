@@ -1,10 +1,11 @@
-/** Finds the next occurrence for the leader. A node with newer zone data may have accepted a zone that it lacks, so then it asks its peers. */
+/** Finds the times of a cron expression for the leader. A node with newer zone data may have accepted a zone that it lacks, so then it asks its peers. */
 import type { CallAnswer, Calls } from "../../cluster/calls.js";
 import { isCount } from "../../cluster/log/snapshot-meta.js";
 import { RateLimitedLog } from "../../common/rate-limited-log.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
 import type { CronRule } from "../state-machine/delays/commands.js";
+import { lastOccurrence } from "./cron.js";
 
 export interface CalendarOptions {
   /** As `nextOccurrence`. */
@@ -15,9 +16,22 @@ export interface CalendarOptions {
   readonly logger: Logger;
 }
 
+/** The times on both sides of a moment. */
+export interface Around {
+  readonly lastMs: number;
+  readonly nextMs: number;
+}
+
+/** The last time after `fromMs` that was not after `nowMs`, if there was one, and coming times. */
+interface Answer {
+  readonly fromMs: number;
+  readonly nowMs: number;
+  readonly times: readonly number[];
+}
+
 const METHOD = "occurrences";
 const TIMEOUT_MS = 1_000;
-/** A peer names several times, because the first may have passed when the leader looks again. */
+/** A peer names several coming times, because the first may have passed when the leader looks again. */
 const TIMES_PER_ANSWER = 8;
 const QUESTIONS_MAX = 16;
 const ANSWERS_MAX = 4_096;
@@ -26,54 +40,72 @@ export class Calendar {
   readonly #options: CalendarOptions;
   readonly #log: RateLimitedLog;
   /** Both by zone and expression. */
-  readonly #answers = new Map<string, readonly number[]>();
+  readonly #answers = new Map<string, Answer>();
   readonly #questions = new Set<string>();
 
   constructor(options: CalendarOptions) {
     this.#options = options;
     this.#log = new RateLimitedLog(options.logger, options.clock);
     options.calls.handle(METHOD, async (_, params) => {
-      const { cron, zone, afterMs } = params;
+      const { cron, zone, afterMs, fromMs } = params;
       const rule = { cron: String(cron), zone: String(zone) };
-      const times: number[] = [];
-      while (times.length < TIMES_PER_ANSWER) {
-        const nextMs = this.#own(rule, times.at(-1) ?? Number(afterMs));
-        if (nextMs === null) break;
-        times.push(nextMs);
-      }
+      const times = this.#ownTimes(rule, Number(fromMs ?? afterMs), Number(afterMs), TIMES_PER_ANSWER);
       return { params: { times } };
     });
   }
 
-  /** `null` if the peers have to be asked first. */
-  next(rule: CronRule, nowMs: number): number | null {
+  /** For a schedule that has been due since `dueMs`. `null` if the peers have to be asked first. */
+  around(rule: CronRule, dueMs: number, nowMs: number): Around | null {
     const key = `${rule.zone}\n${rule.cron}`;
     if (this.#questions.has(key)) return null;
-    const nextMs = this.#answers.get(key)?.find((ms) => ms > nowMs) ?? this.#own(rule, nowMs);
-    if (nextMs === null && this.#questions.size < QUESTIONS_MAX) void this.#ask(key, rule, nowMs);
-    return nextMs;
+    const known = this.#answers.get(key);
+    const fits =
+      known !== undefined &&
+      known.nowMs <= nowMs &&
+      (known.fromMs <= dueMs || Number(known.times[0]) <= nowMs);
+    let times = fits ? known.times : [];
+    if (!times.some((ms) => ms > nowMs)) {
+      times = this.#ownTimes(rule, dueMs, nowMs, 1);
+      this.#remember(key, { fromMs: dueMs, nowMs, times });
+    }
+    const nextMs = times.find((ms) => ms > nowMs);
+    if (nextMs !== undefined)
+      return { lastMs: Math.max(dueMs, ...times.filter((ms) => ms <= nowMs)), nextMs };
+    if (this.#questions.size < QUESTIONS_MAX) void this.#ask(key, rule, dueMs, nowMs);
+    return null;
   }
 
-  #own(rule: CronRule, afterMs: number): number | null {
+  /** As `Answer.times`; none if this node does not know the zone. */
+  #ownTimes(rule: CronRule, fromMs: number, nowMs: number, count: number): number[] {
+    const next = (afterMs: number): number => this.#options.own(rule, afterMs);
     try {
-      return this.#options.own(rule, afterMs);
+      const lastMs = lastOccurrence(next, fromMs, nowMs);
+      const times = lastMs > fromMs ? [lastMs] : [];
+      for (let left = count; left > 0; left -= 1) times.push(next(Math.max(nowMs, ...times)));
+      return times;
     } catch {
-      return null;
+      return [];
     }
   }
 
-  async #ask(key: string, { cron, zone }: CronRule, afterMs: number): Promise<void> {
+  #remember(key: string, answer: Answer): void {
+    if (this.#answers.size >= ANSWERS_MAX) this.#answers.clear();
+    this.#answers.set(key, answer);
+  }
+
+  async #ask(key: string, { cron, zone }: CronRule, fromMs: number, afterMs: number): Promise<void> {
     const { calls, peers } = this.#options;
     this.#questions.add(key);
     const answers = await Promise.all(
       peers().map((peer) =>
-        calls.call(peer, METHOD, { cron, zone, afterMs }, { timeoutMs: TIMEOUT_MS }).then(timesIn, () => []),
+        calls
+          .call(peer, METHOD, { cron, zone, fromMs, afterMs }, { timeoutMs: TIMEOUT_MS })
+          .then(timesIn, () => []),
       ),
     );
     this.#questions.delete(key);
-    if (this.#answers.size >= ANSWERS_MAX) this.#answers.clear();
     const times = answers.find(({ length }) => length > 0);
-    if (times !== undefined) this.#answers.set(key, times);
+    if (times !== undefined) this.#remember(key, { fromMs, nowMs: afterMs, times });
     else
       this.#log.warn(
         zone,

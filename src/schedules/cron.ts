@@ -46,6 +46,19 @@ export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): numbe
   return answer.nextMs;
 }
 
+/** The last time of a rule that is not after `nowMs`, or `fromMs` if none lies between them. It halves the span, since a month has millions. */
+export function lastOccurrence(next: (afterMs: number) => number, fromMs: number, nowMs: number): number {
+  let lastMs = fromMs;
+  let endMs = nowMs;
+  for (let afterMs = next(lastMs); afterMs <= nowMs; afterMs = next(lastMs)) {
+    const middleMs = Math.floor((afterMs + endMs) / 2);
+    const foundMs = next(middleMs);
+    lastMs = foundMs <= nowMs ? foundMs : afterMs;
+    if (foundMs > nowMs) endMs = middleMs;
+  }
+  return lastMs;
+}
+
 function zoneNamed(name: string): Zone {
   if (!ZONE_NAME.test(name)) throw invalid(`zone is ${ZONE_RULE}`);
   const known = zones.get(name.toLowerCase());

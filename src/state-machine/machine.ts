@@ -84,7 +84,7 @@ export interface SharedCounts {
   readonly unheard: number;
 }
 
-/** Figures of delayed messages for metrics. The last three count those whose time came, since the machine was constructed. */
+/** Figures of delayed messages for metrics. The last four count those whose time came, since the machine was constructed. */
 export interface DelayedCounts {
   readonly messages: number;
   readonly bytes: number;
@@ -95,6 +95,8 @@ export interface DelayedCounts {
   readonly unauthorized: number;
   /** The topic could not be made, or retained messages were at their ceiling. */
   readonly refused: number;
+  /** Occurrences that were later than their expiry. */
+  readonly expired: number;
 }
 
 /** The earlier of two due times, of which 0 means never. */

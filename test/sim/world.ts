@@ -95,6 +95,9 @@ export interface Counts {
   "occurrences of periods": number;
   "occurrences of cron": number;
   "stale occurrences": number;
+  "late occurrences": number;
+  "expired occurrences": number;
+  "delays that waited for schedules": number;
   "schedules registered again": number;
   "delays cancelled": number;
   "delayed without the right": number;
@@ -183,6 +186,9 @@ export const NO_COUNTS: Readonly<Counts> = {
   "occurrences of periods": 0,
   "occurrences of cron": 0,
   "stale occurrences": 0,
+  "late occurrences": 0,
+  "expired occurrences": 0,
+  "delays that waited for schedules": 0,
   "schedules registered again": 0,
   "delays cancelled": 0,
   "delayed without the right": 0,

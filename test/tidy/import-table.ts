@@ -116,6 +116,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       ...COMMON,
       "src/commands/command.ts",
       "src/commands/codec/",
+      "src/commands/message-properties.ts",
       "src/access/",
       "src/topic-names/topic-name.ts",
       "src/topic-names/topic-trie.ts",

@@ -4,14 +4,14 @@
  *     delay     key delayMs atMs expiry clientId [0x60 schedule] publish
  *               expiry is 0 for never, else the seconds plus 1; the publish has its own code, and always its topic
  *     cancel    topic key
- *     recur     count (number dueMs nextMs)...
+ *     recur     count (number dueMs nextMs)..., or 0 delaysThroughMs count (number dueMs nextMs lastMs)...
  *     schedule  startMs everyMs, or startMs 0 cron zone
  */
 import type { ByteReader } from "../../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../../commands/codec/byte-writer.js";
 import type { CommandCodec, EnvelopeSoFar } from "../../commands/codec/command-codec.js";
 import { PUBLISH_CODEC } from "../topics/codec.js";
-import type { CancelDelayCommand, DelayCommand, RecurCommand, Schedule } from "./commands.js";
+import type { CancelDelayCommand, DelayCommand, Occurrence, RecurCommand, Schedule } from "./commands.js";
 
 /** The expiry of a delayed publish: 32 bits of seconds, plus 1. */
 const EXPIRY_MAX = 2 ** 32;
@@ -35,23 +35,37 @@ export const CANCEL_DELAY_CODEC: CommandCodec<CancelDelayCommand> = {
 
 export const RECUR_CODEC: CommandCodec<RecurCommand> = {
   code: [0x60, 1],
-  write(writer, { occurrences }) {
+  write(writer, { occurrences, delaysThroughMs }) {
+    if (delaysThroughMs !== undefined) {
+      writer.varint(0);
+      writer.varint(delaysThroughMs);
+    }
     writer.varint(occurrences.length);
-    for (const { number, dueMs, nextMs } of occurrences) {
+    for (const { number, dueMs, nextMs, lastMs = 0 } of occurrences) {
       writer.varint(number);
       writer.varint(dueMs);
       writer.varint(nextMs);
+      if (delaysThroughMs !== undefined) writer.varint(lastMs);
     }
   },
-  read: (reader) => ({
-    kind: "recur",
-    occurrences: reader.list(() => ({
-      number: reader.varint(),
-      dueMs: reader.varint(),
-      nextMs: reader.varint(),
-    })),
-  }),
+  read(reader) {
+    const occurrences = reader.list(() => readOccurrence(reader));
+    if (occurrences.length > 0) return { kind: "recur", occurrences };
+    return {
+      kind: "recur",
+      delaysThroughMs: reader.varint(),
+      occurrences: reader.list(() => {
+        const occurrence = readOccurrence(reader);
+        const lastMs = reader.varint();
+        return lastMs === 0 ? occurrence : { ...occurrence, lastMs };
+      }),
+    };
+  },
 };
+
+function readOccurrence(reader: ByteReader): Occurrence {
+  return { number: reader.varint(), dueMs: reader.varint(), nextMs: reader.varint() };
+}
 
 export function writeSchedule(writer: ByteWriter, schedule: Schedule): void {
   writer.varint(schedule.startMs);

@@ -32,12 +32,17 @@ export interface Occurrence {
   readonly dueMs: number;
   /** The following occurrence of a cron expression, by the leader's zone data; 0 for a fixed period. */
   readonly nextMs: number;
+  /** The last time of a cron expression before `nextMs`, if that is not `dueMs`. Written only beside `RecurCommand.delaysThroughMs`. */
+  readonly lastMs?: number;
 }
 
 /** Publishes occurrences that are due, and moves their schedules on. Since behaviour 7. */
 export interface RecurCommand {
   readonly kind: "recur";
+  /** Not empty without `delaysThroughMs`. */
   readonly occurrences: readonly Occurrence[];
+  /** The single delays that wait for the schedules follow up to this due time; see `holdsDelays`. Since behaviour 8. */
+  readonly delaysThroughMs?: number;
 }
 
 /** Beside a `delayMs`, an `atMs` is the node's correction by its wall clock. It adds this much at most, so that a wrong clock does no harm. */

@@ -135,7 +135,7 @@ class OfTopic extends Map<string, Waiting> {
 
 export class Delays {
   /** Messages whose time came, counted by this process and no part of the state. */
-  readonly tally = { published: 0, unauthorized: 0, refused: 0 };
+  readonly tally = { published: 0, unauthorized: 0, refused: 0, expired: 0 };
   readonly quota: DelayQuota;
   /** By number. */
   readonly schedules = new Map<number, Repeating>();

@@ -3,10 +3,21 @@ import { limits } from "../../limits/limits.js";
 import type { Schedule } from "./commands.js";
 
 const DELAY_MS_MAX = limits.delayDaysMax * 86_400_000;
+/** The shortest period of a schedule, so one that is not late has missed no second time. */
+const LATE_MS = 1_000;
+
+export function isLate(dueMs: number, nowMs: number): boolean {
+  return nowMs - dueMs >= LATE_MS;
+}
 
 /** The first of `fromMs`, `fromMs + everyMs` and so on that lies after `nowMs`. */
 export function nextOnGrid(fromMs: number, everyMs: number, nowMs: number): number {
   return fromMs > nowMs ? fromMs : nowMs + everyMs - ((nowMs - fromMs) % everyMs);
+}
+
+/** The last of those times that is not after `nowMs`, which must not lie before `fromMs`. */
+export function lastOnGrid(fromMs: number, everyMs: number, nowMs: number): number {
+  return nextOnGrid(fromMs, everyMs, nowMs) - everyMs;
 }
 
 interface Timed {

@@ -2,10 +2,19 @@
  * Delayed publishes as the committed log has them, in a model that shares no code with the product. Each is published by the first
  * entry at or after its due time, unless it was replaced or cancelled before or its user has lost the right. No other is.
  * A schedule is published by the first command that names its present occurrence after that is due.
+ * From behaviour 8 on, single ones that are a second late wait for such a command while there is a schedule. It publishes both kinds by
+ * their last missed time, which the late ones carry, and skips an occurrence that is later than its expiry.
  */
 
 import { isDeepStrictEqual } from "node:util";
-import type { Command, DelayCommand, Envelope, Occurrence } from "../../../src/commands/command.js";
+import type {
+  Command,
+  DelayCommand,
+  Envelope,
+  Occurrence,
+  RecurCommand,
+} from "../../../src/commands/command.js";
+import { readMessageProperties } from "../../../src/commands/message-properties.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import type { AccessBook } from "../access-book.js";
 import { identityOf, isDeadLetter } from "../ledger.js";
@@ -21,6 +30,13 @@ interface Waiting {
   readonly dueMs: number;
   readonly number: number;
   readonly occurrences: number;
+}
+
+interface Owed {
+  readonly key: string;
+  readonly waiting: Waiting;
+  readonly lastMs: number;
+  readonly followingMs: number;
 }
 
 export class DelayBook {
@@ -59,16 +75,18 @@ export class DelayBook {
   /** The access book must not have seen the envelope yet: what is due comes before its commands. */
   applied({ timeMs, commands }: Envelope, { results, effects }: Applied): void {
     this.#timeMs = Math.max(this.#timeMs, timeMs);
-    const due = this.#takeDue();
+    const due = this.#holdsSingles() ? [] : this.#takeDue(this.#timeMs);
     for (const [at, command] of commands.entries()) {
-      if (command.kind === "recur") due.push(...command.occurrences.flatMap((it) => this.#recur(it)));
+      if (command.kind === "recur") due.push(...this.#recur(command));
       else this.#command(command, results[at]!);
     }
     const expected = due.join(", ");
     const published = effects
       .flatMap((effect) => (effect.kind === "append" ? effect.messages : []))
       .filter((message) => !isDeadLetter(message) && identityOf(message).startsWith(DELAYED))
-      .map((message) => describe(message, message.topic.name, message.timestampMs, message.expiresAtMs))
+      .map((message) =>
+        describe(message, message.topic.name, message.timestampMs, message.expiresAtMs, dueIn(message)),
+      )
       .join(", ");
     this.#world.check(
       published === expected,
@@ -82,26 +100,65 @@ export class DelayBook {
     return Math.max(endsMs, delayMs > 0 && this.#behaviour >= 7 ? Math.min(atMs, endsMs + 101) : atMs);
   }
 
-  #takeDue(): string[] {
+  #holdsSingles(): boolean {
+    const all = [...this.#waiting.values()];
+    const singles = all.filter(({ command }) => command.schedule === undefined);
+    const holds = singles.length < all.length && singles.some(({ dueMs }) => this.#isLate(dueMs));
+    if (holds) this.#world.counts["delays that waited for schedules"] += 1;
+    return holds;
+  }
+
+  #isLate(dueMs: number): boolean {
+    return this.#behaviour >= 8 && this.#timeMs - dueMs >= 1_000;
+  }
+
+  #takeDue(throughMs: number): string[] {
     return [...this.#waiting]
-      .filter(([, { command, dueMs }]) => command.schedule === undefined && dueMs <= this.#timeMs)
+      .filter(
+        ([, { command, dueMs }]) =>
+          command.schedule === undefined && dueMs <= Math.min(throughMs, this.#timeMs),
+      )
       .sort(([, a], [, b]) => a.dueMs - b.dueMs)
       .flatMap(([key, waiting]) => {
         this.#waiting.delete(key);
-        return this.#publish(key, waiting);
+        return this.#publish(key, waiting, waiting.dueMs);
       });
   }
 
-  #publish(key: string, { command: { topic, messages, expirySeconds }, user }: Waiting): string[] {
+  #publish(
+    key: string,
+    { command: { topic, messages, expirySeconds }, user }: Waiting,
+    dueMs: number,
+  ): string[] {
     // What was delayed while the cluster was open goes by the grants of `@anonymous`, which cover everything.
     const hasRight = user === "" || this.#access.permitsAt(this.#access.version, user, "write", topic);
     this.#world.counts[hasRight ? "delayed publishes" : "delayed without the right"] += 1;
     const expiresAtMs =
       expirySeconds === null ? 0 : this.#time.begins(`the life of ${key}`, 1_000 * expirySeconds);
-    return hasRight ? messages.map((message) => describe(message, topic, this.#timeMs, expiresAtMs)) : [];
+    const said = this.#isLate(dueMs) ? String(dueMs) : "";
+    return hasRight
+      ? messages.map((message) => describe(message, topic, this.#timeMs, expiresAtMs, said))
+      : [];
   }
 
-  #recur({ number, dueMs, nextMs }: Occurrence): string[] {
+  #recur({ occurrences, delaysThroughMs = 0 }: RecurCommand): string[] {
+    const isOrdered = this.#behaviour >= 8;
+    const owed = occurrences.flatMap((it) => this.#owed(it));
+    if (isOrdered) owed.sort((a, b) => a.lastMs - b.lastMs || a.waiting.number - b.waiting.number);
+    const published = owed.flatMap((it) => [...this.#takeDue(isOrdered ? it.lastMs : 0), ...this.#occur(it)]);
+    return [...published, ...this.#takeDue(delaysThroughMs)];
+  }
+
+  #occur({ key, waiting, lastMs, followingMs }: Owed): string[] {
+    if (this.#waiting.get(key) !== waiting) return [];
+    this.#waiting.set(key, { ...waiting, dueMs: followingMs, occurrences: waiting.occurrences + 1 });
+    const lifeMs = 1_000 * (waiting.command.expirySeconds ?? Number.POSITIVE_INFINITY);
+    const isExpired = this.#isLate(lastMs) && this.#timeMs - lastMs > lifeMs;
+    if (this.#isLate(lastMs)) this.#world.counts[isExpired ? "expired occurrences" : "late occurrences"] += 1;
+    return isExpired ? [] : this.#publish(key, waiting, lastMs);
+  }
+
+  #owed({ number, dueMs, nextMs }: Occurrence): Owed[] {
     const world = this.#world;
     const found = [...this.#waiting].find(([, it]) => it.number === number && it.dueMs === dueMs);
     const schedule = found?.[1].command.schedule;
@@ -126,12 +183,7 @@ export class DelayBook {
       () => `delayed: ${key} goes on at ${nextMs}, and not at ${followingMs}`,
     );
     world.counts[isCron ? "occurrences of cron" : "occurrences of periods"] += 1;
-    this.#waiting.set(key, {
-      ...waiting,
-      dueMs: followingMs,
-      occurrences: waiting.occurrences + 1,
-    });
-    return this.#publish(key, waiting);
+    return [{ key, waiting, lastMs: Math.max(dueMs, followingMs - periodMs), followingMs }];
   }
 
   /** The schedule that the command registers again. */
@@ -184,7 +236,11 @@ export class DelayBook {
 
 type Body = Pick<StoredMessage, "contentType" | "payload" | "qos" | "retain">;
 
-function describe(message: Body, topic: string, atMs: number, expiresAtMs: number): string {
+function dueIn({ properties }: StoredMessage): string {
+  return new Map(readMessageProperties(properties).userProperties).get("jangada-due") ?? "";
+}
+
+function describe(message: Body, topic: string, atMs: number, expiresAtMs: number, due: string): string {
   const { qos, retain, payload } = message;
-  return [identityOf(message), topic, atMs, expiresAtMs, qos, retain, payload.byteLength].join(" ");
+  return [identityOf(message), topic, atMs, expiresAtMs, due, qos, retain, payload.byteLength].join(" ");
 }

@@ -241,7 +241,7 @@ const DELAYS: readonly Mutant[] = [
     rule: "a delayed message is published when it is due",
     nodes: 1,
     conditions: delaying(),
-    edits: edit(`${MACHINE}/delays/rules/feature.js`, "delays.nextDueMs()", "0"),
+    edits: edit(`${MACHINE}/delays/rules/feature.js`, "state.delays.nextDueMs()", "0"),
     shows: /comes by itself/,
   },
   {
@@ -314,8 +314,8 @@ const SCHEDULES: readonly Mutant[] = [
     conditions: delaying({ hasSchedules: true }),
     edits: edit(
       "dist/src/schedules/schedule-keeper.js",
-      "calendar.next(schedule, nowMs)",
-      "calendar.next(schedule, nowMs + 1000)",
+      "calendar.around(schedule, dueMs, nowMs)",
+      "calendar.around(schedule, dueMs, nowMs + 1000)",
     ),
     shows: /goes on at/,
   },

@@ -11,12 +11,19 @@ const schedule: fc.Arbitrary<Schedule> = fc.oneof(
 
 /** Adds schedules to some of the delays, and mixes occurrences in. */
 export function withSchedules(commands: fc.Arbitrary<Command>): fc.Arbitrary<Command> {
-  const occurrences = fc.array(fc.record({ number: whole, dueMs: whole, nextMs: whole }), { maxLength: 4 });
+  const fields = { number: whole, dueMs: whole, nextMs: whole };
+  const occurrences = fc.array(fc.record(fields), { minLength: 1, maxLength: 4 });
+  const late = fc.oneof(fc.record(fields), fc.record({ ...fields, lastMs: whole.map((ms) => ms || 1) }));
   return fc.oneof(
     commands,
     fc
       .tuple(commands, schedule)
       .map(([command, schedule]) => (command.kind === "delay" ? { ...command, schedule } : command)),
     fc.record({ kind: fc.constant("recur"), occurrences }),
+    fc.record({
+      kind: fc.constant("recur"),
+      occurrences: fc.array(late, { maxLength: 4 }),
+      delaysThroughMs: whole,
+    }),
   );
 }

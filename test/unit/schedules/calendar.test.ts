@@ -27,10 +27,12 @@ it("warns while no member knows the zone, and then takes the times from one that
   const leader = member("leader", nextOccurrence);
   member("old", nextOccurrence);
   const rule = { cron: "* * * * *", zone: "Moon/Tycho" };
-  expect(leader.next(rule, 1)).toBeNull();
+  expect(leader.around(rule, 1, 1)).toBeNull();
   await expect.poll(() => JSON.stringify(lines)).toContain("no running member knows its time zone");
   member("new", ({ cron }, afterMs) => nextOccurrence({ cron, zone: "UTC" }, afterMs));
-  await expect.poll(() => leader.next(rule, 1)).toBe(60_000);
-  expect(leader.next(rule, 60_000)).toBe(120_000);
-  await expect.poll(() => leader.next(rule, 6_000_000)).toBe(6_060_000);
+  await expect.poll(() => leader.around(rule, 1, 1)).toEqual({ lastMs: 1, nextMs: 60_000 });
+  expect(leader.around(rule, 60_000, 60_000)).toEqual({ lastMs: 60_000, nextMs: 120_000 });
+  await expect
+    .poll(() => leader.around(rule, 120_000, 6_000_500))
+    .toEqual({ lastMs: 6_000_000, nextMs: 6_060_000 });
 });

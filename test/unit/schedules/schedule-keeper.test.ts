@@ -1,14 +1,17 @@
 /** The leader's task on a real machine and a manual clock. */
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { NO_LIMITS } from "../../../src/access/model.js";
-import type { Command } from "../../../src/commands/command.js";
+import type { Command, DelayCommand } from "../../../src/commands/command.js";
+import { readMessageProperties } from "../../../src/commands/message-properties.js";
+import { Calendar } from "../../../src/schedules/calendar.js";
 import { nextOccurrence } from "../../../src/schedules/cron.js";
 import { ScheduleKeeper } from "../../../src/schedules/schedule-keeper.js";
 import { needsRoom } from "../../../src/state-machine/disk-space.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import { DONE, type StoredMessage } from "../../../src/state-machine/effects.js";
+import { loggerInto } from "../../integration/tls/support.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { change, grant, loginOf, revoke, user } from "../access/changes.js";
-import { cronOf, everyOf } from "../state-machine/delay-script.js";
+import { cronOf, delayOf, everyOf } from "../state-machine/delay-script.js";
 import { appended, Driver, START_MS } from "../state-machine/driver.js";
 import { removeRule, setRule } from "../state-machine/retention-script.js";
 
@@ -22,24 +25,56 @@ function leading(...first: Command[]) {
     messages.push(...appended(driver.apply(...commands)));
     keeper.wake();
   };
-  const keeper = new ScheduleKeeper({
+  const calendar = new Calendar({
+    own: nextOccurrence,
+    calls: { handle: () => undefined, call: () => Promise.reject(new Error("no peers")) },
+    peers: () => [],
     clock,
+    logger: loggerInto([]),
+  });
+  const searches = { count: 0, ms: 0 };
+  const keeper = new ScheduleKeeper({
+    clock: Object.assign(Object.create(null), {
+      nowMs: () => clock.nowMs(),
+      after: clock.after.bind(clock),
+      monotonicMs: () => clock.monotonicMs() + searches.count * searches.ms,
+    }),
     isLeader: () => node.isLeader,
     machine: () => driver.machine,
-    calendar: { next: (rule, nowMs) => (node.knowsZones ? nextOccurrence(rule, nowMs) : null) },
+    calendar: {
+      around(rule, dueMs, nowMs) {
+        searches.count += 1;
+        return node.knowsZones ? calendar.around(rule, dueMs, nowMs) : null;
+      },
+    },
     submit(command, done) {
       node.proposals += 1;
-      if (!node.isFull || !needsRoom(command)) apply(command);
-      done();
+      if (node.isFull && needsRoom(command)) return done({ kind: "failed", code: "disk_full" });
+      apply(command);
+      done(DONE);
     },
   });
   keeper.start();
   const users = change(user("root"), user("ann"), grant("@everyone", "write", "#"));
-  apply({ kind: "adopt-behaviour", behaviour: 7 }, users, ...first);
+  apply({ kind: "adopt-behaviour", behaviour: 8 }, users, ...first);
   const of = (name: string): StoredMessage[] => messages.filter(({ topic }) => topic.name === name);
   const secondsOf = (name: string): number[] =>
     of(name).map(({ timestampMs }) => Math.floor((timestampMs - START_MS) / 1_000));
-  return { clock, driver, node, apply, of, secondsOf };
+  /** No leader until so many seconds after the start. */
+  const outage = (seconds: number): void => {
+    node.isLeader = false;
+    clock.advance(START_MS + 1_000 * seconds - clock.nowMs());
+    node.isLeader = true;
+    apply({ kind: "tick" });
+    clock.advance(900);
+  };
+  /** Each payload, with the second that it says it was due. */
+  const told = (name: string): string[] =>
+    of(name).map(({ payload, properties }) => {
+      const due = new Map(readMessageProperties(properties).userProperties).get("jangada-due");
+      return due === undefined ? String(payload) : `${payload} ${(Number(due) - START_MS) / 1_000}`;
+    });
+  return { clock, driver, node, searches, apply, of, secondsOf, outage, told };
 }
 
 const byAnn = (command: Command): Command => ({ ...command, actor: { revision: 1, login: loginOf("ann") } });
@@ -105,7 +140,7 @@ it("publishes a crowd in steps and in order, with another user's schedule in the
   expect(of("ann").map(({ payload }) => String(payload))).toEqual(
     Array.from({ length: 5_000 }, (_, nth) => `k${nth}`),
   );
-  expect([of("other")[0]?.position, node.proposals]).toEqual([2, 5]);
+  expect([of("other")[0]?.position, node.proposals]).toEqual([1_024, 5]);
 });
 
 it("skips the occurrences without a right, and ends with its user", () => {
@@ -127,4 +162,98 @@ it("keeps the schedules that were in line when its time fell back", () => {
   clock.jump(-5_000);
   clock.advance(6_000);
   expect(of("ann")).toHaveLength(2_000);
+});
+
+describe("after an outage", () => {
+  const minutely = (key: string, second: number): DelayCommand =>
+    cronOf(
+      "valve",
+      key,
+      `${(second + new Date(START_MS).getUTCSeconds()) % 60} * * * * *`,
+      START_MS + 1_000 * second,
+    );
+  const periodic = (key: string, second: number): DelayCommand => ({
+    ...everyOf("valve", key, 60_000),
+    delayMs: 1_000 * second,
+  });
+  const once = (key: string, second: number): DelayCommand =>
+    delayOf("valve", key, { delayMs: 1_000 * second });
+
+  it.each([minutely, periodic])("occurrences go by their last missed time, and carry it (%#)", (schedule) => {
+    const { clock, outage, told } = leading(schedule("open", 10), schedule("close", 20));
+    clock.advance(15_000);
+    outage(630);
+    clock.advance(40_000);
+    expect(told("valve")).toEqual(["open", "open 610", "close 620", "open"]);
+  });
+
+  it("the order holds between users, however long the calendar takes", () => {
+    const { clock, searches, outage, told } = leading(
+      minutely("open", 10),
+      byAnn(minutely("close", 20)),
+      minutely("half", 15),
+    );
+    clock.advance(12_000);
+    searches.ms = 20;
+    outage(90);
+    expect(told("valve")).toEqual(["open", "open 70", "half 75", "close 80"]);
+  });
+
+  it("the order holds in a fleet that takes many commands", () => {
+    const fleet = (key: string, second: number): Command[] =>
+      Array.from({ length: 9_000 }, (_, nth) => ({ ...periodic(key, second), key: `${key}${nth}` }));
+    const { clock, outage, told } = leading(...fleet("open", 10), ...fleet("close", 20), once("half", 75));
+    clock.advance(15_000);
+    outage(90);
+    const all = told("valve").slice(9_000);
+    expect([all.length, all.lastIndexOf("open 70"), all.indexOf("half 75")]).toEqual([18_001, 8_999, 9_000]);
+  });
+
+  it("single delays take their places between the occurrences", () => {
+    const { outage, told } = leading(
+      once("last", 85),
+      once("first", 5),
+      once("between", 75),
+      minutely("open", 10),
+      periodic("close", 20),
+    );
+    outage(90);
+    expect(told("valve")).toEqual(["first 5", "open 70", "between 75", "close 80", "last 85"]);
+  });
+
+  it("a single delay does not wait for a schedule that cannot be published, or is not due", () => {
+    for (const second of [10, 55]) {
+      const { node, outage, told } = leading(minutely("open", second), once("close", 20));
+      node.knowsZones = false;
+      outage(30);
+      expect([told("valve"), node.proposals]).toEqual([["close 20"], 1]);
+    }
+  });
+
+  it("a user who is over the rate holds single delays up for seconds only", () => {
+    const limit = change({ op: "set-limits", to: "ann", limits: { ...NO_LIMITS, publishesPerSecond: 1 } });
+    const { clock, outage, told } = leading(...manyOfAnn(50, 60_000), limit, once("close", 70));
+    outage(90);
+    clock.advance(5_000);
+    expect(told("valve")).toEqual(["close 70"]);
+  });
+
+  it("an occurrence that is later than its expiry is skipped, and the next one comes", () => {
+    const { clock, driver, outage, told } = leading(
+      { ...minutely("open", 10), expirySeconds: 15 },
+      { ...periodic("close", 20), expirySeconds: 15 },
+    );
+    outage(90);
+    clock.advance(40_000);
+    expect([told("valve"), driver.machine.delayedCounts().expired]).toEqual([["close 80", "open"], 1]);
+  });
+
+  it("one that becomes due just after a full disk has room does not overtake those that waited", () => {
+    const { clock, node, told } = leading(periodic("open", 10), periodic("close", 20.5));
+    node.isFull = true;
+    clock.advance(20_300);
+    node.isFull = false;
+    clock.advance(2_000);
+    expect(told("valve")).toEqual(["open 10", "close"]);
+  });
 });

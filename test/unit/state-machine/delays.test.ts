@@ -192,6 +192,7 @@ describe("refusals", () => {
       topics: 0,
       published: 2,
       refused: 1,
+      expired: 0,
       unauthorized: 0,
     });
     expect(outcome(driver, delayOf("b", "2"))).toBe("too_many_topics");

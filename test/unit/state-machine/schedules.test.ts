@@ -48,7 +48,7 @@ const dueOf = ({ machine }: Driver): number[] => [...machine.delayed()].map(({ d
 it("is refused until its behaviour is adopted", () => {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", behaviour: 6 });
-  for (const command of [EVERY, cron(1), recur(driver)]) {
+  for (const command of [EVERY, cron(1), recur(started(EVERY))]) {
     expect(driver.machine.supports(command)).toBe(false);
     expect(driver.result(command)).toMatchObject({ code: "upgrade_pending" });
   }
@@ -83,6 +83,15 @@ describe.each([
     const again = { ...schedule, messages: delayOf("t", "new").messages };
     expect(at(driver, 1_000, again, recur(driver))).toMatchObject([{ payload: Buffer.from("new") }]);
   });
+});
+
+it("before behaviour 8, what is late neither waits nor expires nor says so", () => {
+  const driver = started({ ...everyOf("t", "k", 9_000), expirySeconds: 1 }, delayOf("t", "once"));
+  const messages = [...at(driver, 15_000, { kind: "tick" }), ...at(driver, 15_000, recur(driver))];
+  expect(messages.map(({ payload, properties }) => `${payload} ${properties.length}`)).toEqual([
+    "once 0",
+    "k 0",
+  ]);
 });
 
 it("a proposal that has outlasted its next time makes no second late message", () => {
@@ -179,6 +188,15 @@ describe("the formats", () => {
       expect(Buffer.from(encodeEnvelope(decodeEnvelope(bytes)))).toEqual(bytes);
     },
   );
+
+  it("keep the command with last missed times, which needs behaviour 8", () => {
+    const occurrences = [{ number: 1, dueMs: START_MS, nextMs: START_MS + 2_000, lastMs: START_MS + 1_000 }];
+    const command: Command = { kind: "recur", occurrences, delaysThroughMs: START_MS + 1_500 };
+    const bytes = readGolden("schedules-v8.txt").get("recur")!;
+    expect(Buffer.from(encodeEnvelope(envelopeOf(command))).toString("hex")).toEqual(bytes.toString("hex"));
+    expect(decodeEnvelope(bytes).commands).toEqual([command]);
+    expect(started().result(command)).toMatchObject({ code: "upgrade_pending" });
+  });
 
   it.each(schedules)("keep the record of %s", (name, command) => {
     const driver = started(command);

@@ -1,6 +1,6 @@
 /** Accepting and cancelling delayed publishes, and publishing them when they are due. */
 
-import { DEADLINES_SINCE, DELAYS_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
+import { DEADLINES_SINCE, DELAYS_SINCE, LATE_OCCURRENCES_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { Needs } from "../../needs.js";
 import { refusalOfRoom } from "../../room.js";
@@ -11,7 +11,8 @@ import { applyPublish, type Publishing, takesTurn, withReceipt } from "../../top
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
 import { decodeBody, encodeBody, loginIn } from "../delay-records.js";
 import { Repeating, type Waiting } from "../delays.js";
-import { continues, nextOnGrid } from "../schedule-times.js";
+import { continues, isLate, nextOnGrid } from "../schedule-times.js";
+import { withDueTime } from "./due-time.js";
 import { type ActedDelay, bodyOf, checkDelay, firstAnswerTo } from "./growth.js";
 
 /** These bound the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
@@ -95,12 +96,12 @@ export function applyCancelDelay(state: State, { topic, key }: CancelDelayComman
 }
 
 /** Publishes what is due, by due time and then in the order of arrival. */
-export function publishDue(state: State, effects: EffectList): void {
+export function publishDue(state: State, effects: EffectList, throughMs = state.timeMs): void {
   const { delays } = state;
   let messages = 0;
   let bytes = 0;
   while (messages < DUE_MESSAGES_PER_ENVELOPE_MAX && bytes < DUE_BYTES_PER_ENVELOPE_MAX) {
-    const waiting = delays.takeDue(state.timeMs);
+    const waiting = delays.takeDue(throughMs);
     if (waiting === undefined) return;
     messages += waiting.count;
     bytes += waiting.bodyBytes;
@@ -115,15 +116,20 @@ export function publishDue(state: State, effects: EffectList): void {
  */
 export function publishWaiting(
   state: State,
-  { topic, body }: Waiting,
+  waiting: Waiting,
   effects: EffectList,
+  dueMs = waiting.dueMs,
 ): keyof State["delays"]["tally"] {
+  const { topic, body } = waiting;
   const { login, clientId, publisher, autoCreate, messages } = decodeBody(body, state.timeMs);
   if (!state.access.rightsOf(login, clientId).mayWrite(topic, clientId)) return "unauthorized";
+  const saysWhen = state.behaviour >= LATE_OCCURRENCES_SINCE && isLate(dueMs, state.timeMs);
   const command: Publishing = {
     kind: "publish",
     topic,
-    messages,
+    messages: saysWhen
+      ? messages.map((message) => withDueTime(message, state.calendar.dateOf(dueMs)))
+      : messages,
     autoCreate,
     idempotency: null,
     publisher,

@@ -1,12 +1,12 @@
 /** Delayed publishes, and schedules, which are those that repeat. */
-import { DELAYS_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
+import { DELAYS_SINCE } from "../../behaviour.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { isOfSession } from "../../topics/rules/publish.js";
 import { CANCEL_DELAY_CODEC, DELAY_CODEC, RECUR_CODEC } from "../codec.js";
 import type { DelayingCommand } from "../commands.js";
 import { applyCancelDelay, applyDelay, behaviourOfDelay, publishDue } from "./delay-commands.js";
 import { DELAY_GROWTH, RECUR_GROWTH } from "./growth.js";
-import { applyRecur } from "./recur.js";
+import { applyRecur, behaviourOfRecur, holdsDelays } from "./recur.js";
 
 export const DELAYS = {
   commands: {
@@ -30,7 +30,7 @@ export const DELAYS = {
       apply: applyCancelDelay,
     },
     recur: {
-      since: () => SCHEDULES_SINCE,
+      since: behaviourOfRecur,
       codec: RECUR_CODEC,
       right: isAdmin,
       growth: RECUR_GROWTH,
@@ -42,8 +42,10 @@ export const DELAYS = {
   loader: ({ delays }) => ({ take: (record) => delays.take(record), finish: () => delays.loaded() }),
   memoryBytes: ({ delays }) => delays.memoryBytes,
   outsideBytes: ({ delays }) => delays.outsideBytes,
-  nextDueMs: ({ delays }) => delays.nextDueMs(),
+  nextDueMs: (state) => (holdsDelays(state) ? 0 : state.delays.nextDueMs()),
   expire: null,
-  runDue: publishDue,
+  runDue(state, effects) {
+    if (!holdsDelays(state)) publishDue(state, effects);
+  },
   settle: null,
 } satisfies Feature<DelayingCommand>;

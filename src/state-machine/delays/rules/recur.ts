@@ -1,26 +1,85 @@
 /** Publishing the occurrences of schedules, which the leader proposes (schedules/schedule-keeper.ts). */
-import { SCHEDULES_SINCE } from "../../behaviour.js";
+import { LATE_OCCURRENCES_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
-import type { RecurCommand } from "../commands.js";
+import type { Occurrence, RecurCommand } from "../commands.js";
+import { decodeBody } from "../delay-records.js";
 import type { Repeating } from "../delays.js";
-import { nextOnGrid } from "../schedule-times.js";
-import { publishWaiting } from "./delay-commands.js";
+import { isLate, lastOnGrid, nextOnGrid } from "../schedule-times.js";
+import { publishDue, publishWaiting } from "./delay-commands.js";
 
-export function applyRecur(state: State, { occurrences }: RecurCommand, effects: EffectList): CommandResult {
-  if (state.behaviour < SCHEDULES_SINCE) return UPGRADE_PENDING;
-  const { delays, timeMs } = state;
-  for (const { number, dueMs, nextMs } of occurrences) {
-    const waiting = delays.schedules.get(number);
-    if (waiting === undefined || waiting.dueMs !== dueMs || dueMs > timeMs) continue;
-    const { schedule } = waiting;
-    const followingMs = "cron" in schedule ? nextMs : nextOnGrid(dueMs, schedule.everyMs, timeMs);
-    // A proposal that waited until its next time had passed would make a second late message. The leader proposes anew.
-    if (followingMs <= timeMs || exceedsBudget(state, waiting)) continue;
-    delays.tally[publishWaiting(state, waiting, effects)] += waiting.count;
+/** Once a command has published so much of single delays, it begins with no more. This bounds its pause. */
+const DELAYS_PER_COMMAND = { messages: 1_024, bytes: 1024 * 1024 } as const;
+
+interface Owed {
+  readonly waiting: Repeating;
+  /** The last of its times that has passed. */
+  readonly lastMs: number;
+  readonly followingMs: number;
+}
+
+export function behaviourOfRecur({ delaysThroughMs }: RecurCommand): number {
+  return delaysThroughMs === undefined ? SCHEDULES_SINCE : LATE_OCCURRENCES_SINCE;
+}
+
+/** Goes by the last missed times, so that a valve which one schedule opens and another closes ends as it would have without an outage. */
+export function applyRecur(state: State, command: RecurCommand, effects: EffectList): CommandResult {
+  if (state.behaviour < behaviourOfRecur(command)) return UPGRADE_PENDING;
+  const { delays } = state;
+  const all = command.occurrences.flatMap((occurrence) => owed(state, occurrence) ?? []);
+  const isOrdered = state.behaviour >= LATE_OCCURRENCES_SINCE;
+  if (isOrdered)
+    all.sort((one, other) => one.lastMs - other.lastMs || one.waiting.number - other.waiting.number);
+  const { messages, bytes } = delays;
+  const publishDelays = (throughMs: number): boolean => {
+    const waits = (): boolean => delays.nextDueMs() !== 0 && delays.nextDueMs() <= throughMs;
+    const mayBegin =
+      messages - delays.messages < DELAYS_PER_COMMAND.messages &&
+      bytes - delays.bytes < DELAYS_PER_COMMAND.bytes;
+    if (mayBegin && waits()) publishDue(state, effects, throughMs);
+    return !waits();
+  };
+  for (const { waiting, lastMs, followingMs } of all) {
+    if (isOrdered && !publishDelays(lastMs)) return DONE;
+    // A command may name a schedule twice.
+    if (waiting.dueMs > state.timeMs || exceedsBudget(state, waiting)) continue;
+    const isExpired = isOrdered && hasExpired(waiting, lastMs, state.timeMs);
+    delays.tally[isExpired ? "expired" : publishWaiting(state, waiting, effects, lastMs)] += waiting.count;
     delays.moveOn(waiting, followingMs);
   }
+  publishDelays(Math.min(command.delaysThroughMs ?? 0, state.timeMs));
   return DONE;
+}
+
+function owed({ delays, timeMs }: State, { number, dueMs, nextMs, lastMs = dueMs }: Occurrence): Owed | null {
+  const waiting = delays.schedules.get(number);
+  if (waiting === undefined || waiting.dueMs !== dueMs || dueMs > timeMs) return null;
+  const { schedule } = waiting;
+  // A proposal that waited until its next time had passed would make a second late message. The leader proposes anew.
+  if ("cron" in schedule)
+    return nextMs > timeMs ? { waiting, lastMs: Math.min(lastMs, timeMs), followingMs: nextMs } : null;
+  const { everyMs } = schedule;
+  return {
+    waiting,
+    lastMs: lastOnGrid(dueMs, everyMs, timeMs),
+    followingMs: nextOnGrid(dueMs, everyMs, timeMs),
+  };
+}
+
+function hasExpired(waiting: Repeating, dueMs: number, nowMs: number): boolean {
+  if (!isLate(dueMs, nowMs)) return false;
+  const { expirySeconds } = decodeBody(waiting.body, nowMs);
+  return expirySeconds !== null && nowMs - dueMs > 1_000 * expirySeconds;
+}
+
+/**
+ * Whether the single delays wait for the leader's next command. After an outage the machine would else publish them before the
+ * occurrences that were due earlier, whose times only the leader can find.
+ */
+export function holdsDelays({ behaviour, delays, timeMs }: State): boolean {
+  if (behaviour < LATE_OCCURRENCES_SINCE || delays.schedules.size === 0) return false;
+  const dueMs = delays.nextDueMs();
+  return dueMs !== 0 && isLate(dueMs, timeMs);
 }
 
 /** A single delay passes a full budget, but a schedule would overrun it without end. */
@@ -38,6 +97,7 @@ export interface SchedulesView {
   takeDue(nowMs: number): Repeating | undefined;
   putBack(schedule: Repeating): void;
   exceedsBudget(schedule: Repeating): boolean;
+  holdsDelays(): boolean;
 }
 
 export function schedulesOf(state: State): SchedulesView {
@@ -48,5 +108,6 @@ export function schedulesOf(state: State): SchedulesView {
     takeDue: (nowMs) => dueSchedules.take(nowMs),
     putBack: (schedule) => dueSchedules.changed(schedule),
     exceedsBudget: (schedule) => exceedsBudget(state, schedule),
+    holdsDelays: () => holdsDelays(state),
   };
 }
