@@ -144,12 +144,6 @@ export function queryOf<Declared extends Fields>(url: string, fields: Declared):
   return Object.fromEntries(values);
 }
 
-/** For a route that destroys data, where a parameter must not be ignored. `usage` follows "this route takes". */
-export function refuseOthers(url: string, known: readonly string[], usage: string): void {
-  const unknown = new Query(url).names().find((name) => !known.includes(name));
-  if (unknown !== undefined) throw invalid(`?${unknown}= is unknown: this route takes ${usage}`);
-}
-
 /** A parameter that is false when it is left out. */
 export const flag = z.boolean().default(false);
 

@@ -1,11 +1,10 @@
 /** Retention rules: set, list, remove, and explain what holds for a topic. */
-import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { RULE_STATES } from "../../../broker.js";
 import type { RetentionChange } from "../../../commands/command.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { type HttpContext, managed } from "../context.js";
-import { flag, refuseOthers } from "../request/query.js";
+import { flag } from "../request/query.js";
 import { assertStored } from "../request/topic-path.js";
 import { inForceJson, inForceSchema, ruleBody, ruleJson, ruleOf, ruleSchema } from "./retention-json.js";
 import { type Call, count, type Json, positive, type Route, route, WRITE_ERRORS } from "./route.js";
@@ -80,9 +79,6 @@ const BOTH_CHANGES = {
   requires: "admin",
   query: changeQuery,
   answer: { status: 200, description: "What the change does.", body: changeSchema },
-  // With a misspelt `dryRun`, messages would be removed.
-  before: ({ url = "" }: IncomingMessage) =>
-    refuseOthers(url, Object.keys(changeQuery), "?filter= and ?dryRun=true"),
 } as const;
 
 export const retentionRoutes: readonly Route[] = [
