@@ -1,0 +1,17 @@
+/** Loaded into a node with `--import`. Its wall clock is wrong by the milliseconds that stand in the file `?file=`. */
+import { readFileSync } from "node:fs";
+
+const LOOK_MS = 100;
+const file = new URL(import.meta.url).searchParams.get("file") ?? "";
+const nodeId = process.argv[process.argv.indexOf("--node-id") + 1] ?? "";
+const { now } = Date;
+let offsetMs = 0;
+
+function look(): void {
+  const offsets = JSON.parse(readFileSync(file, "utf8")) as Record<string, number>;
+  offsetMs = offsets[nodeId] ?? offsets["all"] ?? 0;
+}
+
+look();
+setInterval(look, LOOK_MS).unref();
+Date.now = () => now() + offsetMs;

@@ -1,0 +1,26 @@
+/** Sets the wall clocks of nodes from outside, while they run or before they start. Their monotonic clocks stay right. */
+import { renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { builtFile } from "./paths.js";
+
+export class WallClocks {
+  readonly #file: string;
+
+  constructor(directory: string) {
+    this.#file = join(directory, "clocks.json");
+    this.set(0);
+  }
+
+  /** The options of Node that put a node under these clocks. */
+  get nodeArgs(): string[] {
+    const module = pathToFileURL(builtFile("load", "lib", "settable-clock.js"));
+    return ["--import", `${module}?file=${encodeURIComponent(this.#file)}`];
+  }
+
+  /** Makes all clocks wrong by so much, or else that of one member, and the others right. */
+  set(offsetMs: number, nodeId?: number): void {
+    writeFileSync(`${this.#file}.new`, JSON.stringify({ [nodeId ?? "all"]: offsetMs }));
+    renameSync(`${this.#file}.new`, this.#file);
+  }
+}
