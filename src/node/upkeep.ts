@@ -20,8 +20,8 @@ import { RuleKeeper } from "../replica/rule-keeper.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
 import { TopicKeeper } from "../replica/topic-keeper.js";
-import { Calendar } from "../schedules/calendar.js";
 import { nextOccurrence } from "../schedules/cron.js";
+import { CronTimes } from "../schedules/cron-times.js";
 import { ScheduleKeeper } from "../schedules/schedule-keeper.js";
 import { isEdge } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
@@ -89,8 +89,8 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const housekeeping = createHousekeeping(ports, group, rules);
   const peers = (): string[] =>
     raft.peers().flatMap(({ id, isAlive }) => (isAlive && id !== config.nodeId ? [id] : []));
-  const calendar = new Calendar({ own: nextOccurrence, calls: raft.calls, peers, clock, logger });
-  const schedules = new ScheduleKeeper({ ...shared, machine: () => replica.machine, calendar });
+  const cronTimes = new CronTimes({ own: nextOccurrence, calls: raft.calls, peers, clock, logger });
+  const schedules = new ScheduleKeeper({ ...shared, machine: () => replica.machine, cronTimes });
   const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
   return {
     catchUp,

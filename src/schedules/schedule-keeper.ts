@@ -9,10 +9,10 @@ import { type Account, hasRates, Usage } from "../security/usage.js";
 import { LATE_OCCURRENCES_SINCE } from "../state-machine/behaviour.js";
 import { loginIn } from "../state-machine/delays/delay-records.js";
 import type { Repeating } from "../state-machine/delays/delays.js";
-import { isLate, lastOnGrid } from "../state-machine/delays/schedule-times.js";
+import { isLate, lastOnGrid, UNTIMED } from "../state-machine/delays/schedule-times.js";
 import type { CommandResult } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
-import type { Around, Calendar } from "./calendar.js";
+import type { Around, CronTimes } from "./cron-times.js";
 import { Line } from "./line.js";
 
 export interface ScheduleKeeperOptions {
@@ -21,8 +21,8 @@ export interface ScheduleKeeperOptions {
   readonly submit: (command: Command, done: (result: CommandResult) => void) => void;
   readonly isLeader: () => boolean;
   /** A getter because a snapshot replaces the machine. */
-  readonly machine: () => Pick<Machine, "schedules" | "access" | "behaviour">;
-  readonly calendar: Pick<Calendar, "around">;
+  readonly machine: () => Pick<Machine, "schedules" | "access" | "behaviour" | "offsetMs">;
+  readonly cronTimes: Pick<CronTimes, "around">;
 }
 
 /** These bound the pause of one step, and of applying its command. A batch is never split. */
@@ -233,8 +233,16 @@ export class ScheduleKeeper {
 
   /** See `Occurrence`; `null` if they are not known yet. */
   #timesOf({ schedule, dueMs }: Repeating, nowMs: number): Around | null {
-    if ("cron" in schedule) return this.#options.calendar.around(schedule, dueMs, nowMs);
-    return { lastMs: lastOnGrid(dueMs, schedule.everyMs, nowMs), nextMs: 0 };
+    if (!("cron" in schedule)) return { lastMs: lastOnGrid(dueMs, schedule.everyMs, nowMs), nextMs: 0 };
+    const { offsetMs } = this.#options.machine();
+    const sinceMs = dueMs === UNTIMED ? nowMs : dueMs;
+    const dates = this.#options.cronTimes.around(schedule, sinceMs + offsetMs, nowMs + offsetMs);
+    return (
+      dates && {
+        lastMs: dueMs === UNTIMED ? dueMs : dates.lastMs - offsetMs,
+        nextMs: dates.nextMs - offsetMs,
+      }
+    );
   }
 
   /** `null` for a user without a rate. */

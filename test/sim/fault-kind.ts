@@ -10,6 +10,7 @@ export const FAULT_KINDS = [
   "pause",
   "pause beyond an election timeout",
   "wall clock jump",
+  "boot with wrong clocks",
   "one-way cut",
   "two-way cut",
   "isolated node",

@@ -38,6 +38,7 @@ import type { SimNode } from "./sim-node.js";
 import { ROLES, SimUser } from "./sim-user.js";
 import { Strokes } from "./strokes.js";
 import { SimSubscriber } from "./subscriber.js";
+import { bootsWithWrongClocks } from "./time/wrong-boot.js";
 import { SimEditor } from "./transactions/sim-editor.js";
 import { type Counts, World } from "./world.js";
 
@@ -229,6 +230,7 @@ class Simulation {
     await this.#edgeIsForgotten();
     await this.#restartsAll();
     await this.#comesRight();
+    await bootsWithWrongClocks({ setting: this.#setting, group: this.#group, edges: this.#edges });
   }
 
   result({ seed, nodes }: RunOptions): RunResult {

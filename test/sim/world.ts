@@ -132,6 +132,7 @@ export interface Counts {
   "late batches": number;
   "rounds of packing": number;
   "durations timed": number;
+  "corrections of the dates": number;
   "quiet seconds": number;
   "waiting clients served": number;
 }
@@ -223,6 +224,7 @@ export const NO_COUNTS: Readonly<Counts> = {
   "late batches": 0,
   "rounds of packing": 0,
   "durations timed": 0,
+  "corrections of the dates": 0,
   "quiet seconds": 0,
   "waiting clients served": 0,
 };

@@ -5,7 +5,7 @@ import type { PublishCommand } from "../topics/commands.js";
 export interface DelayCommand extends Omit<PublishCommand, "kind"> {
   readonly kind: "delay";
   readonly key: string;
-  /** It is due this long after it is applied, by the log's time, and not before `atMs`. Either may be 0; see `DELAY_CORRECTION_MS_MAX` for both. */
+  /** It is due this long after it is applied, by the log's time, or else at the date `atMs`. Either may be 0; see `DELAY_CORRECTION_MS_MAX` for both. */
   readonly delayMs: number;
   readonly atMs: number;
   /** Counted from when the messages are published, in place of their `expiresAtMs`; `null` for never. */
@@ -45,7 +45,7 @@ export interface RecurCommand {
   readonly delaysThroughMs?: number;
 }
 
-/** Beside a `delayMs`, an `atMs` is the node's correction by its wall clock. It adds this much at most, so that a wrong clock does no harm. */
+/** Beside a `delayMs`, an `atMs` is a time of the log, the node's correction by its wall clock. It adds this much at most, so that a wrong clock does no harm. */
 export const DELAY_CORRECTION_MS_MAX = 100;
 
 /** Removes a delayed publish that waits. Since behaviour 6. */

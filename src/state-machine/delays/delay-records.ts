@@ -32,12 +32,16 @@ export interface DelayRecord {
   readonly schedule?: Schedule | undefined;
   /** See `Repeating`. */
   readonly hasOccurred?: boolean;
+  /** A single publish that waits for a date. */
+  readonly isDated?: boolean;
 }
 
 /** Version of a record with a schedule, since behaviour 7. */
 const RECORD_VERSION_SCHEDULE = 3;
 /** The same fields, of a schedule that has occurred. */
 const RECORD_VERSION_OCCURRED = 4;
+/** Version of a single publish that waits for a date, since behaviour 8. */
+const RECORD_VERSION_DATED = 8;
 const QOS_MASK = 0x03;
 const RETAIN = 0x04;
 const scratch = new ByteWriter(16 * 1024);
@@ -128,7 +132,7 @@ function readMessage(reader: ByteReader, expiresAtMs: number): OutgoingMessage {
 
 export function encodeDelay(writer: ByteWriter, record: DelayRecord): void {
   const { dueMs, topic, key, body, schedule, hasOccurred } = record;
-  if (schedule === undefined) writer.byte(RECORD_VERSION);
+  if (schedule === undefined) writer.byte(record.isDated ? RECORD_VERSION_DATED : RECORD_VERSION);
   else writer.byte(hasOccurred ? RECORD_VERSION_OCCURRED : RECORD_VERSION_SCHEDULE);
   writer.varint(dueMs);
   writer.text(topic);
@@ -139,15 +143,20 @@ export function encodeDelay(writer: ByteWriter, record: DelayRecord): void {
 
 /** The body is a view of `value`. */
 export function decodeDelay(value: Uint8Array): DelayRecord {
-  const reader = openRecord(value, RECORD_VERSION_OCCURRED);
   const [version = 0] = value;
+  const isDated = version === RECORD_VERSION_DATED;
+  const reader = openRecord(
+    value,
+    version < RECORD_VERSION_DATED ? RECORD_VERSION_OCCURRED : RECORD_VERSION_DATED,
+  );
   const record = {
     dueMs: reader.varint(),
     topic: reader.sharedText(),
     key: reader.text(),
     body: reader.blob(),
-    schedule: version >= RECORD_VERSION_SCHEDULE ? readSchedule(reader) : undefined,
+    schedule: version >= RECORD_VERSION_SCHEDULE && !isDated ? readSchedule(reader) : undefined,
     hasOccurred: version === RECORD_VERSION_OCCURRED,
+    isDated,
   };
   if (record.dueMs === 0) throw reader.malformed("no due time");
   reader.end();

@@ -83,6 +83,11 @@ export class Waiting implements DelayedView {
     return this.#body.length + (this.sharedLogin?.bytes.byteLength ?? 0);
   }
 
+  /** See `DelayRecord`. */
+  get isDated(): boolean {
+    return this instanceof Dated;
+  }
+
   /** The body must begin with the login. */
   share(login: SharedLogin): void {
     this.#body = kept(this.body.subarray(login.bytes.byteLength));
@@ -101,6 +106,9 @@ export class Waiting implements DelayedView {
     this.sharedLogin = null;
   }
 }
+
+/** A class instead of a field, which would cost every delay memory. */
+class Dated extends Waiting {}
 
 function kept(bytes: Uint8Array): string | Uint8Array {
   return bytes.byteLength > INLINE_BYTES_MAX ? ownedCopy(bytes) : packed(bytes);
@@ -124,7 +132,7 @@ export class Repeating extends Waiting {
 function waitingOf(number: number, record: DelayRecord, body: DelayBody): Waiting {
   const { schedule } = record;
   return schedule === undefined
-    ? new Waiting(number, record, body)
+    ? new (record.isDated ? Dated : Waiting)(number, record, body)
     : new Repeating(number, record, body, schedule);
 }
 
@@ -253,6 +261,20 @@ export class Delays {
     this.dueSchedules.changed(waiting);
     this.#tidySchedules();
     this.#store(waiting);
+  }
+
+  /** Gives each publish the due time that `dueMsOf` names, unless that is 0. */
+  retime(dueMsOf: (waiting: Waiting) => number): void {
+    for (const waiting of this.all()) {
+      const dueMs = dueMsOf(waiting);
+      if (dueMs === 0) continue;
+      waiting.dueMs = dueMs;
+      if (waiting instanceof Repeating) this.dueSchedules.changed(waiting);
+      else this.#due.changed(waiting);
+      if (waiting.isStored) this.#store(waiting);
+    }
+    this.#due.tidy(this.#singles(), this.#size);
+    this.#tidySchedules();
   }
 
   remove(waiting: Waiting): void {

@@ -10,6 +10,9 @@ export function isLate(dueMs: number, nowMs: number): boolean {
   return nowMs - dueMs >= LATE_MS;
 }
 
+/** The due time of a cron schedule whose next time the leader has to find anew. It is no occurrence. */
+export const UNTIMED = 1;
+
 /** The first of `fromMs`, `fromMs + everyMs` and so on that lies after `nowMs`. */
 export function nextOnGrid(fromMs: number, everyMs: number, nowMs: number): number {
   return fromMs > nowMs ? fromMs : nowMs + everyMs - ((nowMs - fromMs) % everyMs);
@@ -26,8 +29,8 @@ interface Timed {
 }
 
 /** A start is a delay or a time. As a time, even the longest delay lies before 1981. */
-function isPostponed({ startMs }: Schedule, nowMs: number): boolean {
-  return startMs > nowMs || (startMs > 0 && startMs <= DELAY_MS_MAX);
+function isPostponed({ startMs }: Schedule, dateMs: number): boolean {
+  return startMs > dateMs || (startMs > 0 && startMs <= DELAY_MS_MAX);
 }
 
 /**
@@ -38,7 +41,9 @@ export function continues(
   old: Timed & { readonly hasOccurred: boolean },
   { schedule, dueMs }: Timed,
   nowMs: number,
+  dateMs = nowMs,
 ): boolean {
+  if (old.dueMs === UNTIMED) return false;
   const before = old.schedule;
   const isSameStart = before.startMs === schedule.startMs;
   const isOwed = old.dueMs <= nowMs;
@@ -47,7 +52,7 @@ export function continues(
     if (!isSameRule || isSameStart) return isSameRule;
     // The first time was found before the command was committed, so the old schedule may have published it since.
     if (dueMs <= nowMs) return isOwed || old.hasOccurred;
-    return isOwed && !isPostponed(schedule, nowMs);
+    return isOwed && !isPostponed(schedule, dateMs);
   }
   const { everyMs } = schedule;
   if ("cron" in before || before.everyMs !== everyMs) return false;

@@ -30,7 +30,11 @@ interface Waiting {
   readonly dueMs: number;
   readonly number: number;
   readonly occurrences: number;
+  readonly isDated: boolean;
 }
+
+/** The due time of a schedule whose next time is not known. */
+const UNTIMED = 1;
 
 interface Owed {
   readonly key: string;
@@ -51,6 +55,7 @@ export class DelayBook {
   readonly #answered = new Map<string, number>();
   #lastNumber = 0;
   #timeMs = 0;
+  #offsetMs = 0;
   #behaviour = 1;
 
   constructor(world: World, time: TimeBook, access: AccessBook, messagesMax: number) {
@@ -77,7 +82,8 @@ export class DelayBook {
     this.#timeMs = Math.max(this.#timeMs, timeMs);
     const due = this.#holdsSingles() ? [] : this.#takeDue(this.#timeMs);
     for (const [at, command] of commands.entries()) {
-      if (command.kind === "recur") due.push(...this.#recur(command));
+      if (command.kind === "correct-dates" && results[at]?.kind === "done") this.#correct(command.offsetMs);
+      else if (command.kind === "recur") due.push(...this.#recur(command));
       else this.#command(command, results[at]!);
     }
     const expected = due.join(", ");
@@ -97,7 +103,28 @@ export class DelayBook {
   /** From behaviour 7 on, no node's clock makes a delay more than about 100 ms longer. */
   #dueMs(key: string, { delayMs, atMs }: DelayCommand): number {
     const endsMs = this.#time.begins(`the delay of ${key}`, delayMs);
-    return Math.max(endsMs, delayMs > 0 && this.#behaviour >= 7 ? Math.min(atMs, endsMs + 101) : atMs);
+    return Math.max(
+      endsMs,
+      delayMs > 0 && this.#behaviour >= 7 ? Math.min(atMs, endsMs + 101) : atMs && atMs - this.#offsetMs,
+    );
+  }
+
+  /** What waits for a date follows it. A schedule that is set back by a minute or more begins anew. */
+  #correct(offsetMs: number): void {
+    const stepMs = offsetMs - this.#offsetMs;
+    for (const [key, waiting] of this.#waiting) {
+      const { schedule } = waiting.command;
+      const everyMs = schedule !== undefined && "everyMs" in schedule ? schedule.everyMs : 0;
+      const sinceStartMs = waiting.dueMs + this.#offsetMs - (schedule?.startMs ?? 0);
+      const isDated =
+        schedule === undefined ? waiting.isDated : everyMs === 0 || sinceStartMs % everyMs === 0;
+      if (!isDated || waiting.dueMs === UNTIMED) continue;
+      let dueMs = waiting.dueMs - stepMs;
+      if (schedule !== undefined && stepMs <= -60_000 && dueMs > this.#timeMs)
+        dueMs = everyMs === 0 ? UNTIMED : this.#timeMs + 1 + ((dueMs - this.#timeMs - 1) % everyMs);
+      this.#waiting.set(key, { ...waiting, dueMs });
+    }
+    this.#offsetMs = offsetMs;
   }
 
   #holdsSingles(): boolean {
@@ -135,7 +162,7 @@ export class DelayBook {
     this.#world.counts[hasRight ? "delayed publishes" : "delayed without the right"] += 1;
     const expiresAtMs =
       expirySeconds === null ? 0 : this.#time.begins(`the life of ${key}`, 1_000 * expirySeconds);
-    const said = this.#isLate(dueMs) ? String(dueMs) : "";
+    const said = this.#isLate(dueMs) ? String(dueMs + this.#offsetMs) : "";
     return hasRight
       ? messages.map((message) => describe(message, topic, this.#timeMs, expiresAtMs, said))
       : [];
@@ -152,6 +179,7 @@ export class DelayBook {
   #occur({ key, waiting, lastMs, followingMs }: Owed): string[] {
     if (this.#waiting.get(key) !== waiting) return [];
     this.#waiting.set(key, { ...waiting, dueMs: followingMs, occurrences: waiting.occurrences + 1 });
+    if (waiting.dueMs === UNTIMED) return [];
     const lifeMs = 1_000 * (waiting.command.expirySeconds ?? Number.POSITIVE_INFINITY);
     const isExpired = this.#isLate(lastMs) && this.#timeMs - lastMs > lifeMs;
     if (this.#isLate(lastMs)) this.#world.counts[isExpired ? "expired occurrences" : "late occurrences"] += 1;
@@ -176,19 +204,22 @@ export class DelayBook {
     // The simulator's expressions are steps of seconds.
     const periodMs = isCron ? 1_000 * Number.parseInt(schedule.cron.slice(2), 10) : schedule.everyMs;
     // A first occurrence that had passed before its commit is due at that commit, between two steps.
-    let followingMs = isCron ? dueMs - (dueMs % periodMs) : dueMs;
-    while (followingMs <= this.#timeMs) followingMs += periodMs;
+    const originMs = isCron ? -this.#offsetMs : dueMs;
+    const followingMs = originMs + periodMs * (1 + Math.floor((this.#timeMs - originMs) / periodMs));
     world.check(
       !isCron || nextMs === followingMs,
       () => `delayed: ${key} goes on at ${nextMs}, and not at ${followingMs}`,
     );
     world.counts[isCron ? "occurrences of cron" : "occurrences of periods"] += 1;
-    return [{ key, waiting, lastMs: Math.max(dueMs, followingMs - periodMs), followingMs }];
+    return [
+      { key, waiting, lastMs: dueMs === UNTIMED ? 0 : Math.max(dueMs, followingMs - periodMs), followingMs },
+    ];
   }
 
   /** The schedule that the command registers again. */
   #sameSchedule(key: string, { schedule }: DelayCommand): Waiting | undefined {
     const old = this.#waiting.get(key);
+    if (old?.dueMs === UNTIMED) return undefined;
     return schedule !== undefined && isDeepStrictEqual(old?.command.schedule, schedule) ? old : undefined;
   }
 
@@ -230,7 +261,15 @@ export class DelayBook {
     if (same === undefined) this.#lastNumber += 1;
     else world.counts["schedules registered again"] += 1;
     const { number = this.#lastNumber, occurrences = 0 } = same ?? {};
-    this.#waiting.set(key, { command, user: command.actor?.login?.user ?? "", dueMs, number, occurrences });
+    const isDated = this.#behaviour >= 8 && command.delayMs === 0 && command.atMs > 0;
+    this.#waiting.set(key, {
+      command,
+      isDated,
+      user: command.actor?.login?.user ?? "",
+      dueMs,
+      number,
+      occurrences,
+    });
   }
 }
 

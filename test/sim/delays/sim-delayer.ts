@@ -76,7 +76,7 @@ export class SimDelayer {
       properties: NO_PROPERTIES,
     }));
     const ms = this.#setting.profile.whimMs * chance.pick([0, 1, 5, 5, 15]);
-    const time = chance.of(0.3) ? { delayMs: 0, atMs: life.broker.nowMs() + ms } : { delayMs: ms, atMs: 0 };
+    const time = chance.of(0.3) ? { delayMs: 0, atMs: life.broker.dateMs() + ms } : { delayMs: ms, atMs: 0 };
     return {
       kind: "delay",
       topic,

@@ -78,7 +78,7 @@ export class SimScheduler {
       topic: TOPIC,
       key,
       messages: [{ ...body, qos: 1, retain: false, expiresAtMs: 0, properties: NO_PROPERTIES }],
-      ...timingAt(timing, life.broker.nowMs()),
+      ...timingAt(timing, life.broker.dateMs()),
       expirySeconds: this.#chance.of(0.1) ? 1 : null,
       idempotency: null,
       autoCreate: true,

@@ -149,7 +149,9 @@ export class PresenceBook {
     else if (this.#graceEndsMs.has(topic)) counts["back within the grace"] += 1;
     else {
       this.#graceEndsMs.set(topic, 0);
-      this.#due.push(`${topic} ${JSON.stringify({ user, since: this.#timeMs, info: name })}`);
+      this.#due.push(
+        `${topic} ${JSON.stringify({ user, since: this.#timeMs + this.#time.offsetMs, info: name })}`,
+      );
     }
     this.#holders.set(key, holder);
   }

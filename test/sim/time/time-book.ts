@@ -1,7 +1,7 @@
 /**
  * The log's time beside true time. The other books check that things happen when the log's time says so. This one checks that the
  * log's time does not say so early: each duration lasts from the moment at which its command was proposed, at least. That is promised
- * as long as the clocks of a majority are right. Whatever the clocks do, the log's time is never ahead of a majority's.
+ * as long as the clocks of a majority are right. Whatever the clocks do, the date is never ahead of what a majority's have shown.
  */
 import type { Envelope } from "../../../src/commands/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
@@ -24,6 +24,8 @@ interface Duration {
 }
 
 export class TimeBook {
+  /** The date minus the log's time. */
+  offsetMs = 0;
   readonly #world: World;
   readonly #voters: () => ReadonlySet<string>;
   /** How wrong each node's wall clock is. */
@@ -81,16 +83,18 @@ export class TimeBook {
   }
 
   /** The other books must not have seen the envelope yet. */
-  applied(envelope: Envelope, { effects }: Applied, proposal: Proposal): void {
+  applied(envelope: Envelope, { effects, results }: Applied, proposal: Proposal): void {
     const world = this.#world;
     const timeMs = Math.max(this.#timeMs, envelope.timeMs);
     this.#timeMs = timeMs;
     this.#lagMs = envelope.lagMs ?? this.#lagMs;
     this.#proposal = proposal;
-    const aheadMs = timeMs - EPOCH_MS - world.nowMs;
+    for (const [at, command] of envelope.commands.entries())
+      if (command.kind === "correct-dates" && results[at]?.kind === "done") this.#corrected(command.offsetMs);
+    const aheadMs = timeMs + this.offsetMs - EPOCH_MS - world.nowMs;
     world.check(
       aheadMs <= this.#aheadMs + SLACK_MS,
-      () => `the log's time is ${aheadMs} ms ahead, a majority's clocks were ${this.#aheadMs} ms at most`,
+      () => `the date is ${aheadMs} ms ahead, a majority's clocks were ${this.#aheadMs} ms at most`,
     );
     for (const message of effects.flatMap((effect) => (effect.kind === "append" ? effect.messages : []))) {
       const id = identityOf(message);
@@ -100,6 +104,11 @@ export class TimeBook {
     }
     for (const duration of this.#running) if (duration.dueMs <= timeMs) this.#ends(duration);
     this.#running = this.#running.filter(({ dueMs }) => dueMs > timeMs);
+  }
+
+  #corrected(offsetMs: number): void {
+    this.offsetMs = offsetMs;
+    this.#world.counts["corrections of the dates"] += 1;
   }
 
   /** While the log's time has a lag to make up, it runs 5% fast, and a duration is longer by that and a second. */

@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { NO_LIMITS } from "../../../src/access/model.js";
 import type { Command, DelayCommand } from "../../../src/commands/command.js";
 import { readMessageProperties } from "../../../src/commands/message-properties.js";
-import { Calendar } from "../../../src/schedules/calendar.js";
 import { nextOccurrence } from "../../../src/schedules/cron.js";
+import { CronTimes } from "../../../src/schedules/cron-times.js";
 import { ScheduleKeeper } from "../../../src/schedules/schedule-keeper.js";
 import { needsRoom } from "../../../src/state-machine/disk-space.js";
 import { DONE, type StoredMessage } from "../../../src/state-machine/effects.js";
@@ -25,7 +25,7 @@ function leading(...first: Command[]) {
     messages.push(...appended(driver.apply(...commands)));
     keeper.wake();
   };
-  const calendar = new Calendar({
+  const cronTimes = new CronTimes({
     own: nextOccurrence,
     calls: { handle: () => undefined, call: () => Promise.reject(new Error("no peers")) },
     peers: () => [],
@@ -41,10 +41,10 @@ function leading(...first: Command[]) {
     }),
     isLeader: () => node.isLeader,
     machine: () => driver.machine,
-    calendar: {
+    cronTimes: {
       around(rule, dueMs, nowMs) {
         searches.count += 1;
-        return node.knowsZones ? calendar.around(rule, dueMs, nowMs) : null;
+        return node.knowsZones ? cronTimes.around(rule, dueMs, nowMs) : null;
       },
     },
     submit(command, done) {
@@ -187,7 +187,7 @@ describe("after an outage", () => {
     expect(told("valve")).toEqual(["open", "open 610", "close 620", "open"]);
   });
 
-  it("the order holds between users, however long the calendar takes", () => {
+  it("the order holds between users, however long the cronTimes takes", () => {
     const { clock, searches, outage, told } = leading(
       minutely("open", 10),
       byAnn(minutely("close", 20)),

@@ -1,6 +1,12 @@
 /** Accepting and cancelling delayed publishes, and publishing them when they are due. */
 
-import { DEADLINES_SINCE, DELAYS_SINCE, LATE_OCCURRENCES_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
+import {
+  CORRECTIONS_SINCE,
+  DEADLINES_SINCE,
+  DELAYS_SINCE,
+  LATE_OCCURRENCES_SINCE,
+  SCHEDULES_SINCE,
+} from "../../behaviour.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { Needs } from "../../needs.js";
 import { refusalOfRoom } from "../../room.js";
@@ -63,10 +69,11 @@ export function storeDelay(state: State, command: ActedDelay): Delayed {
   const isContinued =
     schedule !== undefined &&
     old instanceof Repeating &&
-    continues(old, { schedule, dueMs: firstMs }, state.timeMs);
+    continues(old, { schedule, dueMs: firstMs }, state.timeMs, state.dateMs);
   const dueMs = isContinued ? old.dueMs : firstMs;
   const record = {
     dueMs,
+    isDated: state.behaviour >= CORRECTIONS_SINCE && command.delayMs === 0 && command.atMs > 0,
     topic,
     key,
     body: encodeBody(body),
@@ -78,13 +85,18 @@ export function storeDelay(state: State, command: ActedDelay): Delayed {
 }
 
 function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): number {
+  const { offsetMs } = state.calendar;
   if (schedule !== undefined && "everyMs" in schedule && delayMs === 0 && atMs > 0)
-    return nextOnGrid(atMs, schedule.everyMs, state.timeMs);
+    return nextOnGrid(atMs, schedule.everyMs, state.dateMs) - offsetMs;
   const endsMs = state.timeMs + state.stretched(delayMs);
   // The node's clock may be far ahead of a cluster that has restarted with an earlier time.
   const isCorrection = delayMs > 0 && state.behaviour >= DEADLINES_SINCE;
   // A due time of 0 would mean never.
-  return Math.max(1, endsMs, isCorrection ? Math.min(atMs, endsMs + DELAY_CORRECTION_MS_MAX + 1) : atMs);
+  return Math.max(
+    1,
+    endsMs,
+    isCorrection ? Math.min(atMs, endsMs + DELAY_CORRECTION_MS_MAX + 1) : atMs && atMs - offsetMs,
+  );
 }
 
 export function applyCancelDelay(state: State, { topic, key }: CancelDelayCommand): CommandResult {
@@ -128,7 +140,7 @@ export function publishWaiting(
     kind: "publish",
     topic,
     messages: saysWhen
-      ? messages.map((message) => withDueTime(message, state.calendar.dateOf(dueMs)))
+      ? messages.map((message) => withDueTime(message, dueMs + state.calendar.offsetMs))
       : messages,
     autoCreate,
     idempotency: null,

@@ -79,9 +79,10 @@ export function checkDelay(state: State, command: ActedDelay, needs: Needs): voi
   );
 }
 
-function refusalOfTime({ timeMs }: State, { delayMs, atMs }: DelayCommand): Failed | null {
+function refusalOfTime({ timeMs, dateMs }: State, { delayMs, atMs }: DelayCommand): Failed | null {
+  const nowMs = delayMs > 0 ? timeMs : dateMs;
   // In whole days, because a node adds a little to the longest delay.
-  return Math.floor(Math.max(delayMs, atMs - timeMs) / DAY_MS) > limits.delayDaysMax ? TOO_FAR : null;
+  return Math.floor(Math.max(delayMs, atMs - nowMs) / DAY_MS) > limits.delayDaysMax ? TOO_FAR : null;
 }
 
 function memoryOf(command: DelayCommand, bodyBytes: number, replaced: Waiting | undefined): number {

@@ -5,7 +5,7 @@ import type { State } from "../../state.js";
 import type { Occurrence, RecurCommand } from "../commands.js";
 import { decodeBody } from "../delay-records.js";
 import type { Repeating } from "../delays.js";
-import { isLate, lastOnGrid, nextOnGrid } from "../schedule-times.js";
+import { isLate, lastOnGrid, nextOnGrid, UNTIMED } from "../schedule-times.js";
 import { publishDue, publishWaiting } from "./delay-commands.js";
 
 /** Once a command has published so much of single delays, it begins with no more. This bounds its pause. */
@@ -41,6 +41,7 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
   };
   for (const { waiting, lastMs, followingMs } of all) {
     if (isOrdered && !publishDelays(lastMs)) return DONE;
+    if (waiting.dueMs === UNTIMED) delays.moveOn(waiting, followingMs);
     // A command may name a schedule twice.
     if (waiting.dueMs > state.timeMs || exceedsBudget(state, waiting)) continue;
     const isExpired = isOrdered && hasExpired(waiting, lastMs, state.timeMs);

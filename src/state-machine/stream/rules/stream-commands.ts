@@ -1,6 +1,7 @@
 /** Adopting the next behaviour, correcting the dates, and the stream's tag. */
 import { CORRECTIONS_SINCE, DEADLINES_SINCE, NEWEST_BEHAVIOUR, unknownBehaviour } from "../../behaviour.js";
 import { pausePushes } from "../../consumers/rules/consumer-changes.js";
+import { followDates } from "../../delays/rules/follow-dates.js";
 import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
 import { FORMER_TAGS_MAX } from "../../records/records.js";
 import type { State } from "../../state.js";
@@ -15,7 +16,10 @@ export function applyAdopt(state: State, { behaviour }: AdoptBehaviourCommand): 
 
 export function applyCorrectDates(state: State, { offsetMs }: CorrectDatesCommand): CommandResult {
   if (state.behaviour < CORRECTIONS_SINCE) return UPGRADE_PENDING;
-  if (offsetMs !== state.calendar.offsetMs) state.calendar.correct(state.timeMs, offsetMs);
+  const stepMs = offsetMs - state.calendar.offsetMs;
+  if (stepMs === 0) return DONE;
+  state.calendar.correct(state.timeMs, offsetMs);
+  followDates(state, stepMs);
   return DONE;
 }
 

@@ -7,7 +7,7 @@ import type { Logger } from "../runtime/logger.js";
 import type { CronRule } from "../state-machine/delays/commands.js";
 import { lastOccurrence } from "./cron.js";
 
-export interface CalendarOptions {
+export interface CronTimesOptions {
   /** As `nextOccurrence`. */
   readonly own: (rule: CronRule, afterMs: number) => number;
   readonly calls: Pick<Calls, "call" | "handle">;
@@ -36,14 +36,14 @@ const TIMES_PER_ANSWER = 8;
 const QUESTIONS_MAX = 16;
 const ANSWERS_MAX = 4_096;
 
-export class Calendar {
-  readonly #options: CalendarOptions;
+export class CronTimes {
+  readonly #options: CronTimesOptions;
   readonly #log: RateLimitedLog;
   /** Both by zone and expression. */
   readonly #answers = new Map<string, Answer>();
   readonly #questions = new Set<string>();
 
-  constructor(options: CalendarOptions) {
+  constructor(options: CronTimesOptions) {
     this.#options = options;
     this.#log = new RateLimitedLog(options.logger, options.clock);
     options.calls.handle(METHOD, async (_, params) => {

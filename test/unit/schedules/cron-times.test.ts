@@ -1,16 +1,16 @@
 /** A leader that lacks a time zone. */
 import { expect, it } from "vitest";
 import type { CallHandler } from "../../../cluster/calls.js";
-import { Calendar, type CalendarOptions } from "../../../src/schedules/calendar.js";
 import { nextOccurrence } from "../../../src/schedules/cron.js";
+import { CronTimes, type CronTimesOptions } from "../../../src/schedules/cron-times.js";
 import { type Line, loggerInto } from "../../integration/tls/support.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 it("warns while no member knows the zone, and then takes the times from one that does", async () => {
   const lines: Line[] = [];
   const handlers = new Map<string, CallHandler>();
-  const member = (id: string, own: CalendarOptions["own"]): Calendar =>
-    new Calendar({
+  const member = (id: string, own: CronTimesOptions["own"]): CronTimes =>
+    new CronTimes({
       own,
       peers: () => ["old", "new"],
       clock: new ManualClock(),
