@@ -181,7 +181,8 @@ export class ConsumerBook implements Moment {
       Buffer.compare(message.properties, original.properties) === 0 &&
       message.topic.name === original.topic.name &&
       message.offset === original.offset &&
-      message.timestampMs === original.timestampMs &&
+      (message.timestampMs === original.timestampMs ||
+        (grant.work.stored !== original && this.time.isCorrectedSince(original.timestampMs))) &&
       namesPosition(id, original);
     this.world.check(isSame, () => `${what} otherwise than it was published at ${original.position}`);
   }
@@ -336,7 +337,7 @@ export class ConsumerBook implements Moment {
       return;
     }
     const letter = this.#letters.shift();
-    const isRight = letter?.topic.name === `$dead/${model.name}` && isLetterOf(letter, work);
+    const isRight = letter?.topic.name === `$dead/${model.name}` && isLetterOf(letter, work, this.time);
     this.world.check(
       isRight,
       () => `consumer ${model.name} has no true dead letter of ${work.stored.position}`,
@@ -384,14 +385,15 @@ function namesPosition(eventId: string, { position }: StoredMessage): boolean {
   return eventId.startsWith(`${position}-`);
 }
 
-function isLetterOf(letter: StoredMessage, { original, attempts, reason }: Work): boolean {
+function isLetterOf(letter: StoredMessage, { original, attempts, reason }: Work, time: TimeBook): boolean {
   const said = new Map(readMessageProperties(letter.properties).userProperties);
   return (
     hasBodyOf(letter, original) &&
     said.get("jangada-topic") === original.topic.name &&
     namesPosition(said.get("jangada-id") ?? "", original) &&
     said.get("jangada-offset") === String(original.offset) &&
-    said.get("jangada-timestamp") === String(original.timestampMs) &&
+    (said.get("jangada-timestamp") === String(original.timestampMs + time.offsetMs) ||
+      time.isCorrectedSince(original.timestampMs)) &&
     said.get("jangada-attempts") === String(attempts) &&
     (reason === "" || said.get("jangada-reason") === reason)
   );

@@ -38,6 +38,7 @@ export class TimeBook {
   /** Of the present envelope; 0 before the first. */
   #timeMs = 0;
   #lagMs = 0;
+  #correctedMs = 0;
   #proposal: Proposal = { atMs: 0, isPromised: false };
 
   constructor(world: World, voters: () => ReadonlySet<string>) {
@@ -68,6 +69,11 @@ export class TimeBook {
     const latestFirst = [...this.#voters()].map((id) => this.#offsetsMs.get(id) ?? 0).sort((a, b) => b - a);
     this.#aheadMs = Math.max(this.#aheadMs, latestFirst[Math.floor(latestFirst.length / 2)] ?? 0);
     this.#wasMajorityRight &&= this.canSpare("");
+  }
+
+  /** Whether a correction has come since this time of the log, which may have moved its date. */
+  isCorrectedSince(timeMs: number): boolean {
+    return timeMs <= this.#correctedMs;
   }
 
   /** A client sends a message that expires after `ms`. */
@@ -108,6 +114,7 @@ export class TimeBook {
 
   #corrected(offsetMs: number): void {
     this.offsetMs = offsetMs;
+    this.#correctedMs = this.#timeMs;
     this.#world.counts["corrections of the dates"] += 1;
   }
 
