@@ -14,9 +14,18 @@ import { ERROR_CODES, type ErrorCode, FatalError } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Timing } from "../runtime/metrics.js";
 import { type Applied, type CommandResult, LATE } from "../state-machine/effects.js";
+import { QueueShares } from "./queue-shares.js";
 
 /** Called once with the command's result. */
 export type Done = (result: CommandResult) => void;
+
+/** What a command takes of the queue, besides its own bytes. */
+export interface Charge {
+  /** `null` if the cluster has only one user, who may fill the queue. */
+  readonly user: string | null;
+  /** The stored bytes that it makes every node copy, as a patch does. */
+  readonly copiedBytes: number;
+}
 
 export interface SubmitterOptions {
   /** This node's id. */
@@ -55,6 +64,8 @@ interface Batch {
   waiting: readonly Done[];
   readonly commands: number;
   readonly bytes: number;
+  readonly copiedBytes: number;
+  readonly releaseShares: () => void;
   readonly begunMs: number;
   /** See `Deadline`. */
   readonly follows: boolean;
@@ -89,6 +100,19 @@ const QUEUE_BYTES_MIN = 2 * 1024 * 1024;
 const SPACING_MS_MIN = 1;
 /** The deadline is this part of the callers' patience, so that it has passed by every node's clock when they are answered. */
 const DEADLINE_SHARE = 0.9;
+/** Half of what the machine copies for one envelope, because the stored messages may grow before the batch is applied. */
+const COPIED_BYTES_PER_BATCH = 4 * 1024 * 1024;
+/** One large command may take its user beyond the limits of the queue. Users within their shares get in up to this multiple. */
+const SHARED_QUEUE_FACTOR = 2;
+const NO_CHARGE: Charge = { user: null, copiedBytes: 0 };
+
+const QUEUE_FULL: CommandResult = Object.freeze({ kind: "failed", code: "overloaded" });
+const SHARE_USED: CommandResult = Object.freeze({
+  kind: "failed",
+  code: "overloaded",
+  detail:
+    "this user has its fair share of the writes that wait for their commit, where a patch counts as much as the message that it changes; send fewer at once",
+});
 
 export class Submitter {
   readonly #options: SubmitterOptions;
@@ -97,6 +121,9 @@ export class Submitter {
   #begunMs = 0;
   #follows = false;
   #openBytes = 0;
+  #openCopiedBytes = 0;
+  #pendingCopiedBytes = 0;
+  readonly #shares = new QueueShares();
   /** Closed and not yet taken by Raft, oldest first. */
   #closed: Batch[] = [];
   /** Taken by Raft and not yet applied, oldest first. */
@@ -131,13 +158,16 @@ export class Submitter {
   }
 
   /** See `Broker.submit`. The command's bytes are copied before this returns. */
-  submit(command: Command, done: Done): void {
+  submit(command: Command, done: Done, { user, copiedBytes }: Charge = NO_CHARGE): void {
     const { limits } = this.#options;
-    const refusal = this.#options.refusal(command) ?? this.#overload();
+    const code = this.#options.refusal(command);
+    const refusal: CommandResult | null = code === null ? this.#overload(user) : { kind: "failed", code };
     if (refusal !== null) {
-      done({ kind: "failed", code: refusal });
+      done(refusal);
       return;
     }
+    if (this.#openCopiedBytes > 0 && this.#openCopiedBytes + copiedBytes > COPIED_BYTES_PER_BATCH)
+      this.#close();
     if (this.#waiting.length === 0) this.#begin();
     const before = this.#encoder.bytes;
     const after = this.#encoder.add(command);
@@ -145,6 +175,9 @@ export class Submitter {
     this.#openBytes += after - before;
     this.#pendingBytes += after - before;
     this.#pendingCommands += 1;
+    this.#openCopiedBytes += copiedBytes;
+    this.#pendingCopiedBytes += copiedBytes;
+    if (user !== null) this.#shares.take(user, after - before + copiedBytes);
     if (after >= limits.proposalBytesTarget) {
       this.#close();
       this.#flush();
@@ -190,8 +223,9 @@ export class Submitter {
     return this.#pendingCommands;
   }
 
+  /** Their own bytes, and those that they copy. */
   get pendingBytes(): number {
-    return this.#pendingBytes;
+    return this.#pendingBytes + this.#pendingCopiedBytes;
   }
 
   /** An envelope was applied. If it is one of this submitter's, its callers are answered, in order. */
@@ -283,6 +317,9 @@ export class Submitter {
     this.#openBytes = 0;
     this.#pendingBytes = 0;
     this.#pendingCommands = 0;
+    this.#openCopiedBytes = 0;
+    this.#pendingCopiedBytes = 0;
+    this.#shares.clear();
     for (const done of waiting) done({ kind: "failed", code, detail: ERROR_CODES[code] });
     this.#tellDrained();
   }
@@ -294,11 +331,13 @@ export class Submitter {
     this.abandon("outcome_unknown");
   }
 
-  #overload(): ErrorCode | null {
-    const { submitBytesMax, submitCommandsMax } = this.#options.limits;
-    return this.#pendingBytes >= submitBytesMax || this.#pendingCommands >= submitCommandsMax
-      ? "overloaded"
-      : null;
+  #overload(user: string | null): CommandResult | null {
+    const { submitBytesMax: bytes, submitCommandsMax: commands } = this.#options.limits;
+    const fullness = Math.max(this.pendingBytes / bytes, this.#pendingCommands / commands);
+    if (user === null) return fullness < 1 ? null : QUEUE_FULL;
+    const used = { bytes: this.pendingBytes, commands: this.#pendingCommands };
+    if (!this.#shares.hasRoom(user, used, { bytes, commands })) return SHARE_USED;
+    return fullness < SHARED_QUEUE_FACTOR ? null : QUEUE_FULL;
   }
 
   #tellDrained(): void {
@@ -366,12 +405,15 @@ export class Submitter {
       waiting: this.#waiting,
       commands: this.#waiting.length,
       bytes: this.#openBytes,
+      copiedBytes: this.#openCopiedBytes,
+      releaseShares: this.#shares.closeBatch(),
       begunMs: this.#begunMs,
       follows: this.#follows,
       proposedMs: 0,
     });
     this.#waiting = [];
     this.#openBytes = 0;
+    this.#openCopiedBytes = 0;
     this.#watch();
   }
 
@@ -386,6 +428,8 @@ export class Submitter {
     if (this.#unsent[0] === batch) this.#unsent.shift();
     this.#pendingBytes -= batch.bytes;
     this.#pendingCommands -= batch.commands;
+    this.#pendingCopiedBytes -= batch.copiedBytes;
+    batch.releaseShares();
     this.#movedMs = this.#options.clock.monotonicMs();
     return batch;
   }

@@ -112,6 +112,35 @@ describe("Submitter", () => {
     expect(payloadsOf(proposed[0])).toEqual(["a", "b"]);
   });
 
+  test.each([
+    ["bytes", { submitBytesMax: 200 }, 0],
+    ["commands", { submitCommandsMax: 20 }, 0],
+    ["copied bytes", {}, 3_000],
+  ])("a queue that is full of %s refuses the user that fills it, and no other", (_, limits, copiedBytes) => {
+    const submitter = create(limits);
+    const isTaken = (user: string, copied: number): boolean => {
+      const before = submitter.pendingCommands;
+      submitter.submit(publish("a"), () => undefined, { user, copiedBytes: copied });
+      return submitter.pendingCommands > before;
+    };
+    const fill = (): number =>
+      Array.from({ length: 200 }).filter(() => isTaken("greedy", copiedBytes)).length;
+    const taken = fill();
+    expect(taken).toBeLessThan(200);
+    expect(isTaken("ana", 0)).toBe(true);
+    clock.run();
+    while (proposed.length > 0) commit(submitter);
+    expect([submitter.pendingBytes, fill()]).toEqual([0, taken]);
+  });
+
+  test("a batch ends before it copies more than the machine allows an envelope", () => {
+    const submitter = create({ submitBytesMax: 1e9, proposalsInFlightMax: 4 });
+    for (const text of ["a", "b", "c"])
+      submitter.submit(publish(text), () => undefined, { user: null, copiedBytes: 2e6 });
+    clock.run();
+    expect(proposed.map(payloadsOf)).toEqual([["a", "b"], ["c"]]);
+  });
+
   test("answers come only when the batch is applied, in the order of submission", () => {
     const submitter = create();
     submit(submitter, "a");

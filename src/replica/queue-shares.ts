@@ -1,0 +1,50 @@
+/** Each user's part in the commands that wait for their commit, so that a full queue refuses the user that fills it. */
+import { fairRoom, GROWTH_SHARE } from "../limits/limits.js";
+
+export interface QueueUse {
+  bytes: number;
+  commands: number;
+}
+
+export class QueueShares {
+  readonly #held = new Map<string, QueueUse>();
+  /** The part of `#held` that is in the open batch. */
+  #open = new Map<string, QueueUse>();
+
+  hasRoom(user: string, used: QueueUse, max: QueueUse): boolean {
+    const held = this.#held.get(user);
+    if (held === undefined) return true;
+    return (
+      fairRoom({ max: max.bytes, used: used.bytes, held: held.bytes }, GROWTH_SHARE) > 0 &&
+      fairRoom({ max: max.commands, used: used.commands, held: held.commands }, GROWTH_SHARE) > 0
+    );
+  }
+
+  take(user: string, bytes: number): void {
+    count(this.#held, user, bytes, 1);
+    count(this.#open, user, bytes, 1);
+  }
+
+  /** Returns the function that gives back what the batch has taken. */
+  closeBatch(): () => void {
+    const batch = this.#open;
+    if (batch.size > 0) this.#open = new Map();
+    else return () => undefined;
+    return () => {
+      for (const [user, { bytes, commands }] of batch) count(this.#held, user, -bytes, -commands);
+    };
+  }
+
+  clear(): void {
+    this.#held.clear();
+    this.#open.clear();
+  }
+}
+
+function count(uses: Map<string, QueueUse>, user: string, bytes: number, commands: number): void {
+  const use = uses.get(user);
+  if (use === undefined) return void uses.set(user, { bytes, commands });
+  use.bytes += bytes;
+  use.commands += commands;
+  if (use.commands === 0) uses.delete(user);
+}
