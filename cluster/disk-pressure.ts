@@ -85,6 +85,8 @@ const RETRY_TICKS = 60;
 export const COPIES = 2;
 /** A member that a quorum needs takes this much at any time, since it may be the deletion that frees the disk. */
 const SMALL_BYTES = 4096;
+/** More than a state machine stores between two of its rests. */
+const STEP_BYTES = 32 * 1024 * 1024;
 /** etcd's numbers of the messages that a paused member drops. */
 const MSG = { append: 3, heartbeatResponse: 9, timeoutNow: 14, preVote: 17 } as const;
 
@@ -97,6 +99,7 @@ export class DiskPressure {
   /** The size of the append or snapshot that did not fit; `null` while appends are taken. */
   #lackedBytes: number | null = null;
   #isPaused = false;
+  #holdsEntries = false;
   /** The other voters with room are a majority. */
   #isDispensable = false;
   #isGroupFull = false;
@@ -135,6 +138,11 @@ export class DiskPressure {
   /** Full disks leave no majority with room: the remaining room must be kept for deletions. */
   get isGroupFull(): boolean {
     return this.#isGroupFull;
+  }
+
+  /** Committed entries wait for room, which this member's own retention or a snapshot brings. */
+  get holdsEntries(): boolean {
+    return this.#holdsEntries;
   }
 
   /** Of the peers whose release reports it. A dead member stays, without clients: it must be able to return. */
@@ -205,6 +213,19 @@ export class DiskPressure {
     return kind !== MSG.preVote;
   }
 
+  /**
+   * The state machine has rested. Entries are admitted by their bytes, so those that a member has missed may store more than its disk
+   * holds. A member that the group needs goes on: one of the entries may be the deletion that frees the disk.
+   */
+  stepEnded(): void {
+    const { space, core } = this.#options;
+    if (space === undefined || space.bytesAbove("pause") >= 0) return;
+    this.#count();
+    if (this.#isGroupFull || core.isLeader || this.#options.members().voters.length === 1) return;
+    this.#holdsEntries = true;
+    this.#pause(this.#isDispensable ? 0 : STEP_BYTES);
+  }
+
   /** A peer's snapshot was installed. */
   installed(): void {
     this.#lackedBytes = null;
@@ -219,6 +240,7 @@ export class DiskPressure {
     if (space.needsSnapshot()) this.#pause(Number.POSITIVE_INFINITY);
     if (this.#lackedBytes !== null) this.#seekReturn(space, this.#lackedBytes);
     else if (this.#isPaused && !this.#isCatchingUp) void this.#catchUp(space);
+    if (this.#lackedBytes === null || this.#isGroupFull) this.#holdsEntries = false;
     if (core.isLeader && this.#isDispensable && space.disk().state !== "ok") this.#handOver();
     this.#tell(space);
   }

@@ -294,6 +294,13 @@ export function createEngine(options: EngineOptions, storage: LogStorage, applie
   return engine;
 }
 
+/** While `isHeld`, the engine makes Readys without committed entries, and none for their sake (engine rule 11). */
+export function holdCommitted({ raft: { raftLog } }: Engine, isHeld: () => boolean): void {
+  const { hasNextEnts, nextEnts } = raftLog;
+  raftLog.hasNextEnts = () => !isHeld() && hasNextEnts.call(raftLog);
+  raftLog.nextEnts = () => (isHeld() ? [] : nextEnts.call(raftLog));
+}
+
 /** Throws `invariant` for a change that the membership does not allow (engine rule 7). */
 export function checkChange({ raft }: Engine, data: InstanceType<typeof pb.ConfChangeV2>): void {
   const [, , error] = new engineChanges.Changer(raft.prs, raft.raftLog.lastIndex()).simple(...data.changes);

@@ -203,7 +203,7 @@ export class RaftNode {
 
   /**
    * Opens the log and the snapshots, brings the state machine back, begins the loop. Resolves when everything that was known to
-   * be committed is applied. Rejects with `log_corrupt`, `log_version`, `snapshot_corrupt`, `disk_failed`.
+   * be committed is applied, as far as the disk has room. Rejects with `log_corrupt`, `log_version`, `snapshot_corrupt`, `disk_failed`.
    */
   async start({ peer, founding, contacts }: Origin): Promise<void> {
     const { id, tag } = this.#options;
@@ -326,6 +326,7 @@ export class RaftNode {
       onWarning: (text) => onWarning({}, text),
       onBroken: (error) => this.#fail(error),
       onInput: () => this.#loop?.kick(),
+      isHeld: () => this.#loop?.isHeld === true,
       ...limits,
     });
   }
@@ -383,6 +384,7 @@ export class RaftNode {
       machine,
       membership: this.#membership,
       keeper,
+      diskPressure: this.diskPressure,
       ...begun,
       send: (message) => this.#notices.send(message),
       gather: () => {

@@ -21,6 +21,7 @@
  * 8. Give the engine the real log as its storage, and never answer "snapshot temporarily unavailable": it would throw (engine.ts).
  * 9. The engine reads a lagging member's entries within a step, and sets no limit on their bytes in flight (log-sender.ts).
  * 10. The engine spreads entries as arguments: bound their number in a proposal (forwarded-proposals.ts) and in an append (engine.ts).
+ * 11. The engine hands out committed entries by their bytes, whatever they cause: give back those that have to wait (ready-loop.ts).
  */
 
 import { assertInvariant } from "../common/errors.js";
@@ -51,6 +52,7 @@ import {
   fromEngineEntry,
   fromEngineMessage,
   fromEngineSnapshot,
+  holdCommitted,
   LogStorage,
   pb,
   SnapshotFailure,
@@ -86,6 +88,8 @@ export interface CoreOptions extends EngineOptions {
   readonly onBroken: (error: unknown) => void;
   /** The engine took an input, so a Ready may be due. */
   readonly onInput: () => void;
+  /** Whether committed entries have to wait. */
+  readonly isHeld?: () => boolean;
 }
 
 /** One round of work: persist, then send, then apply, then `advance` (Raft thesis, section 10.2). */
@@ -153,6 +157,7 @@ export class RaftCore {
       input: (task) => this.#input(task),
     });
     this.#ownRemoval = new OwnRemoval(this.#engine);
+    if (this.#options.isHeld) holdCommitted(this.#engine, this.#options.isHeld);
   }
 
   open(): void {
@@ -337,11 +342,13 @@ export class RaftCore {
     return { confState: fromEngineConfState(this.#engine.applyConfChange(data)), change: changeOf(entry) };
   }
 
-  /** The pending Ready was persisted, sent and applied. */
-  advance(): void {
+  /** The pending Ready was persisted and sent. Its committed entries above `applied` come again in a later one. */
+  advance(applied: LogIndex = Number.POSITIVE_INFINITY): void {
     assertInvariant(this.#pending !== null, "advance without a Ready");
     const ready = this.#pending;
     this.#pending = null;
+    const { committedEntries } = ready;
+    while ((committedEntries.at(-1)?.index ?? 0) > applied) committedEntries.pop();
     this.#engine.advance(ready);
   }
 

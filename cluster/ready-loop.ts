@@ -18,13 +18,14 @@ import {
   type NodeId,
   type PeerMessage,
 } from "./base/types.js";
+import type { DiskPressure } from "./disk-pressure.js";
 import { changeOf } from "./log/change-data.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { Membership } from "./membership.js";
 import type { CoreReady, RaftCore } from "./raft-core.js";
 import type { SnapshotKeeper } from "./snapshot-keeper.js";
-import type { CommittedEntry, StateMachine } from "./state-machine.js";
+import type { StateMachine } from "./state-machine.js";
 
 /** Where a test or a fault campaign may stop the process. Between any two of them a crash must lose nothing acknowledged. */
 export const CRASH_POINTS = [
@@ -46,6 +47,7 @@ export interface ReadyLoopOptions {
   readonly machine: StateMachine;
   readonly membership: Membership;
   readonly keeper: SnapshotKeeper;
+  readonly diskPressure: Pick<DiskPressure, "holdsEntries" | "stepEnded">;
   readonly hardState: HardState;
   /** The index of the membership at the start; the loop applies the entries after it. */
   readonly from: LogIndex;
@@ -74,9 +76,13 @@ export class ReadyLoop {
   #uncommittedChanges: readonly LogIndex[];
   /** The last entry that came out of the core. */
   #applied: LogIndex;
+  /** See `StateMachine.rest`. */
+  #rest: Promise<void> | null = null;
   #wake: (() => void) | null = null;
   #isStopping = false;
   #isInstalling = false;
+  /** This round applies nothing more, even if the rest ends before the round does. */
+  #isCutShort = false;
   #offers: PeerMessage[] = [];
   /** The waiting callers of `settled`. */
   #awaitSettled: (() => void)[] = [];
@@ -103,11 +109,18 @@ export class ReadyLoop {
     return this.#hardState;
   }
 
-  /** Runs rounds until the committed entry `index` is applied, or an entry removes this node. */
+  /** Committed entries wait, for the state machine or for room on the disk. */
+  get isHeld(): boolean {
+    return this.#rest !== null || this.#options.diskPressure.holdsEntries;
+  }
+
+  /** Runs rounds until the committed entry `index` is applied, an entry removes this node, or the disk has no room for the rest. */
   async replay(index: LogIndex): Promise<void> {
     const { core } = this.#options;
-    while (!this.#isStopping && core.applied < index)
+    while (!this.#isStopping && !this.isHeld && core.applied < index) {
       await this.#round(await this.#makeRoomFor(core.ready()));
+      if (this.#rest !== null) await this.#rest;
+    }
   }
 
   /** Cuts the log of a tight disk before the first entry that the state machine has to store again. Returns the work left. */
@@ -144,6 +157,7 @@ export class ReadyLoop {
       }
     } finally {
       this.#settle();
+      await this.#rest;
     }
   }
 
@@ -189,6 +203,7 @@ export class ReadyLoop {
   async #round(given: CoreReady): Promise<void> {
     const { core, send, crashPoint, onRead } = this.#options;
     const ready = withoutMessagesToRemoved(given);
+    this.#isCutShort = this.isHeld;
     crashPoint("round-begun");
     const late = this.#sendEarly(ready);
     crashPoint("sent-early");
@@ -202,7 +217,7 @@ export class ReadyLoop {
     if (ready.snapshot !== null) await this.#install(ready.snapshot.index);
     this.#apply(ready.committed.slice(early));
     crashPoint("applied");
-    core.advance();
+    core.advance(this.#applied);
     for (const { context, index } of ready.reads) onRead(context, index);
   }
 
@@ -254,7 +269,7 @@ export class ReadyLoop {
       while (isWriting && !this.#isStopping && this.#offers.length === 0) {
         gather();
         if (maySend) for (const message of core.takeAppends(term, durable)) send(message);
-        const committed = core.takeCommitted(term, durable);
+        const committed = this.#isCutShort ? [] : core.takeCommitted(term, durable);
         // Applying may lead to new proposals.
         if (committed.length > 0) this.#apply(committed);
         else await this.#sleep();
@@ -347,26 +362,34 @@ export class ReadyLoop {
   }
 
   #apply(committed: readonly Entry[]): void {
-    if (committed.length === 0) return;
+    if (committed.length === 0 || this.#isCutShort) return;
     const wasStopping = this.#isStopping;
-    const batch: CommittedEntry[] = [];
     for (const entry of committed) {
       if (entry.index !== this.#applied + 1)
         throw invariantError(`entry ${entry.index} comes after ${this.#applied}`);
       this.#applied = entry.index;
       if (!isCommand(entry)) this.#changeMembership(entry);
-      if (entry.index > this.#appliedBefore) {
-        batch.push({
-          index: entry.index,
-          term: entry.term,
-          data: isCommand(entry) ? entry.data : NO_COMMAND,
-        });
-      }
+      if (entry.index > this.#appliedBefore) this.#applyToMachine(entry);
       // The entry removed this node, which must apply nothing after it.
-      if (this.#isStopping && !wasStopping) break;
+      if (this.#isStopping && !wasStopping) this.#isCutShort = true;
+      if (this.#isCutShort) break;
     }
-    if (batch.length > 0) this.#options.machine.apply(batch);
     this.#options.onApplied(this.#applied);
+  }
+
+  #applyToMachine(entry: Entry): void {
+    const { machine, diskPressure } = this.#options;
+    machine.apply([
+      { index: entry.index, term: entry.term, data: isCommand(entry) ? entry.data : NO_COMMAND },
+    ]);
+    const rest = machine.rest?.() ?? null;
+    if (rest === null) return;
+    this.#isCutShort = true;
+    this.#rest = rest.then(() => {
+      this.#rest = null;
+      diskPressure.stepEnded();
+      this.kick();
+    });
   }
 
   #changeMembership(entry: Entry): void {

@@ -34,6 +34,12 @@ export interface StateMachine {
   apply(entries: readonly CommittedEntry[]): void;
 
   /**
+   * Asked after each entry, because a few bytes of log may have large effects. If it gives a promise, nothing is applied until that
+   * resolves, while replication goes on. The promise never rejects.
+   */
+  rest?(): Promise<void> | null;
+
+  /**
    * Whether `apply` can read this payload. A leader asks before it appends a peer's proposal: a payload that cannot be read
    * would stop every node of the group, at each of its starts. Never throws, changes nothing; `data` may be kept as in
    * `apply`.

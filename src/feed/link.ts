@@ -30,6 +30,9 @@ export interface FeedSocket {
   /** The parts do not change afterwards. */
   write(parts: readonly Uint8Array[]): void;
   readonly queuedBytes: number;
+  /** Leaves further bytes with the sender. Some may still arrive. */
+  pause?(): void;
+  resume?(): void;
   /** Tries to send what is queued, and closes. */
   close(): void;
 }
@@ -80,6 +83,7 @@ export class Link {
   /** Beats are counted, not time, so that a pause of this process is not taken for the other's silence. */
   #silentBeats = 0;
   #isOpen = true;
+  #isResting = false;
 
   constructor(options: LinkOptions) {
     const { socket, clock, limits } = options;
@@ -136,6 +140,19 @@ export class Link {
     this.#calls.handle(method, (_from, params) => handler(params));
   }
 
+  /** Takes no further frame until `work` has run in a later turn. It does not run if the link closes first. */
+  restBefore(work: () => void): void {
+    const { socket, clock } = this.#options;
+    this.#isResting = true;
+    socket.pause?.();
+    clock.soon(() => {
+      this.#isResting = false;
+      if (this.#isOpen) work();
+      this.#takeFrames();
+      if (!this.#isResting) socket.resume?.();
+    });
+  }
+
   close(reason: string): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
@@ -155,11 +172,18 @@ export class Link {
 
   #read(chunk: Uint8Array): void {
     if (!this.#isOpen) return;
-    this.#silentBeats = 0;
     this.#decoder.push(chunk);
+    this.#takeFrames();
+  }
+
+  #takeFrames(): void {
+    this.#silentBeats = 0;
     try {
-      for (let frame = this.#decoder.next(); frame !== null && this.#isOpen; frame = this.#decoder.next())
+      while (this.#isOpen && !this.#isResting) {
+        const frame = this.#decoder.next();
+        if (frame === null) return;
         this.#take(frame);
+      }
     } catch (error) {
       if (!isMalformedFrame(error)) throw error;
       this.close("it sent a malformed frame");

@@ -3,6 +3,7 @@ import type { CommittedEntry } from "../../cluster/state-machine.js";
 import { decodeEnvelope } from "../commands/envelope/decode.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { canHold, type GivenMemory } from "../limits/limits.js";
+import { addedBytes } from "../replica/added-bytes.js";
 import { AccessEvents, remnantOf } from "../replica/edge-events.js";
 import type { ReplicaOptions } from "../replica/replica.js";
 import { decodeRecords } from "../replica/state-file.js";
@@ -30,6 +31,8 @@ export class Mirror {
   readonly #waiters = new Set<Waiter>();
   #machine = new Machine();
   #term = 0;
+  /** See `addedBytes`; since the last step ended. */
+  #stepBytes = 0;
 
   constructor(options: MirrorOptions) {
     this.#options = options;
@@ -65,10 +68,12 @@ export class Mirror {
     this.#wake();
   }
 
-  apply(entries: readonly CommittedEntry[]): void {
+  /** Returns the entries that are left when a step has added `stepBytesMax` (see `addedBytes`), perhaps none; otherwise `null`. */
+  apply(entries: readonly CommittedEntry[], stepBytesMax: number): readonly CommittedEntry[] | null {
     const { store, memory, onEffect, onApplied } = this.#options;
     const machine = this.#machine;
-    for (const { index, term, data } of entries) {
+    let left: readonly CommittedEntry[] | null = null;
+    for (const [at, { index, term, data }] of entries.entries()) {
       assertInvariant(index === machine.appliedIndex + 1, "a member sends every entry, in order");
       this.#term = term;
       if (data.byteLength === 0) {
@@ -84,9 +89,15 @@ export class Mirror {
         onEffect(effect);
       }
       onApplied(applied);
+      this.#stepBytes += addedBytes(applied, data);
+      if (this.#stepBytes < stepBytesMax) continue;
+      this.#stepBytes = 0;
+      left = entries.slice(at + 1);
+      break;
     }
     if (!canHold(memory, machine.size)) throw tooLittleMemory(memory, machine.size);
     if (this.#waiters.size > 0) this.#wake();
+    return left;
   }
 
   /** Calls `resolve` once the entry is applied here, unless the returned function is called first. */

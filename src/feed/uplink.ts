@@ -2,6 +2,7 @@
  * An edge's side of the link. It dials the members in turn until one feeds it, and takes the next when that one dies, falls
  * silent, loses its leader or falls behind. The feed goes on at the edge's last entry, so its clients notice only a pause.
  */
+import type { CommittedEntry } from "../../cluster/state-machine.js";
 import { encodeFrame, type WireFrame, WireKind } from "../../cluster/transport/frame-codec.js";
 import type { CallParams } from "../../cluster/transport/transport.js";
 import { asError } from "../../common/errors.js";
@@ -268,10 +269,17 @@ export class Uplink {
   }
 
   #take({ kind, content }: WireFrame): void {
-    const { mirror, store } = this.#options;
-    if (kind === WireKind.Entries) mirror.apply(decodeEntries(content));
+    const { store } = this.#options;
+    if (kind === WireKind.Entries) this.#apply(decodeEntries(content));
     else if (kind === WireKind.Records) this.#chunks.push(content);
     else if (kind === WireKind.Floors) store.trim(decodeFloors(content));
+  }
+
+  /** In steps, so that clients are served and the member hears beats while small entries have large effects. */
+  #apply(entries: readonly CommittedEntry[]): void {
+    const { mirror, limits } = this.#options;
+    const left = mirror.apply(entries, limits.queueBytesMax);
+    if (left !== null) this.#link?.restBefore(() => this.#orFail(() => this.#apply(left)));
   }
 
   #beat(link: Link): void {

@@ -22,12 +22,13 @@ import {
 } from "../state-machine/machine.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { StateStore, StateView } from "../store/state/state-store.js";
+import { addedBytes } from "./added-bytes.js";
 import { AccessEvents, type Remnant, remnantOf, type Watched } from "./edge-events.js";
 import { readStateFile, STATE_FILE, writeStateFile } from "./state-file.js";
 
 export interface ReplicaOptions {
   readonly stateStore: StateStore;
-  readonly messageStore: MessageStore;
+  readonly messageStore: MessageStore & { readonly unwrittenBytes?: number };
   /** Called in log order, synchronously, before `onApplied` of the same entry. */
   readonly onEffect: (effect: Effect) => void;
   readonly onApplied: (applied: Applied) => void;
@@ -62,6 +63,12 @@ const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
 /** Replaying an entry takes about as long as this many more bytes of small messages. */
 const ENTRY_BYTES = 256;
 const SLICES_TO_DOUBLE = 32;
+/** A step ends when entries have added this part of a message segment to their own bytes. Segments shrink with a small disk. */
+const STEP_SHARE = 1 / 16;
+/** Entries wait for the disk while this part of a segment is not written. */
+const UNWRITTEN_SHARE = 1 / 2;
+/** Far above `checkpointAt`, so that only a node that replays or catches up, and has no housekeeping yet, waits for a checkpoint. */
+const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
@@ -75,6 +82,8 @@ export class Replica implements StateMachine {
   /** Applied since the last checkpoint began. */
   #dirty = false;
   #replayBytes = 0;
+  /** See `addedBytes`; since the last rest. */
+  #stepBytes = 0;
   /**
    * Set when a checkpoint failed or an entry was only half applied. No checkpoint may follow: it would lack changes, or
    * store a state that is ahead of the messages.
@@ -108,7 +117,7 @@ export class Replica implements StateMachine {
     return this.#machine.appliedIndex;
   }
 
-  /** The work of a restart now, in bytes of log. */
+  /** The work of a restart now, in bytes of log and of what its entries add. */
   get replayBytes(): number {
     return this.#replayBytes;
   }
@@ -141,6 +150,25 @@ export class Replica implements StateMachine {
       this.#broken ??= asError(error);
       throw error;
     }
+  }
+
+  rest(): Promise<void> | null {
+    const { messageStore, slices, onBroken, segmentBytes = limits.messageSegmentBytes } = this.#options;
+    let rest: Promise<unknown> | undefined;
+    if (this.#replayBytes >= REPLAY_BYTES_MAX) rest = this.checkpoint();
+    else if ((messageStore.unwrittenBytes ?? 0) > UNWRITTEN_SHARE * segmentBytes)
+      rest = this.#inTurn(() => messageStore.sync());
+    else if (this.#stepBytes > STEP_SHARE * segmentBytes) rest = slices?.pause();
+    if (rest === undefined) return null;
+    this.#stepBytes = 0;
+    return rest.then(
+      () => undefined,
+      (error: unknown) => {
+        if (this.#broken !== null) return;
+        this.#broken = asError(error);
+        onBroken(this.#broken);
+      },
+    );
   }
 
   canRead(data: Uint8Array): boolean {
@@ -269,6 +297,9 @@ export class Replica implements StateMachine {
         continue;
       }
       const applied = machine.apply(decodeEnvelope(data), index);
+      const added = addedBytes(applied, data);
+      this.#replayBytes += added;
+      this.#stepBytes += added;
       this.accessEvents.notice(machine.access);
       for (const effect of applied.effects) this.#perform(effect);
       this.#options.onApplied(applied);

@@ -29,6 +29,8 @@ export function feedSocketOf(socket: Duplex, isHeldBack = false): FeedSocket {
     get queuedBytes(): number {
       return socket.writableLength;
     },
+    pause: () => void socket.pause(),
+    resume: () => void socket.resume(),
     close(): void {
       socket.end(() => socket.destroy());
       setTimeout(() => socket.destroy(), LINGER_MS).unref();

@@ -209,9 +209,9 @@ export class EdgeLife implements Life {
 
   #watchFeed(): void {
     const { world, history } = this.#options.setting;
-    intercept(this.replica, "apply", (apply) => (entries) => {
+    intercept(this.replica, "apply", (apply) => (entries, stepBytesMax) => {
       for (const entry of entries) history.mirrored(this.id, entry);
-      apply(entries);
+      return apply(entries, stepBytesMax);
     });
     intercept(this.replica, "load", (load) => (chunks) => {
       if (this.isServing) world.counts["states loaded again"] += 1;

@@ -125,6 +125,29 @@ it("says when it is paused although the quorum needs it, so that its messages ag
   await group.until(() => full.node.diskPressure.isPausedAndNeeded, "needed");
 });
 
+it.each(["room", "a snapshot", "a group that needs it"])(
+  "stops applying entries whose effects fill its disk, and goes on with %s",
+  async (remedy) => {
+    const { group, leader, other, full, commit, returns } = await three();
+    Object.assign(full.machine, {
+      rest: () => {
+        if (full.machine.applied.length !== 1) return null;
+        full.space.spareBytes = -1;
+        return Promise.resolve();
+      },
+    });
+    for (const text of ["a", "b", "c"]) leader.node.propose(Buffer.from(text));
+    await group.pass(100);
+    expect([full.machine.applied, full.node.diskPressure.isPaused]).toEqual([["a"], true]);
+    if (remedy === "room") full.space.spareBytes = PLENTY;
+    else if (remedy === "a snapshot") leader.space.heldBytes = OWN_BYTES / 2;
+    else other.space.spareBytes = -1;
+    await commit();
+    await returns();
+    expect(full.machine.applied).toEqual(leader.machine.applied);
+  },
+);
+
 it("hands over the leadership", async () => {
   const { group, leader, other, full } = await three();
   leader.space.spareBytes = -1;

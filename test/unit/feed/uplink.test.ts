@@ -10,6 +10,7 @@ import { encodeRecords } from "../../../src/replica/state-file.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { ManualClock } from "../../support/manual-clock.js";
+import { documentOf, patchOf } from "../../support/patches.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";
 import { damagedFrame, FACTS, LIMITS, PlayedEnd, STATUS } from "./played-end.js";
@@ -111,6 +112,24 @@ describe("an edge", () => {
     await edge.pass(1);
     expect([edge.dialled, edge.failures]).toEqual([["one", "two"], []]);
     expect(edge.member.notices).toMatchObject([{ kind: "hello", streamTag: "abcd", index: 3, term: 3 }]);
+  });
+
+  it("applies small entries with large effects in steps, and takes later frames after them", async () => {
+    const edge = await fed();
+    const commands = [
+      { kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR } as const,
+      documentOf("d", 2 * LIMITS.queueBytesMax),
+      ...Array.from({ length: 4 }, () => patchOf("d")),
+    ];
+    const entries = commands.map((command, at) => ({
+      index: 3 + at,
+      term: 3,
+      data: encodeEnvelope({ origin: "2", incarnation: 1, sequence: at + 1, timeMs: 1, commands: [command] }),
+    }));
+    await edge.member.send(entriesFrame(entries.slice(0, -1)), entriesFrame(entries.slice(-1)));
+    expect(edge.mirror.machine.head).toBe(2);
+    for (let step = 0; step < 4; step += 1) await edge.pass(1);
+    expect([edge.mirror.machine.head, edge.failures]).toEqual([5, []]);
   });
 
   it("takes over the pace of a member with a longer election timeout", async () => {

@@ -3,8 +3,10 @@ import { beforeEach, expect, it } from "vitest";
 import type { Command } from "../../../src/commands/command.js";
 import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
 import { Replica } from "../../../src/replica/replica.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
+import { documentOf, patchOf } from "../../support/patches.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { open } from "../state-machine/session-script.js";
 
@@ -93,4 +95,20 @@ it("a checkpoint lets entries be applied between its slices, and stores the stat
   expect([replica.durableIndex, replica.replayBytes, replica.machine.changedCount]).toEqual([index, 0, 0]);
   const again = await start();
   expect([again.appliedIndex, again.machine.stateHash()]).toEqual([index, replica.machine.stateHash()]);
+});
+
+it("counts a patch by the document that it stores: for its rests, and for the checkpoint that bounds a replay", async () => {
+  const replica = await start();
+  replica.apply([entry(1, { kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, documentOf("d", 1e6))]);
+  expect(replica.rest()).toBeNull();
+  let rests = 0;
+  for (let index = 2; index < 152; index += 1) {
+    replica.apply([entry(index, patchOf("d"))]);
+    const rest = replica.rest();
+    if (rest !== null) rests += 1;
+    await rest;
+  }
+  expect(rests).toBeGreaterThanOrEqual(29);
+  expect(replica.durableIndex).toBeGreaterThan(100);
+  expect(replica.replayBytes).toBeGreaterThan(1e6);
 });

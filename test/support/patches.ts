@@ -1,0 +1,17 @@
+/** A large retained document, and the patch of a few bytes that stores all of it again. */
+import { immediateWrite, type PublishCommand, type TransactionCommand } from "../../src/commands/command.js";
+import { publishOf } from "../unit/commands/arbitrary-command.js";
+
+function retained(topic: string, json: object): PublishCommand {
+  const command = publishOf(topic, JSON.stringify(json));
+  return { ...command, messages: command.messages.map((message) => ({ ...message, retain: true })) };
+}
+
+export function documentOf(topic: string, bytes: number): PublishCommand {
+  return retained(topic, { text: "x".repeat(bytes) });
+}
+
+export function patchOf(topic: string): TransactionCommand {
+  const writes = [immediateWrite(retained(topic, { n: 1 }), null, 1024 * 1024)];
+  return { kind: "transaction", conditions: [], writes, done: [], idempotency: null, clientId: "" };
+}

@@ -1,0 +1,67 @@
+/** A state machine may rest between two entries, however few bytes they have. */
+import { expect, it, onTestFinished } from "vitest";
+import { CountingMachine } from "../../support/counting-machine.js";
+import { command, leads, MemoryGroup } from "../../support/memory-group.js";
+import { MemoryNetwork } from "../../support/memory-transport.js";
+
+const IDS = ["1", "2", "3"];
+
+class RestingMachine extends CountingMachine {
+  wake: (() => void) | null = null;
+
+  rest(): Promise<void> | null {
+    if (this.applied.at(-1) !== "large") return null;
+    return new Promise((resolve) => {
+      this.wake = resolve;
+    });
+  }
+}
+
+it("applies nothing while the machine rests, goes on replicating, and then applies each entry once", async () => {
+  const group = new MemoryGroup(new MemoryNetwork());
+  const machines = IDS.map(() => new RestingMachine());
+  const members = IDS.map((id, at) => group.member(id, IDS, { machine: machines[at]! }));
+  onTestFinished(() => group.stop());
+  for (const member of members) await member.start();
+  await group.until(() => members.some(({ node }) => node.changes.isFounded), "founded");
+  const leader = members.find(leads)!;
+  const { term, commit } = leader.node.status();
+  for (const text of ["a", "large", "b"]) leader.node.propose(command(text));
+  await group.pass(50);
+  leader.node.propose(command("c"));
+  await group.pass(5);
+  for (const { node, machine } of members)
+    expect([node.status().term, node.status().commit, machine.applied]).toEqual([
+      term,
+      commit + 4,
+      ["a", "large"],
+    ]);
+
+  for (const machine of machines) machine.wake?.();
+  await group.pass(2);
+  for (const { failures, machine } of members)
+    expect([failures, machine.applied]).toEqual([[], ["a", "large", "b", "c"]]);
+});
+
+it("replays its log at a start in steps", async () => {
+  const group = new MemoryGroup(new MemoryNetwork());
+  const first = group.member("1", ["1"]);
+  await first.start();
+  await group.until(() => leads(first), "leads");
+  for (const text of ["large", "b", "c"]) {
+    first.node.propose(command(text));
+    await group.until(() => first.machine.applied.includes(text), "applied");
+  }
+  await group.stop();
+
+  const machine = new RestingMachine();
+  const again = new MemoryGroup(new MemoryNetwork());
+  onTestFinished(() => again.stop());
+  const started = again.member("1", ["1"], { image: first.image, machine }).start();
+  await again.until(() => machine.wake !== null, "rests");
+  await again.pass(5);
+  expect(machine.applied).toEqual(["large"]);
+  machine.wake?.();
+  await started;
+  await again.until(() => machine.applied.length === 3, "replayed");
+});
