@@ -23,8 +23,8 @@ export type Done = (result: CommandResult) => void;
 export interface Charge {
   /** `null` if the cluster has only one user, who may fill the queue. */
   readonly user: string | null;
-  /** The stored bytes that it makes every node copy, as a patch does. */
-  readonly copiedBytes: number;
+  /** See `Needs.causedBytes`. */
+  readonly causedBytes: number;
 }
 
 export interface SubmitterOptions {
@@ -64,7 +64,7 @@ interface Batch {
   waiting: readonly Done[];
   readonly commands: number;
   readonly bytes: number;
-  readonly copiedBytes: number;
+  readonly causedBytes: number;
   readonly releaseShares: () => void;
   readonly begunMs: number;
   /** See `Deadline`. */
@@ -100,11 +100,11 @@ const QUEUE_BYTES_MIN = 2 * 1024 * 1024;
 const SPACING_MS_MIN = 1;
 /** The deadline is this part of the callers' patience, so that it has passed by every node's clock when they are answered. */
 const DEADLINE_SHARE = 0.9;
-/** Half of what the machine copies for one envelope, because the stored messages may grow before the batch is applied. */
-const COPIED_BYTES_PER_BATCH = 4 * 1024 * 1024;
+/** Half of what the patches of one envelope may copy, because the stored messages may grow before the batch is applied. */
+const CAUSED_BYTES_PER_BATCH = 4 * 1024 * 1024;
 /** One large command may take its user beyond the limits of the queue. Users within their shares get in up to this multiple. */
 const SHARED_QUEUE_FACTOR = 2;
-const NO_CHARGE: Charge = { user: null, copiedBytes: 0 };
+const NO_CHARGE: Charge = { user: null, causedBytes: 0 };
 
 const QUEUE_FULL: CommandResult = Object.freeze({ kind: "failed", code: "overloaded" });
 const SHARE_USED: CommandResult = Object.freeze({
@@ -121,8 +121,8 @@ export class Submitter {
   #begunMs = 0;
   #follows = false;
   #openBytes = 0;
-  #openCopiedBytes = 0;
-  #pendingCopiedBytes = 0;
+  #openCausedBytes = 0;
+  #pendingCausedBytes = 0;
   readonly #shares = new QueueShares();
   /** Closed and not yet taken by Raft, oldest first. */
   #closed: Batch[] = [];
@@ -158,7 +158,7 @@ export class Submitter {
   }
 
   /** See `Broker.submit`. The command's bytes are copied before this returns. */
-  submit(command: Command, done: Done, { user, copiedBytes }: Charge = NO_CHARGE): void {
+  submit(command: Command, done: Done, { user, causedBytes }: Charge = NO_CHARGE): void {
     const { limits } = this.#options;
     const code = this.#options.refusal(command);
     const refusal: CommandResult | null = code === null ? this.#overload(user) : { kind: "failed", code };
@@ -166,7 +166,7 @@ export class Submitter {
       done(refusal);
       return;
     }
-    if (this.#openCopiedBytes > 0 && this.#openCopiedBytes + copiedBytes > COPIED_BYTES_PER_BATCH)
+    if (this.#openCausedBytes > 0 && this.#openCausedBytes + causedBytes > CAUSED_BYTES_PER_BATCH)
       this.#close();
     if (this.#waiting.length === 0) this.#begin();
     const before = this.#encoder.bytes;
@@ -175,9 +175,9 @@ export class Submitter {
     this.#openBytes += after - before;
     this.#pendingBytes += after - before;
     this.#pendingCommands += 1;
-    this.#openCopiedBytes += copiedBytes;
-    this.#pendingCopiedBytes += copiedBytes;
-    if (user !== null) this.#shares.take(user, after - before + copiedBytes);
+    this.#openCausedBytes += causedBytes;
+    this.#pendingCausedBytes += causedBytes;
+    if (user !== null) this.#shares.take(user, after - before + causedBytes);
     if (after >= limits.proposalBytesTarget) {
       this.#close();
       this.#flush();
@@ -223,9 +223,8 @@ export class Submitter {
     return this.#pendingCommands;
   }
 
-  /** Their own bytes, and those that they copy. */
   get pendingBytes(): number {
-    return this.#pendingBytes + this.#pendingCopiedBytes;
+    return this.#pendingBytes;
   }
 
   /** An envelope was applied. If it is one of this submitter's, its callers are answered, in order. */
@@ -317,8 +316,8 @@ export class Submitter {
     this.#openBytes = 0;
     this.#pendingBytes = 0;
     this.#pendingCommands = 0;
-    this.#openCopiedBytes = 0;
-    this.#pendingCopiedBytes = 0;
+    this.#openCausedBytes = 0;
+    this.#pendingCausedBytes = 0;
     this.#shares.clear();
     for (const done of waiting) done({ kind: "failed", code, detail: ERROR_CODES[code] });
     this.#tellDrained();
@@ -333,9 +332,10 @@ export class Submitter {
 
   #overload(user: string | null): CommandResult | null {
     const { submitBytesMax: bytes, submitCommandsMax: commands } = this.#options.limits;
-    const fullness = Math.max(this.pendingBytes / bytes, this.#pendingCommands / commands);
+    const usedBytes = this.#pendingBytes + this.#pendingCausedBytes;
+    const fullness = Math.max(usedBytes / bytes, this.#pendingCommands / commands);
     if (user === null) return fullness < 1 ? null : QUEUE_FULL;
-    const used = { bytes: this.pendingBytes, commands: this.#pendingCommands };
+    const used = { bytes: usedBytes, commands: this.#pendingCommands };
     if (!this.#shares.hasRoom(user, used, { bytes, commands })) return SHARE_USED;
     return fullness < SHARED_QUEUE_FACTOR ? null : QUEUE_FULL;
   }
@@ -405,7 +405,7 @@ export class Submitter {
       waiting: this.#waiting,
       commands: this.#waiting.length,
       bytes: this.#openBytes,
-      copiedBytes: this.#openCopiedBytes,
+      causedBytes: this.#openCausedBytes,
       releaseShares: this.#shares.closeBatch(),
       begunMs: this.#begunMs,
       follows: this.#follows,
@@ -413,7 +413,7 @@ export class Submitter {
     });
     this.#waiting = [];
     this.#openBytes = 0;
-    this.#openCopiedBytes = 0;
+    this.#openCausedBytes = 0;
     this.#watch();
   }
 
@@ -428,7 +428,7 @@ export class Submitter {
     if (this.#unsent[0] === batch) this.#unsent.shift();
     this.#pendingBytes -= batch.bytes;
     this.#pendingCommands -= batch.commands;
-    this.#pendingCopiedBytes -= batch.copiedBytes;
+    this.#pendingCausedBytes -= batch.causedBytes;
     batch.releaseShares();
     this.#movedMs = this.#options.clock.monotonicMs();
     return batch;

@@ -115,16 +115,16 @@ describe("Submitter", () => {
   test.each([
     ["bytes", { submitBytesMax: 200 }, 0],
     ["commands", { submitCommandsMax: 20 }, 0],
-    ["copied bytes", {}, 3_000],
-  ])("a queue that is full of %s refuses the user that fills it, and no other", (_, limits, copiedBytes) => {
+    ["caused bytes", {}, 3_000],
+  ])("a queue that is full of %s refuses the user that fills it, and no other", (_, limits, causedBytes) => {
     const submitter = create(limits);
     const isTaken = (user: string, copied: number): boolean => {
       const before = submitter.pendingCommands;
-      submitter.submit(publish("a"), () => undefined, { user, copiedBytes: copied });
+      submitter.submit(publish("a"), () => undefined, { user, causedBytes: copied });
       return submitter.pendingCommands > before;
     };
     const fill = (): number =>
-      Array.from({ length: 200 }).filter(() => isTaken("greedy", copiedBytes)).length;
+      Array.from({ length: 200 }).filter(() => isTaken("greedy", causedBytes)).length;
     const taken = fill();
     expect(taken).toBeLessThan(200);
     expect(isTaken("ana", 0)).toBe(true);
@@ -136,7 +136,7 @@ describe("Submitter", () => {
   test("a batch ends before it copies more than the machine allows an envelope", () => {
     const submitter = create({ submitBytesMax: 1e9, proposalsInFlightMax: 4 });
     for (const text of ["a", "b", "c"])
-      submitter.submit(publish(text), () => undefined, { user: null, copiedBytes: 2e6 });
+      submitter.submit(publish(text), () => undefined, { user: null, causedBytes: 2e6 });
     clock.run();
     expect(proposed.map(payloadsOf)).toEqual([["a", "b"], ["c"]]);
   });
