@@ -38,6 +38,10 @@ await launch("campaign", {
   crowd: here("crowd", "thousands of clients that arrive and return at once"),
   memory: here("memory", "nodes whose memory fills"),
   "full-disk": here("full-disk", "nodes whose disks fill; needs root on Linux"),
+  greedy: here(
+    "greedy",
+    "one user tries each command at its largest effect, in 512 MiB and on small disks; needs root on Linux",
+  ),
   upgrade: here("upgrade", "a rolling upgrade from the last release under load"),
   backup: here("backup", "restore and recovery of a cluster under load"),
   retention: here("retention", "a topic's own retention beside much other traffic"),

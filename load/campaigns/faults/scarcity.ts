@@ -16,7 +16,7 @@ const FILES_MAX = 200;
 const CONNECTIONS = 400;
 const MEMORY_MIB = 320;
 const HEAP_MIB = 96;
-const MEMORY_GROUPS = "/sys/fs/cgroup/memory";
+export const MEMORY_GROUPS = "/sys/fs/cgroup/memory";
 const FLOOD_TOPIC = "flood/a";
 const FLOOD_BYTES = 512 * 1024;
 const FLOODERS = 24;
@@ -71,7 +71,7 @@ export function runFewFiles(conditions: Conditions): Promise<ScenarioReport> {
 }
 
 /** Whether all of a process's memory can be limited here, and not its JavaScript heap alone. */
-function hasMemoryGroups(): boolean {
+export function hasMemoryGroups(): boolean {
   return isRoot() && existsSync(join(MEMORY_GROUPS, "memory.limit_in_bytes"));
 }
 

@@ -259,6 +259,11 @@ export class StrictClient {
     });
   }
 
+  unsubscribe(filters: readonly string[]): void {
+    this.#lastSubscribeId += 1;
+    this.#send({ cmd: "unsubscribe", messageId: this.#lastSubscribeId, unsubscriptions: [...filters] });
+  }
+
   /** Says goodbye (no will), and closes. */
   disconnect(): void {
     this.#send({ cmd: "disconnect" });
@@ -304,6 +309,7 @@ export class StrictClient {
       case "suback":
         this.#takeSuback(packet);
         return;
+      case "unsuback":
       case "disconnect":
       case "pingresp":
         return;

@@ -1,0 +1,128 @@
+/**
+ * `npm run campaign greedy -- [--only TRIES] [--memory-mib 512] [--disk-mib 300] [--old PATH]`: one user tries each kind of command at its
+ * largest effect (tries.ts) on three members. No member may end, another user has to be served, and all have to start after `kill -9`.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { Cluster } from "../../lib/cluster.js";
+import { JSON_BODY } from "../../lib/consumer-api.js";
+import { askOnce } from "../../lib/http-client.js";
+import { Options } from "../../lib/options.js";
+import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
+import { Campaign, inDirectory } from "../harness/campaign.js";
+import { lastLine } from "../harness/node-ends.js";
+import { Neighbour, PATIENCE_MS } from "./neighbour.js";
+import { ConfinedTerrain, type Confines, confinesUnavailable } from "./terrain.js";
+import { type Scene, TRIES, type Try } from "./tries.js";
+import { startLoginService, User } from "./user.js";
+
+const TRY_MS_MAX = 600_000;
+
+function sceneOf(cluster: Cluster): Scene {
+  const manage: Scene["manage"] = async (method, path, json) => {
+    let last = "";
+    const isDone = async (): Promise<boolean> => {
+      const { http, place } = await cluster.leader();
+      const { secret } = JSON.parse(readFileSync(join(place.dataDir, "admin.json"), "utf8"));
+      const headers = { ...(json && JSON_BODY), authorization: `Bearer ${secret}` };
+      const { status, body } = await askOnce(http, method, path, JSON.stringify(json), headers);
+      last = body;
+      if (status >= 300 && status < 500) throw new Error(`${method} ${path}: ${body}`);
+      return status < 300;
+    };
+    if (!(await waitUntil(isDone, PATIENCE_MS, 500))) throw new Error(`${method} ${path}: ${last}`);
+  };
+  return { cluster, greedy: new User(cluster, "greedy"), manage };
+}
+
+async function attempt(attempted: Try, cluster: Cluster, campaign: Campaign): Promise<void> {
+  const scene = sceneOf(cluster);
+  const neighbour = new Neighbour(cluster);
+  const expectAllRunning = (): void => {
+    for (const { id, running, child } of cluster.nodes)
+      if (!running) throw new Error(`node ${id} has ended, and said last: ${lastLine(child.tail)}`);
+  };
+  await neighbour.untilServed("at first");
+  let isOver = false;
+  const watched = neighbour.watch(() => isOver, campaign.report);
+  try {
+    await attempted.run(scene);
+  } finally {
+    isOver = true;
+    await watched;
+    campaign.log(`  greedy: ${shown(scene.greedy)}`);
+    campaign.log(`  other: ${shown(neighbour.user)}; slowest ${Math.round(neighbour.slowestMs)} ms`);
+  }
+  if (!scene.greedy.answers.has("ok"))
+    throw new Error("the greedy user got nothing done, so nothing was tried");
+  expectAllRunning();
+  if (attempted.free === undefined) await neighbour.untilServed("afterwards");
+  await cluster.close();
+  const starts = await Promise.allSettled(cluster.nodes.map((node) => node.start(PATIENCE_MS)));
+  for (const start of starts) if (start.status === "rejected") throw start.reason;
+  await attempted.free?.(scene);
+  await neighbour.untilServed("after kill -9");
+  const behind = await cluster.waitUntilEqual(PATIENCE_MS);
+  expectAllRunning();
+  if (behind !== null) throw new Error(behind);
+}
+
+function shown({ answers }: User): string {
+  return Array.from(answers, ([answer, count]) => `${count} ${answer}`).join(", ");
+}
+
+async function runTry(
+  attempted: Try,
+  directory: string,
+  confines: Confines,
+  loginUrl: string,
+): Promise<Campaign> {
+  const campaign = new Campaign(console.log);
+  const terrain = new ConfinedTerrain(directory, confines);
+  const flags = [
+    ...["--login-url", loginUrl],
+    // The default is larger than the disk.
+    ...["--retention-bytes", `${Math.floor(confines.diskMib / 4)}MiB`],
+    // The load shares the processors with the nodes.
+    ...["--election-timeout", "4s"],
+  ];
+  await campaign.step(async () => {
+    const cluster = await Cluster.start({ size: 3, terrain, flags });
+    let mostMib = 0;
+    const meter = setInterval(() => {
+      mostMib = Math.max(mostMib, ...cluster.nodes.map(({ id }) => terrain.usedMib(id)));
+    }, 50);
+    await campaign.step(() => attempt(attempted, cluster, campaign));
+    clearInterval(meter);
+    campaign.log(`  memory: ${Math.round(mostMib)} of ${confines.memoryMib} MiB at most`);
+    await cluster.close();
+  });
+  await terrain.close();
+  return campaign;
+}
+
+async function main(): Promise<number> {
+  const given = new Options(["only", "memory-mib", "disk-mib", "old"]);
+  const names = given.words("only", Object.keys(TRIES) as (keyof typeof TRIES)[]);
+  const confines = {
+    memoryMib: given.number("memory-mib", 512),
+    diskMib: given.number("disk-mib", 300),
+    program: given.oldProgram(),
+  };
+  const obstacle = confinesUnavailable();
+  if (obstacle !== null) throw new Error(obstacle);
+  setDeadline(names.length * TRY_MS_MAX, "greedy");
+  const loginUrl = await startLoginService();
+  let violations = 0;
+  for (const name of names) {
+    console.log(name);
+    const campaign = await inDirectory("greedy", (directory) =>
+      runTry(TRIES[name], directory, confines, loginUrl),
+    );
+    violations += campaign.violations.length;
+  }
+  console.log(`violations ${violations}`);
+  return violations === 0 ? 0 : 1;
+}
+
+runMain(main);

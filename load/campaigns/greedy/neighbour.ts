@@ -1,0 +1,75 @@
+/** A modest user beside the greedy one. Only a full disk may refuse its writes, and nothing its reads. */
+import type { Cluster } from "../../lib/cluster.js";
+import { delay, waitUntil } from "../../lib/support.js";
+import type { Report } from "../harness/campaign.js";
+import { User } from "./user.js";
+
+const PAUSE_MS = 200;
+/** Also on a busy machine. */
+export const PATIENCE_MS = 90_000;
+const ACKNOWLEDGED_WITHIN_MS = 30_000;
+/** MQTT's reason code for a full disk. */
+const QUOTA_EXCEEDED = 0x97;
+
+export class Neighbour {
+  slowestMs = 0;
+  readonly user: User;
+
+  constructor(cluster: Cluster) {
+    this.user = new User(cluster, "ana");
+  }
+
+  /** Asks until `isOver`, and reports each kind of refusal once. */
+  async watch(isOver: () => boolean, report: Report): Promise<void> {
+    const seen = new Set<string>();
+    while (!isOver()) {
+      const failures = await this.#round();
+      // A member with a full disk pauses, and sends its clients away.
+      const isDiskFull = failures.some((failure) => /disk_full|disk is full/.test(failure));
+      for (const failure of isDiskFull ? [] : failures.filter((it) => !seen.has(it))) {
+        seen.add(failure);
+        report("wrong_answer", `the other user's ${failure}`);
+      }
+      await delay(PAUSE_MS);
+    }
+  }
+
+  /** Rejects unless all its requests succeed in time. */
+  async untilServed(when: string): Promise<void> {
+    let failures: readonly string[] = [];
+    const isServed = async (): Promise<boolean> => {
+      failures = await this.#round();
+      return failures.length === 0;
+    };
+    if (!(await waitUntil(isServed, PATIENCE_MS, PAUSE_MS)))
+      throw new Error(`${when}, the other user is not served: ${failures.join("; ")}`);
+  }
+
+  async #round(): Promise<readonly string[]> {
+    const startMs = performance.now();
+    const answers = await Promise.all([
+      this.user.ask("POST", "/topic/messages?topic=ana/readings", "21.5"),
+      this.user.ask("PATCH", "/topic/retained?topic=ana/state", '{"on":true}'),
+      this.user.ask("GET", "/retained?topic=ana/state"),
+      this.#overMqtt(),
+    ]);
+    this.slowestMs = Math.max(this.slowestMs, performance.now() - startMs);
+    const names = ["publish", "patch", "read", "publish over MQTT"];
+    return answers.flatMap(({ code, body }, at) => (code === "ok" ? [] : `${names[at]} got ${code} ${body}`));
+  }
+
+  /** Twice, because a saturated node stops reading a connection after a publish. */
+  async #overMqtt(): Promise<{ readonly code: string; readonly body: string }> {
+    const reasons: number[] = [];
+    const onDone = (_: unknown, reason: number): void => void reasons.push(reason);
+    const client = await this.user.connect("ana", { clean: true, kept: false }, { onDone });
+    for (const count of client === null ? [] : [1, 2]) {
+      client?.publish("ana/readings", "21.5", 1);
+      await waitUntil(() => reasons.length >= count || !client?.isOpen, ACKNOWLEDGED_WITHIN_MS);
+    }
+    client?.disconnect();
+    const isOk = reasons.length === 2 && reasons.every((reason) => reason < 0x80);
+    const refusal = reasons.includes(QUOTA_EXCEEDED) ? "disk_full" : "no acknowledgement";
+    return { code: isOk ? "ok" : refusal, body: client === null ? "(not connected)" : reasons.join() };
+  }
+}

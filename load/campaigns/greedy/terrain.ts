@@ -1,0 +1,71 @@
+/** Each node in a memory group, with a small disk in a loop file: a file system in memory would count against the group. */
+import { mkdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
+import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { hasMemoryGroups, MEMORY_GROUPS } from "../faults/scarcity.js";
+import { afterShell } from "../faults/tool-terrain.js";
+
+export const MIB = 1024 * 1024;
+
+export interface Confines {
+  readonly memoryMib: number;
+  readonly diskMib: number;
+  /** See `Place.program`. */
+  readonly program: string | undefined;
+}
+
+/** The missing requirement, or `null`. */
+export function confinesUnavailable(): string | null {
+  if (!hasMemoryGroups()) return "memory groups (v1) and loop files need root on Linux";
+  const missing = missingPrograms("mkfs.ext4", "mount", "umount");
+  return missing.length === 0 ? null : `not installed: ${missing.join(", ")}`;
+}
+
+export class ConfinedTerrain extends LoopbackTerrain {
+  readonly #directory: string;
+  readonly #confines: Confines;
+  readonly #undo = new UndoList();
+
+  constructor(directory: string, confines: Confines) {
+    super(directory);
+    this.#directory = directory;
+    this.#confines = confines;
+  }
+
+  override async place(id: number): Promise<Place> {
+    const { memoryMib, diskMib, program } = this.#confines;
+    const [group, disk] = [groupOf(id), join(this.#directory, `disk-${id}`)];
+    mkdirSync(group);
+    this.#undo.push("rmdir", group);
+    writeFileSync(join(group, "memory.limit_in_bytes"), String(memoryMib * MIB));
+    const image = `${disk}.img`;
+    writeFileSync(image, "");
+    truncateSync(image, diskMib * MIB);
+    mkdirSync(disk);
+    await runCommand("mkfs.ext4", "-q", "-F", "-m", "0", "-b", "4096", image);
+    await runCommand("mount", "-o", "loop", image, disk);
+    this.#undo.push("umount", "-l", disk);
+    return {
+      ...(await super.place(id)),
+      dataDir: join(disk, "data"),
+      launcher: afterShell(`echo $$ > ${join(group, "cgroup.procs")}`),
+      ...(program && { program }),
+    };
+  }
+
+  /** Without the cache of files, which the system takes back. */
+  usedMib(id: number): number {
+    const stat = readFileSync(join(groupOf(id), "memory.stat"), "utf8");
+    return Number(/^rss (\d+)$/m.exec(stat)?.[1]) / MIB;
+  }
+
+  /** The nodes must have ended. */
+  override async close(): Promise<void> {
+    for (const complaint of await this.#undo.run()) console.error(complaint);
+  }
+}
+
+function groupOf(id: number): string {
+  return join(MEMORY_GROUPS, `jangada-${process.pid}-${id}`);
+}

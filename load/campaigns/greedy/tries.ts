@@ -1,0 +1,241 @@
+/** What one user can do with each kind of command, at its largest effect. */
+import { loginHeader } from "../../lib/accounts.js";
+import type { Cluster } from "../../lib/cluster.js";
+import { BATCH_BODY, JSON_BODY, type Pulled } from "../../lib/consumer-api.js";
+import { type Request, topicPath } from "../../lib/http-client.js";
+import { noise } from "../../lib/noise.js";
+import { openSse } from "../../lib/sse-stream.js";
+import { delay, inParallel, waitUntil } from "../../lib/support.js";
+import { messageOf } from "../harness/campaign.js";
+import { PATIENCE_MS } from "./neighbour.js";
+import { PRIVILEGED, User } from "./user.js";
+
+export interface Scene {
+  readonly cluster: Cluster;
+  /** It may read and write under `greedy/`. */
+  readonly greedy: User;
+  /** Asks as the administrator, and rejects for a refusal. */
+  manage(method: Request[0], path: string, json?: object): Promise<void>;
+}
+
+export interface Try {
+  /** The kinds of command that it causes. */
+  readonly kinds: readonly string[];
+  run(scene: Scene): Promise<void>;
+  /** For a try that leaves the disks full: it frees them after the restart. */
+  free?(scene: Scene): Promise<void>;
+}
+
+/** No user without the rights of an administrator can cause these, or decide their size. A test wants every other kind in `TRIES`. */
+export const OUT_OF_REACH: readonly string[] = [
+  ...["genesis", "tick", "adopt-behaviour", "node-up", "admit-edge", "end-topics", "measure-budgets"],
+  ...["change-access", "create-topic", "update-topic", "delete-topic", "set-retention", "remove-retention"],
+  ...["put-consumer", "delete-consumer", "steer-job", "announce-clients", "displace-session"],
+  // Webhooks and bridges, which an administrator sets up.
+  ...["claim-push", "report-push", "receive"],
+];
+
+const LARGE = noise(1_000_000);
+const DOCUMENT = JSON.stringify({ text: LARGE });
+const DUE_SECONDS = 45;
+
+function publish(topic: string, payload: string, query = "", headers = {}): Request {
+  return ["POST", `/topic/messages?topic=${topic}${query}`, payload, headers];
+}
+
+function patch(topic: string, n: number): Request {
+  return ["PATCH", `/topic/retained?topic=${topic}`, JSON.stringify({ n })];
+}
+
+function transaction(writeOf: (nth: number) => object): Request {
+  const writes = Array.from({ length: 1_000 }, (_, nth) => writeOf(nth));
+  return ["POST", "/transactions", JSON.stringify({ publish: writes }), JSON_BODY];
+}
+
+/** A member is down while the others take patches that store more than its memory and its disk hold. */
+async function missPatches({ cluster, greedy }: Scene): Promise<void> {
+  await greedy.ask(...publish("greedy/document", DOCUMENT, "&retain=true"));
+  const follower = await cluster.follower();
+  await follower.kill();
+  await inParallel(450, 4, async (nth) => {
+    // Retention makes room again.
+    const isTaken = async (): Promise<boolean> =>
+      (await greedy.ask(...patch("greedy/document", nth))).code === "ok";
+    if (!(await waitUntil(isTaken, PATIENCE_MS, 200))) throw new Error("a patch was refused for too long");
+  });
+  await follower.start(2 * PATIENCE_MS);
+}
+
+async function fillBeforeDue({ cluster, greedy, manage }: Scene): Promise<void> {
+  await manage("PUT", "/retention?filter=greedy/%23", { ageMs: 3_600_000, bytes: 2 ** 30 });
+  const dueMs = Date.now() + 1_000 * DUE_SECONDS;
+  const at = new Date(dueMs).toISOString();
+  await greedy.flood(70, () => publish("greedy/due", LARGE, `&at=${at}`), 4);
+  while ((greedy.answers.get("disk_full") ?? 0) < 100 && Date.now() < dueMs && cluster.running.length > 0)
+    await greedy.flood(12, () => publish("greedy/filler", LARGE), 4);
+  if (!greedy.answers.has("disk_full")) throw new Error("the disks were not full when the delays were due");
+  await delay(Math.max(0, dueMs - Date.now()) + 10_000);
+}
+
+async function leaveWills({ cluster, greedy }: Scene): Promise<void> {
+  const payload = noise(60_000);
+  await inParallel(3_000, 48, async (nth) => {
+    const will = { topic: `greedy/will/${nth}`, payload, qos: 1 } as const;
+    const client = await greedy.connect(`will-${nth}`, { will });
+    if (nth % 10 === 0) client?.breakOff();
+  });
+  // All wills of its clients are due at once.
+  const follower = await cluster.follower();
+  await follower.kill();
+  await delay(10_000);
+  await follower.start(PATIENCE_MS);
+}
+
+async function subscribeMuch({ greedy }: Scene): Promise<void> {
+  await inParallel(40, 4, async (nth) => {
+    const client = await greedy.connect(`subscriber-${nth}`);
+    const share = nth % 2 === 0 ? "" : `$share/s${nth}/`;
+    const filters = Array.from(
+      { length: 40_000 },
+      (_, at) => `${share}greedy/${nth}/${at}/${"a/".repeat(25)}#`,
+    );
+    await Promise.race([client?.subscribe(filters, 1), waitUntil(() => !client?.isOpen, 20_000)]);
+    client?.unsubscribe(filters.slice(0, 10_000));
+    client?.disconnect();
+  });
+}
+
+/** Each message is held once more for each share. */
+async function feedShares({ greedy }: Scene): Promise<void> {
+  const member = await greedy.connect("member");
+  const filters = Array.from({ length: 2_000 }, (_, nth) => `$share/s${nth}/greedy/shared`);
+  await member?.subscribe(filters, 2);
+  const publisher = await greedy.connect("publisher");
+  for (let nth = 0; nth < 100; nth += 1) publisher?.publish("greedy/shared", "x", 2);
+  await delay(3_000);
+  member?.breakOff();
+  await greedy.flood(6, () => publish("greedy/shared", "x\n".repeat(10_000), "&qos=1", BATCH_BODY));
+}
+
+async function holdPresences({ greedy }: Scene): Promise<void> {
+  const [name, info] = ["n".repeat(900), "%22".repeat(1_000)];
+  const handlers = { onEvent: () => undefined, onClose: () => undefined };
+  await inParallel(10_000, 48, async (nth) => {
+    const path = `/stream?presence=greedy/${nth}/${name}&info=${info}&grace=${nth % 2 === 0 ? 86_400 : 1}`;
+    const stream = await openSse(greedy.address("http"), path, null, handlers).catch(
+      (error) => void greedy.count(messageOf(error).replace(path, "")),
+    );
+    if (stream !== undefined) greedy.count("ok");
+    stream?.close();
+  });
+}
+
+async function buryJobs({ greedy, manage }: Scene): Promise<void> {
+  for (const order of ["none", "topic"])
+    await manage("PUT", `/consumers/${order}`, {
+      filters: ["greedy/#"],
+      as: "greedy",
+      order,
+      maxOpen: 10_000,
+    });
+  await greedy.flood(40, (nth) => publish(`greedy/large/${nth}`, LARGE), 4);
+  await greedy.flood(10, (nth) => publish(`greedy/small/${nth}`, "x\n".repeat(10_000), "", BATCH_BODY));
+  await inParallel(120, 24, async (nth) => {
+    const path = `/consumers/${nth % 2 === 0 ? "none" : "topic"}`;
+    const { code, body } = await greedy.ask("POST", `${path}/pull?max=1000&wait=1`);
+    if (code !== "ok") return;
+    const reason = noise(500);
+    const outcomes = (JSON.parse(body) as Pulled).messages.map(({ receipt }) => ({ receipt, reason }));
+    await greedy.ask(
+      "POST",
+      `${path}/ack`,
+      JSON.stringify({ [nth % 3 ? "dead" : "retry"]: outcomes }),
+      JSON_BODY,
+    );
+  });
+}
+
+function logOutOften({ greedy }: Scene): Promise<void> {
+  return inParallel(1_000, 48, async () => {
+    const { host, port, login } = greedy.address("http");
+    const post = (path: string, headers: Record<string, string>): Promise<Response> =>
+      fetch(`http://${host}:${port}${path}`, { method: "POST", headers });
+    const loggedIn = await post("/login", loginHeader(login));
+    await loggedIn.text();
+    const { ok, status } = await post("/logout", {
+      cookie: loggedIn.headers.get("set-cookie")?.split(";")[0] ?? "",
+    });
+    greedy.count(loggedIn.ok && ok ? "ok" : String(status));
+  });
+}
+
+export const TRIES = {
+  retained: {
+    kinds: ["publish"],
+    run: ({ greedy }) => greedy.flood(400, (nth) => publish(`greedy/${nth}`, LARGE, "&retain=true")),
+  },
+  batches: {
+    kinds: ["publish"],
+    run({ greedy }) {
+      // Every line is stored with the property.
+      const headers = { ...BATCH_BODY, "jangada-user-property": `p=${"x".repeat(1_600)}` };
+      return greedy.flood(100, () => publish("greedy/batch", "x\n".repeat(10_000), "", headers));
+    },
+  },
+  topics: {
+    kinds: ["transaction"],
+    run: ({ greedy }) =>
+      greedy.flood(150, (nth) =>
+        transaction((at) => ({
+          topic: `greedy/${nth}/${at}/${"aaaaaaa/".repeat(120)}`,
+          payload: "x",
+          retain: true,
+        })),
+      ),
+  },
+  patches: {
+    kinds: ["transaction"],
+    async run({ greedy }) {
+      await greedy.ask(...publish("greedy/document", DOCUMENT, "&retain=true"));
+      await greedy.flood(1_200, (nth) => patch("greedy/document", nth), 400);
+    },
+  },
+  "missed-patches": { kinds: ["transaction"], run: missPatches },
+  "delays-with-grants": {
+    kinds: ["transaction", "delay"],
+    run: ({ cluster, greedy }) =>
+      new User(cluster, PRIVILEGED, greedy.answers).flood(40, () =>
+        transaction(() => ({ topic: `${PRIVILEGED}/later`, payload: "x", delay: "1h" })),
+      ),
+  },
+  "large-delays": {
+    kinds: ["delay", "cancel-delay"],
+    async run({ greedy }) {
+      await greedy.flood(300, (nth) => publish("greedy/later", LARGE, `&delay=1h&key=${nth}`));
+      await greedy.flood(150, (nth) => ["DELETE", `/delayed?topic=greedy/later&key=${2 * nth}`]);
+    },
+  },
+  "due-on-full-disk": {
+    kinds: ["delay"],
+    run: fillBeforeDue,
+    free: ({ manage }) => manage("DELETE", topicPath("greedy/filler")),
+  },
+  schedules: {
+    kinds: ["recur"],
+    async run({ greedy }) {
+      await greedy.flood(60, (nth) => publish("greedy/often", LARGE, `&every=1s&key=${nth}`), 4);
+      await delay(20_000);
+    },
+    free: ({ greedy }) => greedy.flood(60, (nth) => ["DELETE", `/delayed?topic=greedy/often&key=${nth}`]),
+  },
+  wills: { kinds: ["open-session", "close-session", "node-down"], run: leaveWills },
+  subscriptions: { kinds: ["subscribe", "unsubscribe"], run: subscribeMuch },
+  shares: { kinds: ["publish", "release", "progress"], run: feedShares },
+  presences: { kinds: ["hold-presence", "release-presence"], run: holdPresences },
+  replies: {
+    kinds: ["reply"],
+    run: ({ greedy }) => greedy.flood(400, (nth) => publish(`$reply/${nth}`, LARGE)),
+  },
+  jobs: { kinds: ["pull", "ack", "fill", "fill-lanes", "bury"], run: buryJobs },
+  logouts: { kinds: ["log-out"], run: logOutOften },
+} as const satisfies Record<string, Try>;

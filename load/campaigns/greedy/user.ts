@@ -1,0 +1,102 @@
+/** The users of the campaign, the login service that knows them, and their requests. */
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
+import type { Account } from "../../lib/accounts.js";
+import type { Cluster } from "../../lib/cluster.js";
+import { type Answer, askOnce, type Request } from "../../lib/http-client.js";
+import type { Address } from "../../lib/server.js";
+import { inParallel } from "../../lib/support.js";
+import { messageOf } from "../harness/campaign.js";
+import {
+  type ClientEvents,
+  type ClientOptions,
+  ClientStore,
+  StrictClient,
+} from "../harness/strict-client.js";
+
+/** A user with this name has 250 grants. */
+export const PRIVILEGED = "privileged";
+const AT_ONCE = 48;
+
+/** It takes any password, and lets each user read and write under its name. Resolves with its address. */
+export async function startLoginService(): Promise<string> {
+  const server = createServer(async (request, response) => {
+    const { user } = (await json(request).catch(() => ({}))) as { user?: string };
+    const more = Array.from({ length: user === PRIVILEGED ? 248 : 0 }, (_, nth) => `${nth}`.padEnd(55, "x"));
+    const grants = [
+      ...["read", "write"].map((right) => ({ right, filter: `${user}/#` })),
+      ...more.map((filter) => ({ right: "write", filter })),
+    ];
+    response.end(JSON.stringify({ user, grants }));
+  });
+  await once(server.listen(0, "127.0.0.1").unref(), "listening");
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}/login`;
+}
+
+export class User {
+  /** How often each answer came: "ok", an error's code, or the reason for none. */
+  readonly answers: Map<string, number>;
+  readonly #cluster: Cluster;
+  readonly #login: Account;
+  #turn = 0;
+
+  constructor(cluster: Cluster, name: string, answers = new Map<string, number>()) {
+    this.#cluster = cluster;
+    this.#login = { name, password: "any" };
+    this.answers = answers;
+  }
+
+  /** Of the running nodes in turn. */
+  address(port: "http" | "mqtt"): Address {
+    const { running, nodes } = this.#cluster;
+    this.#turn += 1;
+    const node = running[this.#turn % running.length] ?? nodes[0];
+    if (node === undefined) throw new Error("there are no nodes");
+    return { ...node[port], login: this.#login };
+  }
+
+  count(answer: string): string {
+    this.answers.set(answer, (this.answers.get(answer) ?? 0) + 1);
+    return answer;
+  }
+
+  async ask(...request: Request): Promise<Answer & { readonly code: string }> {
+    const answer = await askOnce(this.address("http"), ...request).catch((error) => ({
+      status: 0,
+      body: messageOf(error),
+    }));
+    const isOk = answer.status > 0 && answer.status < 300;
+    const code = isOk ? "ok" : (/"code":"(\w+)"/.exec(answer.body)?.[1] ?? "no answer");
+    return { ...answer, code: this.count(code) };
+  }
+
+  flood(count: number, requestOf: (nth: number) => Request, atOnce = AT_ONCE): Promise<void> {
+    return inParallel(count, atOnce, async (nth) => void (await this.ask(...requestOf(nth))));
+  }
+
+  /** With a kept session of MQTT 5.0, unless the options say otherwise. `null` if it is refused. */
+  async connect(
+    clientId: string,
+    options: Partial<ClientOptions> = {},
+    events: ClientEvents = {},
+  ): Promise<StrictClient | null> {
+    const usual = {
+      clientId,
+      level: 5,
+      clean: false,
+      kept: true,
+      login: this.#login,
+      connectTimeoutMs: 30_000,
+    } as const;
+    const opened = await StrictClient.open(
+      this.address("mqtt"),
+      { ...usual, ...options },
+      new ClientStore(),
+      events,
+    ).catch((error) => void this.count(messageOf(error)));
+    if (opened !== undefined) this.count("ok");
+    return opened?.client ?? null;
+  }
+}
