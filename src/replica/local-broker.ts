@@ -118,8 +118,10 @@ export class LocalBroker implements Broker, Management {
     else if (!machine.supports(command, login)) done({ kind: "failed", code: "upgrade_pending" });
     else if (this.#mayBeGivenUp(command, login)) done({ kind: "failed", code: "not_ready", detail: STALLED });
     else {
-      const admitted = this.#admit(completed, needs, done, login?.user ?? needs.user);
-      if (admitted !== null) this.#options.submitter.submit(completed, admitted);
+      const user = login?.user ?? needs.user;
+      const admitted = this.#admit(completed, needs, done, user);
+      const charge = { user: machine.access.hasSeveralUsers ? user : null, causedBytes: needs.causedBytes };
+      if (admitted !== null) this.#options.submitter.submit(completed, admitted, charge);
     }
   }
 

@@ -268,6 +268,7 @@ interface Assignee {
 export class EffectList {
   /** Of the retained messages that merge patches have read. */
   patchedBytes = 0;
+  patchedBytesByUser: Map<string, number> | null = null;
   readonly #effects: Effect[] = [];
   #messages: StoredMessage[] = [];
   /** The messages of shares assigned to each connection. */

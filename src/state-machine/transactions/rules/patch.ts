@@ -1,4 +1,6 @@
 /** Turns a merge patch into the message with the whole result. */
+import { fairRoom, GROWTH_SHARE } from "../../../limits/limits.js";
+import { ADMISSION_SINCE } from "../../behaviour.js";
 import type { EffectList, Failed } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { OutgoingMessage } from "../../topics/commands.js";
@@ -9,6 +11,8 @@ import { retainedOf } from "./conditions.js";
 
 /** A patch of ten bytes may copy a megabyte, so the size of an envelope bounds neither its pause nor its memory. */
 const PATCHED_BYTES_PER_ENVELOPE_MAX = 8 * 1024 * 1024;
+/** What the users of an envelope share, so that one alone still gets the above. Each small user may pass it, up to twice the above. */
+const SHARED_BYTES = PATCHED_BYTES_PER_ENVELOPE_MAX / GROWTH_SHARE.ofRest;
 
 const TOO_MANY: Failed = Object.freeze({
   kind: "failed",
@@ -17,16 +21,30 @@ const TOO_MANY: Failed = Object.freeze({
     "too many large retained messages are being patched at once, so this patch was not applied; send it again",
 });
 
+function takeCopy({ behaviour }: State, effects: EffectList, user: string, bytes: number): boolean {
+  effects.patchedBytesByUser ??= new Map();
+  const [used, held] = [effects.patchedBytes, effects.patchedBytesByUser.get(user) ?? 0];
+  const hasRoom =
+    behaviour < ADMISSION_SINCE
+      ? used < PATCHED_BYTES_PER_ENVELOPE_MAX
+      : used < 2 * PATCHED_BYTES_PER_ENVELOPE_MAX &&
+        fairRoom({ max: SHARED_BYTES, used, held }, GROWTH_SHARE) > 0;
+  if (!hasRoom) return false;
+  effects.patchedBytes += bytes;
+  effects.patchedBytesByUser.set(user, held + bytes);
+  return true;
+}
+
 /** The result keeps the expiry of the retained message, or a patch would make a lock last for ever. */
 export function patched(
   state: State,
   { topic, expirySeconds, patchedBytesMax }: ImmediateWrite,
   message: OutgoingMessage,
   effects: EffectList,
+  user: string,
 ): Inheriting | Failed {
-  if (effects.patchedBytes >= PATCHED_BYTES_PER_ENVELOPE_MAX) return TOO_MANY;
   const present = retainedOf(state, topic);
-  effects.patchedBytes += present?.payload.byteLength ?? 0;
+  if (!takeCopy(state, effects, user, present?.payload.byteLength ?? 0)) return TOO_MANY;
   let patch: Patch | undefined;
   try {
     patch = readPatch(message.payload);

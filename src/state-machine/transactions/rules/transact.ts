@@ -50,7 +50,7 @@ function transact(state: State, command: Acted, effects: EffectList, envelope: E
   if (unmet !== null) return unmet;
   const stored: Write[] = [];
   for (const write of writes) {
-    const resolved = isReply(write) ? write : resolve(state, write, effects);
+    const resolved = isReply(write) ? write : resolve(state, write, effects, chargedUser(state, command));
     if (resolved.kind === "failed") return resolved;
     if (!isReply(write)) stored.push(resolved);
   }
@@ -118,12 +118,12 @@ function reply(
 }
 
 /** The write with its messages as they are stored: patched, and with their expiry. */
-function resolve(state: State, write: Write, effects: EffectList): Write | Failed {
+function resolve(state: State, write: Write, effects: EffectList, user: string): Write | Failed {
   if (write.kind === "delay" || (!isPatch(write) && write.expirySeconds === null)) return write;
   const { expirySeconds } = write;
   const messages: OutgoingMessage[] = [];
   for (const given of write.messages) {
-    const message = isPatch(write) ? patched(state, write, given, effects) : given;
+    const message = isPatch(write) ? patched(state, write, given, effects, user) : given;
     if ("code" in message) return message;
     messages.push(
       expirySeconds === null ? message : { ...message, expiresAtMs: state.timeMs + 1_000 * expirySeconds },

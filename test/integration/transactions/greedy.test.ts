@@ -1,0 +1,24 @@
+import { expect, it, onTestFinished } from "vitest";
+import { Administrator } from "../../../load/lib/accounts.js";
+import { askOnce } from "../../../load/lib/http-client.js";
+import type { Address } from "../../../load/lib/server.js";
+import { startTestNode } from "../../support/test-node.js";
+
+it("takes the tiny patches of one user while another patches a large document 400 times at once", async () => {
+  const node = await startTestNode();
+  onTestFinished(() => node.close());
+  const http = { host: "127.0.0.1", port: node.httpPort };
+  const admin = await Administrator.first(http);
+  const [greedy, ana] = [await admin.addUser("greedy"), await admin.addUser("ana")];
+  const patch = async (login: Address["login"], json: object): Promise<number> => {
+    const path = `/topic/retained?topic=${login?.name}/state`;
+    return (await askOnce({ ...http, login }, "PATCH", path, JSON.stringify(json))).status;
+  };
+  for (const { name } of [greedy, ana]) await admin.grant(name, ["read", "write"], `${name}/#`);
+  expect([await patch(greedy, { text: "x".repeat(200_000) }), await patch(ana, {})]).toEqual([200, 200]);
+
+  const logins = Array.from({ length: 420 }, (_, nth) => (nth % 21 === 20 ? ana : greedy));
+  const statuses = await Promise.all(logins.map((login, n) => patch(login, { n })));
+  expect(statuses.filter((_, nth) => logins[nth] === ana)).toEqual(Array(20).fill(200));
+  expect(statuses.filter((status) => status !== 200 && status !== 503)).toEqual([]);
+});

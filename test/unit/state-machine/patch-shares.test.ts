@@ -1,0 +1,47 @@
+import { expect, it } from "vitest";
+import { NO_LOGIN } from "../../../src/access/model.js";
+import type { Command } from "../../../src/commands/command.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { bodyBytes } from "../../../src/state-machine/effects.js";
+import { documentOf, patchOf } from "../../support/patches.js";
+import { appended, Driver } from "./driver.js";
+
+const MIB = 1024 * 1024;
+
+function withDocuments(behaviour: number): Driver {
+  const driver = new Driver();
+  driver.apply({ kind: "genesis", streamTag: "abcd" }, { kind: "adopt-behaviour", behaviour });
+  driver.apply(documentOf("large", 60_000), documentOf("small", 20));
+  return driver;
+}
+
+function flood(driver: Driver, users: readonly string[]) {
+  const { revision } = driver.machine.access;
+  const by = (user: string, topic: string): Command => ({
+    ...patchOf(topic),
+    actor: { revision, login: { ...NO_LOGIN, user } },
+  });
+  const applied = driver.apply(...users.map((user) => by(user, "large")), by("ana", "small"));
+  return {
+    bytes: appended(applied).reduce((sum, message) => sum + bodyBytes(message), 0),
+    lastTwo: applied.results
+      .slice(-2)
+      .map((result) => (result.kind === "failed" ? result.code : result.kind)),
+  };
+}
+
+it("refuses the patches of the user that copies most in an envelope, and takes another's", () => {
+  const { bytes, lastTwo } = flood(withDocuments(NEWEST_BEHAVIOUR), Array(400).fill("greedy"));
+  expect(lastTwo).toEqual(["overloaded", "published"]);
+  expect(bytes).toBeGreaterThanOrEqual(8 * MIB);
+  expect(bytes).toBeLessThan(9 * MIB);
+});
+
+it("bounds an envelope in which every patch has another user", () => {
+  const users = Array.from({ length: 1_000 }, (_, nth) => `user-${nth}`);
+  expect(flood(withDocuments(NEWEST_BEHAVIOUR), users).bytes).toBeLessThan(17 * MIB);
+});
+
+it("decides as before until the behaviour is adopted", () => {
+  expect(flood(withDocuments(7), Array(400).fill("greedy")).lastTwo).toEqual(["overloaded", "overloaded"]);
+});
