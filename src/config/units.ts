@@ -107,14 +107,6 @@ function doubtOfMinutes(text: string, mostMs: number): string | undefined {
   return `is read with M as minutes; write ${Math.round(months * 30)}d if you mean ${meant}, or ${months}m to keep it`;
 }
 
-export function parseDurationMs(text: string, plainUnitMs = 1): number | undefined {
-  return quantity(text, DURATION_UNITS, plainUnitMs, Number.POSITIVE_INFINITY);
-}
-
-export function doubtOfDuration(written: string, _plainUnitMs: number, mostMs: number): string | undefined {
-  return doubtOfMinutes(written, mostMs);
-}
-
 function inLargestUnit(value: number, units: readonly (readonly [string, number])[]): string {
   for (const [unit, factor] of units) {
     if (value >= factor && value % factor === 0) return `${value / factor}${unit}`;
