@@ -1,6 +1,7 @@
 /** Manages grants, limits and the issuers of tokens, one by one or as one document. */
 import type { Optional } from "./consumer-types.js";
-import { type Cancellable, json, removed, rowsIn, type Send } from "./managing.js";
+import { CANCELLABLE, type Cancellable, json, removed, rowsIn, type Send, signalOf } from "./managing.js";
+import { checkOptions } from "./options.js";
 import { shaped } from "./shape.js";
 
 export type Right = "read" | "write";
@@ -47,20 +48,22 @@ export class Grants {
     to: string,
     rights: Right | readonly Right[],
     filter: string,
-    { signal }: Cancellable = {},
+    options: Cancellable = {},
   ): Promise<Granted> {
+    const signal = signalOf("grants.add", options);
     const body = json({ to, rights: [rights].flat(), filter });
     const answer = await this.#send({ method: "POST", path: GRANTS, ...body, signal });
     return shaped<Granted>(answer, { grants: "object" });
   }
 
   /** Revokes a grant as it was given, and ends the subscriptions that need it. Throws `grant_not_found`. */
-  delete(
+  async delete(
     to: string,
     rights: Right | readonly Right[],
     filter: string,
-    { signal }: Cancellable = {},
+    options: Cancellable = {},
   ): Promise<void> {
+    const signal = signalOf("grants.delete", options, "removes");
     const query = { to, rights: [rights].flat().join(), filter };
     return removed(this.#send({ method: "DELETE", path: GRANTS, query, signal }), "grant_not_found");
   }
@@ -108,7 +111,8 @@ export class Limits {
   }
 
   /** Replaces the limits of a user, or of each member of a `@group`. A limit that is left out does not apply. */
-  async set(to: string, limits: Optional<UserLimits>, { signal }: Cancellable = {}): Promise<ListedLimits> {
+  async set(to: string, limits: Optional<UserLimits>, options: Cancellable = {}): Promise<ListedLimits> {
+    const signal = signalOf("limits.set", options);
     const given = Object.entries(limits).filter(([, limit]) => limit !== undefined);
     const body = json({ ...NO_LIMITS, ...Object.fromEntries(given) });
     const answer = await this.#send({ method: "PATCH", path: LIMITS, query: { to }, ...body, signal });
@@ -116,7 +120,7 @@ export class Limits {
   }
 
   async delete(to: string, options: Cancellable = {}): Promise<void> {
-    await this.set(to, {}, options);
+    await this.set(to, {}, { signal: signalOf("limits.delete", options, "removes") });
   }
 
   async list({ signal }: Cancellable = {}): Promise<ListedLimits[]> {
@@ -156,12 +160,14 @@ export class Issuers {
   }
 
   /** Trusts the tokens whose `iss` is `name`. Like the first user, the first issuer closes the cluster. */
-  async set(name: string, settings: IssuerSettings, { signal }: Cancellable = {}): Promise<void> {
+  async set(name: string, settings: IssuerSettings, options: Cancellable = {}): Promise<void> {
+    const signal = signalOf("issuers.set", options);
     await this.#send({ method: "PUT", path: ISSUERS, query: { name }, ...json(settings), signal });
   }
 
   /** Ends the logins of its tokens. Throws `issuer_not_found`. */
-  delete(name: string, { signal }: Cancellable = {}): Promise<void> {
+  async delete(name: string, options: Cancellable = {}): Promise<void> {
+    const signal = signalOf("issuers.delete", options, "removes");
     const removal = this.#send({ method: "DELETE", path: ISSUERS, query: { name }, signal });
     return removed(removal, "issuer_not_found");
   }
@@ -204,8 +210,10 @@ export class Access {
   /** Replaces all rules in one step, and so removes those that the document lacks. Resolves with the changes in words. */
   async apply(
     document: AccessDocument,
-    { dryRun, signal }: Cancellable & { readonly dryRun?: boolean | undefined } = {},
+    options: Cancellable & { readonly dryRun?: boolean | undefined } = {},
   ): Promise<readonly string[]> {
+    checkOptions("access.apply", options, { ...CANCELLABLE, dryRun: "true or false" }, "takes many");
+    const { dryRun, signal } = options;
     const request = { path: "access", query: { dryRun }, signal, answerMsMax: DOCUMENT_MS_MAX };
     const answer = await this.#send({ method: "PUT", ...request, ...json(document) });
     return shaped<{ changes: readonly string[] }>(answer, { changes: "object" }).changes;

@@ -21,7 +21,8 @@ export function addressAt(node: URL, path: string, query: Query = {}): URL {
  * decode a path and merge its slashes. Throws `invalid_request` for the empty name.
  */
 export function topicPath(topic: string, rest = ""): string {
-  if (topic === "") throw new JangadaError("invalid_request", "the topic is empty");
+  // In plain JavaScript, a missing name would become the topic "undefined".
+  if ((topic ?? "") === "") throw new JangadaError("invalid_request", "the topic is empty");
   const name = encodeURIComponent(topic);
   // URLs take these two for steps in the path (RFC 3986, 5.2.4).
   if (topic === "." || topic === "..") return `topic${rest}?topic=${name}`;

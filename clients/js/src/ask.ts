@@ -33,7 +33,7 @@ export function atAnyNode<Result>(
   { signal, pauseMsMax, isFinal, temporaryCode }: Attempts,
   timeoutMs: number,
 ): Promise<Result> {
-  const endsAt = performance.now() + timeoutMs;
+  const endsAt = performance.now() + Number(timeoutMs);
   let node = nodes.current;
   const askCurrent = (): Promise<Result> => {
     node = nodes.current;

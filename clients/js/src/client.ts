@@ -23,26 +23,37 @@ import type { Request } from "./exchange.js";
 import { type HistoryOptions, historyRecords, retainedMessages } from "./history.js";
 import { type CloseOptions, Lifetime } from "./lifetime.js";
 import { type Identity, identityAt, logIn, logOut } from "./login.js";
-import type { Cancellable, Send } from "./managing.js";
+import { CANCELLABLE, type Cancellable, type Send, signalOf } from "./managing.js";
 import { TopicMessage } from "./message.js";
 import { Nodes } from "./nodes.js";
+import { checkOptions, type Declared, type Effect } from "./options.js";
 import { Pace } from "./pace.js";
 import { page } from "./page.js";
 import type { Presence } from "./presences.js";
 import {
   type BatchOptions,
+  batchIn,
+  CALL_OPTIONS,
   type CallOptions,
   jsonOf,
   type Payload,
   type Published,
+  type PublishedBatch,
   type PublishOptions,
   publishedIn,
   publishLines,
   publishOne,
 } from "./publishing.js";
 import { ReplyTopics } from "./reply-topics.js";
-import { type Reply, type RequestOptions, type RequestSchemas, request } from "./requesting.js";
 import {
+  REQUEST_OPTIONS,
+  type Reply,
+  type RequestOptions,
+  type RequestSchemas,
+  request,
+} from "./requesting.js";
+import {
+  REPLY_OPTIONS,
   type Replier,
   type ReplyOptions,
   type RequestHandler,
@@ -68,26 +79,29 @@ import {
   type Written,
 } from "./schema.js";
 import { type Series, type SeriesOptions, seriesIn, seriesRequest } from "./series.js";
-import { shaped } from "./shape.js";
 import { orUnsupported, warnOfEndlessWait } from "./stream-options.js";
 import { type PresencesOptions, type Subscribed, type SubscribeOptions, Subscriber } from "./subscribing.js";
 import { type PendingSubscription, subscription } from "./subscription.js";
-import { createTicket, type Ticket, type TicketOptions } from "./tickets.js";
+import { createTicket, TICKET_OPTIONS, type Ticket, type TicketOptions } from "./tickets.js";
 import { Topics } from "./topics.js";
 import {
+  type AnyPublish,
   type Committed,
   type Conditional,
   commit,
   onlyResult,
+  PUBLISH_OPTIONS,
   type Transaction,
   transactionRequest,
 } from "./transactions.js";
 import { Users } from "./users.js";
 import {
   type Change,
+  PATCH_OPTIONS,
   type PatchOptions,
   readRetained,
   sendPatch,
+  UPDATE_OPTIONS,
   type Updated,
   type UpdateOptions,
   update,
@@ -96,17 +110,6 @@ import {
 /** How the client logs in. A web page without a token or a password uses the cookie of `logIn`. */
 export interface ClientOptions extends Omit<Credentials, "isTicket"> {}
 
-/** The positions of messages that were committed together. */
-export interface PublishedBatch {
-  readonly topic: string;
-  readonly count: number;
-  readonly firstId: string;
-  readonly lastId: string;
-  readonly firstOffset: number;
-  readonly lastOffset: number;
-}
-
-type AnyPublish = PublishOptions & Conditional & (DelayOptions | NoDelay) & AnySchema;
 type AnyBatch = BatchOptions & (DelayOptions | NoDelay) & AnySchema;
 
 export class Jangada {
@@ -172,14 +175,14 @@ export class Jangada {
 
   /** Logs a web page in, with a cookie that counts for all its tabs and for `EventSource`. Throws `login_failed`, `cookie_refused`. */
   logIn(user: string, password: string, options: Cancellable = {}): Promise<Identity> {
-    return this.#run(options, ({ signal }) =>
+    return this.#change("logIn", options, CANCELLABLE, ({ signal }) =>
       logIn(this.#nodes, { credentials: this.#credentials, signal }, user, password),
     );
   }
 
   /** Removes the cookie. Subscriptions that need it end, in all tabs. Throws if a host cannot be reached: its cookie then stays. */
   logOut(options: Cancellable = {}): Promise<void> {
-    return this.#run(options, ({ signal }) =>
+    return this.#change("logOut", options, CANCELLABLE, ({ signal }) =>
       logOut(this.#nodes, { credentials: this.#credentials, signal }),
     );
   }
@@ -219,12 +222,12 @@ export class Jangada {
     options?: PublishOptions & Conditional & NoDelay & NoSchema,
   ): Promise<Published>;
   publish(topic: string, payload: Payload, options: AnyPublish = {}): Promise<Published | Delayed> {
-    return this.#run(options, (own) => this.#publish(topic, payload, own));
+    return this.#change("publish", options, PUBLISH_OPTIONS, (own) => this.#publish(topic, payload, own));
   }
 
   async #publish(topic: string, payload: Payload, options: AnyPublish): Promise<Published | Delayed> {
     if ("ifVersion" in options || isScheduled(options))
-      return onlyResult(await this.transaction({ publish: [{ ...options, topic, payload }] }, options));
+      return onlyResult(await this.#commit({ publish: [{ ...options, topic, payload }] }, options));
     const request = { ...(await publishOne(payload, options)), path: topicPath(topic, "/messages") };
     if (isDelayed(options)) return this.#publishLater(topic, request, options);
     await this.#checkMarks(topic, options);
@@ -263,7 +266,9 @@ export class Jangada {
     payloads: readonly Payload[],
     options: AnyBatch = {},
   ): Promise<PublishedBatch | Delayed> {
-    return this.#run(options, (own) => this.#publishBatch(topic, payloads, own));
+    return this.#change("publishBatch", options, PUBLISH_OPTIONS, (own) =>
+      this.#publishBatch(topic, payloads, own),
+    );
   }
 
   async #publishBatch(
@@ -279,21 +284,15 @@ export class Jangada {
     const request = { ...(await publishLines(payloads, options)), path: topicPath(topic, "/messages") };
     if (isDelayed(options)) return this.#publishLater(topic, request, options);
     await this.#checkMarks(topic, options);
-    return shaped<PublishedBatch>(await this.#ask(request, options.timeoutMs), {
-      topic: "string",
-      count: "number",
-      firstId: "string",
-      lastId: "string",
-      firstOffset: "number",
-      lastOffset: "number",
-    });
+    return batchIn(await this.#ask(request, options.timeoutMs));
   }
 
   /**
    * Cancels a delayed message or a schedule. Resolves with false if none waits under this topic and key. Throws `JangadaError`, with
    * `mayBeDone` if the message is gone and a lost answer leaves open whether this call removed it.
    */
-  async cancelDelayed(topic: string, key: string, { signal }: Cancellable = {}): Promise<boolean> {
+  async cancelDelayed(topic: string, key: string, options: Cancellable = {}): Promise<boolean> {
+    const signal = signalOf("cancelDelayed", options, "removes");
     try {
       await this.#cancel(topic, key, signal);
       return true;
@@ -360,7 +359,9 @@ export class Jangada {
 
   /** Makes a ticket, with which `subscribe` or an `EventSource` reads these filters without a login. Throws `JangadaError`. */
   createTicket(filters: string | readonly string[], options: TicketOptions = {}): Promise<Ticket> {
-    return this.#run(options, (own) => createTicket(this.#nodes, this.#credentials, [filters].flat(), own));
+    return this.#change("createTicket", options, TICKET_OPTIONS, (own) =>
+      createTicket(this.#nodes, this.#credentials, [filters].flat(), own),
+    );
   }
 
   /** The stored messages that fit the schema, each with its `value`. The others go to `onInvalid`. */
@@ -425,14 +426,18 @@ export class Jangada {
 
   /** Removes a topic's retained message. Throws `JangadaError`, such as `precondition_failed`. */
   clear(topic: string, options: Conditional & CallOptions = {}): Promise<Published> {
-    return this.publish(topic, "", { ...options, retain: true });
+    return this.#change(
+      "clear",
+      options,
+      PUBLISH_OPTIONS,
+      (own) => this.publish(topic, "", { ...own, retain: true }),
+      "removes",
+    );
   }
 
   /** Merges `changes` into a topic's retained JSON (RFC 7396), and resolves with the result. Throws `JangadaError`. */
   async patch(topic: string, changes: object, options: PatchOptions = {}): Promise<TopicMessage> {
-    // Any other patch would replace the whole value.
-    if (typeof changes !== "object" || changes === null || Array.isArray(changes))
-      throw new JangadaError("invalid_request", "a patch is an object with the fields to change");
+    checkOptions("patch", options, PATCH_OPTIONS);
     return new TopicMessage(await sendPatch(this.#ask, topic, jsonOf(changes), options), true);
   }
 
@@ -456,7 +461,9 @@ export class Jangada {
     change: Change<Value>,
     options: UpdateOptions & AnySchema = {},
   ): Promise<Updated<Value>> {
-    return this.#run(options, (own) => update(this.#ask, this.#pace, topic, change, own));
+    return this.#change("update", options, UPDATE_OPTIONS, (own) =>
+      update(this.#ask, this.#pace, topic, change, own),
+    );
   }
 
   /** Does all of its parts, once, or none. Throws `JangadaError`, whose `part` names the one that failed. */
@@ -465,9 +472,11 @@ export class Jangada {
     options?: CallOptions,
   ): Promise<Committed>;
   transaction(parts: Transaction, options: CallOptions = {}): Promise<Committed> {
-    return this.#run(options, async (own) =>
-      commit(this.#ask, await transactionRequest(parts, own), own.timeoutMs),
-    );
+    return this.#change("transaction", options, CALL_OPTIONS, (own) => this.#commit(parts, own));
+  }
+
+  async #commit(parts: Transaction, options: CallOptions): Promise<Committed> {
+    return commit(this.#ask, await transactionRequest(parts, options), options.timeoutMs);
   }
 
   /** A request whose payload, whose reply, or both are checked against schemas. */
@@ -486,7 +495,9 @@ export class Jangada {
     options?: RequestOptions & RequestSchemas<undefined, undefined>,
   ): Promise<Reply>;
   request(topic: string, payload?: unknown, options: RequestOptions & RequestSchemas = {}): Promise<Reply> {
-    return this.#run(options, (own) => request(this.#nodes, this.#credentials, topic, payload, own));
+    return this.#change("request", options, REQUEST_OPTIONS, (own) =>
+      request(this.#nodes, this.#credentials, topic, payload, own),
+    );
   }
 
   /**
@@ -526,7 +537,7 @@ export class Jangada {
     options?: ReplyOptions & { readonly schema?: Of },
   ): Promise<void>;
   reply(request: TopicMessage, payload: unknown, options: ReplyOptions & AnySchema = {}): Promise<void> {
-    return this.#run(options, async (own) =>
+    return this.#change("reply", options, REPLY_OPTIONS, async (own) =>
       this.#sendReply(await this.#replyTopics.of(request, own), request, payload, own),
     );
   }
@@ -594,6 +605,18 @@ export class Jangada {
     call: (own: Options) => Promise<Result>,
   ): Promise<Result> {
     return this.#lifetime.run(options.signal, (signal) => call({ ...options, signal }));
+  }
+
+  /** As `#run`, for a call that changes something. */
+  async #change<Options extends Cancellable, Result>(
+    name: string,
+    options: Options,
+    declared: Declared<NoInfer<Options>>,
+    call: (own: Options) => Promise<Result>,
+    effect?: Effect,
+  ): Promise<Result> {
+    checkOptions(name, options, declared, effect);
+    return this.#run(options, call);
   }
 
   #subscriber(subscribed: Subscribed, options: SubscribeOptions): Subscriber {

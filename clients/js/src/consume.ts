@@ -11,6 +11,7 @@ import { closedError, type Lifetime } from "./lifetime.js";
 import type { Send } from "./managing.js";
 import { TopicMessage } from "./message.js";
 import type { Nodes } from "./nodes.js";
+import { checkOptions, type Declared, refuse } from "./options.js";
 import type { Payload, Published, PublishOptions } from "./publishing.js";
 import { consumerPath, type HeldJob, type JobSource, pulling } from "./pulling.js";
 import { fullJitterMs } from "./retry.js";
@@ -23,7 +24,13 @@ import {
   type Schema,
   type WithSchema,
 } from "./schema.js";
-import type { Ask, Conditional, Transaction } from "./transactions.js";
+import {
+  type AnyPublish,
+  type Ask,
+  type Conditional,
+  PUBLISH_OPTIONS,
+  type Transaction,
+} from "./transactions.js";
 
 export interface ConsumeOptions {
   /** How many jobs are pulled at a time (1), up to 1,000. More is faster, but other workers cannot take those that wait here. */
@@ -33,6 +40,14 @@ export interface ConsumeOptions {
   /** A node serves the loop, or has failed; the loop goes on by itself. */
   readonly onConnection?: (state: ConnectionState) => void;
 }
+
+const CONSUME_OPTIONS: Declared<ConsumeOptions & AnySchema & InvalidOptions> = {
+  max: "a number",
+  signal: "an AbortSignal",
+  onConnection: "any",
+  schema: "any",
+  onInvalid: "any",
+};
 
 export type DoneOptions<Schemas extends readonly unknown[] = readonly (Schema | undefined)[]> = Omit<
   Transaction<Schemas>,
@@ -95,11 +110,8 @@ export class Job extends TopicMessage {
     payload: Payload,
     options?: PublishOptions & Conditional & NoDelay & NoSchema,
   ): Promise<Published>;
-  publish(
-    topic: string,
-    payload: Payload,
-    options: PublishOptions & Conditional & (DelayOptions | NoDelay) & AnySchema = {},
-  ): Promise<Published | Delayed> {
+  async publish(topic: string, payload: Payload, options: AnyPublish = {}): Promise<Published | Delayed> {
+    checkOptions("job.publish", options, PUBLISH_OPTIONS);
     return this.#calls.publish({ ...options, topic, payload });
   }
 
@@ -113,19 +125,20 @@ export class Job extends TopicMessage {
   }
 
   /** The job comes again later, or becomes a dead letter if this was its last attempt. */
-  retry({ afterSeconds, reason }: RetryOptions = {}): Promise<boolean> {
+  async retry(options: RetryOptions = {}): Promise<boolean> {
+    checkOptions("job.retry", options, { afterSeconds: "any", reason: "any" });
+    const { afterSeconds, reason } = options;
     // A node would refuse the whole batch, with the answers for other jobs.
-    if (afterSeconds !== undefined && !(afterSeconds >= 0 && afterSeconds <= AFTER_SECONDS_MAX)) {
-      const rule = `afterSeconds is a number from 0 to ${AFTER_SECONDS_MAX}`;
-      return Promise.reject(new JangadaError("invalid_request", rule));
-    }
+    if (afterSeconds !== undefined && !(afterSeconds >= 0 && afterSeconds <= AFTER_SECONDS_MAX))
+      refuse(`afterSeconds is a number from 0 to ${AFTER_SECONDS_MAX}`);
     const seconds = afterSeconds === undefined ? undefined : Number(afterSeconds);
     return this.#calls.answer({ outcome: "retry", afterSeconds: seconds, reason: textOf(reason) });
   }
 
   /** The job becomes a dead letter now, whatever attempts it has left. */
-  dead({ reason }: Pick<RetryOptions, "reason"> = {}): Promise<boolean> {
-    return this.#calls.answer({ outcome: "dead", reason: textOf(reason) });
+  async dead(options: Pick<RetryOptions, "reason"> = {}): Promise<boolean> {
+    checkOptions("job.dead", options, { reason: "any" });
+    return this.#calls.answer({ outcome: "dead", reason: textOf(options.reason) });
   }
 }
 
@@ -168,10 +181,12 @@ export function consume(
 async function* jobs(
   worker: Worker,
   name: string,
-  { signal, ...options }: ConsumeOptions,
+  options: ConsumeOptions & AnySchema & InvalidOptions,
   isTooLate: boolean,
 ): AsyncGenerator<Job, void, void> {
   if (isTooLate) throw closedError();
+  checkOptions("consume", options, CONSUME_OPTIONS, "removes");
+  const { signal } = options;
   const over = new AbortController();
   const end = (): void => over.abort();
   const leaveClient = worker.lifetime.onClosing(end);

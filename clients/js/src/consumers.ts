@@ -2,8 +2,9 @@
 import type { Consumer, ConsumerChange, ConsumerSettings, FailedJob } from "./consumer-types.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import { type Cancellable, json, paged, removed, type Send } from "./managing.js";
+import { CANCELLABLE, type Cancellable, json, paged, removed, type Send, signalOf } from "./managing.js";
 import { checkedRecord, TopicMessage } from "./message.js";
+import { checkOptions } from "./options.js";
 import { consumerPath } from "./pulling.js";
 import { shaped } from "./shape.js";
 
@@ -18,12 +19,14 @@ export class Consumers {
   }
 
   /** Makes a consumer, or replaces all its settings. Its progress, its pause and its secret stay. */
-  set(name: string, settings: ConsumerSettings, { signal }: Cancellable = {}): Promise<Consumer> {
+  async set(name: string, settings: ConsumerSettings, options: Cancellable = {}): Promise<Consumer> {
+    const signal = signalOf("consumers.set", options);
     return this.#write(name, { method: "PUT", ...json(settings), signal });
   }
 
   /** Changes only the given settings, or pauses, resumes or moves the consumer. Throws `consumer_not_found`. */
-  change(name: string, changes: ConsumerChange, { signal }: Cancellable = {}): Promise<Consumer> {
+  async change(name: string, changes: ConsumerChange, options: Cancellable = {}): Promise<Consumer> {
+    const signal = signalOf("consumers.change", options);
     return this.#write(name, { method: "PATCH", ...json(changes), signal });
   }
 
@@ -38,15 +41,18 @@ export class Consumers {
   }
 
   /** Its topics and its dead letters stay. Throws `consumer_not_found`. */
-  async delete(name: string, { signal }: Cancellable = {}): Promise<void> {
+  async delete(name: string, options: Cancellable = {}): Promise<void> {
+    const signal = signalOf("consumers.delete", options, "removes");
     await removed(this.#send({ method: "DELETE", path: consumerPath(name), signal }), "consumer_not_found");
   }
 
   /** Gives a webhook a new secret. For `graceSeconds` (a day), its requests are signed with the old one too. */
   async rotateSecret(
     name: string,
-    { graceSeconds, signal }: Cancellable & { readonly graceSeconds?: number } = {},
+    options: Cancellable & { readonly graceSeconds?: number } = {},
   ): Promise<string> {
+    checkOptions("consumers.rotateSecret", options, { ...CANCELLABLE, graceSeconds: "a number" });
+    const { graceSeconds, signal } = options;
     // A second rotation would end the secret that the receiver still uses.
     const isFinal = ({ mayBeDone }: JangadaError): boolean => mayBeDone;
     const request = { path: consumerPath(name, "/rotate"), ...json({ graceSeconds }), signal, isFinal };
@@ -76,23 +82,27 @@ export class Consumers {
   }
 
   /** Offers a dead letter again, or tries a failing job now. Throws `job_not_found`. */
-  async redrive(name: string, id: string, { signal }: Cancellable = {}): Promise<void> {
+  async redrive(name: string, id: string, options: Cancellable = {}): Promise<void> {
+    const signal = signalOf("consumers.redrive", options, "removes");
     await removed(this.#post(jobPath(name, id, "/redrive"), signal), "job_not_found");
   }
 
   /** Gives up a failing job or a dead letter for good. Throws `job_not_found`. */
-  async discard(name: string, id: string, { signal }: Cancellable = {}): Promise<void> {
+  async discard(name: string, id: string, options: Cancellable = {}): Promise<void> {
+    const signal = signalOf("consumers.discard", options, "removes");
     await removed(this.#post(jobPath(name, id, "/discard"), signal), "job_not_found");
   }
 
   /** Offers all dead letters again, and resolves with their number. */
-  async redriveAll(name: string, { signal }: Cancellable = {}): Promise<number> {
+  async redriveAll(name: string, options: Cancellable = {}): Promise<number> {
+    const signal = signalOf("consumers.redriveAll", options, "takes many");
     const answer = await this.#post(consumerPath(name, "/redrive"), signal);
     return shaped<{ redriven: number }>(answer, { redriven: "number" }).redriven;
   }
 
   /** Gives up all dead letters for good, and resolves with their number. */
-  async discardAll(name: string, { signal }: Cancellable = {}): Promise<number> {
+  async discardAll(name: string, options: Cancellable = {}): Promise<number> {
+    const signal = signalOf("consumers.discardAll", options, "takes many");
     const answer = await this.#post(consumerPath(name, "/discard"), signal);
     return shaped<{ discarded: number }>(answer, { discarded: "number" }).discarded;
   }

@@ -1,6 +1,7 @@
 /** Lists and clears the delayed messages and schedules that wait. */
 import type { Delayed } from "./delays.js";
-import { type Cancellable, paged, type Send } from "./managing.js";
+import { CANCELLABLE, type Cancellable, paged, type Send } from "./managing.js";
+import { checkOptions } from "./options.js";
 import { shaped } from "./shape.js";
 
 /** For a schedule, `due` is its next occurrence. */
@@ -44,8 +45,15 @@ export class DelayedMessages {
   /** Cancels those of a filter that the client may write; `preview` only counts them. `cancelDelayed` cancels one. */
   async clear(
     filter: string,
-    { user, preview, signal }: DelayedSelection & { readonly preview?: boolean | undefined } = {},
+    options: DelayedSelection & { readonly preview?: boolean | undefined } = {},
   ): Promise<ClearedMessages> {
+    checkOptions(
+      "delayed.clear",
+      options,
+      { ...CANCELLABLE, user: "text", preview: "true or false" },
+      "takes many",
+    );
+    const { user, preview, signal } = options;
     const request = { path: "delayed/all", query: { topic: filter, user, preview }, signal };
     const answer = await this.#send({ method: "DELETE", ...request, answerMsMax: CLEAR_MS_MAX });
     return shaped<ClearedMessages>(answer, { messages: "number", bytes: "number" });

@@ -1,6 +1,7 @@
 /** Delayed publishes: their options and answer, and the checks against a node that does not know delays. */
 import type { Query } from "./address.js";
 import { JangadaError } from "./errors.js";
+import type { Declared } from "./options.js";
 import { shaped } from "./shape.js";
 import { unsupported } from "./stream-options.js";
 
@@ -40,6 +41,15 @@ export type DelayOptions = (
 ) & {
   /** Replaces the waiting message of this topic and key. A schedule needs one; for a delay the node can make it. */
   readonly key?: string;
+};
+
+export const DELAY_OPTIONS: Declared<DelayOptions> = {
+  delay: "a number or text",
+  at: "a date",
+  every: "a number or text",
+  cron: "text",
+  zone: "text",
+  key: "text",
 };
 
 export type NoDelay = Without<Start> & Without<Schedule>;

@@ -5,6 +5,7 @@
 import { addressAt, type Query } from "./address.js";
 import { basic, bearer, type Credentials } from "./credentials.js";
 import { JangadaError, NEVER_ARRIVED, problemIn, retryAfterMsIn } from "./errors.js";
+import { WARNING_HEADER, warn } from "./warnings.js";
 
 /** One request, to whichever node. */
 export interface Request {
@@ -24,16 +25,6 @@ export interface Request {
 export const ANSWER_MS_MAX = 12_000;
 /** Extends the timeout for the upload, assuming 128 kbit/s. */
 const SENT_BYTES_PER_MS = 16;
-
-/** A node has done what was asked, but suspects that something else was meant, as with `1M`, which is a minute. */
-export const WARNING_HEADER = "jangada-warning";
-const WARNINGS_MAX = 100;
-const warnings = new Set<string>();
-
-/** A loop would repeat its warning without end. */
-export function isNewWarning(warning: string | null | undefined): warning is string {
-  return !!warning && warnings.size < WARNINGS_MAX && warnings.size < warnings.add(warning).size;
-}
 
 export class Exchange {
   readonly #node: URL;
@@ -79,9 +70,7 @@ export class Exchange {
     });
     const { answerMsMax = ANSWER_MS_MAX } = this.#request;
     const response = await this.receive(answering, answerMsMax + (body?.length ?? 0) / SENT_BYTES_PER_MS);
-    const warning = response.headers.get(WARNING_HEADER);
-    // biome-ignore lint/suspicious/noConsole: the call has succeeded, so there is no error that could say it.
-    if (isNewWarning(warning)) console.warn(`Jangada: ${warning}`);
+    warn(response.headers.get(WARNING_HEADER));
     if (response.ok) return response;
     throw problemOf(response, await this.receive(response.text()), this.#isWrite);
   }

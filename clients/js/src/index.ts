@@ -19,7 +19,6 @@ export type {
 export {
   type ClientOptions,
   Jangada,
-  type PublishedBatch,
 } from "./client.js";
 export type { ConsumeOptions, DoneOptions, Job, RetryOptions } from "./consume.js";
 export type {
@@ -46,7 +45,7 @@ export type { Identity } from "./login.js";
 export { onLoginChange } from "./login-changes.js";
 export { TopicMessage } from "./message.js";
 export type { Presence } from "./presences.js";
-export type { Payload, Published, PublishOptions } from "./publishing.js";
+export type { Payload, Published, PublishedBatch, PublishOptions } from "./publishing.js";
 export type { Reply, RequestOptions, RequestSchemas } from "./requesting.js";
 export type { ReplyOptions, RequestHandler, Responder, RespondOptions } from "./responding.js";
 export type {

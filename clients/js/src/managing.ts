@@ -2,6 +2,7 @@
 import type { Attempts } from "./ask.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
+import { checkOptions, type Declared, type Effect, refuse } from "./options.js";
 import { type Shape, shaped } from "./shape.js";
 
 export interface Cancellable {
@@ -11,8 +12,26 @@ export interface Cancellable {
 /** Sends a request, with the client's login unless it has its own, and gives the JSON of the answer. */
 export type Send = (request: Request & Attempts) => Promise<unknown>;
 
+export const CANCELLABLE: Declared<Cancellable> = { signal: "an AbortSignal" };
+
+/** For a call that changes something and has no other option. Throws like `checkOptions`. */
+export function signalOf(call: string, options: Cancellable, effect?: Effect): AbortSignal | undefined {
+  checkOptions(call, options, CANCELLABLE, effect);
+  return options.signal;
+}
+
+/** For these `null` means no limit, as Infinity does. For the others it means the default. */
+const MAY_BE_INFINITE = /^(?:last|maxRate|bytes)$/;
+
+/** Throws `invalid_request` for a number that JSON would turn into `null`, which removes a setting. */
 export function json(value: object): Pick<Request, "headers" | "body"> {
-  return { headers: { "content-type": "application/json" }, body: JSON.stringify(value) };
+  const body = JSON.stringify(value, (name, field: unknown) => {
+    if (typeof field !== "number" || Number.isFinite(field)) return field;
+    return field > 0 && MAY_BE_INFINITE.test(name)
+      ? null
+      : refuse(`${name} is ${field}: give a finite number`);
+  });
+  return { headers: { "content-type": "application/json" }, body };
 }
 
 /** The list in one field of an answer. Throws `bad_answer`. */

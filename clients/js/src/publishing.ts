@@ -1,6 +1,7 @@
 /** Turns a payload and its options into a request. Pure, except for reading files. */
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
+import type { Declared } from "./options.js";
 import { type AnySchema, outputOf, type Schema, valueIn } from "./schema.js";
 import { shaped } from "./shape.js";
 
@@ -19,6 +20,28 @@ export interface Published {
 /** Throws `bad_answer`. */
 export function publishedIn(answer: unknown): Published {
   return shaped<Published>(answer, { topic: "string", id: "string", offset: "number", timestamp: "number" });
+}
+
+/** The positions of messages that were committed together. */
+export interface PublishedBatch {
+  readonly topic: string;
+  readonly count: number;
+  readonly firstId: string;
+  readonly lastId: string;
+  readonly firstOffset: number;
+  readonly lastOffset: number;
+}
+
+/** Throws `bad_answer`. */
+export function batchIn(answer: unknown): PublishedBatch {
+  return shaped<PublishedBatch>(answer, {
+    topic: "string",
+    count: "number",
+    firstId: "string",
+    lastId: "string",
+    firstOffset: "number",
+    lastOffset: "number",
+  });
 }
 
 export interface MessageOptions {
@@ -43,6 +66,19 @@ export interface MessageOptions {
   readonly correlationData?: Uint8Array;
 }
 
+export const MESSAGE_OPTIONS: Declared<MessageOptions & AnySchema> = {
+  retain: "true or false",
+  event: "text",
+  end: "true or false",
+  expiresSeconds: "a number or text",
+  qos: "a number",
+  contentType: "text",
+  userProperties: "a list",
+  responseTopic: "text",
+  correlationData: "any",
+  schema: "any",
+};
+
 export interface CallOptions {
   /**
    * A repeat with the same key publishes nothing. Each call generates a key for its own retries; pass one to
@@ -54,6 +90,12 @@ export interface CallOptions {
   /** How long the client retries, milliseconds (60,000). */
   readonly timeoutMs?: number;
 }
+
+export const CALL_OPTIONS: Declared<CallOptions> = {
+  idempotencyKey: "text",
+  signal: "an AbortSignal",
+  timeoutMs: "a number",
+};
 
 export interface PublishOptions extends MessageOptions, CallOptions {}
 

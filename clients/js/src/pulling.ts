@@ -43,7 +43,7 @@ const LEFT: Answer = { outcome: "retry", reason: "the worker left its loop witho
 
 /** `consumers/NAME` followed by `rest`. Throws `invalid_request` for a name that a URL would drop. */
 export function consumerPath(name: string, rest = ""): string {
-  if (/^\.{0,2}$/.test(name))
+  if (/^\.{0,2}$/.test(name ?? ""))
     throw new JangadaError("invalid_request", "a consumer's name begins with a letter or a digit");
   return `consumers/${encodeURIComponent(name)}${rest}`;
 }

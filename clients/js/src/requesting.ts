@@ -4,7 +4,8 @@ import type { Credentials } from "./credentials.js";
 import { hasCode, JangadaError, withUnknownOutcome } from "./errors.js";
 import { ANSWER_MS_MAX, Exchange, type Request } from "./exchange.js";
 import type { Nodes } from "./nodes.js";
-import { type PublishOptions, publishOne } from "./publishing.js";
+import type { Declared } from "./options.js";
+import { type CallOptions, MESSAGE_OPTIONS, type PublishOptions, publishOne } from "./publishing.js";
 import { checked, checkSchema, type Schema } from "./schema.js";
 import { orUnsupported } from "./stream-options.js";
 
@@ -30,6 +31,22 @@ export interface RequestSchemas<
   /** Checks the reply's payload. */
   readonly replySchema?: Answered;
 }
+
+const { expiresSeconds: _, ...OF_MESSAGES } = MESSAGE_OPTIONS;
+
+/** The fields of the message go to the node, which refuses those that a request cannot have. */
+export const REQUEST_OPTIONS: Declared<
+  RequestOptions & RequestSchemas & Pick<CallOptions, "idempotencyKey">
+> = {
+  timeoutSeconds: "any",
+  reply: "text",
+  match: "text",
+  client: "text",
+  ...OF_MESSAGES,
+  replySchema: "any",
+  idempotencyKey: "text",
+  signal: "an AbortSignal",
+};
 
 export const REPLY_SECONDS = 10;
 /** The user property by which a responder says that it has no result, and why. */

@@ -2,7 +2,8 @@
 import { JangadaError } from "./errors.js";
 import type { Lifetime } from "./lifetime.js";
 import type { TopicMessage } from "./message.js";
-import type { PublishOptions } from "./publishing.js";
+import type { Declared } from "./options.js";
+import { CALL_OPTIONS, MESSAGE_OPTIONS, type PublishOptions } from "./publishing.js";
 import type { ReplyTopicOptions } from "./reply-topics.js";
 import { ERROR_PROPERTY, type RequestSchemas } from "./requesting.js";
 import { type AnySchema, checked, checkSchema } from "./schema.js";
@@ -16,6 +17,12 @@ export type RequestHandler<Request = TopicMessage, Result = unknown> = (
 export interface ReplyOptions
   extends Pick<PublishOptions, "contentType" | "userProperties" | "qos" | "signal" | "timeoutMs">,
     ReplyTopicOptions {}
+
+export const REPLY_OPTIONS: Declared<ReplyOptions & AnySchema> = {
+  ...MESSAGE_OPTIONS,
+  ...CALL_OPTIONS,
+  replyTopics: "any",
+};
 
 export interface RespondOptions extends Pick<LoopOptions, "signal" | "onConnection">, ReplyTopicOptions {
   /** How many requests may be handled at a time (1,000). Further ones fail at once. */

@@ -1,6 +1,7 @@
 /** Retention rules, which say how long the topics of a filter keep their messages. */
 import type { Request } from "./exchange.js";
-import { type Cancellable, json } from "./managing.js";
+import { CANCELLABLE, type Cancellable, json } from "./managing.js";
+import { checkOptions, type Declared } from "./options.js";
 import { shaped } from "./shape.js";
 import { orUnsupported } from "./stream-options.js";
 
@@ -80,6 +81,8 @@ export interface RuleChangeOptions extends Cancellable {
   readonly dryRun?: boolean | undefined;
 }
 
+const RULE_CHANGE: Declared<RuleChangeOptions> = { ...CANCELLABLE, dryRun: "true or false" };
+
 /** To count what a rule keeps or removes, the node looks at all its files. */
 const SURVEY_MS_MAX = 120_000;
 
@@ -91,12 +94,14 @@ export class RetentionRules {
   }
 
   /** Adds the rule of a filter, or replaces it whole. */
-  set(filter: string, limits: RetentionLimits, options: RuleChangeOptions = {}): Promise<RuleChange> {
+  async set(filter: string, limits: RetentionLimits, options: RuleChangeOptions = {}): Promise<RuleChange> {
+    checkOptions("retention.set", options, RULE_CHANGE, "removes");
     return this.#change({ method: "PUT", ...json(limits) }, filter, options);
   }
 
   /** Its topics fall to the next rule, or to the node's limits. Throws `rule_not_found`. */
-  delete(filter: string, options: RuleChangeOptions = {}): Promise<RuleChange> {
+  async delete(filter: string, options: RuleChangeOptions = {}): Promise<RuleChange> {
+    checkOptions("retention.delete", options, RULE_CHANGE, "removes");
     return this.#change({ method: "DELETE" }, filter, options);
   }
 

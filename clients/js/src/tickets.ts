@@ -2,8 +2,9 @@
 import { ask } from "./ask.js";
 import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
-import type { Cancellable } from "./managing.js";
+import { CANCELLABLE, type Cancellable } from "./managing.js";
 import type { Nodes } from "./nodes.js";
+import type { Declared } from "./options.js";
 import { shaped } from "./shape.js";
 import { checkPresence, orUnsupported, type PresenceOptions, presenceFields } from "./stream-options.js";
 
@@ -17,6 +18,14 @@ export interface Ticket {
 export interface TicketOptions extends PresenceOptions, Cancellable {
   readonly expiresSeconds?: number | undefined;
 }
+
+export const TICKET_OPTIONS: Declared<TicketOptions> = {
+  expiresSeconds: "a number",
+  presence: "text",
+  info: "any",
+  grace: "a number or text",
+  ...CANCELLABLE,
+};
 
 type Given = Pick<Ticket, "url"> | string;
 

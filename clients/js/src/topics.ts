@@ -1,6 +1,16 @@
 /** Lists, creates, changes and deletes topics. The first publish also creates a topic. */
 import { topicPath } from "./address.js";
-import { type Cancellable, json, mayFollowOwnAttempt, paged, removed, type Send } from "./managing.js";
+import {
+  CANCELLABLE,
+  type Cancellable,
+  json,
+  mayFollowOwnAttempt,
+  paged,
+  removed,
+  type Send,
+  signalOf,
+} from "./managing.js";
+import { checkOptions } from "./options.js";
 import type { RetentionInForce } from "./retention.js";
 import { type Shape, shaped } from "./shape.js";
 
@@ -73,7 +83,8 @@ export class Topics {
   }
 
   /** Makes a topic. Throws `topic_exists`. */
-  async create(name: string, retention: Retention = {}, { signal }: Cancellable = {}): Promise<Topic> {
+  async create(name: string, retention: Retention = {}, options: Cancellable = {}): Promise<Topic> {
+    const signal = signalOf("topics.create", options);
     const body = json({ name, retention });
     try {
       return shaped(await this.#ask({ method: "POST", path: "topics", ...body, signal }), TOPIC);
@@ -88,21 +99,30 @@ export class Topics {
   }
 
   /** Changes how long a topic's messages are kept. Throws `topic_not_found`. */
-  async retain(name: string, retention: RetentionChange, { signal }: Cancellable = {}): Promise<Topic> {
+  async retain(name: string, retention: RetentionChange, options: Cancellable = {}): Promise<Topic> {
+    const signal = signalOf("topics.retain", options);
     const body = json({ retention });
     return shaped(await this.#ask({ method: "PATCH", path: topicPath(name), ...body, signal }), TOPIC);
   }
 
   /** Deletes a topic with its messages, and ends subscriptions to it. Throws `topic_not_found`. */
-  async delete(name: string, { signal }: Cancellable = {}): Promise<void> {
+  async delete(name: string, options: Cancellable = {}): Promise<void> {
+    const signal = signalOf("topics.delete", options, "removes");
     await removed(this.#ask({ method: "DELETE", path: topicPath(name), signal }), "topic_not_found");
   }
 
   /** Deletes all topics whose names begin with `prefix`, which must not be empty; `preview` only counts them. */
   async deleteByPrefix(
     prefix: string,
-    { preview = false, signal }: Cancellable & { readonly preview?: boolean } = {},
+    options: Cancellable & { readonly preview?: boolean } = {},
   ): Promise<DeletedTopics> {
+    checkOptions(
+      "topics.deleteByPrefix",
+      options,
+      { ...CANCELLABLE, preview: "true or false" },
+      "takes many",
+    );
+    const { preview = false, signal } = options;
     const query = { prefix, preview: String(preview) };
     const answerMsMax = 600_000;
     const answer = await this.#ask({ method: "DELETE", path: "topics", query, signal, answerMsMax });

@@ -2,20 +2,32 @@
  * Transactions: their parts, their request and their answer. Conditions and schedules travel only this way. An older
  * node would ignore them in a publish, but it does not have this route, whichever node a load balancer picks.
  */
-import { type Delayed, type DelayOptions, delayedIn, delayQuery, isDelayed, type NoDelay } from "./delays.js";
+import {
+  DELAY_OPTIONS,
+  type Delayed,
+  type DelayOptions,
+  delayedIn,
+  delayQuery,
+  isDelayed,
+  type NoDelay,
+} from "./delays.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
+import { checkOptions, type Declared, refuse } from "./options.js";
 import {
   base64Of,
+  CALL_OPTIONS,
   type CallOptions,
   keyHeader,
+  MESSAGE_OPTIONS,
   type MessageOptions,
   type Payload,
   type Published,
+  type PublishOptions,
   publishedIn,
   written,
 } from "./publishing.js";
-import type { Schema, Written } from "./schema.js";
+import type { AnySchema, Schema, Written } from "./schema.js";
 import { shaped } from "./shape.js";
 import { orUnsupported } from "./stream-options.js";
 
@@ -47,6 +59,21 @@ export type TransactionMessage<Of = Schema | undefined> = {
   Conditional &
   (DelayOptions | NoDelay);
 
+export type AnyPublish = PublishOptions & Conditional & (DelayOptions | NoDelay) & AnySchema;
+
+export const PUBLISH_OPTIONS: Declared<AnyPublish> = {
+  ...MESSAGE_OPTIONS,
+  ifVersion: "any",
+  ...DELAY_OPTIONS,
+  ...CALL_OPTIONS,
+};
+
+const MESSAGE_FIELDS: Declared<TransactionMessage & CallOptions> = {
+  topic: "any",
+  payload: "any",
+  ...PUBLISH_OPTIONS,
+};
+
 /** `Schemas` has the schema of each message. */
 export interface Transaction<Schemas extends readonly unknown[] = readonly (Schema | undefined)[]> {
   readonly if?: readonly Precondition[];
@@ -73,6 +100,12 @@ export async function transactionRequest(
       "invalid_request",
       "a transaction has only if, publish and done, and each is a list",
     );
+  for (const [nth, message] of publish.entries()) {
+    checkOptions<TransactionMessage & CallOptions>(`publish[${nth}]`, message, MESSAGE_FIELDS);
+    // A job's answer takes effect only once anyway.
+    if ((message as CallOptions).idempotencyKey && !options.idempotencyKey && done.length === 0)
+      refuse(`publish[${nth}] has no option idempotencyKey: give it in the options of the transaction`);
+  }
   const body = JSON.stringify({
     if: [...conditions, ...publish.flatMap(ownCondition)].map(conditionFields),
     done,
@@ -119,6 +152,8 @@ function ownCondition(message: TransactionMessage): Precondition[] {
 
 function conditionFields(condition: Precondition): Precondition {
   if (!("version" in condition)) return condition;
+  if ("absent" in condition || "receipt" in condition)
+    refuse("a condition has one of version, absent and receipt: give one condition for each");
   const { topic } = condition;
   const version = checkedVersion(condition.version);
   return version === null || version === "*" ? { topic, absent: version === null } : { topic, version };

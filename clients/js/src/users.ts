@@ -1,7 +1,7 @@
 /** Manages users, and the groups that they are in. */
 import { hasCode, JangadaError } from "./errors.js";
 import type { Lifetime } from "./lifetime.js";
-import { type Cancellable, json, paged, removed, type Send } from "./managing.js";
+import { type Cancellable, json, paged, removed, type Send, signalOf } from "./managing.js";
 import { shaped } from "./shape.js";
 
 export interface User {
@@ -51,9 +51,11 @@ export class Users {
    * Makes a user, or changes what differs from the settings, so that a repeat ends none of the user's logins. The first
    * user joins `@admins` and closes the cluster.
    */
-  set(name: string, settings: UserSettings = {}, options: Cancellable = {}): Promise<User> {
+  async set(name: string, settings: UserSettings = {}, options: Cancellable = {}): Promise<User> {
     // As one piece of work, or `close` would find the client idle between two of its requests.
-    return this.#lifetime.run(options.signal, (signal) => this.#set(name, settings, { signal }));
+    return this.#lifetime.run(signalOf("users.set", options), (signal) =>
+      this.#set(name, settings, { signal }),
+    );
   }
 
   async #set(name: string, settings: UserSettings, options: Cancellable): Promise<User> {
@@ -78,18 +80,16 @@ export class Users {
   }
 
   /** Without a password, the node generates one. The first user joins `@admins` and closes the cluster. Throws `user_exists`. */
-  async create(
-    name: string,
-    settings: UserSettings = {},
-    { signal }: Cancellable = {},
-  ): Promise<ChangedUser> {
+  async create(name: string, settings: UserSettings = {}, options: Cancellable = {}): Promise<ChangedUser> {
+    const signal = signalOf("users.create", options);
     checkPassword(settings);
     const answer = await this.#send({ method: "POST", path: PATH, ...json({ ...settings, name }), signal });
     return { ...userIn(answer), hasPassword: settings.password !== null, blocked: false };
   }
 
   /** A password ends the user's logins, even if it is the old one. Throws `user_not_found`. */
-  async change(name: string, changes: UserChange, { signal }: Cancellable = {}): Promise<ChangedUser> {
+  async change(name: string, changes: UserChange, options: Cancellable = {}): Promise<ChangedUser> {
+    const signal = signalOf("users.change", options);
     checkPassword(changes);
     return userIn(
       await this.#send({ method: "PATCH", path: PATH, query: { name }, ...json(changes), signal }),
@@ -114,7 +114,8 @@ export class Users {
   }
 
   /** Removes a user with its grants, limits and sessions. Throws `user_not_found`. */
-  delete(name: string, { signal }: Cancellable = {}): Promise<void> {
+  async delete(name: string, options: Cancellable = {}): Promise<void> {
+    const signal = signalOf("users.delete", options, "removes");
     return removed(this.#send({ method: "DELETE", path: PATH, query: { name }, signal }), "user_not_found");
   }
 

@@ -5,11 +5,14 @@ import { hasCode, JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
 import type { Cancellable } from "./managing.js";
 import { checkedRecord, type MessageRecord, TopicMessage } from "./message.js";
+import { type Declared, refuse } from "./options.js";
 import type { Pace } from "./pace.js";
 import {
+  CALL_OPTIONS,
   type CallOptions,
   jsonOf,
   keyHeader,
+  MESSAGE_OPTIONS,
   type MessageOptions,
   publishedIn,
   randomKey,
@@ -29,6 +32,14 @@ import {
 export interface PatchOptions extends Conditional, CallOptions, Pick<MessageOptions, "expiresSeconds"> {}
 
 export interface UpdateOptions extends Omit<MessageOptions, "retain">, Omit<CallOptions, "idempotencyKey"> {}
+
+export const PATCH_OPTIONS: Declared<PatchOptions> = {
+  ifVersion: "any",
+  expiresSeconds: MESSAGE_OPTIONS.expiresSeconds,
+  ...CALL_OPTIONS,
+};
+
+export const UPDATE_OPTIONS: Declared<UpdateOptions & AnySchema> = { ...MESSAGE_OPTIONS, ...CALL_OPTIONS };
 
 /** Gets the current value, or `undefined`. Returns the new one, `null` to clear it, or `undefined` to leave it. */
 export type Change<Value, Stored = Value> = (
@@ -56,6 +67,14 @@ export async function readRetained(
   }
 }
 
+export const PATCH_RULE =
+  'a patch is an object with the fields to change, such as {"target":21}, and not a list of operations or another value, which would replace the whole message';
+
+/** By the JSON itself, since a date or a `toJSON` can turn an object into something else. */
+export function isPatch(json: string | Uint8Array): boolean {
+  return /^\s*\{/.test(typeof json === "string" ? json : new TextDecoder().decode(json));
+}
+
 /** Resolves with the record of the result. Throws `JangadaError`. */
 export async function sendPatch(
   ask: Ask,
@@ -63,6 +82,7 @@ export async function sendPatch(
   json: NonNullable<Request["body"]>,
   options: PatchOptions,
 ): Promise<MessageRecord> {
+  if (!isPatch(json)) refuse(PATCH_RULE);
   const request: Request = {
     method: "PATCH",
     path: "topic/retained",
@@ -105,8 +125,12 @@ export function update<Value>(
   options: UpdateOptions & AnySchema,
 ): Promise<Updated<Value>> {
   checkSchema(options.schema);
+  if ((options as CallOptions).idempotencyKey)
+    refuse(
+      "update takes no idempotencyKey, since a repeat would read another value: use publish with ifVersion",
+    );
   const { signal, timeoutMs = TIMEOUT_MS } = options;
-  const endsAt = performance.now() + timeoutMs;
+  const endsAt = performance.now() + Number(timeoutMs);
   const leftMs = (): number => endsAt - performance.now();
   const waitMsMax = Math.min(timeoutMs, TIMEOUT_MS) / 2;
   return pace.inTurn(topic, waitMsMax, signal, () => rounds({ ask, pace, leftMs }, topic, change, options));

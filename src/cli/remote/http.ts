@@ -5,8 +5,9 @@ import {
   ESCAPED_SLASH_ERRORS,
   topicPath as pathOfTopic,
 } from "../../../clients/js/src/address.js";
-import { isNewWarning, type Request, WARNING_HEADER } from "../../../clients/js/src/exchange.js";
+import type { Request } from "../../../clients/js/src/exchange.js";
 import { retrying } from "../../../clients/js/src/retry.js";
+import { isNewWarning, WARNING_HEADER } from "../../../clients/js/src/warnings.js";
 import { checkValue, httpUrl } from "../../config/kinds.js";
 import { type HttpAnswer, type HttpRequest, sendRequest, textOf } from "../../runtime/http-request.js";
 import type { Option } from "../base/command.js";
