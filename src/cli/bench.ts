@@ -3,7 +3,7 @@
 import { Agent, request as send } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { formatNumber, formatSpan } from "../../common/format.js";
-import { count, duration } from "../config/kinds.js";
+import { bytes, count, duration } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import { systemRandom } from "../runtime/random.js";
@@ -23,7 +23,10 @@ const options = {
     help: "the number of publishers; each waits for an answer before it sends again (default: 50)",
   },
   time: { kind: duration(100, 3_600_000), help: "how long to measure (default: 5s)" },
-  size: { kind: count(0, limits.payloadBytesMax), help: "the size of each message in bytes (default: 100)" },
+  size: {
+    kind: bytes(0, limits.payloadBytesMax),
+    help: "the size of each message, such as 1KiB (default: 100)",
+  },
   ...nodeOptions,
 };
 

@@ -4,6 +4,7 @@ import { inColumns } from "../../config/columns.js";
 import { type Advice, type FlagShape, parseFlags } from "../../config/flags.js";
 import type { Kind } from "../../config/kinds.js";
 import { checkValue, warningOf } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
 import { note, oneLine } from "./output.js";
 import type { Verbs } from "./verbs.js";
 
@@ -29,8 +30,10 @@ export interface Option<Value> {
   readonly help: string;
   /** Help begins a section with this title at this flag. */
   readonly heading?: string;
-  /** The value is a list, to which each use of the flag adds. Otherwise the last use counts. */
+  /** The value is a list, to which each use of the flag adds. Otherwise the last use counts, with a warning. */
   readonly isRepeatable?: true;
+  /** It narrows or guards a change, so a second value is refused: the first one would be dropped. */
+  readonly isGuard?: boolean;
 }
 
 /** A flag that may be given several times. */
@@ -85,6 +88,11 @@ export function readArguments<const Table extends Options>(
     const option = table[name];
     if (option === undefined) continue;
     const checked = checkValue(option.kind, value, `flag --${name}`);
+    if (name in options && !option.isRepeatable && String(options[name]) !== String(checked)) {
+      if (option.isGuard)
+        throw new ConfigError(`flag --${name}: takes one value; run the command once for each`);
+      note(`warning: flag --${name}: given more than once, and only the last one counts`);
+    }
     options[name] = option.isRepeatable ? [options[name] ?? [], checked].flat() : checked;
     const warning = warningOf(option.kind, value, `flag --${name}`);
     if (warning !== undefined) note(`warning: ${oneLine(warning)}`);

@@ -9,19 +9,29 @@ export interface Verb<Given, Base = URL> {
   run(base: Base, args: readonly string[], given: Given): Promise<void>;
 }
 
-/** A command's verbs, and the flags that only some of them take. */
+/** A command's verbs, and which of them take each flag. */
 export interface Verbs<Given, Base = URL> {
   readonly command: string;
   readonly words: ReadonlyMap<string, Verb<Given, Base>>;
+  /** A flag that is missing here is refused, so that no verb can take a new `--dry-run` and ignore it. */
   readonly onlyWith: Readonly<Record<string, readonly string[]>>;
+}
+
+/** Without an entry in `onlyWith`, these go with every verb. They choose the node, the login and the output. */
+const SHARED: readonly string[] = ["url", "user", "data-dir", "config", "ca", "cert", "cert-key", "json"];
+
+/** The verbs that take a flag of their command. */
+export function ownersOf({ words, onlyWith }: Verbs<never, never>, flag: string): readonly string[] {
+  return onlyWith[flag] ?? (words.size === 1 || SHARED.includes(flag) ? [...words.keys()] : []);
 }
 
 /** The requested verb with its arguments. Throws `ConfigError`. */
 export function askedVerb<Given extends object, Base>(
-  { command, words, onlyWith }: Verbs<Given, Base>,
+  verbs: Verbs<Given, Base>,
   positionals: readonly string[],
   given: Given,
 ): { readonly verb: Verb<Given, Base>; readonly args: readonly string[] } {
+  const { command, words } = verbs;
   const [word, ...args] = positionals;
   const known = [...words.keys()];
   if (word === undefined) throw new ConfigError(`${command} needs one of ${known.join(", ")}`);
@@ -31,7 +41,7 @@ export function askedVerb<Given extends object, Base>(
       `unknown command ${command} ${word}${suggestion(word, known) || `; it has ${known.join(", ")}`}`,
     );
   for (const flag of Object.keys(given)) {
-    const owners: readonly string[] = onlyWith[flag] ?? [word];
+    const owners = ownersOf(verbs, flag);
     if (!owners.includes(word))
       throw new ConfigError(`flag --${flag}: only with ${command} ${owners.join(" or ")}`);
   }

@@ -50,7 +50,13 @@ const verbs: Verbs<CertsOptions, string> = {
     ["client", { takes: ["CLIENT"], run: client }],
     ["renew", { takes: ["[CLIENT]"], run: renew }],
   ]),
-  onlyWith: { names: ["init", "renew"], groups: ["client", "renew"], rsa: ["init"] },
+  onlyWith: {
+    names: ["init", "renew"],
+    groups: ["client", "renew"],
+    rsa: ["init"],
+    days: ["init", "client", "renew"],
+    dir: ["init", "client", "renew"],
+  },
 };
 
 export const certs: CliCommand = {

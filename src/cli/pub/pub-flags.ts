@@ -15,11 +15,12 @@ export const options = {
   },
   patch: {
     kind: toggle(),
-    help: "merge the payload, a JSON Merge Patch, into the retained message, and publish the result",
+    help: "merge the payload, a JSON object with the fields to change, into the retained message, and publish the result",
   },
   "if-version": {
     kind: printable("EVENT-ID"),
     help: "publish only if the retained message has this version",
+    isGuard: true,
   },
   "if-absent": { kind: toggle(), help: "publish only if the topic has no retained message" },
   "if-present": { kind: toggle(), help: "publish only if the topic has a retained message" },

@@ -7,7 +7,7 @@ import {
   type TransactionMessage,
   transactionRequest,
 } from "../../../clients/js/src/transactions.js";
-import { sendPatch } from "../../../clients/js/src/values.js";
+import { isPatch, PATCH_RULE, sendPatch } from "../../../clients/js/src/values.js";
 import type { Advice } from "../../config/flags.js";
 import { ConfigError } from "../../errors.js";
 import { systemRandom } from "../../runtime/random.js";
@@ -91,6 +91,8 @@ ${optionsHelp(options)}`,
       if (given.end === true) await publishOne(ending, Buffer.alloc(0), `${key}-end`, given);
     } else if (given.patch || conditionOf(given) || isScheduled(given)) {
       const payload = await payloadOf("pub", message, given.file);
+      if (given.patch && !isPatch(payload))
+        throw new ConfigError(`flag --patch: ${PATCH_RULE}; --retain without --patch replaces it`);
       await report(patchOrCommit(base, topic, payload, key, given), key, given).catch((failure: unknown) => {
         throw explained(failure, base, "transactions");
       });

@@ -27,6 +27,16 @@ it("writes once under a condition though answers are lost, or names the current 
   expect(await out("history a/b --format '<%p>'")).toBe('<{"n":1}>\n<{"n":1,"m":2}>\n<>');
 });
 
+it.each([`'[{"op":"replace","path":"/n","value":2}]'`, "21", "null", `'"text"'`])(
+  "--patch refuses %s, which would replace the whole object",
+  async (payload) => {
+    await out(`pub whole '{"n":1,"m":1}' --retain`);
+    await expect(out(`pub whole ${payload} --patch`)).rejects.toThrow("a patch is an object");
+    await out(`pub whole ' {"m":2}' --patch`);
+    expect(await out("history whole --last 1")).toBe('{"n":1,"m":2}');
+  },
+);
+
 it("stores schedules, which delayed ls shows", async () => {
   expect(await out("pub s/1 x --every 1h --key hourly")).toMatch(/^hourly\t\d{4}-/);
   await out("pub s/2 x --cron '0 3 * * *' --zone Asia/Kolkata --key nightly");

@@ -1,0 +1,79 @@
+/** `1M` is a minute wherever it is written, and wherever a month could be meant somebody is told. */
+import { connectAsync } from "mqtt";
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { createLogger } from "../../../src/runtime/logger.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { jangada } from "./in-process.js";
+
+let node: TestNode;
+const lines: string[] = [];
+beforeAll(async () => {
+  node = await startTestNode({}, createLogger("warn", { write: (line) => lines.push(line) }));
+  await new Jangada(node.url).publish("t", "1");
+});
+afterAll(() => node.close());
+
+const run = (line: string) => jangada(line, { JANGADA_URL: node.url });
+
+it("pub --every 1M repeats every minute, and says so", async () => {
+  const { notes } = await run("pub monthly x --every 1M --key k");
+  expect(notes).toMatch(/warning: .*every.* is read with M as minutes; write 30d if you mean a month, or 1m/);
+  expect((await run("delayed ls monthly")).out).toMatch(/\tevery 1m\n$/);
+  expect((await run("pub monthly x --every 1m --key k")).notes).toBe("");
+});
+
+// Each has a number of its own, because a process gives a warning once.
+it.each([
+  ["pub t x --delay 2M", 2],
+  ["pub t x --expires 3M", 3],
+  ["history t --since 4M", 4],
+  ["history t --before 5M", 5],
+  ["series t --since 6M", 6],
+  ["consumer add c t --backoff 1s,7M", 7],
+  ["topics create u --retention-age 8M", 8],
+])("%s warns", async (line, months) => {
+  expect((await run(line)).notes).toContain(`if you mean ${months} months`);
+});
+
+it("the client warns once", async () => {
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => undefined);
+  onTestFinished(() => warn.mockRestore());
+  for (const key of ["a", "b"]) await new Jangada(node.url).publish("t", "x", { delay: "9M", key });
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("if you mean 9 months")]]);
+});
+
+it.each([
+  ["POST", "topics/t/messages?delay=1M", null],
+  ["POST", "topics/t/messages?every=1M&key=k", null],
+  ["POST", "transactions", JSON.stringify({ publish: [{ topic: "t", payload: "x", delay: "1M" }] })],
+  ["GET", "topics/t/messages?since=1M", null],
+  ["GET", "messages?topic=%23&before=1M", null],
+  ["GET", "stream?topic=t&since=1M", null],
+])("%s /%s has a warning in every answer", async (method, path, body) => {
+  for (let nth = 0; nth < 3; nth += 1) {
+    const headers = { "content-type": "application/json" };
+    const answer = await fetch(`${node.url}/${path}`, { method, headers, body });
+    await answer.body?.cancel();
+    expect([answer.ok, answer.headers.get("jangada-warning")]).toEqual([
+      true,
+      expect.stringContaining("a month"),
+    ]);
+  }
+});
+
+it("?expires= takes units, but no doubtful one, since it never has", async () => {
+  const post = (text: string) => fetch(`${node.url}/topics/t/messages?expires=${text}`, { method: "POST" });
+  const answers = await Promise.all(["90", "1h30m", "1M", "500ms", "0"].map(post));
+  expect(answers.map(({ status }) => status)).toEqual([201, 201, 400, 400, 400]);
+});
+
+it.each(["$delayed", "jangada-every", "jangada-since"])("MQTT logs %s", async (place) => {
+  const client = await connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`, { protocolVersion: 5 });
+  onTestFinished(() => client.endAsync(true));
+  const properties = { userProperties: { "jangada-key": "k", [place]: "1M" } };
+  if (place === "jangada-since") await client.subscribeAsync("t", { qos: 0, properties });
+  else
+    await client.publishAsync(`$delayed/${place === "$delayed" ? "1M" : 0}/m`, "x", { qos: 1, properties });
+  expect(lines.filter((line) => line.includes(`${place} is read with M as minutes`))).toHaveLength(1);
+});

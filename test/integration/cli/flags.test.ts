@@ -1,0 +1,176 @@
+/** No command that changes something takes a flag or an argument and then ignores it. */
+import { mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { commandNamed } from "../../../src/cli/program.js";
+import { nodeOptions } from "../../../src/cli/remote/log-in.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { run } from "./in-process.js";
+import { problem, type StandIn, standIn } from "./support.js";
+
+/** Each verb that changes something at a node, with valid arguments. */
+const CHANGES: readonly string[] = [
+  "pub t x",
+  "pub t {} --patch",
+  "pub t x --retain --if-absent",
+  "pub t x --cron @daily --key k",
+  "request t x",
+  "topics create t",
+  "topics delete t",
+  "topics delete --prefix t",
+  "retention set t --age 9y",
+  "retention rm t",
+  ...["add c t", "set c t", "pause c", "resume c", "seek c latest", "redrive c 1", "discard c 1"].map(
+    (verb) => `consumer ${verb}`,
+  ),
+  "consumer rotate c",
+  "consumer rm c",
+  "delayed rm t k",
+  "delayed clear t",
+  "sessions rm c",
+  "presence clients on",
+  ...["add 2 127.0.0.1:1", "remove 2", "promote 2", "transfer 2"].map((verb) => `cluster ${verb}`),
+  ...["add bo", "rm ana", "passwd ana", "block ana", "unblock ana"].map((verb) => `user ${verb}`),
+  ...["join ana @b", "leave ana @admins", "limit ana --connections 9"].map((verb) => `user ${verb}`),
+  "grant ana read t",
+  "revoke ana read t",
+  "issuer add i --audience a --algorithms RS256 --jwks-url https://127.0.0.1:1",
+  "issuer rm i",
+  "ticket t",
+  "access apply FILE",
+  "access import --acl FILE",
+];
+/** They change files, or need a damaged node. */
+const OTHER_CHANGES: readonly string[] = [
+  "backup OUT",
+  "restore FILE --data-dir OUT",
+  "recover --data-dir OUT",
+  "damage give-up",
+  "import mosquitto FILE --out OUT",
+  ...["init", "client ana", "renew ana"].map((verb) => `certs ${verb} --dir OUT`),
+];
+const READS =
+  /^(serve|sub|history|series|top|chat|bench|doctor|completion)$| (ls|show|export|why|status|failing|dead|job)$/;
+
+/** Flags by which other commands and programs narrow, guard, time or rehearse a change. */
+const GUARDS = ["dry-run", "preview", "before", "since", "if-version", "if-match", "zone", "delay", "prefix"];
+/** They do not alter the change, ask for a password, or only spare a question. */
+const HARMLESS = new Set([...Object.keys(nodeOptions), "json", "ask", "yes"]);
+const VALUES = [
+  "2",
+  "2MiB",
+  "https://127.0.0.1:2",
+  "refuse",
+  "payload",
+  "topic",
+  "to",
+  "5.0",
+  "both",
+  "messages",
+];
+
+let node: TestNode;
+let recorder: StandIn;
+let folder: string;
+let sent: string[] = [];
+
+beforeAll(async () => {
+  folder = await mkdtemp(join(tmpdir(), "jangada-flags-"));
+  await writeFile(join(folder, "file"), "users: []\ngrants: []\n");
+  node = await startTestNode();
+  await new Jangada(node.url).users.create("ana", { password: "a long password" });
+  const authorization = `Basic ${btoa("ana:a long password")}`;
+  recorder = await standIn(async ({ method, url, headers, body }, response) => {
+    if (method === "GET") {
+      const answer = await fetch(node.url + url, { headers: { authorization } });
+      response.writeHead(answer.status).end(await answer.text());
+      return;
+    }
+    // The question whether the node knows delays.
+    if (/key=\d+-\d+-/.test(url)) return problem(response, 404, "delayed_not_found", "none");
+    const key = String(headers["idempotency-key"]).replace(/^[\w+/=]{24}$/, "");
+    const guards = [headers["if-match"], headers["if-none-match"], headers["content-type"], key];
+    sent.push(`${method} ${url} ${guards} ${body}`);
+    problem(response, 400, "invalid_request", "recorded");
+  });
+});
+afterAll(async () => {
+  await Promise.all([node.close(), recorder.close(), rm(folder, { recursive: true })]);
+});
+
+async function attempt(line: string, ...more: string[]): Promise<{ code: number | null; sent: string }> {
+  sent = [];
+  const words = [...line.split(" "), ...more].map((word) =>
+    /^(FILE|OUT)$/.test(word) ? join(folder, word.toLowerCase()) : word,
+  );
+  const { code } = await run(words, { env: { JANGADA_URL: recorder.url } });
+  return { code, sent: sent.join("\n") };
+}
+
+function withValue(line: string, flag: string): string[] {
+  const kind = commandNamed(line.split(" ")[0] ?? "").options?.[flag]?.kind;
+  if (kind === undefined || kind.placeholder === "") return [`--${flag}`];
+  if (/^(FILE|PATH)$/.test(kind.placeholder)) return [`--${flag}`, "FILE"];
+  return [`--${flag}`, VALUES.find((value) => kind.schema.safeParse(value).success) ?? "no value fits"];
+}
+
+it("knows every verb, and every flag has one", async () => {
+  const help = (await run(["--help"])).stdout.toString();
+  const commands = [...help.matchAll(/^ +jangada ([a-z]+) /gm)].map(([, name = ""]) => commandNamed(name));
+  expect(commands.length).toBeGreaterThan(25);
+  for (const { name, verbs, options = {} } of commands) {
+    const all = verbs === undefined ? [name] : [...verbs.words.keys()].map((verb) => `${name} ${verb}`);
+    for (const verb of all.filter((one) => !READS.test(one)))
+      expect(
+        [...CHANGES, ...OTHER_CHANGES].some((line) => `${line} `.startsWith(`${verb} `)),
+        verb,
+      ).toBe(true);
+    if (verbs === undefined || verbs.words.size === 1) continue;
+    const own = Object.keys(options).filter((flag) => !(flag in nodeOptions) && flag !== "json");
+    expect(
+      own.filter((flag) => !(flag in verbs.onlyWith)),
+      name,
+    ).toEqual([]);
+  }
+});
+
+it.each(CHANGES)("%s obeys or refuses every flag, and one more argument", async (line) => {
+  const { sent: plain } = await attempt(line);
+  expect(plain).not.toBe("");
+  const flags = new Set([...Object.keys(commandNamed(line.split(" ")[0] ?? "").options ?? {}), ...GUARDS]);
+  const ignored: string[] = [];
+  for (const flag of flags) {
+    if (HARMLESS.has(flag) || line.includes(`--${flag}`)) continue;
+    // A patch is always retained.
+    if (flag === "retain" && line.includes("--patch")) continue;
+    if ((await attempt(line, ...withValue(line, flag))).sent === plain) ignored.push(flag);
+  }
+  expect(ignored).toEqual([]);
+  // These take lists, of which each part is a request.
+  if (!/redrive|discard/.test(line)) expect((await attempt(line, "more")).sent).not.toBe(plain);
+});
+
+it.each(OTHER_CHANGES)("%s refuses the guards that it does not have, and more arguments", async (line) => {
+  const { options = {} } = commandNamed(line.split(" ")[0] ?? "");
+  for (const more of [...GUARDS.filter((flag) => !(flag in options)).map((flag) => `--${flag}`), "more"])
+    expect(await attempt(line, more), more).toEqual({ code: 2, sent: "" });
+  expect(await readdir(folder)).toEqual(["file"]);
+});
+
+it.each(["pub t x --retain --if-version 1-0-abcd --if-version 2-0-abcd"])(
+  "%s is refused, since a guard would be dropped",
+  async (line) => {
+    expect(await attempt(line)).toEqual({ code: 2, sent: "" });
+  },
+);
+
+it("any other flag counts as it was last given, with a warning", async () => {
+  sent = [];
+  const { stderr } = await run("pub t x --qos 0 --qos 2".split(" "), { env: { JANGADA_URL: recorder.url } });
+  expect([stderr, sent]).toEqual([
+    expect.stringContaining("warning: flag --qos: given more than once"),
+    [expect.stringContaining("qos=2")],
+  ]);
+});
