@@ -1,10 +1,6 @@
 /** A dead letter is the message that failed, with its origin and the reason as its last user properties. */
 import type { BuryCommand } from "../commands/command.js";
-import {
-  buildMessageProperties,
-  EMPTY_PROPERTIES,
-  readMessageProperties,
-} from "../commands/message-properties.js";
+import { buildMessageProperties, readMessageProperties } from "../commands/message-properties.js";
 import { limits } from "../limits/limits.js";
 import type { Job } from "../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../state-machine/effects.js";
@@ -26,11 +22,12 @@ export function letterOf(
 ): BuryCommand["letter"] {
   const { topic, offset, timestampMs, payload, contentType, properties } = message;
   const values = [topic.name, id, offset, calendar.dateOf(timestampMs), attempt, reason];
-  // Only a letter about a letter can be above the limit. Two consumers of each other's letters would let it grow without end.
-  const own =
-    properties.length > limits.messagePropertiesBytesMax
-      ? EMPTY_PROPERTIES
-      : readMessageProperties(properties);
+  // Only a letter about a letter can be above the limit. Two consumers of each other's letters would let it grow without end,
+  // so it loses the earlier origin.
+  const isTooLong = properties.length > limits.messagePropertiesBytesMax;
+  const own = readMessageProperties(
+    isTooLong ? originalOf(message, calendar).message.properties : properties,
+  );
   const origin = NAMES.map((name, at) => [name, String(values[at])] as const);
   const expiresAtMs = own.responseTopic === "" ? 0 : message.expiresAtMs;
   // A publisher's own property of that name must not pass for it.

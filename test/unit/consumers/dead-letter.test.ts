@@ -1,0 +1,36 @@
+import { expect, it } from "vitest";
+import {
+  buildMessageProperties,
+  EMPTY_PROPERTIES,
+  readMessageProperties,
+} from "../../../src/commands/message-properties.js";
+import { letterOf } from "../../../src/consumers/dead-letter.js";
+import { limits } from "../../../src/limits/limits.js";
+import type { Job } from "../../../src/state-machine/consumers/consumer-view.js";
+import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import { Calendar } from "../../../src/state-machine/stream/calendar.js";
+
+it("letters about letters keep the publisher's properties, and do not grow without end", () => {
+  const own = ["long", "x".repeat(limits.messagePropertiesBytesMax - 100)] as const;
+  let properties = buildMessageProperties({ ...EMPTY_PROPERTIES, responseTopic: "r", userProperties: [own] });
+  for (let round = 0; round < 20; round += 1) {
+    const message = {
+      topic: { name: "$dead/c" },
+      offset: 0,
+      timestampMs: 1,
+      expiresAtMs: 0,
+      properties,
+    } as StoredMessage;
+    ({ properties } = letterOf(
+      { message, id: "1-0-abcd" },
+      { attempt: 1, reason: "no" } as Job,
+      new Calendar(),
+    )!);
+    const { responseTopic, userProperties } = readMessageProperties(properties);
+    expect([responseTopic, userProperties[0]?.[1].length, userProperties.length]).toEqual([
+      "r",
+      own[1].length,
+      7,
+    ]);
+  }
+});
