@@ -225,3 +225,11 @@ it("takes a publish to a topic that it has not seen, and leaves a bad address to
   expect(await way(post("x", {}, "/topics/a%23/messages"))).toBe("invalid_topic node");
   expect(await way(post("x", {}, "/topics/a/messagesx"))).toBe("not_found node");
 });
+
+it("a guard that a publish cannot obey is refused on a kept connection too, also for a known URL", async () => {
+  const { way, payloads } = await begin();
+  const guarded = [post("no", {}, `${PATH}?dryRun=true`), post("no", { "If-Unmodified-Since": "yesterday" })];
+  for (const request of [...guarded, ...guarded]) expect(await way(request)).toBe("invalid_request node");
+  expect(await way(post("second", { "If-Modified-Since": "0" }, `${PATH}?_=1`))).toBe("201 shortcut");
+  expect(payloads()).toEqual(["first", "second"]);
+});

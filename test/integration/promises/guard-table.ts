@@ -1,0 +1,156 @@
+/** For each route that changes something, a request that succeeds. guards.test.ts fails for a route without one. */
+import type { Api } from "../consumers/api.js";
+import { ISSUER, PASSWORD } from "../http/access/closed-host.js";
+
+/** What a row may use to prepare its request. */
+export interface Scene {
+  readonly api: Api;
+  /** Not used before, and valid for a topic, a consumer, a user and a client. */
+  readonly name: string;
+  /** An address of the test's own, at which nothing answers. */
+  readonly silent: string;
+  connect(clientId: string): Promise<unknown>;
+}
+
+export interface Change {
+  /** The values of the parameters that the OpenAPI has in the path or the query. */
+  readonly given?: Readonly<Record<string, string>>;
+  readonly body?: unknown;
+  readonly headers?: Readonly<Record<string, string>>;
+  /** Its success shows only in its answer. */
+  readonly leavesNoTrace?: boolean;
+  after?(): Promise<unknown>;
+}
+
+type Row = (scene: Scene) => Change | Promise<Change>;
+
+/** A topic with a retained message, so that `If-None-Match: *` is false. */
+const onTopic =
+  (body?: unknown, more = {}): Row =>
+  async ({ api, name }) => {
+    await api.do(`POST /topic/messages?topic=${name}&retain=true`, { a: 1 });
+    return { given: { topic: name, prefix: name, ...more }, body };
+  };
+
+const onConsumer =
+  (body?: unknown): Row =>
+  async ({ api, name }) => {
+    // A lease that ended would change the state during a later row.
+    await api.add(name, { ackWaitSeconds: 3_600 });
+    await api.publish(`${name}/x`, "1");
+    return { given: { name }, body };
+  };
+
+const onLetter: Row = async ({ api, name }) => {
+  await api.add(name, { ackWaitSeconds: 3_600 });
+  await api.bury(name, "1");
+  return { given: { name, id: (await api.do(`GET /consumers/${name}/dead`)).jobs[0].id } };
+};
+
+const onDelay: Row = async ({ api, name }) => {
+  await api.do(`POST /topic/messages?topic=${name}&delay=1h&key=k`, "1");
+  return { given: { topic: name, key: "k" } };
+};
+
+const onClient: Row = async ({ name, connect }) => {
+  await connect(name);
+  return { given: { id: name } };
+};
+
+const onUser =
+  (body?: unknown): Row =>
+  async ({ api, name }) => {
+    await api.do("POST /access/users", { name });
+    return { given: { name, to: name }, body };
+  };
+
+/** Ids are never used again. */
+let lastMember = 3;
+
+function newMember({ api, silent }: Scene): { body: object; id: string; after(): Promise<unknown> } {
+  lastMember += 1;
+  const id = String(lastMember);
+  return {
+    id,
+    body: { id, peer: silent, learner: true },
+    after: () => api.ask(`DELETE /cluster/members/${id}`),
+  };
+}
+
+async function onLearner(scene: Scene): Promise<Change> {
+  const { id, body, after } = newMember(scene);
+  await scene.api.do("POST /cluster/members", body);
+  return { given: { id }, after };
+}
+
+/** By `operationId`. A route with a name in the query has the row of its twin. */
+export const CHANGES: Readonly<Record<string, Row>> = {
+  publish: onTopic("2", { retain: "true" }),
+  publishRecords: onTopic({ payload: "2" }, { retain: "true" }),
+  request: ({ name }) => ({ given: { topic: `echo/${name}`, timeout: "240" }, body: "1" }),
+  patchRetained: onTopic({ a: 2 }),
+  transact: ({ name }) => ({ body: { publish: [{ topic: name, payload: "1" }] } }),
+  createTopic: ({ name }) => ({ body: { name } }),
+  updateTopic: onTopic({ retention: { bytes: 1e9 } }),
+  deleteTopic: onTopic(),
+  deleteTopics: onTopic(),
+  setRetention: ({ name }) => ({ given: { filter: name }, body: { age: "1d" } }),
+  async removeRetention({ api, name }) {
+    await api.do(`PUT /retention?filter=${name}`, { age: "1d" });
+    return { given: { filter: name } };
+  },
+  cancelDelayed: onDelay,
+  clearDelayed: onDelay,
+  putConsumer: ({ name }) => ({ given: { name }, body: { filters: [name] } }),
+  changeConsumer: onConsumer({ paused: true }),
+  deleteConsumer: onConsumer(),
+  pull: onConsumer(),
+  async ack(scene) {
+    await onConsumer()(scene);
+    const [job] = await scene.api.pull(scene.name);
+    return { given: { name: scene.name }, body: { done: [job?.receipt] } };
+  },
+  async rotateSecret({ api, name, silent }) {
+    await api.add(name, { to: `http://${silent}/` });
+    return { given: { name }, leavesNoTrace: true };
+  },
+  redrive: onLetter,
+  discard: onLetter,
+  redriveJob: onLetter,
+  discardJob: onLetter,
+  setClientPresence: ({ api }) => ({
+    body: { enabled: true },
+    after: () => api.do("PUT /presence/clients", { enabled: false }),
+  }),
+  forgetSession: onClient,
+  kickClient: onClient,
+  addMember: newMember,
+  removeMember: onLearner,
+  promoteMember: async (scene) => ({ ...(await onLearner(scene)), leavesNoTrace: true }),
+  transferLeadership: () => ({}),
+  backup: () => ({ leavesNoTrace: true }),
+  checkFiles: () => ({ leavesNoTrace: true }),
+  giveUpDamage: () => ({ body: { nodeId: "1", path: "damaged", messages: 1 } }),
+  logIn: () => ({ body: { user: "root", password: PASSWORD }, leavesNoTrace: true }),
+  logOut: () => ({ leavesNoTrace: true }),
+  createTicket: ({ name }) => ({ body: { topics: [name] }, leavesNoTrace: true }),
+  addUser: ({ name }) => ({ body: { name } }),
+  changeUser: onUser({ blocked: true }),
+  removeUser: onUser(),
+  changeLimits: onUser({ connections: 1 }),
+  async applyAccess({ api, name }) {
+    const rules = await api.do("GET /access");
+    return { body: { ...rules, users: [...rules.users, { name }] } };
+  },
+  importAccess: ({ name }) => ({ body: { acl: `user ${name}\ntopic read ${name}` } }),
+  grant: ({ name }) => ({ body: { to: "root", rights: ["read"], filter: name } }),
+  async revoke({ api, name }) {
+    await api.do("POST /access/grants", { to: "root", rights: ["read"], filter: name });
+    return { given: { to: "root", rights: "read", filter: name } };
+  },
+  setIssuer: ({ name }) => ({ given: { name }, body: ISSUER }),
+  async removeIssuer({ api, name }) {
+    await api.do(`PUT /access/issuers?name=${name}`, ISSUER);
+    return { given: { name } };
+  },
+};
