@@ -32,6 +32,21 @@ export function versionOf(text: string, field: string): Version {
   );
 }
 
+export const EMPTY_LOCK =
+  "an empty retained message clears the topic, so it can neither take a lock nor renew one: send a payload, such as the holder's name. To release a lock, give its version and no expiry";
+
+/**
+ * Whether a conditional write without a payload is meant to take or renew a lock: nobody clears what is absent, or gives a clearing
+ * an expiry. Every caller would be told that it holds the lock.
+ */
+export function isEmptyLock(conditions: readonly VersionCondition[], hasExpiry: boolean): boolean {
+  return hasExpiry || conditions.some(asksForAbsence);
+}
+
+export function asksForAbsence({ versions, isNegated }: VersionCondition): boolean {
+  return versions === null && isNegated;
+}
+
 /** These two match a name in lower case, without its hyphens and underscores. */
 const REHEARSAL =
   /^(?:dry(?:r.*)?|preview|simulate|pretend|rehearse|noop|whatif|peek|validate|(?:check|test|validate)only)$/;
@@ -41,6 +56,11 @@ const GUARD =
 const plain = (name: string): string => name.toLowerCase().replace(/[-_. ]/g, "");
 
 export const isRehearsalName = (name: string): boolean => REHEARSAL.test(plain(name));
+
+/** Properties of a client's own may have any name. One that begins like ours is meant for the node, in whatever spelling. */
+export function ownNameOf(property: string): string | undefined {
+  return /^jangada[-_.]?(.*)$/is.exec(property)?.[1];
+}
 
 /** Whether other systems use an option of this name to narrow, guard or rehearse a write. To ignore it would do more than was asked. */
 export function isGuardName(name: string): boolean {

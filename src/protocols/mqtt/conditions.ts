@@ -2,13 +2,14 @@
 import type { VersionCondition } from "../../commands/command.js";
 import { buildMessageProperties, readMessageProperties } from "../../commands/message-properties.js";
 import { JangadaError } from "../../errors.js";
-import { conditionOf } from "../version-rules.js";
+import { conditionOf, EMPTY_LOCK, isEmptyLock, isGuardName, ownNameOf } from "../version-rules.js";
 import type { ConnectPacket } from "./packets/connect.js";
 import type { MessageFault, PublishPacket } from "./packets/publish.js";
 import { PacketRefused } from "./packets/refusal.js";
 import { named, ownProperties } from "./user-properties.js";
 
-const PREFIX = Buffer.from("jangada-if-");
+/** Saves decoding the properties of most messages, those with the marks of an event among them. */
+const SUSPECT = /jangada(?!-event|-end)/i;
 const NAMES = ["if-match", "if-none-match"];
 
 export const NOT_CONDITIONAL: MessageFault = {
@@ -23,30 +24,49 @@ export interface Conditional {
   readonly properties: Uint8Array;
 }
 
+/** A PUBLISH or a will. */
+type Sent = Pick<PublishPacket, "properties" | "retain" | "expirySeconds"> & { readonly payload: Uint8Array };
+
 /** `null` for a plain publish. */
 export function conditionalIn(
-  { properties, retain }: Pick<PublishPacket, "properties" | "retain">,
+  { properties, retain, payload, expirySeconds }: Sent,
   topic: string,
 ): Conditional | MessageFault | null {
-  if (properties.length < PREFIX.length) return null;
-  if (!Buffer.from(properties.buffer, properties.byteOffset, properties.length).includes(PREFIX)) return null;
+  if (properties.length === 0) return null;
+  const bytes = Buffer.from(properties.buffer, properties.byteOffset, properties.length);
+  if (!SUSPECT.test(bytes.toString("latin1"))) return null;
   try {
     const textOf = ownProperties(properties);
     const conditions = NAMES.flatMap((name) => {
       const text = textOf(name);
       return text === undefined ? [] : conditionOf(topic, text, named(name), name === "if-none-match");
     });
-    if (conditions.length === 0) return null;
-    if (!retain) return NOT_CONDITIONAL;
     const values = readMessageProperties(properties);
     const userProperties = values.userProperties.filter(
       ([key]) => !NAMES.some((name) => key === `jangada-${name}`),
     );
+    for (const [key] of userProperties) assertHeeded(key, conditions.length > 0);
+    if (conditions.length === 0) return null;
+    if (!retain) return NOT_CONDITIONAL;
+    if (payload.length === 0 && isEmptyLock(conditions, expirySeconds !== null))
+      return { code: "invalid_request", detail: EMPTY_LOCK };
     return { conditions, properties: buildMessageProperties({ ...values, userProperties }) };
   } catch (error) {
     if (!(error instanceof JangadaError)) throw error;
     return { code: error.code, detail: error.message };
   }
+}
+
+/** Throws `invalid_request` for a user property that is meant to guard the publish, and would only be passed on. */
+function assertHeeded(key: string, isConditional: boolean): void {
+  const name = ownNameOf(key) ?? "";
+  const refuse = (remedy: string): never => {
+    const cause = `the user property ${JSON.stringify(key.slice(0, 40))} is unknown, so nothing was published`;
+    throw new JangadaError("invalid_request", `${cause}: ${remedy}`);
+  };
+  if (isGuardName(name)) refuse("the conditions of a publish are jangada-if-match and jangada-if-none-match");
+  if (isConditional && /^(?:expires|expiry|ttl)$/i.test(name))
+    refuse("a lock ends with its Message Expiry Interval");
 }
 
 /** Throws `PacketRefused`. A will that ignored its condition would clear the lock of a later holder. */

@@ -156,7 +156,7 @@ async function answerOf({ node, https }: TlsNode, isTls: boolean, request: strin
 
 /** Each node has its own times and its own tag in event ids; the positions and offsets must agree. */
 function timeless(text: string): string {
-  return text.replace(/"timestamp":\d+/g, '"timestamp":0').replace(/("\d+-\d+-)\w+"/g, '$1"');
+  return text.replace(/"(timestamp|expiresAt)":\d+/g, '"$1":0').replace(/("\d+-\d+-)\w+"/g, '$1"');
 }
 
 let short: TlsNode;

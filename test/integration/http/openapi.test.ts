@@ -325,9 +325,9 @@ it("the answers are of the shapes that it describes", async () => {
   const keys = async (response: Response): Promise<string[]> =>
     Object.keys((await response.json()) as object).sort();
   expect(await keys(await post("/topics", '{"name":"a"}', "application/json"))).toEqual(keysOf("Topic"));
-  expect(await keys(await post("/topics/a/messages?retain=true&event=e&end=true", "x", "t/x"))).toEqual(
-    keysOf("Published"),
-  );
+  expect(
+    await keys(await post("/topics/a/messages?retain=true&expires=600&event=e&end=true", "x", "t/x")),
+  ).toEqual(keysOf("Published"));
   expect(await keys(await post("/topics/a/messages", "1", "application/x-ndjson"))).toEqual(
     keysOf("PublishedBatch"),
   );

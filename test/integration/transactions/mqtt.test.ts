@@ -95,6 +95,50 @@ it("ignores no condition", async () => {
   expect((await root.ask("GET /topics/bad")).status).toBe(404);
 });
 
+it.each([
+  "Jangada-If-Match",
+  "jangada_if_none_match",
+  "jangada-if-matches",
+  "jangada-ifVersion",
+  "jangada-dry-run",
+])("refuses the user property %s, which would guard nothing", async (name) => {
+  const { put } = await device();
+  const refused = { reason: 0x83, text: expect.stringContaining(name) };
+  expect(await put("mistyped", "1", { [name]: "*" })).toEqual(refused);
+  expect(await put("$delayed/0/mistyped", "1", { [name]: "*" })).toMatchObject({ reason: 0x83 });
+  expect((await root.ask("GET /topics/mistyped")).status).toBe(404);
+});
+
+it("passes on a client's own properties, and those of a message that it has received", async () => {
+  const { put } = await device();
+  const names = [
+    "if-match",
+    "dryRun",
+    "jangada-version",
+    "jangada-topic",
+    "jangada-expires-at",
+    "jangada-key",
+  ];
+  const properties = Object.fromEntries(names.map((name) => [name, "1"]));
+  expect(await put("echoed", "1", { ...properties, ...ABSENT })).toMatchObject({ reason: 0 });
+  expect(Object.fromEntries((await root.do("GET /topics/echoed/retained")).userProperties)).toEqual(
+    properties,
+  );
+});
+
+it("takes and renews no lock without a payload, or with an expiry that is none", async () => {
+  const { put } = await device();
+  const lock = (text: string, userProperties: Record<string, string>) =>
+    put("empty", text, {}, { properties: { userProperties, messageExpiryInterval: 600 } });
+  const refused = (cause: string) => ({ reason: 0x83, text: expect.stringContaining(cause) });
+  expect(await lock("", ABSENT)).toEqual(refused("send a payload"));
+  expect(await put("empty", "me", { ...ABSENT, "jangada-expires": "30" })).toEqual(refused("Message Expiry"));
+  await lock("me", ABSENT);
+  const version = await versionOf("empty");
+  expect(await lock("", { "jangada-if-match": version })).toEqual(refused("send a payload"));
+  expect(await versionOf("empty")).toBe(version);
+});
+
 it("a condition needs the right to read, and a receipt the right to pull", async () => {
   await root.do("POST /access/users", { name: "blind", password: PASSWORD });
   await root.do("POST /access/grants", { to: "blind", rights: ["write"], filter: "#" });

@@ -181,9 +181,41 @@ describe("an answer's headers", () => {
     });
   });
 
-  it("are left out when they are longer than clients take", () => {
+  it("are left out and counted, one by one, when they are longer than clients take", () => {
     const value = "a".repeat(limits.propertyHeaderBytesMax - "Jangada-User-Property".length - 2);
-    expect(propertyHeaders(stored({ userProperties: [["a", value]] }))).not.toEqual({});
-    expect(propertyHeaders(stored({ userProperties: [["a", `${value}b`]] }))).toEqual({});
+    expect(propertyHeaders(stored({ userProperties: [["a", value]] }))).toEqual({
+      "Jangada-User-Property": [`a=${value}`],
+    });
+    const userProperties = [
+      ["z", "1"],
+      ["a", value],
+      ["jangada-end", "true"],
+    ] as const;
+    expect(propertyHeaders(stored({ userProperties, responseTopic: "r" }))).toEqual({
+      "Jangada-User-Property": ["z=1", "jangada-end=true"],
+      "Jangada-Response-Topic": "r",
+      "Jangada-Omitted-Properties": "1",
+    });
+  });
+
+  it("always have a responder's error, or its beginning in whole characters", () => {
+    const text = fc
+      .tuple(anyText(20), fc.nat(2_000))
+      .map(([it, times]) => it.toWellFormed().repeat(times).slice(0, 5_000).toWellFormed());
+    fc.assert(
+      fc.property(fc.array(text, { maxLength: 3 }), text, (others, error) => {
+        const userProperties = [
+          ...others.map((it) => ["stack", it] as const),
+          ["jangada-error", error] as const,
+        ];
+        const lines = [propertyHeaders(stored({ userProperties }))["Jangada-User-Property"]].flat();
+        const [name, value = ""] = String(lines.at(-1)).split("=").map(decodeURIComponent);
+        expect(name).toBe("jangada-error");
+        expect(lines.join("Jangada-User-Property").length).toBeLessThan(limits.propertyHeaderBytesMax);
+        if (value === error) return;
+        expect(value.length).toBeGreaterThan(300);
+        expect(`${error.slice(0, value.length - 3)}...`).toBe(value);
+      }),
+    );
   });
 });

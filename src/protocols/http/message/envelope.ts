@@ -23,6 +23,12 @@ export const envelopeSchema = z
     payloadBase64: base64Text.optional().describe("When it is not UTF-8."),
     contentType: z.string().optional(),
     retain: z.boolean().optional().describe("Only if the publisher set the retain flag."),
+    expiresAt: z
+      .int()
+      .optional()
+      .describe(
+        "Only if the message expires: when, in milliseconds since 1970. A publish sets it with `expires`.",
+      ),
     event: z
       .string()
       .optional()
@@ -58,7 +64,7 @@ function topicJson(topic: TopicRef): string {
 }
 
 /**
- * The envelope on one line. `timestamp` is milliseconds since 1970; content type, retain flag and properties appear
+ * The envelope on one line. `timestamp` is milliseconds since 1970; content type, retain flag, expiry and properties appear
  * only if the publisher gave them. `id` must need no escaping. `more` is further fields, each after a comma.
  */
 export function envelopeJson(message: StoredMessage, id: string, dates: Dates, more = ""): string {
@@ -68,6 +74,7 @@ export function envelopeJson(message: StoredMessage, id: string, dates: Dates, m
     : `"payloadBase64":"${payload.toString("base64")}"`;
   const type = message.contentType === "" ? "" : `,"contentType":${JSON.stringify(message.contentType)}`;
   const retain = message.retain ? ',"retain":true' : "";
+  const expiry = message.expiresAtMs === 0 ? "" : `,"expiresAt":${dates.dateOf(message.expiresAtMs)}`;
   const place = `"offset":${message.offset},"timestamp":${dates.dateOf(message.timestampMs)}`;
-  return `{"id":"${id}","topic":${topicJson(message.topic)},${place},${body}${type}${retain}${propertiesJson(message)}${more}}`;
+  return `{"id":"${id}","topic":${topicJson(message.topic)},${place},${body}${type}${retain}${expiry}${propertiesJson(message)}${more}}`;
 }

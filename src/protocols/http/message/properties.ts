@@ -15,6 +15,7 @@ import { limits } from "../../../limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { isPrintable } from "../../../topic-names/topic-name.js";
 import { isTraceName } from "../../trace.js";
+import { isGuardName, ownNameOf } from "../../version-rules.js";
 import { marksIn } from "./marks.js";
 
 /** The spelling for responses; Node lower-cases request headers. */
@@ -23,6 +24,9 @@ export const PropertyHeader = {
   ResponseTopic: "Jangada-Response-Topic",
   CorrelationData: "Jangada-Correlation-Data",
 } as const;
+
+/** Counts the properties for which the headers of a response had no room. */
+export const OMITTED_HEADER = "Jangada-Omitted-Properties";
 
 export const base64Text = z.string().meta({ format: "byte", contentEncoding: "base64" });
 
@@ -37,6 +41,15 @@ export const propertyHeaderSchemas = {
     .optional()
     .describe("A topic name, percent-encoded: where an answer is expected."),
   [PropertyHeader.CorrelationData]: base64Text.optional().describe("What an answer carries back."),
+};
+
+/** Describes `propertyHeaders`. */
+export const answeredPropertySchemas = {
+  ...propertyHeaderSchemas,
+  [OMITTED_HEADER]: z
+    .string()
+    .optional()
+    .describe("The number of properties that did not fit into 4 KiB of headers."),
 };
 
 const USER = "jangada-user-property";
@@ -120,12 +133,23 @@ export function propertiesOf(request: Request): Uint8Array {
     headers[RESPONSE_TOPIC] === undefined &&
     headers[CORRELATION_DATA] === undefined;
   if (isBare) return NO_PROPERTIES;
+  const userProperties = userPropertiesOf(request);
+  assertNoCondition(userProperties);
   return buildMessageProperties({
     payloadFormat: 0,
     responseTopic: responseTopicOf(request),
     correlationData: correlationDataOf(request),
-    userProperties: userPropertiesOf(request),
+    userProperties,
   });
+}
+
+/** Only over MQTT is a user property a condition. Throws `invalid_request`. */
+export function assertNoCondition(userProperties: MessageProperties["userProperties"]): void {
+  const [name] = userProperties.find(([key]) => isGuardName(ownNameOf(key) ?? "")) ?? [];
+  if (name !== undefined)
+    throw invalid(
+      `over HTTP the user property ${name.slice(0, 40)} guards nothing, so nothing was changed: use If-Match, If-None-Match, or "if" in a transaction`,
+    );
 }
 
 function base64(bytes: Uint8Array): string {
@@ -152,33 +176,66 @@ export function propertiesJson({ properties }: Pick<StoredMessage, "properties">
 
 const encoded = (text: string): string => encodeURIComponent(text).replaceAll("%2F", "/");
 
+/** By this user property a responder says that it has failed. Without it, the caller takes the reply for a success. */
+const ERROR_PROPERTY = "jangada-error";
+/** Leaves a quarter of the headers to the other properties. */
+const ERROR_BYTES_MAX = (limits.propertyHeaderBytesMax * 3) / 4;
+
+interface HeaderLine {
+  readonly header: string;
+  readonly value: string;
+  /** Where there is not room for all, those of a lower rank come first. */
+  readonly rank: number;
+}
+
+const bytesOf = ({ header, value }: HeaderLine): number => header.length + value.length;
+
+function userLine([name, text]: readonly [string, string]): HeaderLine {
+  const rank = name === ERROR_PROPERTY ? 0 : name.startsWith("jangada-") ? 2 : isTraceName(name) ? 4 : 3;
+  return { header: PropertyHeader.User, value: `${encoded(name)}=${encoded(text)}`, rank };
+}
+
+/** Cuts between two characters: the bytes 0x80 to 0xBF continue one. */
+function shortened(line: HeaderLine): HeaderLine {
+  if (line.value.length <= ERROR_BYTES_MAX) return line;
+  const start = line.value.slice(0, ERROR_BYTES_MAX).replace(/%.?$/, "");
+  return { ...line, value: `${start.replace(/%[C-F].(?:%[89AB].)*$/, "")}...` };
+}
+
 /**
- * The headers that would publish the message with the same properties, unless an MQTT client gave them control characters. Empty when they
- * would be longer than clients take (`limits.propertyHeaderBytesMax`): the record has them all.
+ * The headers that would publish the message with the same properties, unless an MQTT client gave them control characters. Clients take
+ * only so many bytes (`limits.propertyHeaderBytesMax`), and one long property must not cost a message the others.
  */
 export function propertyHeaders({
   properties,
 }: Pick<StoredMessage, "properties">): Readonly<Record<string, string | string[]>> {
   if (properties.length === 0) return {};
-  const all = readMessageProperties(properties);
-  // A trace must not crowd out the publisher's own properties.
-  const untraced = all.userProperties.filter(([name]) => !isTraceName(name));
-  return fittingHeaders(all) ?? fittingHeaders({ ...all, userProperties: untraced }) ?? {};
+  const { userProperties, responseTopic, correlationData } = readMessageProperties(properties);
+  const lines = userProperties.map(userLine);
+  if (responseTopic !== "")
+    lines.push({ header: PropertyHeader.ResponseTopic, value: encoded(responseTopic), rank: 1 });
+  if (correlationData !== null)
+    lines.push({ header: PropertyHeader.CorrelationData, value: base64(correlationData), rank: 1 });
+  const kept = fitting(lines);
+  const user = kept.filter(({ header }) => header === PropertyHeader.User).map(({ value }) => value);
+  return {
+    ...Object.fromEntries(
+      kept.map(({ header, value }) => [header, header === PropertyHeader.User ? user : value]),
+    ),
+    ...(kept.length < lines.length && { [OMITTED_HEADER]: String(lines.length - kept.length) }),
+  };
 }
 
-function fittingHeaders({
-  userProperties,
-  responseTopic,
-  correlationData,
-}: MessageProperties): Record<string, string | string[]> | null {
-  const user = userProperties.map(([name, value]) => `${encoded(name)}=${encoded(value)}`);
-  const headers = {
-    ...(user.length === 0 ? {} : { [PropertyHeader.User]: user }),
-    ...(responseTopic === "" ? {} : { [PropertyHeader.ResponseTopic]: encoded(responseTopic) }),
-    ...(correlationData === null ? {} : { [PropertyHeader.CorrelationData]: base64(correlationData) }),
-  };
-  const bytes = Object.entries(headers)
-    .flatMap(([name, values]) => [values].flat().map((value) => name.length + value.length))
-    .reduce((sum, length) => sum + length, 0);
-  return bytes > limits.propertyHeaderBytesMax ? null : headers;
+/** The lines that have room, in their order. */
+function fitting(all: readonly HeaderLine[]): readonly HeaderLine[] {
+  let room: number = limits.propertyHeaderBytesMax;
+  if (all.reduce((bytes, line) => bytes + bytesOf(line), 0) <= room) return all;
+  const lines = all.map((line) => (line.rank === 0 ? shortened(line) : line));
+  const kept = new Set<HeaderLine>();
+  for (const line of lines.toSorted((a, b) => a.rank - b.rank)) {
+    if (bytesOf(line) > room) continue;
+    room -= bytesOf(line);
+    kept.add(line);
+  }
+  return lines.filter((line) => kept.has(line));
 }

@@ -1,5 +1,6 @@
 /** The headers `If-Match` and `If-None-Match` of a write (RFC 9110, 13.1), and the answer when one is not met. */
 import * as z from "zod";
+import type { Login } from "../../../access/model.js";
 import type { Broker } from "../../../broker.js";
 import {
   immediateWrite,
@@ -7,9 +8,12 @@ import {
   type TransactionCommand,
   type VersionCondition,
 } from "../../../commands/command.js";
+import type { Warn } from "../../../config/units.js";
 import { ERROR_CODES, JangadaError } from "../../../errors.js";
 import type { Failed } from "../../../state-machine/effects.js";
-import { conditionOf } from "../../version-rules.js";
+import { FilterSet } from "../../../topics/filter-set.js";
+import { asksForAbsence, conditionOf, EMPTY_LOCK, isEmptyLock } from "../../version-rules.js";
+import type { HttpContext } from "../context.js";
 import { UnmetCondition } from "../problem.js";
 import type { RequestHead } from "../request/request-head.js";
 
@@ -40,7 +44,10 @@ export function conditionalWrite(
   expiresSeconds: number,
   patchedBytesMax = 0,
 ): TransactionCommand {
-  const { topic, idempotency } = publish;
+  const { topic, messages, idempotency } = publish;
+  // The last message of a batch is the one that stays.
+  if (messages.at(-1)?.payload.length === 0 && isEmptyLock(conditions, expiresSeconds !== 0))
+    throw new JangadaError("invalid_request", EMPTY_LOCK);
   return {
     kind: "transaction",
     conditions,
@@ -49,6 +56,41 @@ export function conditionalWrite(
     idempotency: idempotency && { key: `${topic}\n${idempotency.key}`, digest: idempotency.digest },
     clientId: "",
   };
+}
+
+/**
+ * The same for the writes of a transaction, but more lenient: `update` of the JavaScript client clears a value with the options that it
+ * writes one with, and whether or not it is absent. Throws `invalid_request`.
+ */
+export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn: Warn): void {
+  for (const [nth, write] of writes.entries()) {
+    const [message] = write.messages;
+    if (write.kind !== "publish" || write.expirySeconds === null) continue;
+    if (!message?.retain || message.payload.length > 0) continue;
+    const own = conditions.filter((it): it is VersionCondition => "topic" in it && it.topic === write.topic);
+    if (own.some(asksForAbsence)) throw new JangadaError("invalid_request", `publish[${nth}]: ${EMPTY_LOCK}`);
+    if (own.length > 0) warn(`publish[${nth}]: ${EMPTY_LOCK}`);
+  }
+}
+
+/** A lock that is renewed without `expires` never ends. That may be meant, so it is carried out. */
+export function warnOfLostExpiry(
+  { broker, gate }: HttpContext,
+  login: Login,
+  { conditions, writes: [write, another] }: TransactionCommand,
+  warn: Warn,
+): void {
+  if (write?.kind !== "publish" || another !== undefined || write.expirySeconds !== null) return;
+  const { topic } = write;
+  const message = write.messages.at(-1);
+  if (!message?.retain || message.payload.length === 0 || message.expiresAtMs !== 0) return;
+  if (!conditions.some((it) => "topic" in it && it.topic === topic && !it.isNegated)) return;
+  if (!gate.rightsOf(login).mayRead(topic)) return;
+  const [present] = broker.retained(new FilterSet([{ filter: topic, qos: 0 }]));
+  if (present?.expiresAtMs)
+    warn(
+      "this write has no expiry, unlike the message that it is to replace: to renew a lock, give expires again",
+    );
 }
 
 /** `topic` and `part` are those of the unmet condition; a receipt has no topic. */

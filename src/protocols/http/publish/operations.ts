@@ -3,7 +3,7 @@
 import * as z from "zod";
 import { traceHeaderSchemas } from "../../trace.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
-import { PropertyHeader, propertyHeaderSchemas } from "../message/properties.js";
+import { answeredPropertySchemas, PropertyHeader, propertyHeaderSchemas } from "../message/properties.js";
 import { delayedAnswer } from "../request/delay.js";
 import { keyHeader, replayedHeader } from "../request/idempotency-key.js";
 import { topicParams } from "../request/topic-path.js";
@@ -87,7 +87,7 @@ export const PUBLISH_RECORDS: Operation = {
     "application/x-ndjson": z
       .string()
       .describe(
-        "One record of the history a line, up to 10,000. Its id, topic, offset and timestamp are ignored.",
+        "One record of the history a line, up to 10,000. Its id, topic, offset, timestamp, retain and expiresAt are ignored.",
       ),
   },
   answers: [
@@ -109,9 +109,10 @@ export const REQUEST: Operation = {
   answers: [
     {
       status: 200,
-      description: "The reply. Its properties come as headers, unless they are longer than 4 KiB.",
+      description:
+        "The reply. Its properties come as headers, up to 4 KiB of them. `jangada-error` is always among them.",
       body: { "*/*": binary.describe("The reply's payload, with its content type.") },
-      headers: { ...replayedHeader, ...propertyHeaderSchemas },
+      headers: { ...replayedHeader, ...answeredPropertySchemas },
     },
   ],
   errors: [

@@ -30,9 +30,9 @@ import { announcedLength, sendContinue } from "../request/body.js";
 import { delayed, scheduleJson } from "../request/delay.js";
 import { checkedKey, digestOf, keyOf } from "../request/idempotency-key.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
-import { assertHeeded } from "../request/unheeded.js";
 import type { Operation } from "../routes/route.js";
-import { conditionalWrite, conditionsOf, errorOf } from "./conditions.js";
+import { assertHeeded } from "../routes/unheeded.js";
+import { conditionalWrite, conditionsOf, errorOf, warnOfLostExpiry } from "./conditions.js";
 import { OpenRequests } from "./open-requests.js";
 import { PUBLISH, PUBLISH_RECORDS, REQUEST } from "./operations.js";
 import { type AskedPublish, PublishGuard } from "./publish-guard.js";
@@ -142,9 +142,20 @@ function replyOf({ topic, messages: [message, another] }: PublishCommand, isPlai
   );
 }
 
-function commandOf(publish: PublishCommand, { target, conditions }: Head, { broker }: HttpContext): Command {
+function commandOf(
+  publish: PublishCommand,
+  { head, response }: Exchange,
+  login: Login,
+  context: HttpContext,
+): Command {
+  const { target, conditions } = head;
+  const { broker, warnings } = context;
   if (target.isReply) return replyOf(publish, target.delay === null && conditions.length === 0);
-  if (conditions.length > 0) return conditionalWrite(publish, conditions, target.expiresSeconds);
+  if (conditions.length > 0) {
+    const write = conditionalWrite(publish, conditions, target.expiresSeconds);
+    warnOfLostExpiry(context, login, write, warnings.to(response));
+    return write;
+  }
   return target.delay === null
     ? publish
     : delayed(publish, target.expiresSeconds, target.delay, broker.dateMs());
@@ -360,7 +371,7 @@ export class PublishRoute {
       if (exchange.sendRequest !== undefined) exchange.sendRequest(command, body);
       else
         this.#context.broker.submit(
-          commandOf(command, head, this.#context),
+          commandOf(command, exchange, login, this.#context),
           (result) => this.#done(exchange, payloadBytes, result),
           login,
         );

@@ -5,6 +5,7 @@ import { buildMessageProperties } from "../../../commands/message-properties.js"
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { isPrintable } from "../../../topic-names/topic-name.js";
+import { isGuardName } from "../../version-rules.js";
 import { checkedEventName, type Marks, withMarks } from "../message/marks.js";
 import { fromBase64 } from "../message/properties.js";
 import { assertParsable } from "../request/json-body.js";
@@ -16,7 +17,13 @@ const invalid = (detail: string): JangadaError => new JangadaError("invalid_requ
 
 /** Throws `invalid_request`. */
 export function contentOfRecord(line: Buffer): MessageContent {
-  return contentOfFields(fieldsIn(line));
+  const record = fieldsIn(line);
+  // Other unknown fields pass, because the records of a pull and of later releases have more.
+  const guard = Object.keys(record).find(isGuardName);
+  if (guard === undefined) return contentOfFields(record);
+  throw invalid(
+    `a record cannot obey ${JSON.stringify(guard.slice(0, 40))}: leave it out, or send If-Match for the whole batch, or use POST /transactions`,
+  );
 }
 
 export function contentOfFields(record: Fields): MessageContent {
@@ -43,7 +50,8 @@ function fieldsIn(line: Buffer): Fields {
   const text = line.toString();
   if (text.length > UNMEASURED_MAX) assertParsable(text);
   try {
-    return JSON.parse(text) ?? {};
+    const record = JSON.parse(text);
+    return record instanceof Object ? record : {};
   } catch {
     throw invalid("a record is a JSON object on one line");
   }

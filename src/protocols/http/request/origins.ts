@@ -4,7 +4,7 @@ import { isIP } from "node:net";
 import { limits } from "../../../limits/limits.js";
 import { type CertificatePair, isCertified } from "../../../security/certificate-files.js";
 import type { ServedCertificate } from "../../../security/served-certificate.js";
-import { PropertyHeader } from "../message/properties.js";
+import { OMITTED_HEADER, PropertyHeader } from "../message/properties.js";
 import type { RequestHead } from "./request-head.js";
 import { isTicketAddress, publicOrigin } from "./ticket-address.js";
 import { UNKNOWN_PARAMETERS_HEADER } from "./unknown-parameters.js";
@@ -14,6 +14,7 @@ import { WARNING_HEADER } from "./warnings.js";
 const EXPOSED = [
   ...["Accept-Encoding", "Allow", "ETag", "Idempotent-Replayed", "Jangada-Position"],
   ...["Jangada-Skipped", "Link", "Location", "Retry-After", UNKNOWN_PARAMETERS_HEADER, WARNING_HEADER],
+  OMITTED_HEADER,
   ...Object.values(PropertyHeader),
 ].join(", ");
 /** The request headers that this API uses; sent when a preflight has no valid list. */

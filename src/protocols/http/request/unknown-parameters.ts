@@ -1,7 +1,7 @@
 /**
  * Names the query parameters that a route does not know, in a response header and in the log, so that `?ttl=5` does not pass
  * for an expiry. The known ones are those that the route declares. Values are never repeated: they may be secrets.
- * unheeded.ts refuses those that a change must not ignore.
+ * routes/unheeded.ts refuses those that a change must not ignore.
  */
 import { unescape as unescaped } from "node:querystring";
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";

@@ -17,7 +17,7 @@
  * A request is checked in this order: `requires`, `assertRights`, what the route does not declare, `before`, path, query, body. A new
  * list is named in server/app.ts.
  *
- * A route that is no GET refuses the parameters, the conditional headers and the body that it does not declare (request/unheeded.ts).
+ * A route that is no GET refuses the parameters, the conditional headers and the body that it does not declare (unheeded.ts).
  * Its body is made of `z.strictObject`, for the same reason.
  *
  * A route's memory is bounded without its doing: its body is measured before it is parsed, reads and large bodies take turns, and

@@ -18,7 +18,12 @@ import { awaitConsistency, consistency, positionHeader, positionHeaderSchema } f
 import { loginOf } from "../context.js";
 import { envelopeJson, envelopeSchema } from "../message/envelope.js";
 import { withMarks } from "../message/marks.js";
-import { propertiesOf, propertyHeaderSchemas, propertyHeaders } from "../message/properties.js";
+import {
+  answeredPropertySchemas,
+  propertiesOf,
+  propertyHeaderSchemas,
+  propertyHeaders,
+} from "../message/properties.js";
 import { conditionalWrite, conditionHeaders, conditionsOf, errorOf } from "../publish/conditions.js";
 import { withinRate } from "../publish/publish-guard.js";
 import { type PublishTarget, publishQuery, publishTargetOf } from "../publish/publish-target.js";
@@ -154,9 +159,9 @@ export const retainedRoutes: readonly Route[] = [
     headers: { "If-None-Match": z.string().optional().describe("The version that the client has.") },
     answer: {
       status: 200,
-      description: "The message. Its properties come as headers too, unless they are longer than 4 KiB.",
+      description: "The message. Its properties come as headers too, up to 4 KiB of them.",
       body: { [JSON_TYPE]: envelopeSchema },
-      headers: { ...versionHeader, ...positionHeaderSchema, ...propertyHeaderSchemas },
+      headers: { ...versionHeader, ...positionHeaderSchema, ...answeredPropertySchemas },
     },
     otherAnswers: [
       { status: 304, description: "The client has the current version.", headers: versionHeader },

@@ -15,10 +15,11 @@ import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { isReplyTopic, isStoredName } from "../../../topic-names/topic-name.js";
 import { withTrace } from "../../trace.js";
-import { versionOf } from "../../version-rules.js";
+import { asksForAbsence, versionOf } from "../../version-rules.js";
 import { consumerParams } from "../consumers/consumer-access.js";
 import type { HttpContext } from "../context.js";
 import { envelopeSchema } from "../message/envelope.js";
+import { assertNoCondition } from "../message/properties.js";
 import { EXPIRES_SECONDS_MAX, publishQuery } from "../publish/publish-target.js";
 import { contentOfFields } from "../publish/records.js";
 import { type Delay, delayed, delayOf, delayQuery } from "../request/delay.js";
@@ -45,6 +46,10 @@ const message = z.strictObject({
   end: z.boolean().optional().describe("Ends the streams with `until=end`."),
   qos: z.literal([0, 1, 2]).optional(),
   expires: z.int().min(1).max(EXPIRES_SECONDS_MAX).optional().describe("In seconds."),
+  expiresAt: z
+    .int()
+    .optional()
+    .describe("Of a record that is published again. Only `expires` sets an expiry."),
   ...delayQuery,
   delay: numberOrText.describe(delayQuery.delay.description ?? ""),
   at: numberOrText.describe(delayQuery.at.description ?? ""),
@@ -75,6 +80,9 @@ export interface Parts {
 
 type Idempotency = PublishCommand["idempotency"];
 
+/** Programs publish the records that they have read, and a copy that began to expire with its original would be lost. */
+const NO_EXPIRY = '"expiresAt" sets no expiry: give "expires" in seconds, or leave it out';
+
 export function tooManyParts(): JangadaError {
   const most = `${limits.transactionPartsMax} conditions, messages and jobs each`;
   return new JangadaError("batch_too_large", `a transaction has at most ${most}; send several`);
@@ -99,6 +107,12 @@ export async function partsOf(
       (warning) => warn(`publish[${nth}]: ${withFieldNames(warning)}`),
     ),
   );
+  for (const [nth, { topic, expires, expiresAt }] of (body.publish ?? []).entries()) {
+    if (expiresAt === undefined || expires !== undefined) continue;
+    const isLock = conditions.some((it) => "topic" in it && it.topic === topic && asksForAbsence(it));
+    if (isLock) throw new JangadaError("invalid_request", `publish[${nth}]: ${NO_EXPIRY}`);
+    warn(`publish[${nth}]: ${NO_EXPIRY}`);
+  }
   return { conditions, writes, done: await each("done", body.done, jobOf) };
 }
 
@@ -144,6 +158,7 @@ function writeOf(
 ): Write {
   const { topic, qos = 1, retain = false, expires } = given;
   if (!isReplyTopic(topic)) assertWritable(topic);
+  assertNoCondition(given.userProperties ?? []);
   const { payload, contentType, properties } = contentOfFields(given);
   if (payload.length > payloadBytesMax)
     throw new JangadaError(

@@ -14,7 +14,7 @@ import { assertMet, refusal } from "../access/requirement.js";
 import { despiteLag, pulledConsumer } from "../consumers/consumer-access.js";
 import { type HttpContext, loginOf } from "../context.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
-import { errorOf } from "../publish/conditions.js";
+import { checkEmptyLocks, errorOf, warnOfLostExpiry } from "../publish/conditions.js";
 import { chargeRate, withinRate } from "../publish/publish-guard.js";
 import { delayedAnswer, scheduleJson } from "../request/delay.js";
 import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
@@ -136,11 +136,15 @@ export const transactionRoute: Route = route({
     const bytes = reply.request.body as Buffer;
     const idempotency =
       key === undefined ? null : { key: `\n${keyOf(login, key)}`, digest: digestOf([], bytes) };
-    const parts = await partsOf(context, request, body, idempotency, context.warnings.to(reply.raw));
+    const warn = context.warnings.to(reply.raw);
+    const parts = await partsOf(context, request, body, idempotency, warn);
     chargeRate(context, login, Math.max(0, parts.writes.length - 1), payloadBytesOf(parts.writes));
-    const result = await despiteLag(context, () =>
-      commit(context, reply, login, commandOf(context, login, parts, idempotency)),
-    );
+    const result = await despiteLag(context, () => {
+      const command = commandOf(context, login, parts, idempotency);
+      checkEmptyLocks(command, warn);
+      warnOfLostExpiry(context, login, command, warn);
+      return commit(context, reply, login, command);
+    });
     if (result.kind === "failed") throw refusalOf(context.broker, parts, result);
     return answerOf(context.broker, parts, result);
   },

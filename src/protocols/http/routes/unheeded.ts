@@ -5,11 +5,11 @@
 import { JangadaError } from "../../../errors.js";
 import { isGuardName, isRehearsalName, versionIn } from "../../version-rules.js";
 import { isReading } from "../context.js";
-import type { Operation } from "../routes/route.js";
-import { Query } from "./query.js";
-import type { RequestHead } from "./request-head.js";
-import { decodeSegment, pathOf } from "./topic-path.js";
-import { isCacheBuster, nearestParameter, undeclaredIn } from "./unknown-parameters.js";
+import { Query } from "../request/query.js";
+import type { RequestHead } from "../request/request-head.js";
+import { decodeSegment, pathOf } from "../request/topic-path.js";
+import { isCacheBuster, nearestParameter, undeclaredIn } from "../request/unknown-parameters.js";
+import type { Operation } from "./route.js";
 
 /** RFC 9110 (13.1.3, 13.1.5) has the two exceptions ignored on a write, and some libraries send the first as a cache buster. */
 const GUARD_HEADER = /^(?:x-|jangada-)?(?:if(?!-modified-since$|-range$)(?:-|$)|dry-?run$)/;

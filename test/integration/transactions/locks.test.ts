@@ -1,0 +1,94 @@
+/** A retained message with an expiry as a lock. */
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { StreamClient } from "../../support/stream-client.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { Api } from "../consumers/api.js";
+import { ask, type Headers } from "../http/access/closed-host.js";
+
+let node: TestNode;
+let api: Api;
+beforeAll(async () => {
+  node = await startTestNode();
+  api = new Api(node.url);
+});
+afterAll(() => node.close());
+
+const ABSENT = { "If-None-Match": "*" };
+const REFUSED = { status: 400, json: { detail: expect.stringContaining("send a payload") } };
+
+const put = (query: string, body: string, headers: Headers = {}) =>
+  ask(node.url, `POST /topic/messages?retain=true&topic=${query}`, headers, body);
+const read = (topic: string) => api.ask(`GET /topic/retained?topic=${topic}`);
+const transact = (condition: object, message: object) =>
+  api.ask("POST /transactions", { if: [condition], publish: [{ retain: true, ...message }] });
+
+describe("an empty body", () => {
+  it.each(["&expires=30", ""])("takes no lock (%s)", async (expiry) => {
+    expect(await put(`free${expiry}`, "", ABSENT)).toMatchObject(REFUSED);
+    const line = `POST /topic/records?retain=true&topic=free${expiry}`;
+    expect(await ask(node.url, line, ABSENT, '{"payload":"me"}\n{"payload":""}')).toMatchObject(REFUSED);
+  });
+
+  it("renews no lock, and releases one without an expiry", async () => {
+    const { id } = (await put("held&expires=600", "me", ABSENT)).json;
+    expect(await put("held&expires=600", "", { "If-Match": id })).toMatchObject(REFUSED);
+    expect((await read("held")).json.id).toBe(id);
+    expect((await put("held", "", { "If-Match": id })).status).toBe(201);
+    expect((await read("held")).status).toBe(404);
+  });
+
+  it("clears without a condition, whatever its expiry", async () => {
+    await put("plain", "1");
+    expect((await put("plain&expires=30", "")).status).toBe(201);
+    expect((await read("plain")).status).toBe(404);
+  });
+
+  it("takes no lock in a transaction, and clears there as the client's update does", async () => {
+    const topic = "updated";
+    expect(await transact({ topic, absent: true }, { topic, payload: "", expires: 30 })).toMatchObject(
+      REFUSED,
+    );
+    expect((await transact({ topic, absent: true }, { topic, payload: "" })).status).toBe(201);
+    const { id: version } = (await put(topic, "1")).json;
+    const cleared = await transact({ topic, version }, { topic, payload: "", expires: 30 });
+    expect([cleared.status, cleared.headers.get("jangada-warning")]).toEqual([
+      201,
+      expect.stringContaining("send a payload"),
+    ]);
+    expect((await read(topic)).status).toBe(404);
+  });
+});
+
+describe("an expiry", () => {
+  it("is shown by every read, and is gone with a warning after a renewal that lacks it", async () => {
+    await api.add("shown");
+    const { id, timestamp } = (await put("shown/a&expires=600", "me", ABSENT)).json;
+    const stream = await StreamClient.open(`${node.url}/stream?topic=shown/a&retained=true`);
+    onTestFinished(() => stream.close());
+    const records = [
+      (await read("shown/a")).json,
+      (await api.do("GET /retained?topic=shown/a")).messages[0],
+      (await api.do("GET /topic/messages?topic=shown/a")).messages[0],
+      JSON.parse((await stream.count(1)).data[0] ?? ""),
+      ...(await api.pull("shown")),
+    ];
+    expect(records.map(({ expiresAt }) => expiresAt - timestamp)).toEqual(Array(5).fill(600_000));
+
+    const renewed = await put("shown/a&expires=900", "me", { "If-Match": id });
+    expect(renewed.headers.get("jangada-warning")).toBeNull();
+    expect((await read("shown/a")).json.expiresAt).toBe(renewed.json.timestamp + 900_000);
+    const endless = await put("shown/a", "me", { "If-Match": renewed.json.id });
+    expect(endless.headers.get("jangada-warning")).toContain("give expires again");
+    expect((await read("shown/a")).json).not.toHaveProperty("expiresAt");
+  });
+
+  it("does not go with a record that a transaction publishes again, and makes no lock without end", async () => {
+    await put("original&expires=600", "1");
+    const { id, offset, timestamp, ...record } = (await read("original")).json;
+    const copy = { ...record, topic: "copy" };
+    expect((await transact({ topic: "copy", absent: true }, copy)).status).toBe(400);
+    const { headers } = await transact({ topic: "original", version: id }, copy);
+    expect(headers.get("jangada-warning")).toContain('give "expires"');
+    expect((await read("copy")).json).toEqual(expect.not.objectContaining({ expiresAt: record.expiresAt }));
+  });
+});
