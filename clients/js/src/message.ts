@@ -11,6 +11,7 @@ export interface MessageRecord {
   readonly payloadBase64?: string;
   readonly contentType?: string;
   readonly retain?: boolean;
+  readonly expiresAt?: number;
   readonly event?: string;
   readonly end?: boolean;
   readonly userProperties?: readonly (readonly [name: string, value: string])[];
@@ -27,6 +28,8 @@ export class TopicMessage {
   readonly offset: number;
   /** The commit time. */
   readonly publishedAt: Date;
+  /** When it expires; `undefined` for never, and from a node that is too old to say. */
+  readonly expiresAt: Date | undefined;
   /** Media type, where the publisher gave one. */
   readonly contentType: string | undefined;
   /** Names and values in their order; a name may come several times (MQTT 5.0, 3.3.2.3.7). */
@@ -54,6 +57,7 @@ export class TopicMessage {
     this.topic = topic;
     this.offset = offset;
     this.publishedAt = new Date(timestamp);
+    this.expiresAt = record.expiresAt === undefined ? undefined : new Date(record.expiresAt);
     this.contentType = contentType;
     this.userProperties = record.userProperties ?? [];
     this.responseTopic = responseTopic;

@@ -156,7 +156,10 @@ async function rounds<Value>(
     value: NonNullable<Value> | null,
     ifVersion: string | null,
   ): Promise<Write<Value>> => {
-    const message = { ...payloadOf(value), ...options, topic, retain: true, ifVersion };
+    // A node takes an empty message with an expiry for a lock that lacks its payload.
+    const { expiresSeconds: _, ...lasting } = options;
+    const given = value === null ? lasting : options;
+    const message = { ...payloadOf(value), ...given, topic, retain: true, ifVersion };
     const output =
       schema && value !== null ? await outputOf(schema, message.payload, "the new value", signal) : value;
     return {

@@ -1,0 +1,16 @@
+import { expect, it, onTestFinished } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { startTestNode } from "../../support/test-node.js";
+
+it("a value shows its expiry, and an update with one clears it, present or absent", async () => {
+  const node = await startTestNode();
+  onTestFinished(() => node.close());
+  const client = new Jangada(node.url);
+  const options = { expiresSeconds: 600 };
+  await client.update("cart", () => ["tea"], options);
+  const cart = await client.retained("cart");
+  expect(Number(cart?.expiresAt) - Number(cart?.publishedAt)).toBe(600_000);
+  const cleared = { value: undefined, version: null };
+  expect(await client.update("cart", () => null, options)).toEqual(cleared);
+  expect(await client.update("cart", () => null, options)).toEqual(cleared);
+});
