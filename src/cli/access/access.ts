@@ -8,10 +8,10 @@ import { ClientFailure } from "../base/failure.js";
 import { counted, note, oneLine, print } from "../base/output.js";
 import { askedVerb, type Verbs } from "../base/verbs.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
-import { ANSWERS, call, grantWords, jsonOption, noteClosed, report } from "./api.js";
+import { ANSWERS, call, grantWords, jsonOption, report } from "./api.js";
 import { fileText } from "./given-input.js";
 import { groupOf, listOf, rightsOf } from "./names.js";
-import { ofOpenNode, warn } from "./warnings.js";
+import { noteClosed, ofOpenNode, ofStoppedDelays, warn } from "./warnings.js";
 
 const options = {
   "client-id": { kind: text("ID"), help: "why: the MQTT client id, for grants with %c" },
@@ -118,11 +118,11 @@ async function apply(base: URL, [file = ""]: readonly string[], given: AccessOpt
     },
   );
   const { changes } = answer;
-  noteClosed(answer);
+  await noteClosed(base, answer);
   const sum = `${counted(changes.length, "change")} ${isDry ? "would be made" : "made"}`;
   await report(given, answer, [...changes, changes.length === 0 ? "nothing to change" : sum]);
   await warn(answer.warnings ?? []);
-  if (!isDry && !answer.closed && changes.length > 0) await warn(ofOpenNode(base));
+  if (!isDry && !answer.closed && changes.length > 0) await warn(ofOpenNode(base), ofStoppedDelays(base));
 }
 
 async function fromMosquitto(base: URL, _args: readonly string[], given: AccessOptions): Promise<void> {
@@ -137,7 +137,7 @@ async function fromMosquitto(base: URL, _args: readonly string[], given: AccessO
     dryRun: given["dry-run"] || undefined,
   };
   const answer = await call(base, "POST access/import", ANSWERS.imported, { body });
-  noteClosed(answer);
+  await noteClosed(base, answer);
   await report(given, answer, [
     `${body.dryRun ? "would import" : "imported"} ${counted(answer.users, "user")} and ${counted(answer.grants, "grant")}`,
   ]);

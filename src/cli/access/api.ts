@@ -6,7 +6,7 @@ import { toggle } from "../../config/kinds.js";
 import { approximateBytes } from "../../config/units.js";
 import { limits } from "../../limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
-import { note, oneLine, print } from "../base/output.js";
+import { oneLine, print } from "../base/output.js";
 import { address, jsonOf, request } from "../remote/http.js";
 
 export const jsonOption = { kind: toggle(), help: "print lines of JSON, for use in programs" };
@@ -35,6 +35,9 @@ export const ANSWERS = {
     issuers: z.array(z.looseObject({ name: z.string(), audience: z.string(), algorithms: texts })),
   }),
   closed: z.looseObject({ closed }),
+  delayed: z.object({
+    delayed: z.array(z.object({ topic: z.string(), key: z.string(), stopped: z.string().optional() })),
+  }),
   why: z.looseObject({ allowed: z.boolean(), reason: z.string(), grants }),
   document: z.record(z.string(), z.array(z.looseObject({}))),
   applied: z.looseObject({ changes: texts, closed, warnings: texts.optional() }),
@@ -124,11 +127,4 @@ export function report(
 ): Promise<void> {
   if (given.json === true) return print(`${JSON.stringify(value)}\n`);
   return print(lines.map((line) => `${[line].flat().map(oneLine).join("\t")}\n`).join(""));
-}
-
-export function noteClosed(answer: { readonly closed: boolean }): void {
-  if (answer.closed)
-    note(
-      "the cluster is closed now: from now on, clients need a login and grants, and this cannot be undone. Commands that can read a node's data directory need neither",
-    );
 }

@@ -4,7 +4,15 @@ import { checkCount } from "../base/verbs.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { ANSWERS, call, grantWords, jsonOption, report } from "./api.js";
 import { rightsOf } from "./names.js";
-import { type GivenGrant, ofFilter, ofOpenNode, ofRemainingGrants, ofUnknownName, warn } from "./warnings.js";
+import {
+  type GivenGrant,
+  ofFilter,
+  ofOpenNode,
+  ofRemainingGrants,
+  ofStoppedDelays,
+  ofUnknownName,
+  warn,
+} from "./warnings.js";
 
 const options = { json: jsonOption, ...nodeOptions };
 const takes = ["WHO", "read|write|read,write", "FILTER"];
@@ -68,7 +76,7 @@ ${optionsHelp(options)}`,
       query: { ...asked, rights: asked.rights.join(",") },
     });
     await report(given, asked, [`revoked ${wordsOf(asked)}`]);
-    await warn(ofOpenNode(base), ofRemainingGrants(base, asked));
+    await warn(ofOpenNode(base), ofRemainingGrants(base, asked), ofStoppedDelays(base));
     return 0;
   },
 };

@@ -6,9 +6,10 @@ import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
 import { askedVerb, type Verbs } from "../base/verbs.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
-import { ANSWERS, call, jsonOption, noteClosed, report } from "./api.js";
+import { ANSWERS, call, jsonOption, report } from "./api.js";
 import { fileBytes } from "./given-input.js";
 import { listOf } from "./names.js";
+import { noteClosed, ofStoppedDelays, warn } from "./warnings.js";
 
 const settings = {
   audience: {
@@ -103,7 +104,7 @@ async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptio
     userPrefix: given["user-prefix"],
   };
   const answer = await call(base, "PUT access/issuers", ANSWERS.closed, { query: { name }, body });
-  noteClosed(answer);
+  await noteClosed(base, answer);
   await report(given, { name, ...answer }, [`tokens of ${name} are accepted`]);
 }
 
@@ -117,4 +118,5 @@ async function list(base: URL, _args: readonly string[], given: IssuerOptions): 
 async function remove(base: URL, [name = ""]: readonly string[], given: IssuerOptions): Promise<void> {
   await call(base, "DELETE access/issuers", ANSWERS.nothing, { query: { name } });
   await report(given, { name }, [`removed ${name}`]);
+  await warn(ofStoppedDelays(base));
 }

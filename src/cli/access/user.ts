@@ -16,14 +16,20 @@ import {
   grantsTo,
   grantWords,
   jsonOption,
-  noteClosed,
   report,
   type UserRow,
   usersOf,
 } from "./api.js";
 import { chosenPassword } from "./given-input.js";
 import { groupOf, listOf, subjectsOf } from "./names.js";
-import { ofGroupWithoutGrants, ofOpenNode, ofUnknownName, warn } from "./warnings.js";
+import {
+  noteClosed,
+  ofGroupWithoutGrants,
+  ofOpenNode,
+  ofStoppedDelays,
+  ofUnknownName,
+  warn,
+} from "./warnings.js";
 
 const ceiling = count(0, Number.MAX_SAFE_INTEGER);
 const options = {
@@ -153,7 +159,7 @@ async function add(base: URL, [name = ""]: readonly string[], given: UserOptions
   if (problem !== null) throw new ConfigError(oneLine(problem));
   const body = { name, groups, password: await passwordOf(name, given) };
   const answer = await call(base, "POST access/users", ANSWERS.changedUser, { body });
-  noteClosed(answer);
+  await noteClosed(base, answer);
   await reportPassword(
     given,
     answer,
@@ -170,6 +176,8 @@ async function passwd(base: URL, [name = ""]: readonly string[], given: UserOpti
   const password = await passwordOf(name, given);
   const answer = await change(base, name, password === undefined ? { generatePassword: true } : { password });
   await reportPassword(given, answer, `${password === null ? "removed" : "changed"} the password of ${name}`);
+  // Logins by password and by token do not count for each other.
+  await warn(ofStoppedDelays(base));
 }
 
 function loginOf({ blocked, hasPassword }: UserRow): string {
@@ -200,6 +208,7 @@ async function remove(base: URL, [name = ""]: readonly string[], given: UserOpti
   const { hasPassword } = await existing(base, name);
   await call(base, "DELETE access/users", ANSWERS.nothing, { query: { name } });
   await report(given, { name }, [`removed ${name}`]);
+  await warn(ofStoppedDelays(base));
   if (!hasPassword)
     await warn([
       `tokens for ${name} can still log in, because they need no stored user; jangada user block refuses them`,
@@ -212,6 +221,7 @@ function blocking(blocked: boolean): Run {
     await report(given, await change(base, name, { blocked }), [
       `${blocked ? "blocked" : "unblocked"} ${name}`,
     ]);
+    if (blocked) await warn(ofStoppedDelays(base));
     if (before === undefined)
       await warn([`there was no user ${name}, so this blocks only tokens and certificates with that name`]);
   };
@@ -240,6 +250,7 @@ async function leave(
     );
   const answer = await change(base, name, { groups: groups.filter((one) => one !== group) });
   await report(given, answer, [`${name} has left ${group}`]);
+  await warn(ofStoppedDelays(base));
 }
 
 async function limitsTo(base: URL, subjects: readonly string[]): Promise<readonly Fields[]> {

@@ -4,8 +4,9 @@ import { ADMINS, ANONYMOUS, BUILT_IN_GROUPS, EVERYONE, type Right, USERS } from 
 import { suggestion } from "../../config/nearest.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";
+import { isRefusal } from "../remote/identity.js";
 import { isOpen } from "../remote/node-facts.js";
-import { findUser, grantsTo, grantWords, usersOf } from "./api.js";
+import { ANSWERS, call, findUser, grantsTo, grantWords, usersOf } from "./api.js";
 import { subjectsOf } from "./names.js";
 
 type Warnings = AsyncIterable<string> | readonly string[];
@@ -29,6 +30,34 @@ export async function warn(...checks: readonly Warnings[]): Promise<void> {
 export async function* ofOpenNode(base: URL): AsyncIterable<string> {
   if (await isOpen(base))
     yield "the node is still open, so this has no effect yet; jangada user add NAME closes it";
+}
+
+/** For each change that can take a right away. */
+export async function* ofStoppedDelays(base: URL): AsyncIterable<string> {
+  const { delayed } = await call(base, "GET delayed", ANSWERS.delayed, {
+    query: { stopped: "true", limit: 1 },
+  });
+  const first = delayed.find(({ stopped }) => stopped !== undefined);
+  if (first !== undefined)
+    yield `some schedules or delayed messages are stopped, such as ${first.key} of ${first.topic}; jangada delayed ls --stopped lists them with the cause`;
+}
+
+export async function noteClosed(base: URL, answer: { readonly closed: boolean }): Promise<void> {
+  if (!answer.closed) return;
+  note(
+    "the cluster is closed now: from now on, clients need a login and grants, and this cannot be undone. Commands that can read a node's data directory need neither",
+  );
+  await warn(ofClosing(base));
+}
+
+/** A command that has closed the cluster from afar has no login for the question. */
+async function* ofClosing(base: URL): AsyncIterable<string> {
+  try {
+    yield* ofStoppedDelays(base);
+  } catch (failure) {
+    if (!(failure instanceof ClientFailure && isRefusal(failure))) throw failure;
+    yield "any schedules and delayed messages from before stop until you send them again with a login; jangada delayed ls --stopped lists them";
+  }
 }
 
 export async function* ofUnknownName(base: URL, name: string): AsyncIterable<string> {

@@ -18,6 +18,10 @@ const options = {
     kind: printable("USER"),
     help: "ls, clear: only the messages that this user has delayed; @anonymous stands for clients without a login",
   },
+  stopped: {
+    kind: toggle(),
+    help: "ls: only the messages that cannot be published, for lack of a right or a topic",
+  },
   yes: { kind: toggle(), help: "clear: really cancel the messages, instead of only counting them" },
   json: jsonOption,
   ...nodeOptions,
@@ -32,7 +36,7 @@ const verbs: Verbs<DelayedOptions> = {
     ["rm", { takes: ["TOPIC", "KEY"], run: remove }],
     ["clear", { takes: ["[FILTER]"], run: clear }],
   ]),
-  onlyWith: { of: ["ls", "clear"], yes: ["clear"] },
+  onlyWith: { of: ["ls", "clear"], stopped: ["ls"], yes: ["clear"] },
 };
 
 export const delayed: CliCommand = {
@@ -67,14 +71,28 @@ export function cancelDelayed(base: URL, topic: string, key: string): Promise<st
 }
 
 async function list(base: URL, [filter]: readonly string[], given: DelayedOptions): Promise<void> {
-  for await (const row of rowsOf(base, "delayed", { topic: filter, user: given.of })) {
-    const { topic, key, due, bytes, user, every, cron, zone } = row;
+  for await (const row of rowsOf(base, "delayed", {
+    topic: filter,
+    user: given.of,
+    stopped: given.stopped ? "true" : undefined,
+  })) {
+    const { topic, key, due, bytes, user, every, cron, zone, stopped } = row;
+    // A node of an older release ignores the parameter.
+    if (given.stopped && !stopped) continue;
     const cells = [String(topic), String(key), timeText(Number(due)), formatBytes(Number(bytes))];
     if (user) cells.push(`user ${user}`);
     if (every) cells.push(`every ${every}`);
     if (cron) cells.push(`cron ${cron} (${zone})`);
+    if (stopped) cells.push(`stopped: ${stopText(stopped, user)}`);
     await report(given, row, [cells]);
   }
+}
+
+function stopText(reason: unknown, user: unknown): string {
+  if (reason === "topic_not_found") return "the topic does not exist";
+  return user === ""
+    ? "it was made without a login; send it again as a user who may write the topic"
+    : "its user may not write the topic";
 }
 
 async function remove(

@@ -1,5 +1,6 @@
 /** The delayed publishes that wait: by topic and key, and by due time. */
 
+import type { AccessRules } from "../../access/rules.js";
 import { ownedCopy, packed, unpacked } from "../../commands/codec/owned-copy.js";
 import { DueTimes } from "../due-times.js";
 import { INLINE_BYTES_MAX } from "../footprint.js";
@@ -19,7 +20,7 @@ import {
   encodeNextNumber,
   loginLengthIn,
 } from "./delay-records.js";
-import type { DelayedView } from "./delay-view.js";
+import type { DelayedView, StopReason } from "./delay-view.js";
 
 const DELAY_PREFIX = "d/";
 const NEXT_NUMBER_KEY = recordKey("d", 0);
@@ -97,6 +98,13 @@ export class Waiting implements DelayedView {
   /** See footprint.ts. */
   get memoryBytes(): number {
     return delayCost(this, this.bodyBytes, this.retains);
+  }
+
+  stopReason(access: AccessRules, hasTopic: boolean): StopReason | null {
+    if (this.dueMs === 0) return null;
+    const { login, clientId, autoCreate } = decodeBody(this.body, 0);
+    if (!access.rightsOf(login, clientId).mayWrite(this.topic, clientId)) return "not_authorized";
+    return hasTopic || autoCreate ? null : "topic_not_found";
   }
 
   /** Lets go of the body, because the heap of due times may hold this object for long. */

@@ -19,9 +19,15 @@ function ruleOf({ every, cron, zone }: Delayed): string | null {
   return cron === undefined ? null : `${cron} (${zone})`;
 }
 
+function dueOf({ due, stopped }: Delayed): string {
+  if (stopped !== undefined)
+    return stopped === "not_authorized" ? "stopped: no right to write" : "stopped: no topic";
+  return due > Date.now() ? `in ${spanOf(due - Date.now())}` : "now";
+}
+
 const COLUMNS: readonly Column<Delayed>[] = [
   { name: "Topic", cell: ({ topic }) => <Name text={topic} href={hashOf("topics", { topic })} /> },
-  { name: "Due", cell: ({ due }) => (due > Date.now() ? `in ${spanOf(due - Date.now())}` : "now") },
+  { name: "Due", cell: dueOf },
   {
     name: "At",
     cell: ({ due }) => new Date(due).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" }),

@@ -1,7 +1,8 @@
 /** Gives a node the users and grants that it lacks. */
 import * as z from "zod";
 import { ADMINS } from "../../../access/model.js";
-import { ANSWERS, call, noteClosed } from "../../access/api.js";
+import { ANSWERS, call } from "../../access/api.js";
+import { noteClosed } from "../../access/warnings.js";
 import { counted } from "../../base/output.js";
 import { isOpen } from "../../remote/node-facts.js";
 import type { Logins } from "../plan/logins.js";
@@ -59,7 +60,7 @@ export async function bringAccess(run: Run, logins: Logins): Promise<void> {
       "mosquitto has no ACL file and this cluster has grants, so the new users get only those; jangada grant gives more",
     );
   if (fresh.length + grants.length > 0) {
-    if (!isDry) noteClosed(await call(base, "POST access/import", ANSWERS.imported, { body }));
+    if (!isDry) await noteClosed(base, await call(base, "POST access/import", ANSWERS.imported, { body }));
     await run.did(
       `${isDry ? "would import" : "imported"} ${counted(fresh.length, "user")} and ${counted(grants.length, "grant")}`,
     );
@@ -74,7 +75,8 @@ export async function bringAccess(run: Run, logins: Logins): Promise<void> {
 /** Until it has a user, a node on loopback lets every client do everything, and certificates are no logins. */
 async function close(run: Run): Promise<void> {
   const body = { name: ADMINISTRATOR, password: null };
-  if (!run.isDry) noteClosed(await call(run.base, "POST access/users", ANSWERS.changedUser, { body }));
+  if (!run.isDry)
+    await noteClosed(run.base, await call(run.base, "POST access/users", ANSWERS.changedUser, { body }));
   await run.did(
     `${run.isDry ? "would add" : "added"} the administrator ${ADMINISTRATOR}, because rights count only once there is a user; jangada user passwd ${ADMINISTRATOR} gives it a password`,
   );

@@ -4,18 +4,20 @@ import * as z from "zod";
 import type { Login } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
 import { inTurns, Leaders } from "../../../overview/pacing.js";
-import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
+import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.js";
 import { isTopicName } from "../../../topic-names/topic-name.js";
 import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { submitted } from "../context.js";
 import { due, scheduleFields, scheduleJson } from "../request/delay.js";
-import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
+import { flag, keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
 import { clearDelayedRoute, type Selection, selectionOf, selectionQuery } from "./clear-delayed.js";
 import { count, NO_CONTENT, positive, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
 
 type Place = Pick<DelayedView, "dueMs" | "number">;
+/** The due time is a copy, because that of the original changes if it is published during the walk. */
+type Found = Place & { readonly waiting: DelayedView };
 
 const PLACE = /^\d{1,15}\/\d{1,15}$/;
 
@@ -25,6 +27,12 @@ const waitingSchema = z
     key: z.string(),
     due,
     ...scheduleFields,
+    stopped: z
+      .enum(STOP_REASONS)
+      .optional()
+      .describe(
+        "Why it will be dropped when it is due, unless that changes: its publisher may not write the topic, or the topic is missing and is not created automatically.",
+      ),
     count: positive.describe("Its messages: several for a batch."),
     bytes: count.describe("Of the payloads."),
     user: z
@@ -55,15 +63,13 @@ async function firstAfter(
     after,
     limit,
   }: { readonly selection: Selection; readonly after: Place; readonly limit: number },
-): Promise<readonly DelayedView[]> {
+): Promise<readonly Found[]> {
   const rights = gate.rightsOf(login);
-  const first = new Leaders<DelayedView>(limit, byDueTime);
+  const first = new Leaders<Found>(limit, byDueTime);
   await inTurns(broker.delayed(selection.topic), (waiting) => {
-    const { number, dueMs, topic, key, user, count, payloadBytes, schedule } = waiting;
+    const { number, dueMs, topic } = waiting;
     if (byDueTime(waiting, after) <= 0 || !selection.has(waiting)) return;
-    // A copy, because the due time of the original changes if it is published during the walk.
-    if (rights.mayWrite(topic) || rights.mayRead(topic))
-      first.offer({ number, dueMs, topic, key, user, count, payloadBytes, schedule });
+    if (rights.mayWrite(topic) || rights.mayRead(topic)) first.offer({ number, dueMs, waiting });
   });
   return first.sorted();
 }
@@ -77,7 +83,12 @@ export const delayedRoutes: readonly Route[] = [
     summary:
       "Lists the delayed messages and schedules of the topics that the client may read or write, the next due first",
     requires: "admission",
-    query: { ...selectionQuery, ...pageQuery, consistency },
+    query: {
+      ...selectionQuery,
+      stopped: flag.describe("Only those that are `stopped`."),
+      ...pageQuery,
+      consistency,
+    },
     answer: {
       status: 200,
       description: "A page.",
@@ -89,8 +100,12 @@ export const delayedRoutes: readonly Route[] = [
       const after = placeOf(cursor);
       await awaitConsistency(context, query);
       const login = await context.guard.admit(request, (known) => known);
+      const { broker } = context;
+      const stopOf = (waiting: DelayedView) =>
+        waiting.stopReason(broker.access, broker.topic(waiting.topic) !== undefined);
+      const { topic, has } = selectionOf(context, login, query);
       const found = await firstAfter(context, login, {
-        selection: selectionOf(context, login, query),
+        selection: { topic, has: (waiting) => has(waiting) && (!query.stopped || stopOf(waiting) !== null) },
         after,
         limit: limit + 1,
       });
@@ -98,14 +113,16 @@ export const delayedRoutes: readonly Route[] = [
       // The rights may have changed during the walk.
       const rights = context.gate.rightsOf(login);
       const delayed = rows
-        .filter(({ topic }) => rights.mayWrite(topic) || rights.mayRead(topic))
-        .map(({ topic, key, dueMs, count, payloadBytes, user, schedule }) => {
+        .filter(({ waiting: { topic } }) => rights.mayWrite(topic) || rights.mayRead(topic))
+        .map(({ dueMs, waiting }) => {
+          const { topic, key, count, payloadBytes, user, schedule } = waiting;
           const named = user === login.user || rights.mayRead("$SYS/#") ? user : null;
           return {
             topic,
             key,
             due: context.broker.calendar.dateOf(dueMs),
             ...scheduleJson(schedule),
+            stopped: stopOf(waiting) ?? undefined,
             count,
             bytes: payloadBytes,
             user: named,
