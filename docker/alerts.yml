@@ -100,6 +100,13 @@ groups:
         annotations:
           summary: "retention removed {{ $value }} messages that sessions or consumers on {{ $labels.instance }} had not got"
 
+      - alert: JangadaRemovalPostponed
+        expr: jangada_retention_postponed_messages > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} will remove many messages within a day, because its settings or the clock have changed"
+          description: Put that right to keep them. jangada retention apply --dry-run names the cause.
+
       - alert: JangadaRetentionCutShort
         expr: >-
           increase(jangada_retention_early_messages_total{retention="topic"}[10m]) > 0

@@ -276,10 +276,28 @@ export interface RetentionPreview {
   readonly previous: RetentionRule | undefined;
   /** The present topics for which the rule will hold, or held until its removal. */
   readonly topics: number;
+  /** The messages that those topics have now. */
+  readonly messages: number;
   /** Beyond what is due anyway, in any topic. `bytes` are of payloads. Messages that a session or a consumer needs go later. */
   readonly removes: { readonly topics: number; readonly messages: number; readonly bytes: number };
   /** Whole sentences, each with its remedy. */
   readonly warnings: readonly string[];
+}
+
+/** The messages that a member keeps for a day, although its settings or the clock have made them due. */
+export interface PostponedRemoval {
+  readonly messages: number;
+  /** Of payloads. */
+  readonly bytes: number;
+  /** Of running time. */
+  readonly leftMs: number;
+  readonly cause: string;
+}
+
+export interface PostponedRemovals {
+  readonly members: readonly (PostponedRemoval & { readonly node: string })[];
+  /** Members that are down, or of an older release. */
+  readonly unanswered: readonly string[];
 }
 
 export interface RetentionControl {
@@ -290,6 +308,10 @@ export interface RetentionControl {
   rules(): Promise<readonly RuleView[]>;
   /** Changes nothing. Rejects with the `JangadaError` with which the command would fail. */
   preview(change: RetentionChange): Promise<RetentionPreview>;
+  /** What that retention of its own would remove from a topic. */
+  previewOwn(topic: string, own: Retention): Promise<RetentionPreview["removes"]>;
+  /** Of all members. With `goAhead` they remove those messages now. */
+  postponed(goAhead: boolean): Promise<PostponedRemovals>;
 }
 
 /** Lists, figures and status. Changes by operators are commands, and go through `Broker.submit`. */

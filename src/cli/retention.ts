@@ -1,4 +1,6 @@
 /** `jangada retention`: the rules that say how long the topics of a filter keep their messages. */
+import { createInterface } from "node:readline/promises";
+import * as z from "zod";
 import {
   type ListedRule,
   type RetentionInForce,
@@ -7,21 +9,37 @@ import {
   type RuleChange,
 } from "../../clients/js/src/retention.js";
 import { formatSpan, quoted } from "../../common/format.js";
-import { bytes, count, oneOf, printable, toggle } from "../config/kinds.js";
+import { bytes, count, type Kind, oneOf, printable, toggle } from "../config/kinds.js";
 import { approximateBytes, formatBytes, formatDurationMs } from "../config/units.js";
 import { ConfigError } from "../errors.js";
-import { jsonOption, report } from "./access/api.js";
+import { postponedText } from "../replica/rule-advice.js";
+import { call, jsonOption, report } from "./access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
+import { ClientFailure } from "./base/failure.js";
 import { counted, note, oneLine, print, table } from "./base/output.js";
 import { askedVerb, type Verbs } from "./base/verbs.js";
 import { explained } from "./consumers/api.js";
 import { askAt } from "./remote/http.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
 
+/** A budget of fewer bytes holds next to nothing, and these digits are the usual ones for MiB and GiB. */
+export const FEW_BYTES = /^\s*\d{1,4}(\.\d+)?\s*$/;
+
+const budget: Kind<number> = {
+  ...bytes(1),
+  schema: z
+    .unknown()
+    .refine(
+      (written) => !FEW_BYTES.test(String(written)),
+      "needs a unit: write 20GiB or 500MiB, or 20B if you mean so few bytes",
+    )
+    .pipe(bytes(1).schema),
+};
+
 const options = {
   age: { kind: printable("TIME|forever"), help: "set: how long messages are kept, such as 30d" },
   bytes: {
-    kind: bytes(1),
+    kind: budget,
     help: "set: the rule's own budget on disk, for all its topics together, such as 20GiB",
   },
   last: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "set: keep the last N messages of each topic" },
@@ -29,27 +47,43 @@ const options = {
     kind: oneOf(["drop", "refuse"]),
     help: "set: whether a full budget drops its oldest messages (the default) or refuses new ones",
   },
-  "dry-run": { kind: toggle(), help: "set, rm: only tell what the change would remove" },
+  "dry-run": { kind: toggle(), help: "set, rm, apply: only tell what would be removed" },
+  yes: { kind: toggle(), help: "set, rm, apply: do not ask in a terminal before many messages are removed" },
   json: jsonOption,
   ...nodeOptions,
 };
 
 type RetentionOptions = Given<typeof options>;
 
-const verbs: Verbs<RetentionOptions, RetentionRules> = {
+interface Node {
+  readonly base: URL;
+  readonly rules: RetentionRules;
+}
+
+const CHANGES = ["set", "rm", "apply"];
+
+const verbs: Verbs<RetentionOptions, Node> = {
   command: "retention",
   words: new Map([
     ["set", { takes: ["FILTER"], run: set }],
     ["ls", { takes: [], run: list }],
     ["rm", { takes: ["RULE"], run: remove }],
     ["why", { takes: ["TOPIC"], run: why }],
+    ["apply", { takes: [], run: apply }],
   ]),
-  onlyWith: { age: ["set"], bytes: ["set"], last: ["set"], "when-full": ["set"], "dry-run": ["set", "rm"] },
+  onlyWith: {
+    age: ["set"],
+    bytes: ["set"],
+    last: ["set"],
+    "when-full": ["set"],
+    "dry-run": CHANGES,
+    yes: CHANGES,
+  },
 };
 
 export const retention: CliCommand = {
   name: "retention",
-  usage: "retention set|ls|rm|why [FILTER]",
+  usage: "retention set|ls|rm|why|apply [FILTER]",
   summary: "set how long topics keep their messages",
   options,
   verbs,
@@ -58,9 +92,12 @@ export const retention: CliCommand = {
   retention ls           list the rules, with what each keeps and how far back it reaches
   retention rm RULE      remove a rule, which is named by its filter
   retention why TOPIC    tell which retention holds for a topic, and where it comes from
+  retention apply        remove now what the members keep for a day after a change of their
+                         settings or of the clock
 
 A topic's own retention wins, then the most specific rule, then the node's limits. A limit that a
-rule leaves out does not apply. Both set and rm can remove messages for good: try --dry-run first.
+rule leaves out does not apply. Both set and rm can remove messages for good. In a terminal they
+ask before they remove most of them; in a script, try --dry-run first.
 
   jangada retention set 'dev/+/telemetry' --age 30d --bytes 20GiB
 
@@ -76,7 +113,7 @@ ${optionsHelp(options)}`,
       throw new ConfigError("retention set needs --age, --bytes or --last");
     const base = await logIn(given);
     await verb
-      .run(new RetentionRules((asked) => askAt(base, asked)), args, given)
+      .run({ base, rules: new RetentionRules((asked) => askAt(base, asked)) }, args, given)
       .catch((failure: unknown) => {
         throw explained(failure, base, "retention rules");
       });
@@ -88,7 +125,7 @@ ${optionsHelp(options)}`,
 function ruleWords({ filter, age, bytes, last, whenFull }: RetentionRule): string {
   const flags = [
     age && `--age ${age}`,
-    bytes && `--bytes ${formatBytes(bytes)}`,
+    bytes && `--bytes ${formatBytes(bytes).replace(FEW_BYTES, "$&B")}`,
     last && `--last ${last}`,
     whenFull === "refuse" && "--when-full refuse",
   ];
@@ -102,29 +139,83 @@ async function reportChange(given: RetentionOptions, change: RuleChange): Promis
   if (rule) lines.push(`${dryRun ? "would set" : "set"} ${ruleWords(rule)} ${ruled}`);
   if (rule && previous) lines.push(`in place of ${ruleWords(previous)}`);
   else if (previous) lines.push(`${dryRun ? "would remove" : "removed"} ${ruleWords(previous)} ${ruled}`);
-  const lost = `${counted(removes.messages, "message")} (${approximateBytes(removes.bytes)}) of ${counted(removes.topics, "topic")}`;
   lines.push(
-    `this ${dryRun ? "would remove" : "removes"} ${removes.messages === 0 ? "no messages now" : lost}`,
+    `this ${dryRun ? "would remove" : "removes"} ${removes.messages === 0 ? "no messages now" : lostWords(removes)}`,
   );
   await report(given, change, lines);
   for (const warning of warnings) note(`warning: ${oneLine(warning)}`);
 }
 
-async function set(
-  rules: RetentionRules,
-  [filter = ""]: readonly string[],
-  given: RetentionOptions,
-): Promise<void> {
-  const { age, bytes, last, "when-full": whenFull, "dry-run": dryRun } = given;
-  await reportChange(given, await rules.set(filter, { age, bytes, last, whenFull }, { dryRun }));
+function lostWords({ messages, bytes, topics }: RuleChange["removes"]): string {
+  return `${counted(messages, "message")} (${approximateBytes(bytes)}) of ${counted(topics, "topic")}`;
 }
 
-async function remove(
-  rules: RetentionRules,
-  [filter = ""]: readonly string[],
+/** A script may have a terminal for its errors alone, or for its input alone. */
+function mayAsk(given: RetentionOptions): boolean {
+  return given.yes !== true && given["dry-run"] !== true && process.stdin.isTTY && process.stderr.isTTY;
+}
+
+/** Throws unless the answer is yes. */
+async function confirm(question: string): Promise<void> {
+  const terminal = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
+  const ended = new Promise<string>((resolve) => terminal.once("close", () => resolve("")));
+  const answer = await Promise.race([terminal.question(`${question} [y/N] `), ended]);
+  terminal.close();
+  if (!/^y(es)?$/i.test(answer.trim())) throw new ClientFailure("cancelled", "nothing was changed");
+}
+
+async function carryOut(
   given: RetentionOptions,
+  change: (options: { readonly dryRun: boolean | undefined }) => Promise<RuleChange & { messages?: number }>,
 ): Promise<void> {
-  await reportChange(given, await rules.delete(filter, { dryRun: given["dry-run"] }));
+  if (mayAsk(given)) {
+    // An older node does not say how many there are.
+    const { removes, messages = 0 } = await change({ dryRun: true });
+    if (2 * removes.messages > messages)
+      await confirm(`This removes ${lostWords(removes)} for good. Go ahead?`);
+  }
+  await reportChange(given, await change({ dryRun: given["dry-run"] }));
+}
+
+function set({ rules }: Node, [filter = ""]: readonly string[], given: RetentionOptions): Promise<void> {
+  const { age, bytes, last, "when-full": whenFull } = given;
+  return carryOut(given, (how) => rules.set(filter, { age, bytes, last, whenFull }, how));
+}
+
+function remove({ rules }: Node, [filter = ""]: readonly string[], given: RetentionOptions): Promise<void> {
+  return carryOut(given, (how) => rules.delete(filter, how));
+}
+
+const postponed = z.looseObject({
+  members: z.array(
+    z.looseObject({
+      node: z.string(),
+      messages: z.number(),
+      bytes: z.number(),
+      leftMs: z.number(),
+      cause: z.string(),
+    }),
+  ),
+  unanswered: z.array(z.string()),
+});
+
+async function apply({ base }: Node, _args: readonly string[], given: RetentionOptions): Promise<void> {
+  const ask = (dryRun: boolean): Promise<z.infer<typeof postponed>> =>
+    call(base, "POST retention/apply", postponed, { query: { dryRun: String(dryRun) } });
+  const pending = ({ members }: z.infer<typeof postponed>): string[] =>
+    members.map((member) => oneLine(postponedText(`Node ${member.node}`, member)));
+  const asked = mayAsk(given) ? pending(await ask(true)) : [];
+  if (asked.length > 0) await confirm([...asked, "Remove them now, for good?"].join("\n"));
+  const isDryRun = given["dry-run"] === true;
+  const answer = await ask(isDryRun);
+  const lines = isDryRun
+    ? pending(answer)
+    : answer.members.map(({ node, messages }) => `node ${node} removes ${counted(messages, "message")} now`);
+  await report(given, answer, lines.length > 0 ? lines : ["no removal is postponed"]);
+  for (const node of answer.unanswered)
+    note(
+      `warning: node ${oneLine(node)} did not answer; if it postpones a removal, run this again when it is back`,
+    );
 }
 
 const COLUMNS: Readonly<Record<string, (rule: ListedRule) => string | number | null>> = {
@@ -140,7 +231,7 @@ const COLUMNS: Readonly<Record<string, (rule: ListedRule) => string | number | n
   filter: ({ filter }) => filter,
 };
 
-async function list(rules: RetentionRules, _args: readonly string[], given: RetentionOptions): Promise<void> {
+async function list({ rules }: Node, _args: readonly string[], given: RetentionOptions): Promise<void> {
   const { rules: all, defaults } = await rules.list();
   if (given.json === true) return print(all.map((rule) => `${JSON.stringify(rule)}\n`).join(""));
   const rows = all.map((rule) => Object.values(COLUMNS).map((cellOf) => String(cellOf(rule) ?? "-")));
@@ -163,11 +254,7 @@ export function inForceLines(inForce: RetentionInForce): readonly string[] {
   ];
 }
 
-async function why(
-  rules: RetentionRules,
-  [topic = ""]: readonly string[],
-  given: RetentionOptions,
-): Promise<void> {
+async function why({ rules }: Node, [topic = ""]: readonly string[], given: RetentionOptions): Promise<void> {
   const reason = await rules.why(topic);
   const others = reason.overridden.map((rule) => `less specific, so without effect: ${ruleWords(rule)}`);
   await report(given, reason, [...inForceLines(reason), ...others]);

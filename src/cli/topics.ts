@@ -11,7 +11,7 @@ import { recordLine, recordsOf } from "./pub/records.js";
 import { described, rowsOf } from "./remote/answers.js";
 import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./remote/http.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
-import { inForceLines } from "./retention.js";
+import { FEW_BYTES, inForceLines } from "./retention.js";
 
 const options = {
   prefix: { kind: text("PREFIX"), help: "ls, delete: only the topics whose names begin with this" },
@@ -26,7 +26,13 @@ const options = {
   },
   "retention-age": { kind: duration(1), help: "create: how long the topic keeps its messages, such as 1h" },
   "retention-bytes": {
-    kind: bytes(1),
+    kind: {
+      ...bytes(1),
+      doubt: (written: string) =>
+        FEW_BYTES.test(written)
+          ? `is read as bytes; write ${written.trim()}MiB or the like, or ${written.trim()}B to keep it`
+          : undefined,
+    },
     help: "create: how many bytes of messages the topic keeps, such as 10MiB",
   },
   json: { kind: toggle(), help: "print one line of JSON for each topic" },

@@ -21,6 +21,7 @@ import {
   userProblems,
 } from "../overview/problems.js";
 import { overviewQuestions, type Problem } from "../overview/report.js";
+import { postponedProblem } from "../overview/retention.js";
 import type { ConnectedClient, Edge } from "../protocols/edge.js";
 import type { MemberFacts, NodeServices } from "../protocols/http/context.js";
 import type { TlsService } from "../protocols/listen/tls-service.js";
@@ -101,6 +102,7 @@ export function startMonitoring(
     kick: ({ id, edge }) => front.edges[edge === "mqtt" ? 0 : 1]?.kick(id) ?? false,
   });
   const nodeMetrics = new NodeMetrics(metrics, links, clock);
+  if (sources.retention !== null) registerPostponedGauges(metrics, sources.retention);
   serving.brokers.onPublish = (messages) => meters.applied(messages);
   registerLagGauge(metrics, overview.lags, clock, roleOf(links) === "member");
   registerConsumerMetrics(metrics, () => machine().consumers.all(), overview.lags, clock);
@@ -115,6 +117,19 @@ export function startMonitoring(
     memberFacts: memberFactsOf(parts, links, front),
     stop: clock.every(STEP_MS, () => void Promise.all([overview.step(), nodeMetrics.step()])),
   };
+}
+
+function registerPostponedGauges(metrics: FrontParts["metrics"], retention: () => RetentionReport): void {
+  metrics.gauge(
+    "retention_postponed_messages",
+    "Messages whose removal is postponed, because the settings or the clock have changed",
+    () => retention().postponed?.messages ?? 0,
+  );
+  metrics.gauge(
+    "retention_postponed_seconds",
+    "The running time after which they are removed",
+    () => (retention().postponed?.leftMs ?? 0) / 1000,
+  );
 }
 
 function clientsOf({ edges }: Front): readonly ConnectedClient[] {
@@ -229,7 +244,8 @@ function* ownProblems(
   // Without a leader, the overview has that problem already.
   if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
   if (retention !== null) {
-    const { latest, held } = retention();
+    const { latest, held, postponed } = retention();
+    if (postponed !== null) yield postponedProblem(nodeId, postponed);
     yield* removalProblems(nodeId, { latest, lost, nowMs: serving.clock.nowMs() });
     yield* ceilingProblems(nodeId, [
       nodeCeiling("bytes held for sessions", held.sessions, config.sessionBacklogBytes),

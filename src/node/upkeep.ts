@@ -15,6 +15,8 @@ import { CatchUpWatch } from "../replica/catch-up-watch.js";
 import type { ContactWatch } from "../replica/contact-watch.js";
 import { Housekeeping } from "../replica/housekeeping.js";
 import { NodeLiveness } from "../replica/node-liveness.js";
+import { Postponement } from "../replica/postponement.js";
+import { askingMembers } from "../replica/postponement-peers.js";
 import type { Replica } from "../replica/replica.js";
 import { RuleKeeper } from "../replica/rule-keeper.js";
 import type { Submitter } from "../replica/submitter.js";
@@ -44,6 +46,7 @@ export interface Upkeep {
   readonly liveness: NodeLiveness;
   readonly housekeeping: Housekeeping;
   readonly rules: RuleKeeper;
+  readonly postponement: Postponement;
   readonly repair: SelfRepair;
   readonly schedules: ScheduleKeeper;
   /** Starts the other tasks, and resolves after the first round of retention. */
@@ -81,12 +84,14 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     isLeader: () => config.autoCreate && raft.isLeader && repair.hasSoundMessages,
     machine: () => replica.machine,
     store: storage.store,
+    isPostponed: async () => (await rules.postponed(false)).members.length > 0,
     emptyMs: limits.topicEmptyMs,
     periodMs: limits.topicLookPeriodMs,
   });
   const repair = createRepair(ports, group);
-  const rules = createRuleKeeper(ports, group);
-  const housekeeping = createHousekeeping(ports, group, rules);
+  const postponement = createPostponement(ports, group);
+  const rules = createRuleKeeper(ports, group, postponement);
+  const housekeeping = createHousekeeping(ports, group, rules, postponement);
   const peers = (): string[] =>
     raft.peers().flatMap(({ id, isAlive }) => (isAlive && id !== config.nodeId ? [id] : []));
   const cronTimes = new CronTimes({ own: nextOccurrence, calls: raft.calls, peers, clock, logger });
@@ -98,6 +103,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     liveness,
     housekeeping,
     rules,
+    postponement,
     repair,
     schedules,
     async start(): Promise<void> {
@@ -111,6 +117,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
       timekeeper.applied();
       liveness.applied();
       schedules.wake();
+      postponement.saw(replica.machine.timeMs);
       housekeeping.applied();
     },
     async stop(): Promise<void> {
@@ -169,18 +176,37 @@ function createRepair(
   return new SelfRepair({ nodeId: config.nodeId, raft, replica, storage, clock, logger, scrub });
 }
 
+function createPostponement(
+  { config, directory, storage: { store, space }, logger }: MemberPorts,
+  { raft, replica, clock, contact }: Group,
+): Postponement {
+  return new Postponement({
+    settings: { ageMs: config.retentionAgeMs, bytes: config.retentionBytes, heldBytes: config.sessionBacklogBytes },
+    directory,
+    machine: () => replica.machine,
+    currentAtMs: () =>
+      raft.diskPressure.isPausedAndNeeded
+        ? clock.nowMs()
+        : Math.max(replica.machine.timeMs, contact.currentAtMs),
+    storedBytes: () => store.bytes(),
+    // A little before publishes are refused.
+    needsRoom: () => space.bytesAbove("resume") < 0,
+    clock,
+    logger,
+  });
+}
+
 function createRuleKeeper(
   { config, storage }: MemberPorts,
-  { raft, replica, submitter, clock, contact }: Group,
+  { raft, replica, submitter, clock }: Group,
+  postponement: Postponement,
 ): RuleKeeper {
   return new RuleKeeper({
     machine: () => replica.machine,
     store: storage.store,
     clock,
-    currentAtMs: () =>
-      raft.diskPressure.isPausedAndNeeded
-        ? clock.nowMs()
-        : Math.max(replica.machine.timeMs, contact.currentAtMs),
+    terms: () => postponement.terms(),
+    postponed: askingMembers(config.nodeId, raft, postponement),
     defaults: { ageMs: config.retentionAgeMs, bytes: config.retentionBytes },
     disks: () => raft.diskPressure.disks(),
     isLeader: () => raft.isLeader,
@@ -189,9 +215,10 @@ function createRuleKeeper(
 }
 
 function createHousekeeping(
-  { config, limits, storage: { store, space }, lifecycle, logger, metrics }: MemberPorts,
+  { limits, storage: { store, space }, lifecycle, logger, metrics }: MemberPorts,
   { raft, replica, clock, feeds }: Group,
   rules: RuleKeeper,
+  postponement: Postponement,
 ): Housekeeping {
   return new Housekeeping({
     replica,
@@ -201,7 +228,7 @@ function createHousekeeping(
     checkpointAt: limits.checkpointAt,
     retentionPeriodMs: limits.retentionPeriodMs,
     rules,
-    heldBytesMax: config.sessionBacklogBytes,
+    postponement,
     // The other half is for the log, and for the snapshot that lets go of the old files.
     roomBytes: () => space.freeBytes() / 2,
     // A paused peer waits for this node's messages to fit on its disk.

@@ -1,7 +1,7 @@
 /** The retention rules in the overview: their rows and their problems. Pure. */
 import { formatBytes, formatSpan } from "../../common/format.js";
-import { RULE_STATES, type RuleView } from "../broker.js";
-import type { Overbooked } from "../replica/rule-advice.js";
+import { type PostponedRemoval, RULE_STATES, type RuleView } from "../broker.js";
+import { type Overbooked, POSTPONED_REMEDY, postponedText } from "../replica/rule-advice.js";
 import { problem } from "./problems.js";
 import type { Problem, RuleRow } from "./report.js";
 
@@ -52,6 +52,11 @@ function problemOf({ rule, state, usedBytes, reachMs, budgetReachMs }: RuleView)
       : `reach back only ${formatSpan(budgetReachMs ?? 0)}${asked}`;
   const cause = `${budget} has ${formatBytes(usedBytes)} of ${formatBytes(bytes)} in use. At the rate so far it will be full in ${formatSpan(leftMs)}, and then ${then}.`;
   return problem("rule_filling", false, { subject, cause, remedy });
+}
+
+export function postponedProblem(node: string, removal: PostponedRemoval): Problem {
+  const cause = postponedText(`Node ${node}`, removal);
+  return problem("removal_postponed", true, { node, cause, remedy: POSTPONED_REMEDY });
 }
 
 export function overbookedProblem({ node, neededBytes, roomBytes }: Overbooked): Problem {

@@ -7,6 +7,7 @@ import { existsSync } from "node:fs";
 import { type FileHandle, open, readdir, readFile, rename, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { lockDirectory } from "../../cluster/log/directory-lock.js";
+import { writeAside } from "../../common/disk.js";
 import { asError, DAMAGE_REMEDY, isDiskFull } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import type { JoinTicket } from "../cluster-control.js";
@@ -36,6 +37,8 @@ export const NAMES = {
   snapshots: "snapshots",
   /** Identifies the backup from which the group was restored. */
   restored: "restored",
+  /** See postponement.ts. */
+  retention: "retention.json",
 } as const;
 
 const TAG_BYTES = 8;
@@ -58,6 +61,10 @@ export interface DataDirectory {
   readonly isCopy: boolean;
   /** A sentence for each feature that its file system lacks. */
   readonly warnings: readonly string[];
+  /** As it was at the start; "" without one. */
+  readonly retentionNote: string;
+  /** Durable when it resolves. */
+  keepRetentionNote(text: string): Promise<void>;
   /** Durable when it resolves. */
   keepTicket(ticket: JoinTicket): Promise<void>;
   /** Raft has begun its log here. Durable when it resolves. */
@@ -128,6 +135,8 @@ export async function openDataDirectory(
       : await readFile(join(groupDir, NAMES.restored), "utf8").catch(() => ""),
     isCopy: identity.isCopy,
     warnings,
+    retentionNote: await readFile(join(groupDir, NAMES.retention), "utf8").catch(() => ""),
+    keepRetentionNote: (text) => writeAside(nodeDisk, groupDir, NAMES.retention, Buffer.from(text)),
     keepTicket: (ticket) => amend({ ticket }),
     keepHasRun: async () => {
       if (!identity.hasRun) await amend({ hasRun: true });

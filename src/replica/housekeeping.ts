@@ -3,6 +3,7 @@
 import { asError } from "../../common/errors.js";
 import { RestingTimer } from "../../common/resting-timer.js";
 import { asUpkeep } from "../../common/upkeep-notes.js";
+import type { PostponedRemoval } from "../broker.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import { PACKING_SINCE, SPARSE_FILES_SINCE } from "../state-machine/behaviour.js";
 import type {
@@ -10,8 +11,10 @@ import type {
   HeldBytes,
   HoldAbove,
   MessageStore,
+  RetentionPolicy,
   RewriteOutcome,
 } from "../store/message-store.js";
+import type { Postponement } from "./postponement.js";
 import type { Replica } from "./replica.js";
 import { asksForMore } from "./rule-advice.js";
 import { REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
@@ -35,9 +38,8 @@ export interface HousekeepingOptions {
   /** Under traffic a checkpoint waits until one of these is reached; see `limits`. */
   readonly checkpointAt: { readonly logBytes: number; readonly records: number; readonly ageMs: number };
   readonly retentionPeriodMs: number;
-  readonly rules: Pick<RuleKeeper, "defaults" | "wantsRound" | "beginRound" | "removedEarly">;
-  /** What lagging sessions may hold beyond the limits. */
-  readonly heldBytesMax: number;
+  readonly rules: Pick<RuleKeeper, "defaults" | "wantsRound" | "beginRound" | "removedEarly" | "excess">;
+  readonly postponement: Pick<Postponement, "review" | "wantsRound" | "notice">;
   readonly onSessionLoss: (loss: SessionLoss) => void;
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
   /** See `RewritePolicy.onDamaged`. */
@@ -76,7 +78,7 @@ export class Housekeeping {
 
   /** Begins; retention runs once at once, so that a node that was down for long shows nothing that is too old. */
   async start(): Promise<void> {
-    const { clock, store, rules, checkpointPeriodMs, retentionPeriodMs } = this.#options;
+    const { clock, store, rules, postponement, checkpointPeriodMs, retentionPeriodMs } = this.#options;
     await this.#inTurn(() => this.#retain(true));
     const isUrgent = (): boolean => store.wantsRound || this.#options.isEager?.() === true;
     this.#checkpointAtMs = clock.monotonicMs();
@@ -92,7 +94,7 @@ export class Housekeeping {
       task: () => {
         this.#idlePeriods += 1;
         if (isUrgent() || this.#isCheckpointDue()) checkpoint();
-        if (isUrgent() || rules.wantsRound) round();
+        if (isUrgent() || rules.wantsRound || postponement.wantsRound) round();
       },
       restMs: () => (this.#idlePeriods < IDLE_PERIODS || isUrgent() ? 0 : IDLE_PERIODS * checkpointPeriodMs),
     });
@@ -115,7 +117,8 @@ export class Housekeeping {
 
   report(): RetentionReport {
     const { early, latest } = this.#removals;
-    return { held: this.#options.store.held, early, latest };
+    const { store, postponement } = this.#options;
+    return { held: store.held, early, latest, postponed: postponement.notice };
   }
 
   /** Runs a round now that takes small gains too and writes about `roomBytes` at most. Rejects with a disk error. */
@@ -191,7 +194,29 @@ export class Housekeeping {
   }
 
   async #retain(isStart = false): Promise<void> {
-    const { store, replica, clock, rules, heldBytesMax, onSessionLoss, onEarlyLoss } = this.#options;
+    const { store, replica, clock, rules, postponement, onSessionLoss, onEarlyLoss } = this.#options;
+    await postponement.review((strict, lenient) => rules.excess(strict, lenient, this.#holders().policy));
+    const { needed, policy } = this.#holders();
+    const { lost, lostMessages } = await store.retain({
+      ...rules.beginRound(isStart),
+      ...policy,
+      isSparseKnown: replica.machine.behaviour >= SPARSE_FILES_SINCE,
+      onEarly: (all) => {
+        const removals = all.filter(
+          ({ rule, isProtected }) => isProtected || rule === undefined || asksForMore(rule),
+        );
+        rules.removedEarly(removals);
+        for (const loss of this.#removals.add(removals, clock.nowMs())) onEarlyLoss?.(loss);
+      },
+    });
+    this.#options.onRetained?.();
+    if (lostMessages === 0) return;
+    onSessionLoss({ messages: lostMessages, topics: lost.size, sessions: needed.sessionsThatLose(lost) });
+  }
+
+  /** What sessions, shares and consumers need, for one round or survey. */
+  #holders(): { readonly needed: SessionHolds; readonly policy: Pick<RetentionPolicy, "holds" | "rankHeld"> } {
+    const { replica, clock } = this.#options;
     const { machine } = replica;
     const yieldTurn = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
     const needed = new SessionHolds(() => replica.machine, yieldTurn);
@@ -201,22 +226,7 @@ export class Housekeeping {
     };
     const hasHolders =
       machine.sessionCounts().sessions + machine.sharedCounts().shares + machine.consumers.size > 0;
-    const { lost, lostMessages } = await store.retain({
-      ...rules.beginRound(isStart),
-      heldBytesMax,
-      isSparseKnown: machine.behaviour >= SPARSE_FILES_SINCE,
-      onEarly: (all) => {
-        const removals = all.filter(
-          ({ rule, isProtected }) => isProtected || rule === undefined || asksForMore(rule),
-        );
-        rules.removedEarly(removals);
-        for (const loss of this.#removals.add(removals, clock.nowMs())) onEarlyLoss?.(loss);
-      },
-      ...(hasHolders && { holds, rankHeld: (table) => needed.rank(table) }),
-    });
-    this.#options.onRetained?.();
-    if (lostMessages === 0) return;
-    onSessionLoss({ messages: lostMessages, topics: lost.size, sessions: needed.sessionsThatLose(lost) });
+    return { needed, policy: hasHolders ? { holds, rankHeld: (table) => needed.rank(table) } : {} };
   }
 }
 
@@ -238,6 +248,7 @@ export interface RetentionReport {
   readonly early: Readonly<Record<EarlyLoss["retention"], EarlyCount>>;
   /** The latest removal by `--retention-bytes` from each of a few topics: protected ones first, then the newest. */
   readonly latest: readonly EarlyTopic[];
+  readonly postponed: PostponedRemoval | null;
 }
 
 /** Topics named in a report or a log line. */

@@ -1,6 +1,6 @@
 /** Judges a retention rule by its figures, and words the warnings about a change. Pure. */
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../common/format.js";
-import type { RetentionControl, RuleView } from "../broker.js";
+import type { PostponedRemoval, RetentionControl, RuleView } from "../broker.js";
 import type { RetentionRule } from "../commands/command.js";
 import type { RuleFigures } from "../store/message-store.js";
 
@@ -90,4 +90,12 @@ export function* topicWarnings(
 
 export function diskWarning({ node, neededBytes, roomBytes }: Overbooked): string {
   return `All budgets and --retention-bytes add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has room for ${formatBytes(roomBytes)}, and a full disk refuses all publishes. Lower them, or enlarge the disk.`;
+}
+
+export const POSTPONED_REMEDY =
+  "If that is a mistake, put the setting or the clock right, and the messages stay. To remove them now, run `jangada retention apply`.";
+
+export function postponedText(subject: string, { messages, bytes, leftMs, cause }: PostponedRemoval): string {
+  const lost = `${formatNumber(messages)} ${messages === 1 ? "message" : "messages"} (${formatBytes(bytes)})`;
+  return `${subject} will remove ${lost} after running for another ${formatSpan(leftMs)}, or sooner if it needs the room: ${cause}.`;
 }

@@ -3,7 +3,7 @@
  * and on the leader tells the machine how full the refusing budgets are.
  */
 import { TurnCounter } from "../../common/turn-counter.js";
-import type { RetentionControl, RetentionPreview, RuleView, TopicRetention } from "../broker.js";
+import type { PostponedRemovals, RetentionControl, RetentionPreview, RuleView, TopicRetention } from "../broker.js";
 import type { BudgetUse, Command, Retention, RetentionChange, RetentionRule } from "../commands/command.js";
 import { JangadaError } from "../errors.js";
 import type { Clock } from "../runtime/clock.js";
@@ -19,6 +19,7 @@ import type {
   TopicLimits,
 } from "../store/message-store.js";
 import { filterMatches } from "../topic-names/topic-name.js";
+import type { Excess, Terms } from "./postponement.js";
 import {
   diskWarning,
   limitWarnings,
@@ -31,14 +32,12 @@ import {
 export interface RuleKeeperOptions {
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Machine;
-  readonly store: Pick<MessageStore, "survey" | "bytes">;
+  readonly store: Pick<MessageStore, "survey" | "bytes" | "stats">;
   /** `nowMs` is the log's time, so all nodes agree on a message's age. */
   readonly clock: Clock;
-  /**
-   * The log's time up to which this member is known to have all changes. Messages age only by this time, or a member that is cut
-   * off would go on removing what a newer rule keeps.
-   */
-  readonly currentAtMs: () => number;
+  /** For a round that begins now. They are more lenient than `defaults` while a removal is postponed. */
+  readonly terms: () => Terms;
+  readonly postponed: RetentionControl["postponed"];
   readonly defaults: RetentionControl["defaults"];
   /** Of all members. */
   readonly disks: () => ReadonlyMap<string, { readonly freeBytes: number }>;
@@ -115,7 +114,7 @@ export class RuleKeeper implements RetentionControl {
     const machine = this.#options.machine();
     const own = machine.topicByName(name)?.retention ?? {};
     const [rule, ...overridden] = machine.retention.current.matching(name);
-    const { ageMs, last } = this.#limitsOf(own, rule);
+    const { ageMs, last } = this.#limitsOf(own, rule, this.defaults);
     const ageFrom = own.ageMs !== undefined ? "topic" : rule !== undefined ? "rule" : "node";
     const isRefusing = rule !== undefined && machine.retention.isRefusing(rule);
     return {
@@ -208,12 +207,49 @@ export class RuleKeeper implements RetentionControl {
       ...topicWarnings(matched, this.defaults),
       ...this.overbooked(next).map(diskWarning),
     ];
-    return { previous, topics: matched.ruled, removes: removedBeyond(changed, unchanged), warnings };
+    const { ruled: topics, messages } = matched;
+    return { previous, topics, messages, removes: removedBeyond(changed, unchanged), warnings };
   }
 
-  async #matched(filter: string, isSet: boolean, before: RuleOf, after: RuleOf): Promise<Matched> {
-    const { machine, clock } = this.#options;
-    const matched: Matched = { ruled: 0, withOwn: 0, overridden: 0, exposed: 0, unruled: 0 };
+  async previewOwn(name: string, own: Retention): Promise<RetentionPreview["removes"]> {
+    const { machine, store, terms } = this.#options;
+    const topic = machine().topicByName(name);
+    if (topic === undefined) throw new JangadaError("topic_not_found");
+    const { current } = machine().retention;
+    const limits = this.#limits((it) => current.of(it));
+    const changed = this.#limitsOf(own, current.of(topic), terms());
+    const [after, before] = await store.survey([
+      { ...limits, topic: (id) => (id === topic.id ? changed : limits.topic(id)) },
+      limits,
+    ]);
+    if (after === undefined) throw new JangadaError("not_ready", UNCOUNTED);
+    return removedBeyond(after, before);
+  }
+
+  postponed(goAhead: boolean): Promise<PostponedRemovals> {
+    return this.#options.postponed(goAhead);
+  }
+
+  /** `null` if the store cannot tell now. */
+  async excess(strict: Terms, lenient: Terms, { holds, rankHeld }: Pick<RetentionPolicy, "holds" | "rankHeld">): Promise<Excess | null> {
+    const { machine, store } = this.#options;
+    const { current } = machine().retention;
+    const limitsBy = (terms: Terms): RetentionLimits => ({
+      ...this.#limits((topic) => current.of(topic), terms),
+      ...(rankHeld && { rankHeld }),
+    });
+    const [changed, unchanged] = await store.survey([strict, lenient].map(limitsBy), holds);
+    if (changed === undefined) return null;
+    let ofMessages = 0;
+    const { messages, bytes } = removedBeyond(changed, unchanged, (id, due) => {
+      ofMessages += store.stats(id).messages - due;
+    });
+    return { messages, bytes, ofMessages };
+  }
+
+  async #matched(filter: string, isSet: boolean, before: RuleOf, after: RuleOf): Promise<Matched & { messages: number }> {
+    const { machine, clock, store } = this.#options;
+    const matched = { messages: 0, ruled: 0, withOwn: 0, overridden: 0, exposed: 0, unruled: 0 };
     const turns = new TurnCounter();
     for (const topic of machine().allTopics()) {
       if (turns.isDue()) await new Promise<void>((resolve) => clock.soon(resolve));
@@ -224,6 +260,7 @@ export class RuleKeeper implements RetentionControl {
         continue;
       }
       matched.ruled += 1;
+      matched.messages += store.stats(topic.id).messages;
       if (isSet && isOwn(topic.retention)) matched.withOwn += 1;
       if (next === undefined && topic.retention.ageMs === undefined) matched.unruled += 1;
       else if (old?.whenFull === "refuse" && next?.whenFull !== "refuse") matched.exposed += 1;
@@ -231,23 +268,23 @@ export class RuleKeeper implements RetentionControl {
     return matched;
   }
 
-  #limits(ruleOf: RuleOf): RetentionLimits {
-    const { machine, currentAtMs } = this.#options;
-    const nowMs = currentAtMs();
+  #limits(ruleOf: RuleOf, terms: Terms = this.#options.terms()): RetentionLimits {
+    const { machine } = this.#options;
     return {
-      cutoffOf: (ageMs) => machine().calendar.cutoffOf(nowMs, ageMs),
-      bytesMax: this.defaults.bytes,
+      cutoffOf: terms.cutoffOf,
+      bytesMax: terms.bytes,
+      heldBytesMax: terms.heldBytes,
       topic: (id) => {
         const topic = machine().topicById(id);
-        return topic === undefined ? null : this.#limitsOf(topic.retention, ruleOf(topic));
+        return topic === undefined ? null : this.#limitsOf(topic.retention, ruleOf(topic), terms);
       },
     };
   }
 
   /** A topic with its own retention stays in its rule's budget, or a longer age would move it under a smaller limit. */
-  #limitsOf(own: Retention, rule: RetentionRule | undefined): TopicLimits {
+  #limitsOf(own: Retention, rule: RetentionRule | undefined, node: Pick<Terms, "ageMs">): TopicLimits {
     return {
-      ageMs: own.ageMs ?? (rule ?? this.defaults).ageMs ?? Number.POSITIVE_INFINITY,
+      ageMs: own.ageMs ?? (rule ?? node).ageMs ?? Number.POSITIVE_INFINITY,
       bytes: own.bytes ?? Number.POSITIVE_INFINITY,
       last: isOwn(own) ? undefined : rule?.last,
       isProtected: isOwn(own) || (rule !== undefined && rule.bytes === undefined),
@@ -270,11 +307,13 @@ function isOwn({ ageMs, bytes }: Retention): boolean {
   return ageMs !== undefined || bytes !== undefined;
 }
 
-function removedBeyond(changed?: Survey, unchanged?: Survey): RetentionPreview["removes"] {
+/** `onTopic` gets each topic that loses more, with its messages that are due anyway. */
+function removedBeyond(changed?: Survey, unchanged?: Survey, onTopic?: (id: number, due: number) => void): RetentionPreview["removes"] {
   const removes = { topics: 0, messages: 0, bytes: 0 };
   for (const [id, { messages, bytes }] of changed?.trims ?? []) {
     const due = unchanged?.trims.get(id) ?? { messages: 0, bytes: 0 };
     if (messages <= due.messages) continue;
+    onTopic?.(id, due.messages);
     removes.topics += 1;
     removes.messages += messages - due.messages;
     removes.bytes += bytes - due.bytes;

@@ -16,6 +16,8 @@ export interface TopicKeeperOptions {
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Pick<Machine, "allTopics" | "mayEnd">;
   readonly store: Pick<MessageStore, "stats">;
+  /** Whether a member postpones a removal. A topic that is empty here may then have its history there, which would end with it. */
+  readonly isPostponed: () => Promise<boolean>;
   /** How long a topic has to be empty. */
   readonly emptyMs: number;
   readonly periodMs: number;
@@ -56,7 +58,8 @@ export class TopicKeeper {
   async #look(): Promise<void> {
     if (this.#isBusy) return;
     this.#isBusy = true;
-    const due = await this.#findDue();
+    const empty = await this.#findDue();
+    const due = empty.length > 0 && (await this.#options.isPostponed()) ? [] : empty;
     for (let at = 0; at < due.length && this.#isLeading; at += ENDED_AT_ONCE_MAX) {
       await this.#end(due.slice(at, at + ENDED_AT_ONCE_MAX));
     }

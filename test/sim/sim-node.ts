@@ -66,6 +66,7 @@ export class SimNode {
   /** What its last life ended with. */
   #isPowerLost = false;
   #ticket: JoinTicket | null = null;
+  #retentionNote = "";
   #isBusy = false;
   #lives = 0;
   /** The newest that its build knows; the next life may be of the next release. */
@@ -134,6 +135,7 @@ export class SimNode {
     this.#lastDisk = null;
     this.damage = null;
     this.#ticket = null;
+    this.#retentionNote = "";
     this.generation += 1;
   }
 
@@ -390,6 +392,10 @@ export class SimNode {
       },
       keepHasRun: async () => undefined,
       keepSettled: async () => undefined,
+      retentionNote: this.#retentionNote,
+      keepRetentionNote: async (text) => {
+        this.#retentionNote = text;
+      },
     };
   }
 

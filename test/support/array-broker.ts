@@ -14,6 +14,7 @@ import type { Effect } from "../../src/state-machine/effects.js";
 import type { Machine } from "../../src/state-machine/machine.js";
 import { type FanoutLimits, TopicBrokers } from "../../src/topics/registry.js";
 import type { ArrayMessageStore } from "./array-message-store.js";
+import { fixedTerms } from "./postponement.js";
 
 interface Parts {
   readonly machine: Machine;
@@ -55,10 +56,9 @@ export abstract class ArrayBroker extends LocalBroker {
     const rules = new RuleKeeper({
       machine: () => machine,
       // An array has no files to measure.
-      store: { survey: async () => [], bytes: () => 0 },
+      store: { survey: async () => [], bytes: () => 0, stats: (id) => store.stats(id) },
       clock,
-      currentAtMs: () => this.nowMs(),
-      defaults: { ageMs: 86_400_000, bytes: 2 ** 30 },
+      ...fixedTerms({ ageMs: 86_400_000, bytes: 2 ** 30 }, () => this.nowMs()),
       disks: () => new Map(),
       isLeader: () => false,
       submit: () => undefined,

@@ -112,6 +112,13 @@ function storageFindings({ diskFull, durability }: Fields, figures: Figures): re
       "raise --session-backlog-bytes, or end unused sessions",
     ),
   ];
+  const postponed = sumOf(figures, "jangada_retention_postponed_messages");
+  const leftMs = sumOf(figures, "jangada_retention_postponed_seconds") * 1_000;
+  if (postponed > 0)
+    findings.push({
+      verdict: "bad",
+      text: `the settings or the clock have changed, so in ${formatSpan(leftMs)} the node removes messages: ${formatNumber(postponed)}; jangada retention apply --dry-run names the cause. Put that right to keep them, or run jangada retention apply to remove them now`,
+    });
   if (durability === "os")
     findings.push({ verdict: "warning", text: "--durability os: a power cut loses acknowledged messages" });
   return findings;

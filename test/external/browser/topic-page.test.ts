@@ -221,6 +221,14 @@ it("creates a topic by publishing, clears its retained message, sets its retenti
     bytes: 9_000 * 1024 * 1024,
   });
 
+  await click("Retention of lamp");
+  await page.getByLabel("Hours").fill("0.0000003");
+  await click("Save");
+  await shows("dialog .failure", "of the topic's 4 messages for good");
+  await page.getByLabel("Remove most of its messages").waitFor();
+  expect((await client.topics.get("lamp")).retention.ageMs).toBe(7_200_000);
+  await click("Cancel");
+
   await click(/^Delete: Delete lamp with its 4 messages/);
   await click("Delete");
   await shows(".absent", "This topic was deleted.");

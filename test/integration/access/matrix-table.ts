@@ -141,6 +141,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "DELETE /topics": ["manage", 200, "prefix=none/"],
   "GET /retention": ["metrics", 200],
   "GET /retention/why": ["metrics", 200, "topic=TOPIC"],
+  "GET /retention/preview": ["manage", 404, "topic=none"],
+  "POST /retention/apply": ["manage", 200],
   "PUT /retention": ["manage", 200, "filter=ruled/%23", { age: "1h" }],
   "DELETE /retention": ["manage", 404, "filter=none/%23"],
   "GET /overview": ["metrics", 200],

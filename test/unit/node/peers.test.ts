@@ -39,6 +39,8 @@ function sideOf(
     hasLog,
     ticket,
     isCopy: false,
+    retentionNote: "",
+    keepRetentionNote: async () => undefined,
     warnings: [],
     keepTicket: async (given) => void kept.push(given),
     keepHasRun: async () => undefined,

@@ -5,6 +5,7 @@ import { RuleKeeper } from "../../../src/replica/rule-keeper.js";
 import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
+import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";
 import { open, subscribe } from "../state-machine/session-script.js";
@@ -56,13 +57,12 @@ class Home {
         machine: () => driver.machine,
         store,
         clock: this.clock,
-        currentAtMs: () => this.clock.nowMs(),
-        defaults: { ageMs: 60_000, bytes: 1_000 },
+        ...fixedTerms({ ageMs: 60_000, bytes: 1_000 }, () => this.clock.nowMs(), 2_000),
         disks: () => new Map(),
         isLeader: () => true,
         submit: (command) => void driver.apply(command),
       }),
-      heldBytesMax: 2_000,
+      postponement: NOT_POSTPONED,
       onSessionLoss: (loss) => this.losses.push(loss),
       onFailed: (error) => this.failures.push(error),
     });

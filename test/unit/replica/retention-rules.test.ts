@@ -8,6 +8,7 @@ import { RuleKeeper } from "../../../src/replica/rule-keeper.js";
 import { systemClock } from "../../../src/runtime/clock.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { ManualClock } from "../../support/manual-clock.js";
+import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { EMPTY_MARK, readAll } from "../contracts/message-store.stream.js";
@@ -38,8 +39,7 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
     machine: () => machine,
     store,
     clock,
-    currentAtMs: () => clock.nowMs(),
-    defaults: NODE,
+    ...fixedTerms(NODE, () => clock.nowMs(), 1_000_000),
     disks: () => new Map([["1", { freeBytes: 10_000_000 }]]),
     isLeader: () => true,
     submit: apply,
@@ -57,7 +57,7 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
     checkpointPeriodMs: 500,
     checkpointAt: { logBytes: 1, records: 1, ageMs: 1 },
     retentionPeriodMs: 10_000,
-    heldBytesMax: 1_000_000,
+    postponement: NOT_POSTPONED,
     onSessionLoss: () => expect.fail("a session lost messages"),
     onFailed: (error) => expect.fail(error.message),
   });

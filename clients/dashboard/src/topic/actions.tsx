@@ -1,7 +1,9 @@
 /** What can be done to a topic: clear its retained message, set its retention, delete it. */
+import { JangadaError } from "@jangada/client";
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import { formatNumber } from "../../../../common/format.js";
-import { jangada, type RatedTopic } from "../api.js";
+import { jangada, type RatedTopic, read } from "../api.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import type { Values } from "../form.js";
@@ -22,14 +24,23 @@ interface ActionsProps {
 export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VNode {
   const runAction = useRunAction();
   const { name, messages, retention } = info;
+  // The box confirms only the limits that were asked about.
+  const [doubted, setDoubted] = useState<string | null>(null);
   const act = async (task: () => Promise<unknown>, done: string): Promise<void> => {
     if (await runAction(task, done)) onDone();
   };
   const keep = async (value: Values): Promise<void> => {
     const amount = (field: string, unit: number): number | null =>
       Math.round(Number(value(field)) * unit) || null;
+    const own = { ageMs: amount("hours", HOUR_MS), bytes: amount("mib", MIB) };
+    const lost = value("sure") === JSON.stringify(own) ? 0 : await removedBy(name, own).catch(orAll(messages));
     // A refusal stays in the dialog, beside the fields.
-    await jangada.topics.retain(name, { ageMs: amount("hours", HOUR_MS), bytes: amount("mib", MIB) });
+    if (2 * lost > messages) {
+      setDoubted(JSON.stringify(own));
+      throw new Error(`This removes up to ${formatNumber(lost)} of the topic's ${counted(messages)} for good. Nothing was changed yet.`);
+    }
+    await jangada.topics.retain(name, own);
+    setDoubted(null);
     await act(async () => undefined, `set the retention of ${name}`);
   };
   return (
@@ -54,6 +65,12 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
               <Amount label="Hours" name="hours" value={retention.ageMs} unit={HOUR_MS} />
               <Amount label="MiB" name="mib" value={retention.bytes} unit={MIB} />
             </div>
+            {doubted !== null && (
+              <label class="check" key={doubted}>
+                <input type="checkbox" name="sure" value={doubted} />
+                Remove most of its messages
+              </label>
+            )}
           </FormButton>
           <ConfirmButton
             label="Delete"
@@ -65,6 +82,18 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
     </>
   );
 }
+
+async function removedBy(topic: string, own: Readonly<Record<string, number | null>>): Promise<number> {
+  const query = new URLSearchParams({ topic });
+  for (const [limit, value] of Object.entries(own)) if (value !== null) query.set(limit, String(value));
+  return (await read<{ removes: { messages: number } }>(`retention/preview?${query}`)).removes.messages;
+}
+
+/** A node of an older release cannot count them. */
+const orAll = (messages: number) => (error: unknown): number => {
+  if (error instanceof JangadaError && error.code === "not_found") return messages;
+  throw error;
+};
 
 interface AmountProps {
   readonly label: string;

@@ -17,15 +17,18 @@ const changeQuery = {
   dryRun: flag.describe("Only tells what the change would do."),
 };
 
+const removesSchema = z
+  .object({ topics: count, messages: count, bytes: count.describe("Of payloads.") })
+  .describe("The kept messages that go because of this change.");
+
 const changeSchema = z
   .object({
     dryRun: z.boolean(),
     rule: ruleSchema.nullable().describe("Null after a removal."),
     previous: ruleSchema.nullable().describe("The rule that is replaced or removed."),
     topics: count.describe("The present topics for which the rule holds, or held until its removal."),
-    removes: z
-      .object({ topics: count, messages: count, bytes: count.describe("Of payloads.") })
-      .describe("The kept messages that go because of this change."),
+    messages: count.describe("The messages that those topics had before the change."),
+    removes: removesSchema,
     warnings: z.array(z.string()),
   })
   .meta({ id: "RetentionChange" });
@@ -58,7 +61,7 @@ async function carryOut(
   const act = `${dryRun ? "dry run: " : ""}${rule ? "set" : "remove"} retention ${JSON.stringify(rule ?? filter)}`;
   audit.note(request, [act]);
   await cluster.readBarrier();
-  const { previous, topics, removes, warnings } = await broker.retention().preview(change);
+  const { previous, topics, messages, removes, warnings } = await broker.retention().preview(change);
   audit.note(request, [act, `removes ${JSON.stringify(removes)}`]);
   if (!dryRun) await managed(context, request, change);
   return {
@@ -66,6 +69,7 @@ async function carryOut(
     rule,
     previous: previous ? ruleJson(previous) : null,
     topics,
+    messages,
     removes,
     warnings: rule && topics === 0 && filter.endsWith("/") ? [ENDS_IN_SLASH, ...warnings] : warnings,
   };
@@ -128,6 +132,68 @@ export const retentionRoutes: readonly Route[] = [
     errors: ["invalid_filter", "rule_not_found", "upgrade_pending", ...WRITE_ERRORS],
     handle: (call, context) =>
       carryOut(call, context, { kind: "remove-retention", filter: call.query.filter }),
+  }),
+
+  // Not a dry run of PATCH /topic, which an older node behind the same address would carry out.
+  route({
+    operationId: "previewTopicRetention",
+    method: "GET",
+    path: "/retention/preview",
+    atOnce: 2,
+    tag: "topics",
+    summary: "Counts the messages that this retention of a topic's own would remove",
+    requires: "admin",
+    query: {
+      topic: z.string().min(1),
+      ageMs: positive.optional().describe("Left out, the age of its rule or of the node holds."),
+      bytes: positive.optional(),
+    },
+    answer: {
+      status: 200,
+      description: "As counted by this member.",
+      body: z.object({ removes: removesSchema }),
+    },
+    errors: ["invalid_topic", "topic_not_found", "not_ready", "no_leader"],
+    async handle({ query: { topic, ageMs, bytes } }, { broker, cluster }) {
+      assertStored(topic);
+      await cluster.readBarrier();
+      const own = { ...(ageMs && { ageMs }), ...(bytes && { bytes }) };
+      return { removes: await broker.retention().previewOwn(topic, own) };
+    },
+  }),
+
+  route({
+    operationId: "applyRetention",
+    method: "POST",
+    path: "/retention/apply",
+    tag: "topics",
+    summary:
+      "Makes all members remove now what they have postponed after a change of their settings or of the clock",
+    requires: "admin",
+    query: { dryRun: changeQuery.dryRun },
+    answer: {
+      status: 200,
+      description: "What was postponed.",
+      body: z
+        .object({
+          dryRun: z.boolean(),
+          members: z.array(
+            z.object({
+              node: z.string(),
+              messages: count,
+              bytes: count.describe("Of payloads."),
+              leftMs: count.describe("The running time after which it would have gone ahead by itself."),
+              cause: z.string(),
+            }),
+          ),
+          unanswered: z.array(z.string()).describe("Members that are down, or of an older release."),
+        })
+        .meta({ id: "PostponedRemovals" }),
+    },
+    async handle({ query: { dryRun }, request }, { audit, broker }) {
+      audit.note(request, [`${dryRun ? "dry run: " : ""}apply retention`]);
+      return { dryRun, ...(await broker.retention().postponed(!dryRun)) };
+    },
   }),
 
   route({

@@ -1,0 +1,60 @@
+/** The command line before a change that removes most of a rule's messages. */
+import { expect, it, onTestFinished } from "vitest";
+import { startTestNode } from "../../support/test-node.js";
+import { emptyFolder, inTerminal, needs } from "../cli/pseudo-terminal.js";
+import { PROGRAM, run } from "../cli/support.js";
+import { payloadsOf, publishTo, putRule, ruleRows } from "./support.js";
+
+async function nodeWithTen(): Promise<string> {
+  const node = await startTestNode();
+  onTestFinished(() => node.close());
+  await putRule(node.url, "heat", { age: "30d" });
+  for (let reading = 0; reading < 10; reading += 1) await publishTo(node.url, "heat", `${reading}`);
+  return node.url;
+}
+
+it("refuses a budget without its unit, and lets a script make any other change", async () => {
+  const url = await nodeWithTen();
+  const set = (...flags: string[]) => run(["retention", "set", "heat", ...flags, "--url", url]);
+  expect(await set("--bytes", "20")).toMatchObject({
+    code: 2,
+    stderr: expect.stringMatching(/--bytes.*20GiB/),
+  });
+  expect((await ruleRows(url))["heat"]?.bytes).toBeNull();
+  expect(String((await set("--bytes", "20B", "--dry-run")).stdout)).toContain("--bytes 20B");
+  expect(await set("--bytes", "1000000", "--last", "1")).toMatchObject({ code: 0 });
+  await expect.poll(() => payloadsOf(url, "heat")).toEqual(["9"]);
+});
+
+it("asks in a terminal, but only if most messages would go", async (context) => {
+  needs(context, "script");
+  const url = await nodeWithTen();
+  const set = (...flags: string[]) =>
+    inTerminal(
+      [process.execPath, PROGRAM, "retention", "set", "heat", ...flags, "--url", url],
+      emptyFolder(),
+    );
+  for (const [answer, code, last] of [
+    ["\n", 1, null],
+    ["\u0004", 1, null],
+    ["y\n", 0, 4],
+  ] as const) {
+    const terminal = set("--last", "4");
+    expect(await terminal.shows("[y/N]")).toContain("removes 6 messages");
+    terminal.type(answer);
+    expect([await terminal.exitCode, (await ruleRows(url))["heat"]?.last]).toEqual([code, last]);
+  }
+  await expect.poll(() => payloadsOf(url, "heat")).toHaveLength(4);
+  expect(await set("--last", "3").exitCode).toBe(0);
+  expect(await set("--last", "1", "--yes").exitCode).toBe(0);
+});
+
+it("counts what a topic's own retention would remove, and changes nothing", async () => {
+  const url = await nodeWithTen();
+  const removedBy = async (query: string) =>
+    ((await (await fetch(`${url}/retention/preview?topic=heat${query}`)).json()) as { removes: object })
+      .removes;
+  await expect.poll(() => removedBy("&ageMs=1")).toEqual({ topics: 1, messages: 10, bytes: 10 });
+  expect(await removedBy("")).toMatchObject({ messages: 0 });
+  expect(await payloadsOf(url, "heat")).toHaveLength(10);
+});

@@ -1,0 +1,108 @@
+/** One start with an empty settings file, on real nodes. */
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { Cluster } from "../../../load/lib/cluster.js";
+import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { startTestNode } from "../../support/test-node.js";
+import { emptyFolder } from "../cli/pseudo-terminal.js";
+import { outcomeOf, run, saying, start } from "../cli/support.js";
+import { eventually } from "../tls/support.js";
+import { overviewAt, payloadsOf, publishTo } from "./support.js";
+
+const DAY_MS = 86_400_000;
+const DAYS_AGO = [9, 6, 3, 0];
+
+const said = async (url: string, ...words: string[]): Promise<string> =>
+  String((await run([...words, "--url", url])).stdout);
+
+const postponedAt = async (url: string): Promise<(string | null)[]> =>
+  (await overviewAt(url)).problems.filter(({ kind }) => kind === "removal_postponed").map(({ node }) => node);
+
+/** A data directory with readings of the last days, and its settings file. */
+async function home() {
+  const folder = emptyFolder();
+  const [dataDir, file] = [join(folder, "data"), join(folder, "settings.yaml")];
+  const now = Date.now;
+  for (const days of DAYS_AGO) {
+    const clock = vi.spyOn(Date, "now").mockImplementation(() => now() - days * DAY_MS);
+    const node = await startTestNode({ dataDir, retentionAgeMs: 30 * DAY_MS });
+    await publishTo(node.url, "heat", `${days}`);
+    await node.stop();
+    clock.mockRestore();
+  }
+  /** Resolves with the node's log. */
+  async function runWith(
+    settings: string,
+    work: (url: string) => Promise<void>,
+    data = dataDir,
+  ): Promise<string> {
+    writeFileSync(file, settings);
+    const child = start(["serve", "--mqtt-port=0", "--http-port=0", "--data-dir", data, "--config", file]);
+    onTestFinished(() => void child.kill("SIGKILL"));
+    const log = await saying(child.stdout, '"ready"');
+    await work(`http://${/"http":"([^"]+)"/.exec(log)?.[1]}`);
+    child.kill("SIGKILL");
+    await outcomeOf(child);
+    return log;
+  }
+  return { folder, dataDir, runWith };
+}
+
+it.each(["this", "an older"])(
+  "the history of %s release outlasts an empty settings file",
+  async (release) => {
+    const { dataDir, runWith } = await home();
+    if (release === "an older") rmSync(join(dataDir, "groups/0/retention.json"), { force: true });
+    for (let starts = 0; starts < 2; starts += 1) {
+      const log = await runWith("", async (url) => {
+        expect(await payloadsOf(url, "heat")).toEqual(DAYS_AGO.map(String));
+        expect(await postponedAt(url)).toEqual(["1"]);
+        expect(await said(url, "doctor")).toMatch(/^bad .*jangada retention apply/m);
+        expect(await said(url, "retention", "apply", "--dry-run")).toMatch(
+          /3 messages.*--retention-age is 1 d/,
+        );
+      });
+      expect(log).toMatch(/will remove 3 messages.*jangada retention apply/);
+    }
+    await runWith("retention-age: 30d\n", async (url) => {
+      expect(await payloadsOf(url, "heat")).toEqual(DAYS_AGO.map(String));
+      expect(await postponedAt(url)).toEqual([]);
+    });
+  },
+);
+
+it("a restore without the settings file keeps the history", async () => {
+  const { folder, runWith } = await home();
+  const [backup, restored] = [join(folder, "backup"), join(folder, "restored")];
+  await runWith("retention-age: 30d\n", async (url) => void (await said(url, "backup", backup)));
+  expect(await run(["restore", backup, "--data-dir", restored])).toMatchObject({ code: 0 });
+  const check = async (url: string): Promise<void> => {
+    expect([await payloadsOf(url, "heat"), await postponedAt(url)]).toEqual([DAYS_AGO.map(String), ["1"]]);
+  };
+  await runWith("", check, restored);
+});
+
+it("one command makes all members go ahead, and a deletion does not wait for it", async () => {
+  const folder = emptyFolder();
+  const file = join(folder, "settings.yaml");
+  writeFileSync(file, "retention-age: 30d\n");
+  const terrain = new LoopbackTerrain(folder);
+  const cluster = await Cluster.start({ size: 3, terrain, flags: ["--config", file] });
+  onTestFinished(() => cluster.close());
+  const urls = cluster.nodes.map(({ http }) => `http://${http.host}:${http.port}`);
+  const [url = ""] = urls;
+  for (const topic of ["heat", "other"]) await publishTo(url, topic, "21");
+  const dueAt = Date.now() + 1_500;
+  await Promise.all(cluster.nodes.map((node) => node.stop()));
+  writeFileSync(file, "retention-age: 1s\n");
+  await expect.poll(() => Date.now()).toBeGreaterThan(dueAt);
+  await Promise.all(cluster.nodes.map((node) => node.start()));
+  await eventually(async () => expect((await postponedAt(url)).sort()).toEqual(["1", "2", "3"]));
+  expect(await said(url, "topics", "delete", "other")).toContain("deleted");
+  expect(await payloadsOf(url, "other")).toEqual([]);
+  for (const each of urls) expect(await payloadsOf(each, "heat")).toEqual(["21"]);
+  expect((await said(url, "retention", "apply")).match(/node \d removes/g)).toHaveLength(3);
+  for (const each of urls) await expect.poll(() => payloadsOf(each, "heat")).toEqual([]);
+  expect(await postponedAt(url)).toEqual([]);
+});

@@ -1,0 +1,24 @@
+/** What a `RuleKeeper` and a `Housekeeping` need of a member that postpones nothing. */
+import type { HousekeepingOptions } from "../../src/replica/housekeeping.js";
+import type { RuleKeeperOptions } from "../../src/replica/rule-keeper.js";
+
+export const NOT_POSTPONED: HousekeepingOptions["postponement"] = {
+  review: async () => undefined,
+  wantsRound: false,
+  notice: null,
+};
+
+export function fixedTerms(
+  defaults: RuleKeeperOptions["defaults"],
+  nowMs: () => number,
+  heldBytes = 0,
+): Pick<RuleKeeperOptions, "defaults" | "terms" | "postponed"> {
+  return {
+    defaults,
+    terms() {
+      const atMs = nowMs();
+      return { ...defaults, heldBytes, cutoffOf: (ageMs) => atMs - ageMs };
+    },
+    postponed: async () => ({ members: [], unanswered: [] }),
+  };
+}
