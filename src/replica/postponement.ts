@@ -36,6 +36,8 @@ const noteShape = z.object({
   earlier: settings,
   /** Data of an older release, or from a backup, has no note. `earlier` is then a guess, and this the log's time of that data. */
   guessedAtMs: z.number().nullable(),
+  /** Whoever restores a backup wants its messages, so the time since then is no ordinary downtime. */
+  isRestored: z.boolean(),
   /** It stays after the calendar has taken it back, in case the clock goes wrong again. */
   leap: z.object({ fromMs: z.number(), toMs: z.number() }).nullable(),
   /** The strictest settings that this day was granted for, and the messages that it first saved. */
@@ -63,7 +65,7 @@ type Compare = (strict: Terms, lenient: Terms) => Promise<Excess | null>;
 
 export interface PostponementOptions {
   readonly settings: Settings;
-  readonly directory: Pick<DataDirectory, "retentionNote" | "keepRetentionNote">;
+  readonly directory: Pick<DataDirectory, "restoredFrom" | "retentionNote" | "keepRetentionNote">;
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Pick<Machine, "timeMs" | "calendar">;
   /**
@@ -94,7 +96,7 @@ export class Postponement {
   constructor(options: PostponementOptions) {
     const { settings: now, directory } = options;
     const note = parsed(directory.retentionNote);
-    const fresh = { timeMs: 0, guessedAtMs: null, leap: null, messages: 0, spentMs: 0 };
+    const fresh = { timeMs: 0, guessedAtMs: null, isRestored: false, leap: null, messages: 0, spentMs: 0 };
     this.#options = options;
     this.#hadNote = note !== null;
     this.#note = note ?? { version: 1, earlier: now, granted: now, ...fresh };
@@ -116,20 +118,20 @@ export class Postponement {
         heldBytes: guess(now.heldBytes),
       };
       note.guessedAtMs = timeMs;
+      note.isRestored = this.#options.directory.restoredFrom !== "";
     }
     this.saw(timeMs);
     // Another slip gets a day of its own.
     if (KEYS.some((key) => now[key] < note.granted[key])) note.spentMs = 0;
     note.granted = each(Math.min, note.granted, now);
-    if (!this.isInDoubt) return;
-    note.spentMs += START_MS;
-    await this.#save();
+    if (this.isInDoubt) note.spentMs += START_MS;
+    if (timeMs > 0) await this.#save();
   }
 
   /** Takes each time that the log reaches. A member that catches up with a cluster which went on running sees no leap. */
   saw(timeMs: number): void {
     const note = this.#note;
-    if (this.#seenMs > 0 && timeMs - this.#seenMs > ORDINARY_DOWNTIME_MS) {
+    if (this.#seenMs > 0 && timeMs - this.#seenMs > this.#ordinaryMs) {
       note.leap = { fromMs: this.#leap()?.fromMs ?? this.#seenMs, toMs: timeMs };
       note.spentMs = 0;
     }
@@ -237,8 +239,19 @@ export class Postponement {
   #settle(): void {
     const { settings: now } = this.#options;
     if (this.#leap() !== null) this.#note.leap = null;
-    Object.assign(this.#note, { earlier: now, granted: now, guessedAtMs: null, messages: 0, spentMs: 0 });
+    Object.assign(this.#note, {
+      earlier: now,
+      granted: now,
+      guessedAtMs: null,
+      isRestored: false,
+      messages: 0,
+      spentMs: 0,
+    });
     this.#excess = null;
+  }
+
+  get #ordinaryMs(): number {
+    return this.#note.isRestored ? HOUR_MS : ORDINARY_DOWNTIME_MS;
   }
 
   #strict(nowMs: number): Terms {
@@ -252,7 +265,7 @@ export class Postponement {
     if (leap === null) return null;
     const { calendar } = this.#options.machine();
     const sinceMs = calendar.dateOf(this.#seenMs) - calendar.dateOf(leap.fromMs);
-    return sinceMs - (this.#seenMs - leap.toMs) > ORDINARY_DOWNTIME_MS ? leap : null;
+    return sinceMs - (this.#seenMs - leap.toMs) > this.#ordinaryMs ? leap : null;
   }
 
   #lowered(): (keyof Settings)[] {
@@ -260,7 +273,7 @@ export class Postponement {
   }
 
   #cause(): string {
-    const { earlier, guessedAtMs } = this.#note;
+    const { earlier, guessedAtMs, isRestored } = this.#note;
     const causes = this.#lowered().map((key) => {
       const format = key === "ageMs" ? formatSpan : formatBytes;
       const now = `${FLAGS[key]} is ${format(this.#options.settings[key])}`;
@@ -268,10 +281,8 @@ export class Postponement {
     });
     if (guessedAtMs !== null) causes.push("the data was written under other settings");
     const leap = this.#leap();
-    if (leap !== null)
-      causes.push(
-        `the time has leapt by ${formatSpan(leap.toMs - leap.fromMs)}, after a long stop or by a wrong clock`,
-      );
+    const why = isRestored ? "since the backup" : "after a long stop or by a wrong clock";
+    if (leap !== null) causes.push(`the time has leapt by ${formatSpan(leap.toMs - leap.fromMs)} ${why}`);
     return causes.join("; ");
   }
 

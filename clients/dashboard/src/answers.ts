@@ -18,7 +18,8 @@ export type DeletedTopics = Readonly<{ topics: number; messages: number; bytes: 
 export type RetentionRules = Readonly<{ rules: ReadonlyArray<ListedRetentionRule>; defaults: Readonly<{ ageMs: number; bytes: number }> }>;
 export type ListedRetentionRule = Readonly<{ filter: string; age: string | null; ageMs: number | null; bytes: number | null; last: number | null; whenFull: "drop" | "refuse"; state: "ok" | "filling" | "cut_short" | "refusing"; topics: number; messages: number; usedBytes: number; reachMs: number | null; budgetReachMs: number | null }>;
 export type RetentionLimits = Readonly<{ age?: string | null; ageMs?: number | null; bytes?: string | number | null; last?: number | null; whenFull?: "drop" | "refuse" }>;
-export type RetentionChange = Readonly<{ dryRun: boolean; rule: RetentionRule | null; previous: RetentionRule | null; topics: number; removes: Readonly<{ topics: number; messages: number; bytes: number }>; warnings: ReadonlyArray<string> }>;
+export type RetentionChange = Readonly<{ dryRun: boolean; rule: RetentionRule | null; previous: RetentionRule | null; topics: number; messages: number; removes: Readonly<{ topics: number; messages: number; bytes: number }>; warnings: ReadonlyArray<string> }>;
+export type PostponedRemovals = Readonly<{ dryRun: boolean; members: ReadonlyArray<Readonly<{ node: string; messages: number; bytes: number; leftMs: number; cause: string }>>; unanswered: ReadonlyArray<string> }>;
 export type RetentionReason = Readonly<{ age: string; ageMs: number | null; ageFrom: "topic" | "rule" | "node"; bytes: number | null; last: number | null; rule: RetentionRule | null; nodeBytes: number; refusing: boolean; topic: string; overridden: ReadonlyArray<RetentionRule> }>;
 export type HistoryPage = Readonly<{ messages: ReadonlyArray<Envelope>; next: string | null; previous?: string | null; gap?: Readonly<{ after: string; resumedAt: string }> }>;
 export type Envelope = Readonly<{ id: string; topic: string; offset: number; timestamp: number; payload?: string; payloadBase64?: string; contentType?: string; retain?: boolean; expiresAt?: number; event?: string; end?: boolean; userProperties?: ReadonlyArray<readonly [string, string]>; responseTopic?: string; correlationData?: string }>;
@@ -77,6 +78,8 @@ export interface Answers {
   readonly "GET /retention": RetentionRules;
   readonly "PUT /retention": RetentionChange;
   readonly "DELETE /retention": RetentionChange;
+  readonly "GET /retention/preview": Readonly<{ removes: Readonly<{ topics: number; messages: number; bytes: number }> }>;
+  readonly "POST /retention/apply": PostponedRemovals;
   readonly "GET /retention/why": RetentionReason;
   readonly "GET /topics/{topic}/retained": Envelope;
   readonly "PATCH /topics/{topic}/retained": Envelope;

@@ -23,7 +23,7 @@ export function retentionAdvice(ageMs: number): string {
   const days = Math.ceil((hours + 1 + usual) / 24);
   const lost = hours >= usual ? "ALL messages" : `messages older than ${usual}h`;
   return (
-    `The backup's last entry is ${hours}h old. By default the first start removes ${lost} of topics without an age of their own.\n` +
+    `The backup's last entry is ${hours}h old. By default a node removes ${lost} of topics without an age of their own, a day after its start at the latest.\n` +
     `Only if you need those, start a node on this directory with --retention-age ${days}d or more, and the old --retention-bytes.\n`
   );
 }

@@ -122,6 +122,7 @@ const CASES: readonly Case[] = [
     "they are counted",
     withLeader({ 'jangada_retention_early_messages_total{retention="topic"}': rising(1) }),
   ],
+  ["RemovalPostponed", "the gauge says so", withLeader({ jangada_retention_postponed_messages: 1 })],
   ["BudgetFilling", "a rule says so", withLeader({ 'jangada_retention_rule_filling{filter="a"}': 1 })],
   ["BudgetRefusing", "a rule says so", withLeader({ 'jangada_retention_rule_refusing{filter="a"}': 1 })],
   [

@@ -33,6 +33,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
   let life: { postponement: Postponement; housekeeping: Housekeeping };
   const home = {
     note: "",
+    restoredFrom: "",
     needsRoom: false,
     isNoteFailing: false,
     warnings: [] as string[],
@@ -65,6 +66,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
       const postponement = new Postponement({
         settings: defaults,
         directory: {
+          restoredFrom: home.restoredFrom,
           retentionNote: home.note,
           async keepRetentionNote(text) {
             if (home.isNoteFailing) throw new Error("ENOSPC");
@@ -236,6 +238,15 @@ it.each(["with", "without"])("a weekend and a slight change raise no alarm, %s a
     await home.start(after, 3 * DAY);
     expect([home.kept, home.warnings]).toEqual([kept, []]);
   }
+});
+
+it("the messages of a backup outlast the days since it was taken", async () => {
+  const home = await homeWith({});
+  Object.assign(home, { note: "", restoredFrom: "a backup" });
+  await home.start({}, 2 * DAY);
+  home.restoredFrom = "";
+  await home.start({});
+  expect([home.kept, home.notice?.cause]).toEqual([1, expect.stringContaining("since the backup")]);
 });
 
 it("a member that catches up with a month of its cluster postpones nothing", async () => {
