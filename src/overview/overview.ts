@@ -28,6 +28,7 @@ import {
   type Problem,
 } from "./report.js";
 import { overbookedProblem, ruleProblems, ruleRows } from "./retention.js";
+import { StoppedDelays } from "./stopped-delays.js";
 
 export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
@@ -49,11 +50,13 @@ export class Overview {
   readonly lags: Lags;
   readonly #sources: OverviewSources;
   readonly #history: History;
+  readonly #stoppedDelays: StoppedDelays;
 
   constructor(sources: OverviewSources) {
     this.#sources = sources;
     this.lags = new Lags(sources);
     this.#history = new History(sources);
+    this.#stoppedDelays = new StoppedDelays(sources.clock);
   }
 
   /** To be called every `STEP_MS`. */
@@ -101,6 +104,7 @@ export class Overview {
       ...(rules?.overbooked().map(overbookedProblem) ?? []),
       ...floodProblems(reports),
       ...slowProblems(slow, [...shares, ...unnamed]),
+      ...(await this.#stoppedDelays.problems(machine())),
       ...consumerProblems(consumers, consumerLags, {
         nowMs: machine().calendar.logTimeOf(clock.nowMs()),
         isAdmin,
