@@ -63,6 +63,7 @@ export class Member {
   async start(): Promise<void> {
     const { storage, clock, lifecycle } = this.#ports;
     await this.replica.open();
+    await this.upkeep.postponement.open();
     await storage.space.start(clock);
     await lifecycle.unlessFailed(this.#startRaft());
     this.upkeep.catchUp.start(clock);

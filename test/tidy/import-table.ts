@@ -232,6 +232,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/topic-names/",
       "src/topics/",
       "node:",
+      "npm:zod",
     ],
   },
   // A replica without a disk, and the link by which a member feeds it.
@@ -481,6 +482,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       // `cluster status` words a member's progress as that member's log does.
       "cluster/catch-ups.ts",
       "src/replica/catch-up-watch.ts",
+      "src/replica/rule-advice.ts",
       // `doctor` tries the disk with the node's own code.
       "common/node-disk.ts",
       "src/replica/data-directory.ts",

@@ -63,6 +63,7 @@ it("has every route of the contract", () => {
     [
       ...["GET /overview", "DELETE /topics"],
       ...["GET /retention", "PUT /retention", "DELETE /retention", "GET /retention/why"],
+      ...["GET /retention/preview", "POST /retention/apply"],
       ...["GET /delayed", "DELETE /delayed", "DELETE /delayed/all"],
       ...["GET /presence/clients", "PUT /presence/clients"],
       "GET /consumers",
