@@ -1,4 +1,4 @@
-/** Loaded into a node with `--import`. Its wall clock is wrong by the milliseconds that stand in the file `?file=`. */
+/** Loaded into a node with `--import`. Its wall clock is wrong by as much as `WallClocks` has written into `?file=`. */
 import { readFileSync } from "node:fs";
 
 const LOOK_MS = 100;

@@ -8,7 +8,16 @@ import { stopCleanly, wipeAndReplace } from "../harness/node-ends.js";
 import { LASTING_NODE, type Site } from "./site.js";
 import { PATIENCE_MS } from "./stage.js";
 
-export const KINDS = ["kill", "pause", "cut", "one-way", "restart", "kill-worker", "wipe"] as const;
+export const KINDS = [
+  "kill",
+  "pause",
+  "cut",
+  "one-way",
+  "restart",
+  "kill-worker",
+  "wipe",
+  "wrong-clock",
+] as const;
 export type Kind = (typeof KINDS)[number];
 const SURVIVED: readonly Kind[] = ["pause", "cut", "one-way"];
 export const ROLES = ["leader", "follower", "edge"] as const;
@@ -16,6 +25,7 @@ export const ROLES = ["leader", "follower", "edge"] as const;
 const HOLDS_MS = [4_000, 12_000, 18_000] as const;
 /** A quick restart may go unnoticed. */
 const DOWN_MS_MAX = 8_000;
+const YEAR_MS = 365 * 86_400_000;
 
 export interface FaultOptions {
   readonly site: Site;
@@ -71,7 +81,7 @@ export class Faults {
   #victimOf(kind: Kind, leader: ClusterNode): ClusterNode {
     const { site, random } = this.#options;
     const members = site.cluster.nodes.filter(({ id }) => SURVIVED.includes(kind) || id !== LASTING_NODE);
-    if (kind === "wipe" || kind === "kill-worker") return pick(members, random);
+    if (kind === "wipe" || kind === "wrong-clock" || kind === "kill-worker") return pick(members, random);
     const role = this.#nextRole();
     if (role === "edge") return site.edge;
     if (role === "leader" && members.includes(leader)) return leader;
@@ -100,6 +110,12 @@ export class Faults {
       case "restart":
         await stopCleanly(victim, report);
         return this.#start(victim);
+      case "wrong-clock":
+        await victim.kill();
+        site.clocks.set(pick([-YEAR_MS, YEAR_MS], random), victim.id);
+        await this.#start(victim);
+        await this.#hold();
+        return site.clocks.set(0);
       case "kill-worker":
         return killWorkers(victim, [pick(await workersOf(victim), random)])();
       case "wipe":

@@ -83,6 +83,7 @@ class Soak {
     if (behind !== null) this.campaign.report("stuck", behind);
     this.isFinished = true;
     this.campaign.log("all features are checked");
+    for (const { feature } of this.#features) await feature.close?.();
   }
 
   async #beginFeatures(): Promise<void> {

@@ -4,6 +4,7 @@ import { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import type { Address } from "../../lib/server.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { WallClocks } from "../../lib/wall-clocks.js";
 import { WORKER_FLAGS } from "../harness/edges.js";
 import { probeArgs } from "./memory.js";
 import { RelayTerrain } from "./relay-terrain.js";
@@ -27,6 +28,7 @@ export interface Site {
   readonly cluster: Cluster;
   readonly edge: ClusterNode;
   readonly terrain: RelayTerrain;
+  readonly clocks: WallClocks;
 }
 
 /** `program` is another build than this one. */
@@ -46,7 +48,9 @@ export async function startSite(directory: string, program?: string): Promise<Si
       return { ...place, ...(program && { program }), http, flags: [...place.flags, ...workers] };
     },
   });
-  const cluster = await Cluster.start({ size: MEMBERS, terrain, flags: FLAGS, nodeArgs: probeArgs() });
+  const clocks = new WallClocks(directory);
+  const nodeArgs = [...probeArgs(), ...clocks.nodeArgs];
+  const cluster = await Cluster.start({ size: MEMBERS, terrain, flags: FLAGS, nodeArgs });
   const members: Address[] = [];
   for (const slot of SLOTS.slice(0, MEMBERS)) {
     const target = (): ClusterNode => cluster.nodes[slot] ?? cluster.node(LASTING_NODE);
@@ -55,5 +59,5 @@ export async function startSite(directory: string, program?: string): Promise<Si
   // Before the edge starts, which then knows the administrator from its first request.
   account = (await Administrator.first(cluster.node(LASTING_NODE).http)).account;
   const edge = await cluster.addEdge({ members });
-  return { directory, cluster, edge, terrain };
+  return { directory, cluster, edge, terrain, clocks };
 }

@@ -36,6 +36,8 @@ export interface Feature {
   figures?(): Readonly<Record<string, number>>;
   /** The last checks, when the faults have healed and the feature's tasks have ended. */
   check?(): Promise<void>;
+  /** A closing act after all checks, for a fault under which the other features promise nothing. */
+  close?(): Promise<void>;
 }
 
 export interface StageOptions {

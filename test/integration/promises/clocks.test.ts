@@ -129,7 +129,7 @@ it("shows the log's time in no answer", async () => {
   await boot(0);
   const answers = [await publish("heat", "21", "retain=true&expires=3600")];
   await leaveSession(60);
-  await ask("POST", "/consumers", { name: "jobs", filters: ["job"], maxAttempts: 1 });
+  await ask("PUT", "/consumers/jobs", { filters: ["job"], maxAttempts: 1 });
   await publish("job", "x");
   const pulled = await ask("POST", "/consumers/jobs/pull", {});
   const [{ receipt, id }] = pulled.messages;
