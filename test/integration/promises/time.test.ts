@@ -140,3 +140,36 @@ it("a leader that wakes from a long freeze ends nothing that was renewed meanwhi
   await cluster.pass(30_000);
   expect(endsOfVisit()).toEqual([false, false, false]);
 });
+
+it("a visit runs its time when all members boot a week behind beside an edge that kept the time, and are then corrected", async () => {
+  const weekMs = 168 * HOUR_MS;
+  const { nodes, world } = await cluster.found();
+  await cluster.pass(2_000);
+  for (const node of nodes) node.crash("in a power cut");
+  await cluster.pass(100_000);
+  for (const node of nodes) node.wallOffsetMs = -weekMs;
+  await cluster.start(...nodes);
+  const leave = await visit(cluster.leader.life!, 25);
+  const dueMs = world.nowMs + 25_000;
+  leave();
+  await cluster.until(() => cluster.edge.broker.readiness().ready);
+  await cluster.request(cluster.edge, retained("door", "open"));
+  for (const node of nodes) node.wallOffsetMs = 0;
+  await expectEnds(endsOfVisit, dueMs, 1_000);
+  for (const { broker } of [cluster.edge, ...nodes.map(({ life }) => life!)])
+    expect(broker.dateMs() - EPOCH_MS).toBeCloseTo(world.nowMs, -3);
+});
+
+it.each([HOUR_MS, -HOUR_MS, 10_000, -10_000])(
+  "a correction by %i ms changes the dates, and no visit",
+  async (ms) => {
+    const { nodes, world } = await cluster.found();
+    await cluster.pass(2_000);
+    const leave = await visit(cluster.edge, 25);
+    const dueMs = world.nowMs + 25_000;
+    leave();
+    for (const node of nodes) node.wallOffsetMs = ms;
+    await expectEnds(endsOfVisit, dueMs, 500);
+    expect(cluster.edge.broker.dateMs() - EPOCH_MS - ms).toBeCloseTo(world.nowMs, -3);
+  },
+);

@@ -1,0 +1,83 @@
+/** What a correction of the dates does to delayed publishes, since behaviour 8. */
+import { expect, it } from "vitest";
+import type { Command } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { encodeEnvelope } from "../commands/arbitrary-command.js";
+import { readGolden } from "../golden/read-golden.js";
+import { cronOf, delayOf, everyOf } from "./delay-script.js";
+import { appended, Driver, START_MS } from "./driver.js";
+
+const [MINUTE, HOUR] = [60_000, 3_600_000];
+const correct = (offsetMs: number): Command => ({ kind: "correct-dates", offsetMs });
+const at = (ms: number) => ({ delayMs: 0, atMs: START_MS + ms });
+
+/** Everything is due in ten minutes, except for the schedule that is postponed. */
+function waiting(): Driver {
+  const driver = new Driver();
+  driver.apply(
+    { kind: "adopt-behaviour", behaviour: 8 },
+    delayOf("t", "delay", 10 * MINUTE),
+    { ...delayOf("t", "at", 0), ...at(10 * MINUTE) },
+    everyOf("t", "period", 10 * MINUTE),
+    {
+      ...everyOf("t", "grid", 1),
+      ...at(-50 * MINUTE - 5 * HOUR),
+      schedule: { everyMs: HOUR, startMs: START_MS - 50 * MINUTE - 5 * HOUR },
+    },
+    cronOf("t", "cron", "* * * * *", START_MS + 10 * MINUTE, 0),
+    cronOf("t", "postponed", "* * * * *", START_MS + HOUR, START_MS + HOUR),
+  );
+  driver.checkpoint();
+  driver.restart();
+  return driver;
+}
+
+function minutesLeft({ machine }: Driver): Record<string, number> {
+  return Object.fromEntries(
+    [...machine.delayed()].map(({ key, dueMs }) => [key, (dueMs - START_MS) / MINUTE]),
+  );
+}
+
+it("is refused until its behaviour is adopted", () => {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", behaviour: 7 });
+  expect(driver.result(correct(HOUR))).toMatchObject({ code: "upgrade_pending" });
+});
+
+it("moves what waits for a date, once, and stores that", () => {
+  const driver = waiting();
+  driver.apply(correct(4 * MINUTE), correct(4 * MINUTE));
+  const hash = driver.machine.stateHash();
+  driver.checkpoint();
+  driver.restart();
+  expect(driver.machine.stateHash()).toBe(hash);
+  expect(minutesLeft(driver)).toEqual({ delay: 10, period: 10, at: 6, grid: 6, cron: 6, postponed: 56 });
+});
+
+it("lets a schedule begin anew after a step back, without an occurrence", () => {
+  const driver = waiting();
+  driver.apply(correct(-150 * MINUTE));
+  expect(minutesLeft(driver)).toMatchObject({ delay: 10, period: 10, at: 160, grid: 40, postponed: 210 });
+  const { number, dueMs } = [...driver.machine.delayed()].find(({ key }) => key === "cron")!;
+  const occurrences = [{ number, dueMs, nextMs: START_MS + MINUTE }];
+  expect(appended(driver.apply({ kind: "recur", occurrences }))).toEqual([]);
+  expect(minutesLeft(driver)["cron"]).toBe(1);
+});
+
+it("reads and writes the bytes of version 8", () => {
+  const golden = readGolden("corrections-v8.txt");
+  const driver = waiting();
+  const envelope = {
+    origin: "2",
+    incarnation: 1,
+    sequence: 1,
+    timeMs: START_MS + 1,
+    commands: [correct(-HOUR)],
+  };
+  driver.applyEnvelope(envelope);
+  driver.checkpoint();
+  const record = (key: string): Uint8Array => driver.records().find((it) => it.key === key)!.value;
+  const made = { command: encodeEnvelope(envelope), calendar: record("y"), dated: record("d/00000002") };
+  expect(new Map(Object.entries(made).map(([name, bytes]) => [name, Buffer.from(bytes)]))).toEqual(golden);
+  expect(decodeEnvelope(golden.get("command")!)).toEqual(envelope);
+});
