@@ -16,8 +16,8 @@ function waiting(): Driver {
   const driver = new Driver();
   driver.apply(
     { kind: "adopt-behaviour", behaviour: 8 },
-    delayOf("t", "delay", 10 * MINUTE),
-    { ...delayOf("t", "at", 0), ...at(10 * MINUTE) },
+    delayOf("t", "delay", { delayMs: 10 * MINUTE }),
+    delayOf("t", "at", at(10 * MINUTE)),
     everyOf("t", "period", 10 * MINUTE),
     {
       ...everyOf("t", "grid", 1),
