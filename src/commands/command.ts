@@ -65,5 +65,7 @@ export interface Envelope {
   readonly lagMs?: number;
   /** Since behaviour 7. */
   readonly deadline?: Deadline;
+  /** The leader had no room on the disks for messages that are due, so they wait for a later entry. Since behaviour 8. */
+  readonly lacksRoom?: true;
   readonly commands: readonly Command[];
 }

@@ -10,6 +10,7 @@ import type { EdgeList } from "../feed/edge-list.js";
 import type { Feeds } from "../feed/feeds.js";
 import { settleCopy } from "../replica/copied-directory.js";
 import { GROUP } from "../replica/data-directory.js";
+import { DueRoom } from "../replica/due-room.js";
 import { GroupControl } from "../replica/group-control.js";
 import { Replica } from "../replica/replica.js";
 import { roomRefusal, spaceOf } from "../replica/storage.js";
@@ -37,11 +38,13 @@ export class Member {
   readonly edges: EdgeList;
   readonly upkeep: Upkeep;
   readonly #ports: MemberPorts;
+  readonly #dueRoom: DueRoom;
 
   /** Opens nothing yet. Each half calls the other, so `serve` builds the serving half as soon as this one can answer it. */
   constructor(ports: MemberPorts, serve: (upstream: Upstream) => Serving) {
     this.#ports = ports;
     this.replica = this.#createReplica();
+    this.#dueRoom = this.#createDueRoom();
     this.peers = createPeerSide(ports, () => this.raft);
     this.raft = this.#createRaft();
     this.cluster = new GroupControl(this.raft, ports.config.nodeId);
@@ -52,7 +55,16 @@ export class Member {
     const { feeds, edges } = createFeeding(ports, { raft, replica, cluster, serving, otherNode });
     this.feeds = feeds;
     this.edges = edges;
-    this.upkeep = createUpkeep(ports, { raft, replica, submitter, clock, contact, feeds, edges });
+    this.upkeep = createUpkeep(ports, {
+      raft,
+      replica,
+      submitter,
+      clock,
+      contact,
+      feeds,
+      edges,
+      dueRoom: this.#dueRoom,
+    });
   }
 
   handOver(): Promise<void> {
@@ -141,6 +153,18 @@ export class Member {
     });
   }
 
+  #createDueRoom(): DueRoom {
+    const { storage, logger } = this.#ports;
+    return new DueRoom({
+      machine: () => this.replica.machine,
+      refuses: (command, bytes) =>
+        roomRefusal(storage.space, this.raft.diskPressure, command, bytes) !== null,
+      isLeader: () => this.raft.isLeader,
+      nowMs: () => this.serving.clock.nowMs(),
+      logger,
+    });
+  }
+
   #createRaft(): RaftNode {
     const ports = this.#ports;
     const { config, logger, directory, storage, metrics, lifecycle, crashPoint } = ports;
@@ -155,7 +179,10 @@ export class Member {
       // On a tight disk an edge that is behind gets the state again instead.
       readersNeedFrom: () => (space.tightLogBytes() === null ? this.feeds.neededFrom() : null),
       machine: this.replica,
-      dating: { now: () => this.serving.clock.logTime(), dated },
+      dating: {
+        now: () => this.serving.clock.logTime(),
+        dated: (payload, time) => this.#dueRoom.marked(dated(payload, time)),
+      },
       behaviour: ports.behaviour,
       groupBehaviour: () => this.replica.machine.behaviour,
       transport: this.peers.transport,

@@ -13,6 +13,7 @@ import { SelfRepair } from "../repair/self-repair.js";
 import { BehaviourKeeper } from "../replica/behaviour-keeper.js";
 import { CatchUpWatch } from "../replica/catch-up-watch.js";
 import type { ContactWatch } from "../replica/contact-watch.js";
+import type { DueRoom } from "../replica/due-room.js";
 import { Housekeeping } from "../replica/housekeeping.js";
 import { NodeLiveness } from "../replica/node-liveness.js";
 import { Postponement } from "../replica/postponement.js";
@@ -35,6 +36,7 @@ export interface Group {
   readonly submitter: Submitter;
   readonly clock: LogClock;
   readonly contact: Pick<ContactWatch, "currentAtMs">;
+  readonly dueRoom: Pick<DueRoom, "nextDueMs">;
   readonly feeds: Pick<Feeds, "retained" | "behaviours">;
   readonly edges: Pick<EdgeList, "isVouchedFor" | "isStarting">;
 }
@@ -70,7 +72,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     ...shared,
     nodeId: config.nodeId,
     nodesUp: () => replica.machine.nodesUp(),
-    nextDueMs: () => replica.machine.nextDueMs(),
+    nextDueMs: () => group.dueRoom.nextDueMs(),
     isAlive: (node) => (isEdge(node) ? group.edges.isVouchedFor(node) : isServing(raft, node)),
     hearsMajority: () => hearsMajority(raft, config.nodeId),
     edgeGoneAfterMs: limits.edgeGoneAfterMs,

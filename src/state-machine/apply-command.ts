@@ -6,8 +6,8 @@ import { LOGIN_ENDED } from "../errors.js";
 import type { Actor } from "./access/commands.js";
 import { type CommandResult, DISPLACED, type EffectList } from "./effects.js";
 import { needsOf, PUBLISH, rulesOf } from "./features.js";
-import { refusalOfBudgets } from "./room.js";
 import type { State } from "./state.js";
+import { refusalOfBudgets } from "./topics/rules/room.js";
 
 /** A refused command gives a `failed` result and does not throw. */
 export function applyCommand(

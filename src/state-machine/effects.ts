@@ -269,6 +269,10 @@ export class EffectList {
   /** Of the retained messages that merge patches have read. */
   patchedBytes = 0;
   patchedBytesByUser: Map<string, number> | null = null;
+  /** Of the wills that were published. */
+  willBytes = 0;
+  /** See `Envelope.lacksRoom`. */
+  lacksRoom = false;
   readonly #effects: Effect[] = [];
   #messages: StoredMessage[] = [];
   /** The messages of shares assigned to each connection. */

@@ -24,6 +24,8 @@ export interface Feature<Commands extends { readonly kind: string }> {
   readonly outsideBytes: (state: State) => number;
   /** The time at which the leader has to propose a tick, if no other envelope comes; 0 for none. */
   readonly nextDueMs: (state: State) => number;
+  /** Its `runDue` stores messages, and is left out while the disks have no room for them. */
+  readonly dueNeedsRoom?: true;
   /** Begins each envelope, before any feature's `runDue` can see what has expired. */
   readonly expire: ((state: State) => void) | null;
   /** Carries out what is due, before the commands of an envelope. */

@@ -48,6 +48,7 @@ export const FEATURES: readonly Omit<Feature<never>, "commands">[] = TABLE;
 export const STEPS = {
   expire: FEATURES.flatMap(({ expire }) => expire ?? []),
   runDue: FEATURES.flatMap(({ runDue }) => runDue ?? []),
+  runDueWithoutRoom: FEATURES.flatMap(({ runDue, dueNeedsRoom }) => (dueNeedsRoom ? [] : (runDue ?? []))),
   settle: FEATURES.flatMap(({ settle }) => settle ?? []),
 } as const;
 

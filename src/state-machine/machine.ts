@@ -34,12 +34,12 @@ import { announceClients } from "./presence/rules/presence-commands.js";
 import { RecordBatch, type StateChange } from "./records/record-batch.js";
 import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records/records.js";
 import type { RetentionRules } from "./retention/retention-rules.js";
-import { refusalOfBudgets } from "./room.js";
 import type { NodeUp } from "./sessions/nodes.js";
 import type { Session } from "./sessions/session-view.js";
 import type { ShareView } from "./shares/shared-groups.js";
 import { type MachineOptions, State } from "./state.js";
 import type { CalendarView } from "./stream/calendar.js";
+import { refusalOfBudgets } from "./topics/rules/room.js";
 import { mayEnd } from "./topics/rules/topic-commands.js";
 import type { Topic } from "./topics/topics.js";
 
@@ -259,8 +259,9 @@ export class Machine {
     if (isLate) state.origins.markLate(origin);
     state.nodes.heard(origin, incarnation);
     const effects = new EffectList();
+    effects.lacksRoom = envelope.lacksRoom === true;
     for (const expire of STEPS.expire) expire(state);
-    for (const runDue of STEPS.runDue) runDue(state, effects);
+    for (const runDue of effects.lacksRoom ? STEPS.runDueWithoutRoom : STEPS.runDue) runDue(state, effects);
     const results: CommandResult[] = [];
     const { clientEvents } = state.presences;
     for (const command of envelope.commands) {
@@ -346,10 +347,16 @@ export class Machine {
   }
 
   /** When the next will, session expiry, delayed publish, or end of a lease or a presence is due; 0 for none. It takes effect with the first envelope from then on. */
-  nextDueMs(): number {
+  nextDueMs(hasRoom = true): number {
     let dueMs = 0;
-    for (const { nextDueMs } of FEATURES) dueMs = earlier(dueMs, nextDueMs(this.#state));
+    for (const { nextDueMs, dueNeedsRoom } of FEATURES)
+      if (hasRoom || dueNeedsRoom !== true) dueMs = earlier(dueMs, nextDueMs(this.#state));
     return dueMs;
+  }
+
+  /** The bytes of all delayed messages and wills, which no command has to ask room for when their time comes. */
+  get owedBytes(): number {
+    return this.#state.delays.bytes + this.#state.sessions.willBytes;
   }
 
   /** The delayed publishes that wait, of one topic or of all, in no particular order. Entries may be applied during the walk. */

@@ -1,6 +1,6 @@
 /**
  * What a command will store, as its check finds it in the state. The node that submits the command refuses it by this for a lack of
- * memory, disk or fair share, and the machine by this for the ceilings and budgets that all nodes share (room.ts).
+ * memory, disk or fair share, and the machine by this for the ceilings and budgets that all nodes share (topics/rules/room.ts).
  */
 import type { Failed } from "./effects.js";
 import type { PublishCommand } from "./topics/commands.js";
@@ -51,6 +51,9 @@ export interface Demand {
 
 /** A device's state varies in length, so a replacement may be this much longer and still pass. A first retained message costs more. */
 export const JITTER_BYTES = 128;
+
+/** What one envelope publishes of the delays that are due, and again of wills. The message or batch that passes it is the last. */
+export const DUE_BYTES_PER_ENVELOPE_MAX = 4 * 1024 * 1024;
 
 /** A check adds to it, so that a command which is made of others needs the sum of their checks. A repeat adds nothing. */
 export class Needs {

@@ -12,6 +12,7 @@ import { type Applied, LATE } from "../../src/state-machine/effects.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { ConsumerBook } from "./consumers/consumer-book.js";
 import { DelayBook } from "./delays/delay-book.js";
+import { RoomBook } from "./delays/room-book.js";
 import { EdgeBook } from "./feed/edge-book.js";
 import { OrderBook } from "./order/order-book.js";
 import { Proposals } from "./order/proposals.js";
@@ -36,6 +37,7 @@ export class History {
   readonly book: SessionBook;
   readonly consumers: ConsumerBook;
   readonly delays: DelayBook;
+  readonly room: RoomBook;
   readonly presences: PresenceBook;
   readonly rules: RuleBook;
   readonly edges: EdgeBook;
@@ -69,6 +71,7 @@ export class History {
     this.delays = new DelayBook(world, this.time, this.book.access, ceilings.delayedMessagesMax);
     this.presences = new PresenceBook(world, this.time);
     this.rules = new RuleBook(world, profile);
+    this.room = new RoomBook(world);
     this.#clients = new ClientBook(world, this.machine, this.book);
     this.#transactions = new TransactionBook(world);
     // A group of one knows its own from the beginning.
@@ -120,7 +123,9 @@ export class History {
       this.consumers.leaderChanged();
     } else {
       const envelope = decodeEnvelope(data.slice());
+      const { behaviour } = this.machine;
       const applied = this.machine.apply(envelope, index);
+      if (applied.outcome === "applied") this.room.applied(envelope, this.proposals.of(envelope), behaviour);
       if (applied.outcome === "applied")
         this.#book(...this.#transactions.applied(...withoutLate(envelope, applied)), index);
       if (applied.isLate) this.#world.counts["late batches"] += 1;
@@ -131,7 +136,7 @@ export class History {
     const proposal = this.proposals.of(envelope);
     this.time.applied(envelope, applied, proposal);
     this.order.applied(envelope, applied, proposal);
-    this.delays.applied(envelope, applied);
+    this.delays.applied(envelope, applied, this.machine.delayed());
     this.book.applied(envelope, applied);
     this.consumers.applied(envelope, applied, index);
     this.presences.applied(envelope, applied);

@@ -74,6 +74,11 @@ export class SessionBook {
   readonly #goodbyes = new Set<string>();
   /** Of the present envelope. */
   #willsDue: string[] = [];
+  /** Due wills that may wait: behind others, or for room on the disks. One whose user has lost the right may never come. */
+  readonly #willsWaiting = new Map<string, { readonly clientId: string; isSure: boolean }>();
+  /** Of the present envelope. */
+  #lacksRoom = false;
+  #mayWait = false;
   /** Of connections that one of several changes in the envelope ended: an effect does not say which. */
   #willsUnsure: (string | null)[] = [];
 
@@ -109,6 +114,8 @@ export class SessionBook {
 
   /** What is still to happen by itself; `null` for nothing. */
   get lacks(): string | null {
+    for (const [will, { isSure }] of this.#willsWaiting)
+      if (isSure) return `the will ${will}, which has waited for room`;
     for (const { clientId, endsAtMs, willAtMs } of this.#sessions) {
       if (willAtMs !== null) return `the delayed will of ${clientId}`;
       if (endsAtMs !== null) return `the end of the session of ${clientId}`;
@@ -120,6 +127,8 @@ export class SessionBook {
   applied(envelope: Envelope, { results, effects }: Applied): void {
     this.#timeMs = Math.max(this.#timeMs, envelope.timeMs);
     this.#willsDue = [];
+    this.#lacksRoom = envelope.lacksRoom === true;
+    this.#mayWait = this.#lacksRoom || this.#willsWaiting.size > 0;
     this.shares.begins();
     this.#letHappen();
     this.#willsUnsure = [];
@@ -137,6 +146,7 @@ export class SessionBook {
 
   /** The machine says which connections a change of access ends; the access book says whether their wills may be published. */
   #revoke(later: readonly Command[], effects: Applied["effects"]): void {
+    for (const [will, waiting] of this.#willsWaiting) waiting.isSure &&= this.access.permitsWill(will);
     for (const effect of effects) {
       if (effect.kind !== "session-displaced" || effect.reason !== "revoked") continue;
       const session = this.#speaker(effect);
@@ -153,11 +163,16 @@ export class SessionBook {
   #compareWills(published: readonly string[]): void {
     const isSure = (will: string): boolean => !this.#willsUnsure.includes(will);
     for (const will of published.filter(isSure)) {
+      if (this.#willsWaiting.delete(will)) {
+        this.#world.check(!this.#lacksRoom, () => `the will ${will} is published without room`);
+        continue;
+      }
       this.#world.check(this.#willsDue.includes(will), () => `the will ${will} is published, and is not due`);
     }
     for (const will of this.#willsDue.filter(isSure)) {
       this.#world.check(published.includes(will), () => `the will ${will} is due, and is not published`);
     }
+    for (const will of published) this.#willsWaiting.delete(will);
   }
 
   /** The earliest first: an end that comes before the will publishes it. */
@@ -221,6 +236,7 @@ export class SessionBook {
     const known = this.#sessions.find((session) => session.clientId === clientId);
     if (known !== undefined && known.owner !== null) this.#order.takesOver(will, known.will);
     const before = known === undefined ? undefined : this.#goesOn(known, cleanStart);
+    this.#endWaitingOf(clientId);
     const isPresent = before !== undefined;
     const isTold = opened.present === isPresent;
     this.#world.check(
@@ -326,7 +342,20 @@ export class SessionBook {
   }
 
   #publishWill(session: Session): void {
-    if (session.will !== null && this.access.permitsWill(session.will)) this.#willsDue.push(session.will);
+    const { will, clientId } = session;
     session.will = null;
+    if (will === null || !this.access.permitsWill(will)) return;
+    if (this.#mayWait) this.#willsWaiting.set(will, { clientId, isSure: !this.#willsUnsure.includes(will) });
+    else this.#willsDue.push(will);
+    if (this.#lacksRoom) this.#world.counts["wills that waited for room"] += 1;
+  }
+
+  /** A client's will comes before its next connection, with room or without. */
+  #endWaitingOf(clientId: string): void {
+    for (const [will, waiting] of this.#willsWaiting) {
+      if (waiting.clientId !== clientId) continue;
+      this.#willsWaiting.delete(will);
+      (waiting.isSure ? this.#willsDue : this.#willsUnsure).push(will);
+    }
   }
 }

@@ -19,19 +19,26 @@ export class SimSpace {
   readonly #id: string;
   readonly #restart: () => void;
   #phase: "ample" | "full" | "cramped" = "ample";
+  #fullSinceMs = 0;
 
   constructor(setting: Setting, id: string, restart: () => void) {
     this.#setting = setting;
     this.#chance = setting.world.chance.stream(`room ${id}`);
     this.#id = id;
     this.#restart = restart;
+    setting.history.room.watch(id, () => (this.#isFull ? this.#fullSinceMs : null));
     if (setting.profile.hasFullDisks) this.#next();
+  }
+
+  get #isFull(): boolean {
+    const { world, profile } = this.#setting;
+    return this.#phase !== "ample" && world.nowMs < profile.hostileMs;
   }
 
   /** Simulated clients cannot be sent away, so only a life that has not served yet sheds its messages. */
   of(life: MemberLife): StorageSpace {
     const { world } = this.#setting;
-    const isFull = (): boolean => this.#phase !== "ample" && world.nowMs < this.#setting.profile.hostileMs;
+    const isFull = (): boolean => this.#isFull;
     const isCramped = (): boolean => this.#phase === "cramped";
     const hasRoom = (floor: Floor): boolean =>
       !isFull() || floor === "last" || (isCramped() && life.replica.needsSnapshot);
@@ -65,6 +72,7 @@ export class SimSpace {
     const meanTicks = { ample: 100, full: 30, cramped: 60 }[this.#phase];
     world.after(this.#chance.around(meanTicks * profile.tickMs), () => {
       if (world.nowMs >= profile.hostileMs) return;
+      if (this.#phase === "ample") this.#fullSinceMs = world.nowMs;
       if (this.#phase === "ample") this.#phase = "full";
       else this.#phase = this.#phase === "full" && this.#chance.of(0.7) ? "cramped" : "ample";
       world.tell(`n${this.#id}`, `its disk is ${this.#phase}`);

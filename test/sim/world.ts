@@ -60,6 +60,8 @@ export interface Counts {
   "clean starts": number;
   "underived identifiers": number;
   "delayed wills": number;
+  "entries without room": number;
+  "wills that waited for room": number;
   "delayed wills called off": number;
   "messages of shares": number;
   "given on to another member": number;
@@ -152,6 +154,8 @@ export const NO_COUNTS: Readonly<Counts> = {
   "clean starts": 0,
   "underived identifiers": 0,
   "delayed wills": 0,
+  "entries without room": 0,
+  "wills that waited for room": 0,
   "delayed wills called off": 0,
   "messages of shares": 0,
   "given on to another member": 0,

@@ -1,5 +1,6 @@
-/** The date and the deadline of an envelope that is encoded already. */
+/** The date, the deadline and the other marks of an envelope that is encoded already. */
 import type { LogTime } from "../../../common/log-time.js";
+import { ADMISSION_SINCE } from "../../state-machine/behaviour.js";
 import * as format from "./format.js";
 
 /** A node that is further ahead has kept its time while the others restarted with wrong clocks. */
@@ -20,6 +21,14 @@ export function dated(payload: Uint8Array, { timeMs, lagMs, offsetMs = 0 }: LogT
   given.copy(copy);
   copy.writeBigUInt64LE(BigInt(timeMs), format.TIME_AT);
   if (lags) copy.writeBigUInt64LE(BigInt(lagMs), format.LAG_AT);
+  return copy;
+}
+
+/** A copy of the envelope that says `Envelope.lacksRoom`. The group must have adopted behaviour 8. */
+export function withoutRoom(payload: Uint8Array): Uint8Array {
+  const copy = new Uint8Array(payload);
+  copy[0] = Math.max(payload[0] ?? 0, format.versionOf(ADMISSION_SINCE));
+  copy[format.FLAGS_AT] = (payload[format.FLAGS_AT] ?? 0) | format.LACKS_ROOM;
   return copy;
 }
 

@@ -5,10 +5,10 @@
 
 import { FatalError } from "../../errors.js";
 import { readActor } from "../../state-machine/access/codec.js";
-import { DEADLINES_SINCE } from "../../state-machine/behaviour.js";
+import { ADMISSION_SINCE, DEADLINES_SINCE } from "../../state-machine/behaviour.js";
 import { COMMAND_RULES, PUBLISH } from "../../state-machine/features.js";
 import { ByteReader } from "../codec/byte-reader.js";
-import type { Actor, Command, Envelope } from "../command.js";
+import type { Actor, Command, Deadline, Envelope } from "../command.js";
 import { codeTable } from "./code-table.js";
 import * as format from "./format.js";
 
@@ -30,7 +30,9 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
       `the log holds commands of version ${version}, this node reads up to ${format.NEWEST_VERSION}: start a newer release`,
     );
   }
-  const flags = reader.byte();
+  const allFlags = reader.byte();
+  const lacksRoom = version >= format.versionOf(ADMISSION_SINCE) && (allFlags & format.LACKS_ROOM) !== 0;
+  const flags = lacksRoom ? allFlags & ~format.LACKS_ROOM : allFlags;
   const hasDeadline =
     version >= format.versionOf(DEADLINES_SINCE) &&
     (flags & ~(format.FOLLOWS | format.OUTLIVED_LEADER)) === format.HAS_DEADLINE;
@@ -44,6 +46,22 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const origin = reader.sharedText();
   if (origin.length > format.ORIGIN_LENGTH_MAX) throw reader.malformed("origin too long");
   if (count * COMMAND_BYTES_MIN > reader.remaining) throw reader.malformed("count too large");
+  const commands = decodeCommands(reader, count);
+  const envelope: Envelope = hasDeadline
+    ? { origin, incarnation, sequence, timeMs, commands, lagMs, deadline: deadlineOf(atMs, flags) }
+    : { origin, incarnation, sequence, timeMs, commands };
+  return lacksRoom ? { ...envelope, lacksRoom } : envelope;
+}
+
+function deadlineOf(atMs: number, flags: number): Deadline {
+  return {
+    atMs,
+    follows: (flags & format.FOLLOWS) !== 0,
+    ...((flags & format.OUTLIVED_LEADER) !== 0 && { hasOutlivedLeader: true as const }),
+  };
+}
+
+function decodeCommands(reader: ByteReader, count: number): Command[] {
   const commands: Command[] = [];
   let lastTopic: string | null = null;
   let actor: Actor | undefined;
@@ -60,13 +78,7 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
     commands.push(command);
   }
   reader.end();
-  if (!hasDeadline) return { origin, incarnation, sequence, timeMs, commands };
-  const deadline = {
-    atMs,
-    follows: (flags & format.FOLLOWS) !== 0,
-    ...((flags & format.OUTLIVED_LEADER) !== 0 && { hasOutlivedLeader: true as const }),
-  };
-  return { origin, incarnation, sequence, timeMs, commands, lagMs, deadline };
+  return commands;
 }
 
 function decodeCommand(reader: ByteReader, first: number, lastTopic: string | null): Command {

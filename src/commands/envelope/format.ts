@@ -31,6 +31,8 @@ export const HEADER_BYTES = 30;
 export const HAS_DEADLINE = 0x01;
 export const FOLLOWS = 0x02;
 export const OUTLIVED_LEADER = 0x04;
+/** Set by the leader, with or without a deadline. */
+export const LACKS_ROOM = 0x08;
 export const DEADLINE_AT = 30;
 export const LAG_AT = 38;
 export const DEADLINE_BYTES = 16;

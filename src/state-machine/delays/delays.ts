@@ -199,7 +199,7 @@ export class Delays {
     return this.#outsideBytes - this.#sharedBytes;
   }
 
-  /** Each record has its own copy of a shared login, and a schedule keeps its body beside the retained message that it will make. */
+  /** Each record has its own copy of a shared login, and a schedule keeps its body beside a retained message that it may have to make again. */
   get reservedBytes(): number {
     return this.#sharedBytes + this.#awaitedBytes;
   }
@@ -264,7 +264,6 @@ export class Delays {
 
   moveOn(waiting: Repeating, dueMs: number): void {
     waiting.dueMs = dueMs;
-    this.#countAwaited(waiting, -1);
     waiting.hasOccurred = true;
     this.dueSchedules.changed(waiting);
     this.#tidySchedules();
@@ -416,8 +415,8 @@ export class Delays {
     holding.outsideBytes += outsideBytes;
   }
 
-  #countAwaited({ retains, hasOccurred, bodyBytes, user }: Repeating, sign: 1 | -1): void {
-    if (!retains || hasOccurred) return;
+  #countAwaited({ retains, bodyBytes, user }: Repeating, sign: 1 | -1): void {
+    if (!retains) return;
     this.#awaitedBytes += sign * bodyBytes;
     const holding = this.#holdings.count(user, sign);
     holding.delayMemory += sign * bodyBytes;

@@ -41,10 +41,13 @@ export function subscriptionsCost(subscriptions: readonly SubscriptionOptions[])
 export function passCost({
   subscriptions,
 }: {
-  readonly subscriptions: readonly { readonly filter: string }[];
+  readonly subscriptions: readonly Pick<SubscriptionOptions, "filter" | "within">[];
 }): number {
   let bytes = COSTS.pass;
   // A pass has its own copy of a long filter that the client has repeated.
-  for (const { filter } of subscriptions) bytes += Math.max(COSTS.passFilter, textCost(filter));
+  for (const { filter, within } of subscriptions) {
+    bytes += Math.max(COSTS.passFilter, textCost(filter));
+    if (within !== undefined) for (const part of within) bytes += textCost(part);
+  }
   return bytes;
 }

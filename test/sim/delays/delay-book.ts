@@ -4,6 +4,7 @@
  * A schedule is published by the first command that names its present occurrence after that is due.
  * From behaviour 8 on, single ones that are a second late wait for such a command while there is a schedule. It publishes both kinds by
  * their last missed time, which the late ones carry, and skips an occurrence that is later than its expiry.
+ * An entry for which the leader had no room publishes nothing.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -15,6 +16,7 @@ import type {
   RecurCommand,
 } from "../../../src/commands/command.js";
 import { readMessageProperties } from "../../../src/commands/message-properties.js";
+import type { DelayedView } from "../../../src/state-machine/delays/delay-view.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import type { AccessBook } from "../access-book.js";
 import { identityOf, isDeadLetter } from "../ledger.js";
@@ -53,7 +55,8 @@ export class DelayBook {
   readonly #waiting = new Map<string, Waiting>();
   /** The due time that each Idempotency-Key was first answered with. */
   readonly #answered = new Map<string, number>();
-  #lastNumber = 0;
+  /** The due times of the wills that wait for room. They stand in line with the single delays, and the session book judges them. */
+  #willsDueMs: readonly number[] = [];
   #timeMs = 0;
   #offsetMs = 0;
   #behaviour = 1;
@@ -78,12 +81,16 @@ export class DelayBook {
   }
 
   /** The access book must not have seen the envelope yet: what is due comes before its commands. */
-  applied({ timeMs, commands }: Envelope, { results, effects }: Applied): void {
+  applied(
+    { timeMs, commands, lacksRoom }: Envelope,
+    { results, effects }: Applied,
+    left: Iterable<DelayedView>,
+  ): void {
     this.#timeMs = Math.max(this.#timeMs, timeMs);
-    const due = this.#holdsSingles() ? [] : this.#takeDue(this.#timeMs);
+    const due = lacksRoom || this.#holdsSingles() ? [] : this.#takeDue(this.#timeMs);
     for (const [at, command] of commands.entries()) {
       if (command.kind === "correct-dates" && results[at]?.kind === "done") this.#correct(command.offsetMs);
-      else if (command.kind === "recur") due.push(...this.#recur(command));
+      else if (command.kind === "recur") due.push(...(lacksRoom ? [] : this.#recur(command)));
       else this.#command(command, results[at]!);
     }
     const expected = due.join(", ");
@@ -98,6 +105,16 @@ export class DelayBook {
       published === expected,
       () => `delayed: [${published}] appear where [${expected}] are due`,
     );
+    this.#learn([...left]);
+  }
+
+  /** Waiting wills take numbers too, so those are the machine's word. */
+  #learn(left: readonly DelayedView[]): void {
+    this.#willsDueMs = left.filter(({ key }) => key.startsWith("will\t")).map(({ dueMs }) => dueMs);
+    for (const { topic, key, number } of left) {
+      const waiting = this.#waiting.get(`${topic} ${key}`);
+      if (waiting?.number === 0) this.#waiting.set(`${topic} ${key}`, { ...waiting, number });
+    }
   }
 
   /** From behaviour 7 on, no node's clock makes a delay more than about 100 ms longer. */
@@ -130,7 +147,8 @@ export class DelayBook {
   #holdsSingles(): boolean {
     const all = [...this.#waiting.values()];
     const singles = all.filter(({ command }) => command.schedule === undefined);
-    const holds = singles.length < all.length && singles.some(({ dueMs }) => this.#isLate(dueMs));
+    const timesMs = [...singles.map(({ dueMs }) => dueMs), ...this.#willsDueMs];
+    const holds = singles.length < all.length && timesMs.some((dueMs) => this.#isLate(dueMs));
     if (holds) this.#world.counts["delays that waited for schedules"] += 1;
     return holds;
   }
@@ -258,9 +276,8 @@ export class DelayBook {
     if (command.idempotency !== null) this.#answered.set(command.idempotency.key, dueMs);
     if (this.#waiting.delete(key)) world.counts["delays replaced"] += 1;
     else world.check(!isFull, () => `delayed: ${key} is taken beyond the quota`);
-    if (same === undefined) this.#lastNumber += 1;
-    else world.counts["schedules registered again"] += 1;
-    const { number = this.#lastNumber, occurrences = 0 } = same ?? {};
+    if (same !== undefined) world.counts["schedules registered again"] += 1;
+    const { number = 0, occurrences = 0 } = same ?? {};
     const isDated = this.#behaviour >= 8 && command.delayMs === 0 && command.atMs > 0;
     this.#waiting.set(key, {
       command,

@@ -1,7 +1,7 @@
 /**
  * Presences as the committed log has them, in a model that shares no code with the product, beside the tabs that really are open.
  * A topic's messages alternate between an arrival and the empty one. The empty one comes with the first entry at or after the end of
- * the last grace, and only then. A hold is released only when its tab has closed or its node counts as dead.
+ * the last grace that has room on the disks, and only then. A hold is released only when its tab has closed or its node counts as dead.
  */
 
 import type { Command, Envelope, HoldPresenceCommand } from "../../../src/commands/command.js";
@@ -80,7 +80,7 @@ export class PresenceBook {
   applied(envelope: Envelope, { results, effects }: Applied): void {
     this.#timeMs = Math.max(this.#timeMs, envelope.timeMs);
     this.#due = [];
-    this.#endGraces();
+    if (envelope.lacksRoom !== true) this.#endGraces();
     for (const [at, command] of envelope.commands.entries()) this.#command(command, results[at]!, envelope);
     const messages = effects
       .flatMap((effect) => (effect.kind === "append" ? effect.messages : []))

@@ -8,12 +8,12 @@ import {
   SCHEDULES_SINCE,
 } from "../../behaviour.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
-import { Needs } from "../../needs.js";
-import { refusalOfRoom } from "../../room.js";
+import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
 import { applyPublish, type Publishing, takesTurn, withReceipt } from "../../topics/rules/publish.js";
+import { refusalOfRoom } from "../../topics/rules/room.js";
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
 import { decodeBody, encodeBody, loginIn } from "../delay-records.js";
 import { Repeating, type Waiting } from "../delays.js";
@@ -21,9 +21,8 @@ import { continues, isLate, nextOnGrid } from "../schedule-times.js";
 import { withDueTime } from "./due-time.js";
 import { type ActedDelay, bodyOf, checkDelay, firstAnswerTo } from "./growth.js";
 
-/** These bound the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
+/** Bounds the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
 const DUE_MESSAGES_PER_ENVELOPE_MAX = 2_048;
-const DUE_BYTES_PER_ENVELOPE_MAX = 4 * 1024 * 1024;
 
 type Delayed = Extract<CommandResult, { kind: "delayed" }>;
 
@@ -117,9 +116,17 @@ export function publishDue(state: State, effects: EffectList, throughMs = state.
     if (waiting === undefined) return;
     messages += waiting.count;
     bytes += waiting.bodyBytes;
-    delays.tally[publishWaiting(state, waiting, effects)] += waiting.count;
-    delays.remove(waiting);
+    publishOnce(state, waiting, effects);
   }
+}
+
+export function publishOnce(state: State, waiting: Waiting, effects: EffectList): void {
+  const { delays, counters } = state;
+  const outcome = publishWaiting(state, waiting, effects);
+  if (delays.wills.has(waiting.key))
+    counters[outcome === "published" ? "willsPublished" : "willsDropped"] += 1;
+  else delays.tally[outcome] += waiting.count;
+  delays.remove(waiting);
 }
 
 /**

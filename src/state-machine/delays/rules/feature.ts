@@ -35,7 +35,8 @@ export const DELAYS = {
       right: isAdmin,
       growth: RECUR_GROWTH,
       outlivesDeadline: () => false,
-      apply: applyRecur,
+      apply: (state, command, effects) =>
+        effects.lacksRoom ? { kind: "failed", code: "disk_full" } : applyRecur(state, command, effects),
     },
   },
   stored: ["delays"],
@@ -43,6 +44,7 @@ export const DELAYS = {
   memoryBytes: ({ delays }) => delays.memoryBytes,
   outsideBytes: ({ delays }) => delays.outsideBytes,
   nextDueMs: (state) => (holdsDelays(state) ? 0 : state.delays.nextDueMs()),
+  dueNeedsRoom: true,
   expire: null,
   runDue(state, effects) {
     if (!holdsDelays(state)) publishDue(state, effects);

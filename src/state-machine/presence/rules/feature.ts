@@ -47,6 +47,7 @@ export const PRESENCE = {
   memoryBytes: ({ presences }) => presences.memoryBytes,
   outsideBytes: () => 0,
   nextDueMs: ({ presences }) => presences.nextDueMs(),
+  dueNeedsRoom: true,
   expire: null,
   runDue: endDuePresences,
   settle: null,

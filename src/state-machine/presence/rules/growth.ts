@@ -1,13 +1,9 @@
 /** What a hold on a presence, and the announcements of clients, will store. */
-import { clientTopicOf } from "../../../topic-names/topic-name.js";
 import type { GrowthRules } from "../../feature.js";
 import { COSTS, newTopicCost, textCost } from "../../footprint.js";
-import type { State } from "../../state.js";
 import { demandTopic } from "../../topics/rules/growth.js";
 import type { AnnounceClientsCommand, HoldPresenceCommand } from "../commands.js";
-
-/** A retained message of the machine with its place in the tree of names, apart from the texts that it quotes. */
-const MESSAGE_COST = COSTS.retained + COSTS.leaf + COSTS.branch + 200;
+import { announcedBytes, announcementCost, MESSAGE_COST } from "../costs.js";
 
 export const HOLD_GROWTH: GrowthRules<HoldPresenceCommand> = {
   disk: () => "takes",
@@ -40,15 +36,3 @@ export const ANNOUNCE_GROWTH: GrowthRules<AnnounceClientsCommand> = {
     }
   },
 };
-
-/** 0 if the message only takes the place of an earlier one. */
-export function announcementCost({ topics, retained }: State, clientId: string, user: string): number {
-  const name = clientTopicOf(clientId);
-  const topic = topics.byName(name);
-  if (topic !== undefined && retained.bytesOf(topic.id) > 0) return 0;
-  return (topic === undefined ? newTopicCost(name) : 0) + MESSAGE_COST + announcedBytes(clientId, user);
-}
-
-function announcedBytes(clientId: string, user: string): number {
-  return 100 + Buffer.byteLength(JSON.stringify([clientId, user]));
-}

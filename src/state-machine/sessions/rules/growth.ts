@@ -1,10 +1,11 @@
 /** What connections and subscriptions will store. */
 import { OPEN_LOGIN } from "../../../access/model.js";
+import { willKeyOf } from "../../delays/delays.js";
 import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
 import { COSTS } from "../../footprint.js";
 import { type Growth, JITTER_BYTES, Needs } from "../../needs.js";
-import { announcementCost } from "../../presence/rules/growth.js";
+import { announcementCost } from "../../presence/costs.js";
 import type { State } from "../../state.js";
 import { checkWrite, demandTopic } from "../../topics/rules/growth.js";
 import type { OpenSessionCommand, SubscribeCommand, Will } from "../commands.js";
@@ -28,7 +29,8 @@ function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): voi
   const known = sessions.byClientId(clientId);
   needs.user = login?.user ?? "";
   needs.memory = memoryOfOpen(state, command, known);
-  needs.causedBytes += willBytesOf(known?.will ?? null);
+  needs.causedBytes +=
+    state.delays.wills.get(willKeyOf(clientId))?.bodyBytes ?? willBytesOf(known?.will ?? null);
   const more = willBytesOf(will) - willBytesOf(known?.will ?? null);
   const own = new Needs();
   if (will !== null) demandTopic(state, will.topic, own);
@@ -101,7 +103,7 @@ function checkSubscribe(state: State, command: SubscribeCommand, needs: Needs): 
   });
   const shares = added.filter(({ filter, share }) => share !== "" && !state.shares.has(share, filter));
   needs.grow(session.isKept ? "lasting" : "session", subscriptionsCost(added) + COSTS.share * shares.length);
-  const passBytes = session.isKept ? passCost(command) : 0;
+  const passBytes = session.isKept ? passCost({ subscriptions: asked }) : 0;
   const bytes = passBytes + subscriptionsCost(changed);
   if (added.length > 0 || bytes + session.passes.length * passBytes >= FEW_PASSES_BYTES)
     needs.grow("session", bytes);

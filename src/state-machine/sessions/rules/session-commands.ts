@@ -1,8 +1,11 @@
 /** The commands of sessions: opening, closing, the takeover of a client id, and the progress that clients acknowledge. */
 import { type Login, OPEN_LOGIN } from "../../../access/model.js";
 import type { Envelope } from "../../../commands/command.js";
-import { INFLIGHT_TABLE_SINCE, REVOCATIONS_SINCE } from "../../behaviour.js";
+import { ADMISSION_SINCE, INFLIGHT_TABLE_SINCE, REVOCATIONS_SINCE } from "../../behaviour.js";
+import { willKeyOf } from "../../delays/delays.js";
+import { publishOnce } from "../../delays/rules/delay-commands.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, isSameOwner, LATE } from "../../effects.js";
+import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.js";
 import { connectedSession, type State } from "../../state.js";
 import type {
   CloseSessionCommand,
@@ -30,6 +33,12 @@ const OVERTAKEN: CommandResult = Object.freeze({
   code: "not_ready",
   detail: "this CONNECT was held up, and a later one with the same client id came first",
 });
+const TOO_MANY_WILLS: CommandResult = Object.freeze({
+  kind: "failed",
+  code: "overloaded",
+  detail:
+    "the will of this client's last connection has to come first, and too many wills are being published; connect again",
+});
 /** Two nodes date arrivals with clocks that differ by less than this, and no client gives up a CONNECT so soon. */
 const ARRIVAL_SLACK_MS = 500;
 
@@ -54,9 +63,13 @@ export function applyOpen(
   const sureMs = isSameClock ? arrivedMs : earliestArrivalMs(state, command, envelope);
   if (knownSinceMs > sureMs + ARRIVAL_SLACK_MS) return OVERTAKEN;
   if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
+  const owesWill = (known?.will ?? null) !== null || state.delays.wills.has(willKeyOf(clientId));
+  if (owesWill && effects.willBytes >= DUE_BYTES_PER_ENVELOPE_MAX && state.behaviour >= ADMISSION_SINCE)
+    return TOO_MANY_WILLS;
   // A login never inherits the subscriptions and messages of another user.
   const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, login));
   const present = known === undefined ? undefined : takeOver(state, known, cleanStart, effects);
+  publishWaitingWill(state, clientId, effects);
   const isKept = command.expirySeconds > 0;
   const session = present ?? state.sessions.create(clientId, isKept, arrivedMs, state.head);
   if (present === undefined && isKept && state.behaviour >= INFLIGHT_TABLE_SINCE) session.setInflight(0, []);
@@ -85,6 +98,14 @@ function earliestArrivalMs(state: State, command: OpenSessionCommand, { deadline
   const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
   const aheadMs = deadline?.hasOutlivedLeader ? Number.POSITIVE_INFINITY : state.lagMs;
   return Math.min(arrivedMs, Math.max(seenMs, arrivedMs - aheadMs));
+}
+
+/** Or the "offline" of a client would follow the "online" of its next connection. The node has found room for the CONNECT. */
+function publishWaitingWill(state: State, clientId: string, effects: EffectList): void {
+  const waiting = state.delays.wills.get(willKeyOf(clientId));
+  if (waiting === undefined) return;
+  effects.willBytes += waiting.payloadBytes;
+  publishOnce(state, waiting, effects);
 }
 
 function isOfAnother(known: SessionState, login: Login): boolean {

@@ -1,6 +1,9 @@
 /** The end of connections and sessions, for every cause: wills, expiry, and the effects that tell the owning node. */
-import { DEADLINES_SINCE, REVOCATIONS_SINCE } from "../../behaviour.js";
-import type { DisplacedReason, EffectList } from "../../effects.js";
+import { ADMISSION_SINCE, DEADLINES_SINCE, REVOCATIONS_SINCE } from "../../behaviour.js";
+import { encodeBody } from "../../delays/delay-records.js";
+import { willKeyOf } from "../../delays/delays.js";
+import { bodyBytes, type DisplacedReason, type EffectList } from "../../effects.js";
+import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.js";
 import type { State } from "../../state.js";
 import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
 import { SESSION_NEVER_EXPIRES, type Will } from "../commands.js";
@@ -123,14 +126,44 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
   const { will } = session;
   if (will === null) return;
   state.sessions.setWill(session, null);
-  const isPublished =
-    !hasLoginEnded(state, session) &&
-    state.access.rightsOf(session.login, session.clientId).mayWrite(will.topic, session.clientId) &&
-    applyPublish(state, publishOf(will, session.number, state.timeMs), effects).kind === "published";
-  if (isPublished) {
+  const { login, clientId, number } = session;
+  const mayPublish =
+    !hasLoginEnded(state, session) && state.access.rightsOf(login, clientId).mayWrite(will.topic, clientId);
+  if (mayPublish && mustWait(state, effects)) delayWill(state, session, will);
+  else if (
+    mayPublish &&
+    applyPublish(state, publishOf(will, number, state.timeMs), effects).kind === "published"
+  ) {
     state.counters.willsPublished += 1;
-    state.lastWords.willPublished(session, will.topic);
-  } else state.counters.willsDropped += 1;
+    effects.willBytes += bodyBytes(will);
+  } else {
+    state.counters.willsDropped += 1;
+    return;
+  }
+  state.lastWords.willPublished(session, will.topic);
+}
+
+/** One small command, such as the start of a node, can make every will due. None overtakes another that waits. */
+function mustWait({ behaviour, delays }: State, { lacksRoom, willBytes }: EffectList): boolean {
+  return (
+    behaviour >= ADMISSION_SINCE &&
+    (lacksRoom || willBytes >= DUE_BYTES_PER_ENVELOPE_MAX || delays.wills.size > 0)
+  );
+}
+
+/** The will becomes a delayed publish that is due, so its session can end. It passes the quota, since it only changes its place in memory. */
+function delayWill({ delays, timeMs }: State, { login, clientId, number }: SessionState, will: Will): void {
+  const { topic, messages, autoCreate, publisher } = publishOf(will, number, timeMs);
+  const body = {
+    login,
+    clientId,
+    publisher,
+    autoCreate,
+    expirySeconds: will.expirySeconds || null,
+    messages,
+  };
+  // A due time of 0 would mean never.
+  delays.put({ dueMs: Math.max(1, timeMs), topic, key: willKeyOf(clientId), body: encodeBody(body) }, body);
 }
 
 /** The will of a connection with a stolen password must not outlive that password. */

@@ -15,7 +15,6 @@ import {
 } from "../../effects.js";
 import { Needs, type TopicWrite } from "../../needs.js";
 import { chargeBudget } from "../../retention/rules/budgets.js";
-import { refusalOfBudgets, refusalOfRoom } from "../../room.js";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
 import { connectedSession, type State } from "../../state.js";
 import type { OutgoingMessage, PublishCommand } from "../commands.js";
@@ -23,6 +22,7 @@ import { type IdempotencyRecord, NO_RETENTION } from "../topic-records.js";
 import type { TopicState } from "../topics.js";
 import { type Charged, chargedUser } from "./charged-user.js";
 import { checkPublish, lastRetained } from "./growth.js";
+import { refusalOfBudgets, refusalOfRoom } from "./room.js";
 import { createTopic } from "./topic-commands.js";
 
 export type Publishing = PublishCommand & Charged & Pick<TopicWrite, "isOwed">;

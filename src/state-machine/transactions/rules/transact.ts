@@ -12,12 +12,12 @@ import {
 } from "../../effects.js";
 import { Needs } from "../../needs.js";
 import { applyReply } from "../../requests/rules/feature.js";
-import { refusalOfRoom } from "../../room.js";
 import type { State } from "../../state.js";
 import type { OutgoingMessage } from "../../topics/commands.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
 import { published, repeated, storePublish, takesTurn, withReceipt } from "../../topics/rules/publish.js";
+import { refusalOfRoom } from "../../topics/rules/room.js";
 import { isPatch, type Write } from "../commands.js";
 import { firstUnmet } from "./conditions.js";
 import { type Acted, checkWrites, firstAnswerTo, isReply } from "./growth.js";

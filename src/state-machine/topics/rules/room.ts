@@ -2,13 +2,13 @@
  * Judges what a command will store against the ceilings and budgets that all nodes share. Whatever passes here is stored by functions
  * that cannot refuse, so a command of many writes never applies in part.
  */
-import { ERROR_CODES } from "../errors.js";
-import { bodyBytes, type Failed } from "./effects.js";
-import type { Needs, TopicWrite } from "./needs.js";
-import { exceedsBudget } from "./retention/rules/budgets.js";
-import type { State } from "./state.js";
-import { lastRetained } from "./topics/rules/growth.js";
-import { isValidName } from "./topics/rules/topic-commands.js";
+import { ERROR_CODES } from "../../../errors.js";
+import { bodyBytes, type Failed } from "../../effects.js";
+import type { Needs, TopicWrite } from "../../needs.js";
+import { exceedsBudget } from "../../retention/rules/budgets.js";
+import type { State } from "../../state.js";
+import { lastRetained } from "./growth.js";
+import { isValidName } from "./topic-commands.js";
 
 const BUDGET_FULL: Failed = Object.freeze({ kind: "failed", code: "retention_full" });
 
@@ -60,7 +60,8 @@ function delaysFit({ delays }: State, { writes }: Needs): boolean {
     bytes += Math.max(0, delay.bodyBytes - (replaced?.bodyBytes ?? 0));
     onlyReplaces &&= replaced !== undefined;
   }
-  return count + bytes === 0 || delays.hasRoom(count, bytes, onlyReplaces);
+  // Wills that wait for room keep no delay out.
+  return count + bytes === 0 || delays.hasRoom(count - delays.wills.size, bytes, onlyReplaces);
 }
 
 function retainedFit({ topics, retained, timeMs }: State, { writes, hasParts }: Needs): boolean {

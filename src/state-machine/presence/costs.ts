@@ -1,0 +1,24 @@
+/** The memory of the retained messages that the machine writes; see footprint.ts. */
+import { clientTopicOf } from "../../topic-names/topic-name.js";
+import { COSTS, newTopicCost } from "../footprint.js";
+import type { RetainedMessages } from "../topics/retained.js";
+import type { Topics } from "../topics/topics.js";
+
+/** With its place in the tree of names, but without the texts that it quotes. */
+export const MESSAGE_COST = COSTS.retained + COSTS.leaf + COSTS.branch + 200;
+
+/** 0 if the message only takes the place of an earlier one. */
+export function announcementCost(
+  { topics, retained }: { readonly topics: Topics; readonly retained: RetainedMessages },
+  clientId: string,
+  user: string,
+): number {
+  const name = clientTopicOf(clientId);
+  const topic = topics.byName(name);
+  if (topic !== undefined && retained.bytesOf(topic.id) > 0) return 0;
+  return (topic === undefined ? newTopicCost(name) : 0) + MESSAGE_COST + announcedBytes(clientId, user);
+}
+
+export function announcedBytes(clientId: string, user: string): number {
+  return 100 + Buffer.byteLength(JSON.stringify([clientId, user]));
+}

@@ -1,0 +1,27 @@
+/** Simulated lives in which delays, schedules, wills and the ends of presences become due while the disks are full. */
+import { expect, test } from "vitest";
+import { sample } from "../../support/effort.js";
+import { delaying } from "../mutants/mutant.js";
+import { type RunResult, run } from "../simulation.js";
+import { SLICE_TIMEOUT_MS, total, violations } from "../slice.js";
+
+const SEEDS = sample(4, 100);
+const WAYS = [
+  "entries without room",
+  "wills that waited for room",
+  "delayed publishes",
+  "presences ended",
+] as const;
+
+test("what is due waits for room, and all of it comes afterwards", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
+  const results: RunResult[] = [];
+  const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
+  for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {
+    const more = { hasFullDisks: true, hasSchedules: seed % 3 === 0, clients: 2, tabs: 3, hostileMs: 3_000 };
+    results.push(await run({ length: "short", seed, nodes: seed % 2 === 0 ? 3 : 1, ...delaying(more) }));
+  }
+  expect(violations(results)).toEqual([]);
+  expect(unseen()).toEqual([]);
+});

@@ -1,0 +1,149 @@
+/** What a node admits, through the front that the edges use, over a real machine. */
+import { describe, expect, it } from "vitest";
+import type { Login } from "../../../src/access/model.js";
+import { type Command, immediateWrite } from "../../../src/commands/command.js";
+import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/limits/limits.js";
+import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.js";
+import { MemoryWatch } from "../../../src/replica/memory-watch.js";
+import { silentLogger } from "../../../src/runtime/logger.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { CommandResult } from "../../../src/state-machine/effects.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { publishOf } from "../commands/arbitrary-command.js";
+import { started } from "../consumers/script.js";
+import { delayOf, everyOf } from "../state-machine/delay-script.js";
+import { appended } from "../state-machine/driver.js";
+import { GRANTED, GROUPED, PLAIN, RULES, transactionOf } from "../state-machine/greedy-commands.js";
+import { open, subscribe, TICK, willOf } from "../state-machine/session-script.js";
+
+const MIB = 2 ** 20;
+const LIMIT = 8 * MIB;
+const payload = new Uint8Array(100_000);
+
+function node(behaviour = NEWEST_BEHAVIOUR, more: Partial<LocalBrokerOptions> = {}, limitBytes = LIMIT) {
+  const driver = started({}, behaviour);
+  driver.apply(RULES);
+  const { machine } = driver;
+  const memory = new MemoryWatch({
+    nodeId: "1",
+    limitBytes,
+    machine: () => machine,
+    peers: () => new Map(),
+    logger: silentLogger,
+  });
+  const broker = new LocalBroker({
+    replica: { machine },
+    submitter: { submit: (command, done) => done(driver.result(command)) },
+    memory,
+    nowMs: () => driver.timeMs,
+    wallMs: () => driver.timeMs,
+    topicsMax: 1e6,
+    ...more,
+  } as LocalBrokerOptions);
+  function submit(command: Command, login?: Login): string {
+    const results: CommandResult[] = [];
+    broker.submit(command, (result) => results.push(result), login);
+    return results.map((result) => (result.kind === "failed" ? result.code : result.kind)).join();
+  }
+  return { driver, machine, submit };
+}
+
+const tinyDelays = (count: number, round: number): Command =>
+  transactionOf(Array.from({ length: count }, (_, n) => delayOf("t/a", `${round}-${n}`)));
+
+describe("a user with 250 grants", () => {
+  it("is refused its transactions of tiny delays before a node of 512 MiB is full, and another user is not", () => {
+    const limitBytes = memoryLimitOf({ heapBytes: 256 * MIB, totalBytes: 512 * MIB });
+    const { machine, submit } = node(NEWEST_BEHAVIOUR, {}, limitBytes);
+    const answers = Array.from({ length: 40 }, (_, round) => submit(tinyDelays(1_000, round), GRANTED));
+    expect([answers[0], answers.at(-1)]).toEqual(["published", "memory_full"]);
+    expect(chargedBytesOf(machine.size)).toBeLessThan(0.9 * limitBytes);
+    expect(submit(tinyDelays(1_000, 99), PLAIN)).toBe("published");
+  });
+
+  it("has delays from an earlier release, which start in less memory than their records take", () => {
+    const { driver } = node(7);
+    for (const round of [1, 2])
+      driver.apply({ ...tinyDelays(1_000, round), actor: { revision: 1, login: GRANTED } });
+    driver.checkpoint();
+    const given = { heapBytes: 80 * MIB, totalBytes: 64 * MIB };
+    const loaded = Machine.load(driver.records(), {}, given);
+    expect(loaded.delayedCounts().bytes).toBeGreaterThan(20 * MIB);
+    expect([canHold(given, driver.machine.size), loaded.stateHash()]).toEqual([
+      true,
+      driver.machine.stateHash(),
+    ]);
+    driver.timeMs += 2_000;
+    expect(appended(driver.apply(TICK)).length).toBeGreaterThan(0);
+    for (const { topic, key } of [...driver.machine.delayed()])
+      driver.apply({ kind: "cancel-delay", topic, key });
+    expect(chargedBytesOf(driver.machine.size)).toBeLessThan(10_000);
+  });
+});
+
+it.each<[string, (n: number) => Command[], Login?]>([
+  [
+    "retained wills of one client that takes itself over",
+    (n) => [open("c", { login: PLAIN, will: willOf(`w/${1_000 + n}`, { retain: true, payload }) })],
+  ],
+  ["sessions with many groups", (n) => [open(`c${n}`, { login: GROUPED })]],
+  [
+    "filters that are narrowed to many grants",
+    (n) => [
+      open(`c${n}`, { login: GRANTED }),
+      subscribe(n + 1, 1, ...Array.from({ length: 60 }, (_, k) => ({ filter: `+/+/+/${k}/#` }))),
+    ],
+  ],
+  ["schedules that retain", (n) => [everyOf(`t/${n}`, "k", 1_000, { retain: true, payload })], PLAIN],
+])("%s do not take a node beyond its memory", (_, make, login) => {
+  const { driver, machine, submit } = node();
+  let rounds = 0;
+  while (rounds < 2_000 && !make(rounds).some((command) => submit(command, login) === "memory_full"))
+    rounds += 1;
+  driver.timeMs += 2_000;
+  driver.apply({
+    kind: "recur",
+    occurrences: [...machine.delayed()].map(({ number, dueMs }) => ({ number, dueMs, nextMs: 0 })),
+  });
+  driver.checkpoint();
+  expect(rounds).toBeLessThan(2_000);
+  expect(machine.size.memoryBytes + machine.size.outsideBytes).toBeLessThan(1.25 * LIMIT);
+});
+
+it("a patch needs room on the disk for its result", () => {
+  const { submit } = node(NEWEST_BEHAVIOUR, { fitsDisk: (_, bytes) => bytes < 50_000 });
+  const patch = (topic: string) =>
+    transactionOf([immediateWrite(publishOf(topic, '{"b":1}', {}, { retain: true }), null, MIB)]);
+  submit(publishOf("large", JSON.stringify({ a: "x".repeat(60_000) }), {}, { retain: true }), PLAIN);
+  expect([submit(patch("large"), PLAIN), submit(patch("small"), PLAIN)]).toEqual(["disk_full", "published"]);
+});
+
+describe("two delays with one key in a transaction", () => {
+  const twice = transactionOf([
+    immediateWrite(publishOf("now", "x"), null),
+    delayOf("a", "k"),
+    delayOf("a", "k"),
+  ]);
+
+  it.each([7, NEWEST_BEHAVIOUR])("are refused by the node under behaviour %i", (behaviour) => {
+    const { machine, submit } = node(behaviour);
+    expect([submit(twice, PLAIN), machine.head]).toEqual(["invalid_request", 0]);
+    expect(submit(transactionOf([delayOf("a", "k"), delayOf("b", "k")]), PLAIN)).toBe("published");
+  });
+
+  it("are refused by the machine, except in a log of behaviour 7", () => {
+    expect(started({}, 7).result(twice).kind).toBe("published");
+    expect(started().result(twice)).toMatchObject({ detail: expect.stringContaining('have the key "k"') });
+  });
+});
+
+it("a full budget keeps a transaction out of the log", () => {
+  const { driver, machine, submit } = node();
+  driver.apply(
+    { kind: "set-retention", rule: { filter: "full/#", bytes: 100, whenFull: "refuse" } },
+    publishOf("full/a", "x"),
+  );
+  const { appliedIndex } = machine;
+  const answer = submit(transactionOf([delayOf("free", "k"), delayOf("full/a", "k")]), PLAIN);
+  expect([answer, machine.appliedIndex]).toEqual(["retention_full", appliedIndex]);
+});

@@ -1,0 +1,142 @@
+/** What commands really store, against what their checks said before. footprint.test.ts ties the counted memory to the heap. */
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import type { Command } from "../../../src/commands/command.js";
+import { chargedBytesOf } from "../../../src/limits/limits.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { needsRoom } from "../../../src/state-machine/disk-space.js";
+import { type Applied, bodyBytes } from "../../../src/state-machine/effects.js";
+import { COSTS } from "../../../src/state-machine/footprint.js";
+import type { Machine } from "../../../src/state-machine/machine.js";
+import { Chance } from "../../sim/chance.js";
+import { sample } from "../../support/effort.js";
+import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { put, started } from "../consumers/script.js";
+import { appended, type Driver } from "./driver.js";
+import { Greedy, RULES } from "./greedy-commands.js";
+import { TICK } from "./session-script.js";
+
+/** What any command may add unasked: a user's sums, a table's first entry, the record of an ended connection. */
+const SLACK_BYTES = 2_000;
+/** A repeated SUBSCRIBE is free up to this, so that a device returns to a full node. */
+const REPEATED_FILTERS_BYTES = 16 * 1024;
+/** They publish wills and announcements, which were admitted with their connections and wait for room on the disk. */
+const ENDS_CONNECTIONS: readonly string[] = [
+  "open-session",
+  "close-session",
+  "displace-session",
+  "node-up",
+  "node-down",
+  "change-access",
+];
+
+const sum = (numbers: Iterable<number>): number => [...numbers].reduce((a, b) => a + b, 0);
+const jobsOf = (machine: Machine): number => sum([...machine.consumers.all()].map(({ size }) => size));
+
+/** The state, with the bytes of its records as the checkpoints leave them. */
+class Measured {
+  readonly driver: Driver;
+  readonly #records = new Map<string, number>();
+  #recordBytes = 0;
+
+  constructor(driver: Driver) {
+    this.driver = driver;
+  }
+
+  sizes(): { memory: number; records: number } {
+    const { machine } = this.driver;
+    for (const { key, value } of machine.takeChanges()) {
+      this.#recordBytes += (value?.byteLength ?? 0) - (this.#records.get(key) ?? 0);
+      this.#records.set(key, value?.byteLength ?? 0);
+    }
+    // Jobs have a ceiling of their own, and beyond it wait in the store.
+    return { memory: chargedBytesOf(machine.size) - COSTS.job * jobsOf(machine), records: this.#recordBytes };
+  }
+
+  /** The promises of the command's check that it breaks. */
+  apply(command: Command): { applied: Applied; broken: string[] } {
+    const { driver } = this;
+    const needs = driver.machine.needsOf(command);
+    const [before, hadJobs] = [this.sizes(), jobsOf(driver.machine)];
+    const applied = driver.apply(command);
+    const after = this.sizes();
+    const ownBytes = encodeEnvelope(envelopeOf(command)).byteLength;
+    const messages = appended(applied);
+    const isOwed = ENDS_CONNECTIONS.includes(command.kind);
+    const isBooked = isOwed || command.kind === "recur" || command.kind === "announce-clients";
+    const free =
+      SLACK_BYTES + (command.kind === "subscribe" && needs.memory === null ? REPEATED_FILTERS_BYTES : 0);
+    const shared = isBooked ? COSTS.sharedHeld * messages.length * driver.machine.shares.size : 0;
+    // A schedule that retains counts with its retained message from the start.
+    const reserved = command.kind === "recur" ? 2 * needs.causedBytes : 0;
+    const memory =
+      (needs.memory?.bytes ?? 0) +
+      reserved +
+      free +
+      shared +
+      COSTS.lane * Math.max(0, jobsOf(driver.machine) - hadJobs);
+    const bounds = {
+      memory: [after.memory - before.memory, memory],
+      records: [after.records - before.records, Math.max(memory, ownBytes + needs.causedBytes + SLACK_BYTES)],
+      messages: [isOwed ? 0 : sum(messages.map(bodyBytes)), ownBytes + needs.causedBytes + SLACK_BYTES],
+      "messages on a full disk": [
+        isOwed || needsRoom(command) ? 0 : sum(messages.map(({ payload }) => payload.byteLength)),
+        0,
+      ],
+      "topics that no budget saw": [
+        isBooked
+          ? 0
+          : messages.filter(({ topic }) => !needs.writes.some((write) => write.topic === topic.name)).length,
+        0,
+      ],
+      "messages of a refused command": [
+        applied.results[0]?.kind === "failed" && !isOwed ? messages.length : 0,
+        0,
+      ],
+    };
+    const broken = Object.entries(bounds).flatMap(([what, [real = 0, most = 0]]) =>
+      real > most ? [`${command.kind}: ${what}: ${real} where ${most} were admitted`] : [],
+    );
+    return { applied, broken };
+  }
+
+  /** Lets time pass. What becomes due may take no memory that it did not have, except in the shares and consumers that get it. */
+  pass(ms: number): string[] {
+    const { driver } = this;
+    const before = this.sizes().memory;
+    driver.timeMs += ms;
+    const { length } = appended(driver.apply(TICK));
+    const bytes =
+      this.sizes().memory - before - length * (COSTS.lane + COSTS.sharedHeld * driver.machine.shares.size);
+    return bytes > SLACK_BYTES ? [`what was due: memory: ${bytes} where none was admitted`] : [];
+  }
+}
+
+describe("a command stores no more than its check has said", () => {
+  const seeds = Array.from({ length: sample(6, 200) }, (_, n) => n + 1);
+
+  it.each(seeds)("among greedy users, with seed %i", (seed) => {
+    const chance = new Chance(seed);
+    const measured = new Measured(started({}, NEWEST_BEHAVIOUR));
+    measured.driver.apply(RULES, put(measured.driver.machine, "bridge", { destination: "mqtt://localhost" }));
+    const makers = Object.values(new Greedy(chance, measured.driver.machine).kinds).flatMap(
+      (make) => make ?? [],
+    );
+    const others = fc.sample(
+      anyCommand.filter(({ kind, actor }) => kind !== "adopt-behaviour" && actor === undefined),
+      { seed, numRuns: 150 },
+    );
+    const broken: string[] = [];
+    const taken = new Set<string>();
+    for (let step = 0; step < 600; step += 1) {
+      const command = (step % 4 === 0 ? others.pop() : undefined) ?? chance.pick(makers)();
+      const outcome = measured.apply(command);
+      if (outcome.applied.results[0]?.kind !== "failed") taken.add(command.kind);
+      broken.push(...outcome.broken, ...(step % 50 === 49 ? measured.pass(1_000) : []));
+    }
+    expect(broken).toEqual([]);
+    expect([...taken]).toEqual(
+      expect.arrayContaining(["delay", "transaction", "subscribe", "hold-presence", "receive"]),
+    );
+  });
+});

@@ -1,0 +1,237 @@
+/** For each kind of command, some that fit the state as it is, and that cause as much as they can beyond their own size. */
+import { type Login, NO_LOGIN } from "../../../src/access/model.js";
+import {
+  type Command,
+  type DelayCommand,
+  immediateWrite,
+  type OutgoingMessage,
+  type PublishCommand,
+  type TransactionCommand,
+  type Write,
+} from "../../../src/commands/command.js";
+import type { Machine } from "../../../src/state-machine/machine.js";
+import type { Chance } from "../../sim/chance.js";
+import { publishOf } from "../commands/arbitrary-command.js";
+import { put } from "../consumers/script.js";
+import { delayOf } from "./delay-script.js";
+import { close, open, subscribe, willOf } from "./session-script.js";
+
+const many = <Item>(count: number, make: (n: number) => Item): Item[] =>
+  Array.from({ length: count }, (_, n) => make(n));
+
+/** A user of a login service with 250 grants. */
+export const GRANTED: Login = {
+  ...NO_LOGIN,
+  by: "service",
+  user: "greedy",
+  grants: {
+    read: many(125, (n) => `t/${n}/${"r".repeat(40)}/#`),
+    write: ["t/#", ...many(124, (n) => `w/${n}/${"w".repeat(40)}/#`)],
+  },
+};
+export const GROUPED: Login = {
+  ...NO_LOGIN,
+  by: "certificate",
+  user: "grouped",
+  groups: many(200, (n) => `@group-${n}`),
+};
+export const PLAIN: Login = { ...NO_LOGIN, by: "password", user: "plain", revision: 1 };
+
+export const RULES: Command = {
+  kind: "change-access",
+  changes: [
+    { op: "set-user", name: "plain", password: "hash" },
+    { op: "use-login-service" },
+    ...["plain", "grouped"].flatMap((to) =>
+      (["read", "write"] as const).map((right) => ({ op: "grant", to, right, filter: "#" }) as const),
+    ),
+  ],
+};
+
+export function transactionOf(writes: readonly Write[]): TransactionCommand {
+  return { kind: "transaction", conditions: [], writes, done: [], idempotency: null, clientId: "" };
+}
+
+export class Greedy {
+  readonly #chance: Chance;
+  readonly #machine: Machine;
+  #made = 0;
+
+  constructor(chance: Chance, machine: Machine) {
+    this.#chance = chance;
+    this.#machine = machine;
+  }
+
+  /** A kind that is missing here does not compile. `null` stands for one whose fields are all that it could store. */
+  readonly kinds: Record<Command["kind"], (() => Command) | null> = {
+    publish: () => this.#acted(this.#publish()),
+    delay: () => this.#acted(this.#delay(this.#chance.pick([1, 40]))),
+    transaction: () => this.#acted({ ...transactionOf(this.#writes()), idempotency: this.#key() }),
+    "create-topic": () => ({ kind: "create-topic", topic: this.#topic(), retention: {}, ifMissing: true }),
+    "delete-topic": () => ({ kind: "delete-topic", topic: this.#topic() }),
+    "open-session": () =>
+      open(`c${this.#chance.whole(0, 5)}`, {
+        login: this.#login(),
+        cleanStart: this.#chance.of(0.2),
+        expirySeconds: this.#chance.pick([0, 1e6, 1e6]),
+        will: this.#chance.of(0.3) ? null : willOf(this.#topic(), this.#message()),
+      }),
+    "close-session": () => close(...this.#connection(), { withWill: true }),
+    "displace-session": () => ({
+      kind: "displace-session",
+      clientId: `c${this.#chance.whole(0, 5)}`,
+      forget: true,
+    }),
+    subscribe: () => {
+      const share = this.#chance.of(0.2) ? `g${this.#chance.whole(0, 1)}` : "";
+      const qos = this.#chance.pick([1, 2] as const);
+      const filters = this.#chance.of(0.5)
+        ? ["#", "t/#", "+/#"]
+        : many(share === "" ? 200 : 3, (n) => `t/${n}/#`);
+      return subscribe(...this.#connection(), ...filters.map((filter) => ({ filter, share, qos })));
+    },
+    "hold-presence": () =>
+      this.#acted({
+        kind: "hold-presence",
+        hold: this.#next(),
+        topic: this.#topic(),
+        graceMs: 0,
+        clientId: "",
+        autoCreate: true,
+        info: this.#chance.pick([null, "\u0001".repeat(1_000)]),
+      }),
+    "announce-clients": () => ({ kind: "announce-clients", isOn: this.#chance.of(0.5) }),
+    recur: () => ({
+      kind: "recur",
+      occurrences: [...this.#machine.delayed()]
+        .filter(({ schedule }) => schedule)
+        .map(({ number, dueMs }) => ({ number, dueMs, nextMs: 0 })),
+    }),
+    "put-consumer": () =>
+      put(this.#machine, `c${this.#chance.whole(0, 1)}`, {
+        filters: ["t/0", ...many(this.#chance.pick([0, 30]), (n) => `jobs/${n}`)],
+        maxAttempts: 1,
+      }),
+    pull: () => ({ kind: "pull", consumer: this.#consumer(), pull: this.#next(), max: 5, waitMs: 0 }),
+    ack: () => {
+      const consumer = this.#consumer();
+      const jobs = [...(this.#machine.consumers.byNumber(consumer)?.open ?? [])];
+      return {
+        kind: "ack",
+        consumer,
+        acks: jobs.map(({ number: job, lease }) => ({
+          job,
+          lease,
+          outcome: "dead",
+          afterMs: null,
+          reason: "",
+        })),
+      };
+    },
+    bury: () => {
+      const consumer = this.#consumer();
+      const [job] = this.#machine.consumers.byNumber(consumer)?.dying ?? [];
+      return { kind: "bury", consumer, job: job?.number ?? 0, letter: this.#message() };
+    },
+    "claim-push": () => ({
+      kind: "claim-push",
+      consumer: this.#machine.consumers.byName("bridge")?.number ?? 0,
+    }),
+    receive: () => ({
+      kind: "receive",
+      consumer: this.#machine.consumers.byName("bridge")?.number ?? 0,
+      topic: this.#topic(),
+      autoCreate: true,
+      message: this.#message(),
+    }),
+    "change-access": () => ({
+      kind: "change-access",
+      changes: many(20, () => ({ op: "grant", to: "other", right: "read", filter: `x/${this.#next()}` })),
+    }),
+    "set-retention": () => ({
+      kind: "set-retention",
+      rule: { filter: `r/${this.#next()}`, bytes: 1e9, whenFull: "refuse" },
+    }),
+    "adopt-behaviour": null,
+    "admit-edge": null,
+    "cancel-delay": null,
+    "correct-dates": null,
+    "delete-consumer": null,
+    "end-topics": null,
+    fill: null,
+    "fill-lanes": null,
+    genesis: null,
+    "log-out": null,
+    "measure-budgets": null,
+    "node-down": null,
+    "node-up": null,
+    progress: null,
+    release: null,
+    "release-presence": null,
+    "remove-retention": null,
+    reply: null,
+    "report-push": null,
+    "steer-job": null,
+    tick: null,
+    unsubscribe: null,
+    "update-topic": null,
+  };
+
+  #next(): number {
+    this.#made += 1;
+    return this.#made;
+  }
+
+  #topic(): string {
+    return this.#chance.of(0.7) ? `t/${this.#chance.whole(0, 3)}` : `t/new/${this.#next()}`;
+  }
+
+  #login(): Login {
+    return this.#chance.pick([GRANTED, GROUPED, PLAIN]);
+  }
+
+  #acted(command: Command): Command {
+    return { ...command, actor: { revision: this.#machine.access.revision, login: this.#login() } };
+  }
+
+  #connection(): [session: number, epoch: number] {
+    const session = this.#machine.sessionOf(`c${this.#chance.whole(0, 5)}`);
+    return [session?.number ?? 0, session?.epoch ?? 0];
+  }
+
+  #consumer(): number {
+    return this.#machine.consumers.byName(`c${this.#chance.whole(0, 1)}`)?.number ?? 0;
+  }
+
+  #key(): PublishCommand["idempotency"] {
+    return this.#chance.of(0.7)
+      ? null
+      : { key: `\n${this.#chance.whole(0, 30)}`.padEnd(200, "k"), digest: "0" };
+  }
+
+  #message(bytes = this.#chance.pick([10, 600, 30_000])): OutgoingMessage {
+    const [message] = publishOf("", JSON.stringify({ a: "x".repeat(bytes) })).messages as [OutgoingMessage];
+    const properties = this.#chance.of(0.2) ? new Uint8Array(bytes) : message.properties;
+    return { ...message, properties, retain: this.#chance.of(0.6) };
+  }
+
+  #publish(): PublishCommand {
+    const messages = this.#chance.of(0.8) ? [this.#message()] : many(100, () => this.#message(1));
+    return publishOf(this.#topic(), "", { messages, idempotency: this.#key() });
+  }
+
+  #delay(count: number, bytes?: number): DelayCommand {
+    const schedule = this.#chance.of(0.3) ? { schedule: { everyMs: 1_000, startMs: 1_000 } } : {};
+    const messages = many(count, () => this.#message(count > 1 ? 1 : bytes));
+    return delayOf(this.#topic(), `${this.#chance.of(0.3) ? 0 : this.#next()}`, { messages, ...schedule });
+  }
+
+  #writes(): Write[] {
+    const kind = this.#chance.whole(0, 2);
+    if (kind === 0) return many(20, () => ({ ...this.#delay(1, 1), key: `${this.#next()}` }));
+    if (kind === 1)
+      return many(3, () => (this.#chance.of(0.7) ? immediateWrite(this.#publish(), null) : this.#delay(1)));
+    const patch = publishOf(this.#topic(), `{"b${this.#next()}":1}`, {}, { retain: true });
+    return [immediateWrite(patch, null, 1e6)];
+  }
+}
