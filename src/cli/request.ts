@@ -25,9 +25,10 @@ const options = {
   },
   match: {
     kind: printable("FIELD"),
+    isGuard: true,
     help: "with --reply, take only a message whose JSON has the same value in this field as the request",
   },
-  client: { kind: printable("ID"), help: "fail at once unless this MQTT client is connected" },
+  client: { kind: printable("ID"), isGuard: true, help: "fail at once unless this MQTT client is connected" },
   qos: { kind: count(0, 2), help: "the highest QoS at which MQTT subscribers receive it (default: 1)" },
   "content-type": {
     kind: printable("TYPE"),

@@ -14,7 +14,11 @@ import { logIn, nodeOptions } from "./remote/log-in.js";
 import { FEW_BYTES, inForceLines } from "./retention.js";
 
 const options = {
-  prefix: { kind: text("PREFIX"), help: "ls, delete: only the topics whose names begin with this" },
+  prefix: {
+    kind: text("PREFIX"),
+    isGuard: true,
+    help: "ls, delete: only the topics whose names begin with this",
+  },
   sort: {
     kind: { ...oneOf(["name", "messagesIn", "bytesIn", "messages", "bytes"]), placeholder: "FIGURE" },
     help: "ls: sort by messagesIn, bytesIn, messages or bytes, highest first",
@@ -83,6 +87,8 @@ ${optionsHelp(options)}`,
     const { verb, args } = askedVerb(verbs, positionals, given);
     if (verb.run === remove && (args.length === 0) === (given.prefix === undefined))
       throw new ConfigError("topics delete needs NAME or --prefix PREFIX, but not both");
+    if (args.length > 0 && given.yes === false)
+      throw new ConfigError("flag --yes=false: only with --prefix; topics delete NAME does not count first");
     await verb.run(await logIn(given), args, given);
     return 0;
   },

@@ -16,6 +16,7 @@ const CLEARING_MS_MAX = 600_000;
 const options = {
   of: {
     kind: printable("USER"),
+    isGuard: true,
     help: "ls, clear: only the messages that this user has delayed; @anonymous stands for clients without a login",
   },
   stopped: {

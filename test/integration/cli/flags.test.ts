@@ -159,12 +159,15 @@ it.each(OTHER_CHANGES)("%s refuses the guards that it does not have, and more ar
   expect(await readdir(folder)).toEqual(["file"]);
 });
 
-it.each(["pub t x --retain --if-version 1-0-abcd --if-version 2-0-abcd"])(
-  "%s is refused, since a guard would be dropped",
-  async (line) => {
-    expect(await attempt(line)).toEqual({ code: 2, sent: "" });
-  },
-);
+it.each([
+  "pub t x --retain --if-version 1-0-abcd --if-version 2-0-abcd",
+  "topics delete --prefix heat/old/ --prefix heat/ --yes",
+  "topics delete t --yes=false",
+  "delayed clear --of ana --of bo --yes",
+  "request t x --client a --client b",
+])("%s is refused, since a guard would be dropped", async (line) => {
+  expect(await attempt(line)).toEqual({ code: 2, sent: "" });
+});
 
 it("any other flag counts as it was last given, with a warning", async () => {
   sent = [];
