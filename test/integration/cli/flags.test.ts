@@ -48,6 +48,7 @@ const OTHER_CHANGES: readonly string[] = [
   "restore FILE --data-dir OUT",
   "recover --data-dir OUT",
   "damage give-up",
+  "retention apply",
   "import mosquitto FILE --out OUT",
   ...["init", "client ana", "renew ana"].map((verb) => `certs ${verb} --dir OUT`),
 ];
