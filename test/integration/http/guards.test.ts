@@ -62,6 +62,18 @@ it.each<[line: string, headers?: Headers, body?: unknown]>([
   expect(await tried(line, headers, body)).toMatchObject({ outcome: expect.any(Number), isChanged: true });
 });
 
+it.each<[line: string, headers: Headers, warning: string | null]>([
+  [DELETE, { "Idempotency-Key": "k" }, "ignores Idempotency-Key"],
+  [`${PUBLISH}?key=k`, {}, "send the header Idempotency-Key"],
+  [PUBLISH, { "Idempotency-Key": "k" }, null],
+])("%s with %j warns if nothing guards against a repeat", async (line, sent, warning) => {
+  const { headers, isChanged } = await tried(line, sent);
+  expect([isChanged, headers.get("jangada-warning")]).toEqual([
+    true,
+    warning && expect.stringContaining(warning),
+  ]);
+});
+
 it("every JSON body of the OpenAPI is closed to unknown fields, or is a document that is checked later", async () => {
   const { paths, components } = (await tried("GET /openapi.json")).json;
   const isOpen = (schema: unknown): boolean => {

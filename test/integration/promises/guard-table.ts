@@ -99,6 +99,7 @@ export const CHANGES: Readonly<Record<string, Row>> = {
     await api.do(`PUT /retention?filter=${name}`, { age: "1d" });
     return { given: { filter: name } };
   },
+  applyRetention: () => ({ leavesNoTrace: true }),
   cancelDelayed: onDelay,
   clearDelayed: onDelay,
   putConsumer: ({ name }) => ({ given: { name }, body: { filters: [name] } }),

@@ -61,6 +61,10 @@ function expiresSecondsOf(query: Query): number {
   );
 }
 
+/** Programs may send a `key` of their own, so it is not refused. */
+const LONE_KEY =
+  "?key= names a delayed message, and does nothing here; to repeat a publish safely, send the header Idempotency-Key";
+
 function qosOf(query: Query): 0 | 1 | 2 {
   const qos = query.integer("qos", 0, 2);
   return qos === 0 || qos === 2 ? qos : 1;
@@ -101,6 +105,8 @@ export function publishTargetOf(url: string): PublishTarget {
   const query = new Query(url);
   const json = JSON.stringify(name);
   const warnings: string[] = [];
+  const delay = delayOf(query, (warning) => warnings.push(warning));
+  if (delay === null && query.all("key").length > 0) warnings.push(LONE_KEY);
   return {
     name,
     json,
@@ -110,7 +116,7 @@ export function publishTargetOf(url: string): PublishTarget {
     expiresSeconds: expiresSecondsOf(query),
     qos: qosOf(query),
     acknowledged: isAcknowledged(query),
-    delay: delayOf(query, (warning) => warnings.push(warning)),
+    delay,
     marks: marksOf(query),
     warnings,
   };

@@ -83,7 +83,6 @@ export function delayOf(query: Pick<Query, "one">, warn: Warn): Delay | null {
     startMs,
     warn,
   );
-  // Earlier releases ignored ?key=, so alone it is not refused.
   if (startMs === undefined && schedule === undefined) return null;
   const key = query.one("key");
   if (key !== undefined && !isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);

@@ -41,6 +41,12 @@ export function assertHeeded(request: RequestHead, operation: Operation, body?: 
     refuse("this route reads no body", `send none; ${usageOf(operation)}`);
 }
 
+/** Many libraries send a key with every change, and most changes do no harm when they are repeated, so it is not refused. */
+export function ignoresKey({ headers }: RequestHead, operation: Operation): boolean {
+  const isDeclared = operation.headers?.["Idempotency-Key"] !== undefined;
+  return headers["idempotency-key"] !== undefined && !isDeclared && !isReading(operation.method);
+}
+
 function usageOf({ query = {} }: Operation): string {
   const names = Object.keys(query).map((name) => `?${name}=`);
   return names.length === 0 ? "it takes no parameters" : `it takes ${names.join(", ")}`;

@@ -51,7 +51,7 @@ import { streamRoutes } from "../routes/subscribe.js";
 import { ticketRoute } from "../routes/tickets.js";
 import { topicRoutes } from "../routes/topics.js";
 import { treeRoutes } from "../routes/tree.js";
-import { assertHeeded } from "../routes/unheeded.js";
+import { assertHeeded, ignoresKey } from "../routes/unheeded.js";
 import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
 import { retainedRoutes } from "../transactions/retained.js";
@@ -365,6 +365,8 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
       handler(request, reply) {
         // Also before it is passed on, because the member may be of a release that ignores it.
         assertHeeded(request.raw, route, request.body);
+        if (ignoresKey(request.raw, route))
+          context.warnings.to(reply.raw)("this route ignores Idempotency-Key: a repeat is carried out again");
         return member ? passOn(context, member, request, reply) : route.serve(request, reply, context);
       },
     });
