@@ -53,6 +53,7 @@ it.each<[line: string, cause: string, headers?: Headers, body?: unknown]>([
 it.each<[line: string, headers?: Headers, body?: unknown]>([
   [`${DELETE}?_=1&t=2&cb=3&nocache&1700000000&0.25`, { "If-Modified-Since": "0" }],
   [`${DELETE}?7`],
+  [`${DELETE}?force=true&yes&reason=moved`],
   [`${DELETE}?topic=heat&dryRun=false&access_token=x`, { "If-Match": "*", "Idempotency-Key": "k" }, {}],
   ["DELETE /topics?prefix=heat&_=1"],
   [`${PUBLISH}?ttl=5&source=hall&from=7&version=2.1&iface=eth0&dryer=on`, { "If-Range": "x" }],

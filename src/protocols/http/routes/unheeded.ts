@@ -16,7 +16,10 @@ const GUARD_HEADER = /^(?:x-|jangada-)?(?:if(?!-modified-since$|-range$)(?:-|$)|
 
 /** Meant for a proxy or a log on the way, or for the form of the answer. */
 const ASIDE =
-  /^(?:utm_.*|(?:access|auth)?[-_]?token|api[-_]?key|(?:request|trace|correlation)[-_]?id|consistency|pretty)$/i;
+  /^(?:utm_.*|(?:access|auth)?[-_]?token|api[-_]?key|(?:request|trace|correlation)[-_]?id|consistency|pretty|format|lang|locale|reason|comment|api[-_]?version)$/i;
+
+/** Other systems ask for one of these before they do what these routes do anyway. Set to false, they would guard the change. */
+const CONSENT = /^(?:force|yes|confirm(?:ed)?)=(?:true|yes|1|)$/i;
 
 /** The cache busters that are written without a value. Others, such as the T of `?prefix=AT&T`, may be the rest of a name. */
 const BARE_BUSTER = /^(?:\d{6,}|0\.\d+)$|cache|bust/i;
@@ -74,6 +77,7 @@ function assertParameters(request: RequestHead, operation: Operation): void {
   const { url = "" } = request;
   for (const { name, value, isFirst } of undeclaredIn(url, operation)) {
     if (isRehearsalName(name) && (value === "false" || value === "0")) continue;
+    if (CONSENT.test(`${name}=${value ?? ""}`)) continue;
     const isHarmless = operation.isLenient
       ? !isGuard(request, operation, name, value)
       : !isGuardName(name) && (ASIDE.test(name) || isWholeBuster(name, value, isFirst));
