@@ -516,7 +516,7 @@ const ACCESS: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       `${MACHINE}/sessions/rules/session-lifecycle.js`,
-      ".mayWrite(will.topic, session.clientId)",
+      ".mayWrite(will.topic, clientId)",
       "",
     ),
     conditions: USERS,

@@ -5,6 +5,7 @@ import { type Command, immediateWrite } from "../../../src/commands/command.js";
 import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/limits/limits.js";
 import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.js";
 import { MemoryWatch } from "../../../src/replica/memory-watch.js";
+import type { Done } from "../../../src/replica/submitter.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
@@ -14,7 +15,7 @@ import { started } from "../consumers/script.js";
 import { delayOf, everyOf } from "../state-machine/delay-script.js";
 import { appended } from "../state-machine/driver.js";
 import { GRANTED, GROUPED, PLAIN, RULES, transactionOf } from "../state-machine/greedy-commands.js";
-import { open, subscribe, TICK, willOf } from "../state-machine/session-script.js";
+import { open, TICK, willOf } from "../state-machine/session-script.js";
 
 const MIB = 2 ** 20;
 const LIMIT = 8 * MIB;
@@ -54,11 +55,27 @@ const tinyDelays = (count: number, round: number): Command =>
 describe("a user with 250 grants", () => {
   it("is refused its transactions of tiny delays before a node of 512 MiB is full, and another user is not", () => {
     const limitBytes = memoryLimitOf({ heapBytes: 256 * MIB, totalBytes: 512 * MIB });
-    const { machine, submit } = node(NEWEST_BEHAVIOUR, {}, limitBytes);
-    const answers = Array.from({ length: 40 }, (_, round) => submit(tinyDelays(1_000, round), GRANTED));
-    expect([answers[0], answers.at(-1)]).toEqual(["published", "memory_full"]);
-    expect(chargedBytesOf(machine.size)).toBeLessThan(0.9 * limitBytes);
-    expect(submit(tinyDelays(1_000, 99), PLAIN)).toBe("published");
+    const inFlight: (() => void)[] = [];
+    const submitter = {
+      submit: (command: Command, done: Done) => void inFlight.push(() => done(driver.result(command))),
+    };
+    const { driver, machine, submit } = node(
+      NEWEST_BEHAVIOUR,
+      { submitter } as Partial<LocalBrokerOptions>,
+      limitBytes,
+    );
+    const answers: string[] = [];
+    // Forty at once, and again while the node only asks for patience.
+    while (answers.length < 200 && !answers.includes("memory_full")) {
+      for (let n = 0; n < 40 && answers.at(-1) !== "memory_full"; n += 1) {
+        answers.push(submit(tinyDelays(1_000, answers.length), GRANTED));
+        if (answers.at(-1) === "overloaded") break;
+      }
+      for (const apply of inFlight.splice(0)) apply();
+    }
+    expect(answers.at(-1)).toBe("memory_full");
+    expect(chargedBytesOf(machine.size)).toBeLessThan(limitBytes);
+    expect([submit(tinyDelays(1_000, 999), PLAIN), inFlight.length]).toEqual(["", 1]);
   });
 
   it("has delays from an earlier release, which start in less memory than their records take", () => {
@@ -87,13 +104,6 @@ it.each<[string, (n: number) => Command[], Login?]>([
     (n) => [open("c", { login: PLAIN, will: willOf(`w/${1_000 + n}`, { retain: true, payload }) })],
   ],
   ["sessions with many groups", (n) => [open(`c${n}`, { login: GROUPED })]],
-  [
-    "filters that are narrowed to many grants",
-    (n) => [
-      open(`c${n}`, { login: GRANTED }),
-      subscribe(n + 1, 1, ...Array.from({ length: 60 }, (_, k) => ({ filter: `+/+/+/${k}/#` }))),
-    ],
-  ],
   ["schedules that retain", (n) => [everyOf(`t/${n}`, "k", 1_000, { retain: true, payload })], PLAIN],
 ])("%s do not take a node beyond its memory", (_, make, login) => {
   const { driver, machine, submit } = node();

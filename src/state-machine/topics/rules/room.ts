@@ -24,9 +24,11 @@ export function refusalOfRoom(state: State, needs: Needs): Failed | null {
   let missing: Set<string> | null = null;
   for (const write of needs.writes) {
     const isMissing = topics.byName(write.topic) === undefined;
+    const ofTopic = isMissing ? refusalOfNewTopic(state, write) : null;
+    const ofDelay = write.delay?.refusal ?? null;
+    // The order of the two is that of earlier releases.
     const refusal =
-      write.delay?.refusal ??
-      (isMissing ? refusalOfNewTopic(state, write) : null) ??
+      (needs.hasParts ? (ofTopic ?? ofDelay) : (ofDelay ?? ofTopic)) ??
       (exceedsBudget(state, write) ? BUDGET_FULL : null);
     if (refusal !== null) return named(refusal, write, needs);
     if (isMissing) missing = (missing ?? new Set<string>()).add(write.topic);
