@@ -81,8 +81,8 @@ const TIMEOUT_MS = 1_000;
 const REPORT_TICKS = 20;
 /** Ticks between two attempts that cost the leader work: a handover, a snapshot, a probe of a paused member. */
 const RETRY_TICKS = 60;
-/** An entry is written to the log, and again by the state machine. */
-export const COPIES = 2;
+/** An entry is written to the log, again as messages, and once more with the state if they are retained. */
+export const COPIES = 3;
 /** A member that a quorum needs takes this much at any time, since it may be the deletion that frees the disk. */
 const SMALL_BYTES = 4096;
 /** More than a state machine stores between two of its rests. */

@@ -5,7 +5,7 @@
  */
 
 import { ClusterError } from "../../cluster/base/errors.js";
-import type { SnapshotFile, SnapshotSource } from "../../cluster/log/snapshot-store.js";
+import type { SnapshotFile, SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
 import { asError, isDamage, systemCode } from "../../common/errors.js";
 import { asUpkeep } from "../../common/upkeep-notes.js";
@@ -69,6 +69,8 @@ const STEP_SHARE = 1 / 16;
 const UNWRITTEN_SHARE = 1 / 2;
 /** Far above `checkpointAt`, so that only a node that replays or catches up, and has no housekeeping yet, waits for a checkpoint. */
 const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
+/** About the room below which a disk is full. */
+const SEGMENTS_LEFT_BY_SNAPSHOT = 3;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
@@ -84,6 +86,10 @@ export class Replica implements StateMachine {
   #replayBytes = 0;
   /** See `addedBytes`; since the last rest. */
   #stepBytes = 0;
+  /** The `replayBytes` of the checkpoint that is being written. */
+  #committingBytes = 0;
+  /** The last state file that this replica wrote, over the memory of that state; at least 1. */
+  #filePerMemory = 1;
   /**
    * Set when a checkpoint failed or an entry was only half applied. No checkpoint may follow: it would lack changes, or
    * store a state that is ahead of the messages.
@@ -120,6 +126,11 @@ export class Replica implements StateMachine {
   /** The work of a restart now, in bytes of log and of what its entries add. */
   get replayBytes(): number {
     return this.#replayBytes;
+  }
+
+  /** About what checkpoints have yet to write. Unlike other writes, they can neither wait for room nor use the reserve. */
+  get unstoredBytes(): number {
+    return Math.min(this.#replayBytes + this.#committingBytes, this.#machine.size.memoryBytes);
   }
 
   /** The messages were shed: the state must not be served or copied until a peer's snapshot has replaced it. */
@@ -212,10 +223,15 @@ export class Replica implements StateMachine {
       const letGo = messageStore.hold();
       const view = stateStore.view();
       const files = messageStore.files(this.#mark);
+      const { memoryBytes } = this.#machine.size;
+      const writeState = async (sink: SnapshotSink): Promise<void> => {
+        const bytes = await writeStateFile(view, sink, (writtenBytes) => this.#assertRoom(writtenBytes));
+        this.#filePerMemory = Math.max(1, bytes / (memoryBytes + 1));
+      };
       return {
         index: this.#durableIndex,
         async write(sink) {
-          await writeStateFile(view, sink).catch((error: unknown) => {
+          await writeState(sink).catch((error: unknown) => {
             if (systemCode(error) === "store_corrupt") onStateDamaged?.();
             throw error;
           });
@@ -245,7 +261,10 @@ export class Replica implements StateMachine {
     // A rewritten file keeps its name and is smaller.
     const kept = files.filter(({ name, bytes }) => (sizes.get(name) ?? -1) >= bytes).map(({ name }) => name);
     const leftBytes = diskLeftBytes?.() ?? (this.#needsSnapshot ? Number.POSITIVE_INFINITY : null);
-    return isOutgrown(files, new Set(kept), leftBytes, segmentBytes);
+    // Deleting what fills the state must free a full disk too, although the old state file would not fit once more.
+    const stateBytesMax =
+      leftBytes === null ? undefined : this.#filePerMemory * (this.#machine.size.memoryBytes + 1);
+    return isOutgrown(files, new Set(kept), leftBytes, segmentBytes, stateBytesMax);
   }
 
   restore(source: SnapshotSource): Promise<void> {
@@ -307,6 +326,15 @@ export class Replica implements StateMachine {
     this.#dirty = true;
     const { memory } = this.#options;
     if (memory !== undefined && !canHold(memory, machine.size)) throw tooLittleMemory(memory, machine.size);
+  }
+
+  /** A snapshot that took the last room would make a checkpoint fail, which stops the node. A small one may take half of what is left. */
+  #assertRoom(writtenBytes: number): void {
+    const { messageStore, diskLeftBytes, segmentBytes = limits.messageSegmentBytes } = this.#options;
+    const leftBytes = diskLeftBytes?.() ?? Number.POSITIVE_INFINITY;
+    const owedBytes = this.unstoredBytes + (messageStore.unwrittenBytes ?? 0);
+    if (leftBytes - owedBytes < Math.min(writtenBytes, SEGMENTS_LEFT_BY_SNAPSHOT * segmentBytes))
+      throw new ClusterError("disk_full", "the disk has no room for another copy of the state");
   }
 
   /** The old state and the new one might not fit into memory together. */
@@ -387,6 +415,7 @@ export class Replica implements StateMachine {
       if (this.#broken !== null) throw this.#broken;
     }
     this.#dirty = false;
+    this.#committingBytes = this.#replayBytes;
     this.#replayBytes = 0;
     const index = this.#machine.appliedIndex;
     const mark = await messageStore.sync();
@@ -394,6 +423,7 @@ export class Replica implements StateMachine {
     const stored: StoredMark = this.#needsSnapshot ? { ...mark, isHollow: true } : mark;
     parts.push([{ key: MARK_KEY, value: ENCODER.encode(JSON.stringify(stored)) }]);
     await stateStore.commit(drained(parts));
+    this.#committingBytes = 0;
     this.#mark = mark;
     this.#durableIndex = index;
   }
@@ -419,13 +449,15 @@ const SHARE_MOST = 3 / 4;
 /**
  * Whether a snapshot is worth replacing to free space: its hard links keep segments on disk that retention has removed.
  * A new one must free more than a segment and `SHARE_MIN`; on a full disk (`leftBytes` is not `null`), more than the
- * state file that it writes, which must fit. `kept` names the files that the message store still has.
+ * state file that it writes, which must fit. `kept` names the files that the message store still has. The state may have shrunk to
+ * `stateBytesMax`.
  */
 export function isOutgrown(
   files: readonly Pick<SnapshotFile, "name" | "bytes">[],
   kept: ReadonlySet<string>,
   leftBytes: number | null,
   segmentBytes: number = limits.messageSegmentBytes,
+  stateBytesMax = Number.POSITIVE_INFINITY,
 ): boolean {
   let [bytes, stateBytes, freedBytes] = [0, 0, 0];
   for (const file of files) {
@@ -433,6 +465,8 @@ export function isOutgrown(
     if (file.name === STATE_FILE) stateBytes += file.bytes;
     else if (!kept.has(file.name)) freedBytes += file.bytes;
   }
+  freedBytes += Math.max(0, stateBytes - stateBytesMax);
+  stateBytes = Math.min(stateBytes, stateBytesMax);
   // The log and the checkpoints need the other half.
   if (leftBytes !== null) return freedBytes > stateBytes && stateBytes < leftBytes / 2;
   if (freedBytes > Math.max(segmentBytes / 16, bytes * SHARE_MOST)) return true;

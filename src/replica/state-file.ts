@@ -31,9 +31,21 @@ export function encodeRecords(records: readonly StateRecord[]): Uint8Array {
   return Buffer.concat(parts);
 }
 
-export async function writeStateFile(view: StateView, sink: SnapshotSink): Promise<void> {
+/** Resolves with the file's size. `beforeChunk` hears of the bytes so far, and may throw. */
+export async function writeStateFile(
+  view: StateView,
+  sink: SnapshotSink,
+  beforeChunk?: (writtenBytes: number) => void,
+): Promise<number> {
   await sink.write(STATE_FILE, new Uint8Array(0));
-  for await (const records of view.entries()) await sink.write(STATE_FILE, encodeRecords(records));
+  let writtenBytes = 0;
+  for await (const records of view.entries()) {
+    beforeChunk?.(writtenBytes);
+    const chunk = encodeRecords(records);
+    await sink.write(STATE_FILE, chunk);
+    writtenBytes += chunk.byteLength;
+  }
+  return writtenBytes;
 }
 
 /** The records of a snapshot's state file, in chunks. Throws `snapshot_corrupt` when the file ends inside a record. */

@@ -6,10 +6,12 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
 import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
 import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
+import type { Command } from "../../../src/commands/command.js";
 import { isOutgrown, Replica } from "../../../src/replica/replica.js";
 import { STATE_FILE } from "../../../src/replica/state-file.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";
+import { documentOf } from "../../support/patches.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 import { FOREVER, policy } from "../contracts/message-store.stream.js";
 
@@ -67,7 +69,10 @@ describe("a replica whose messages are all gone by retention", () => {
     await rm(dir, { recursive: true, force: true });
   });
 
-  async function open(name: string): Promise<{ replica: Replica; store: SegmentStore }> {
+  async function open(
+    name: string,
+    diskLeftBytes = () => MIB,
+  ): Promise<{ replica: Replica; store: SegmentStore }> {
     await mkdir(join(dir, name));
     const store = new SegmentStore({ dir: join(dir, name), segmentBytes: 1_000 });
     const replica = new Replica({
@@ -75,13 +80,39 @@ describe("a replica whose messages are all gone by retention", () => {
       messageStore: store,
       onEffect: () => undefined,
       onApplied: () => undefined,
-      diskLeftBytes: () => MIB,
+      diskLeftBytes,
       onBroken: () => undefined,
     });
     await replica.open();
     opened.push(replica);
     return { replica, store };
   }
+
+  it("gives up a snapshot that would take the room of a checkpoint, and wants one when its state has shrunk", async () => {
+    let leftBytes = 100 * MIB;
+    const { replica } = await open("here", () => leftBytes);
+    const snapshots = new FileSnapshotStore({ dir: join(dir, "snapshots"), group: 0 });
+    await snapshots.open();
+    const apply = (index: number, ...commands: Command[]): void =>
+      replica.apply([
+        { index, term: 1, data: encodeEnvelope({ ...envelopeOf(...commands), sequence: index }) },
+      ]);
+    const take = async (meanwhile = (): void => undefined): Promise<SnapshotSource> => {
+      const pinned = await replica.pin();
+      meanwhile();
+      const meta = { index: pinned.index, term: 1, confState: EMPTY_CONF_STATE };
+      return snapshots.create(meta, (sink) => pinned.write(sink)).finally(() => pinned.release());
+    };
+    apply(1, documentOf("a", 1e6));
+    const large = await take();
+    leftBytes = MIB / 2;
+    await expect(take(() => apply(2, documentOf("b", 1e6)))).rejects.toMatchObject({ code: "disk_full" });
+    expect(replica.hasOutgrown(large)).toBe(false);
+
+    apply(3, { kind: "delete-topic", topic: "a" }, { kind: "delete-topic", topic: "b" });
+    expect(replica.hasOutgrown(large)).toBe(true);
+    expect(replica.hasOutgrown(await take())).toBe(false);
+  });
 
   it("is rid of them with another snapshot as of the same entry, from which others can begin", async () => {
     const { replica, store } = await open("here");
