@@ -27,6 +27,7 @@ function sceneOf(cluster: Cluster): Scene {
       const headers = { ...(json && JSON_BODY), authorization: `Bearer ${secret}` };
       const { status, body } = await askOnce(http, method, path, JSON.stringify(json), headers);
       last = body;
+      if (status === 404 && method === "DELETE") return true;
       if (status >= 300 && status < 500) throw new Error(`${method} ${path}: ${body}`);
       return status < 300;
     };
@@ -82,9 +83,9 @@ async function runTry(
   const flags = [
     ...["--login-url", loginUrl],
     // The default is larger than the disk.
-    ...["--retention-bytes", `${Math.floor(confines.diskMib / 4)}MiB`],
+    ...["--retention-bytes", "130MiB"],
     // The load shares the processors with the nodes.
-    ...["--election-timeout", "4s"],
+    ...["--election-timeout", "4s", "--login-timeout", "20s"],
   ];
   await campaign.step(async () => {
     const cluster = await Cluster.start({ size: 3, terrain, flags });

@@ -1,10 +1,13 @@
 /** Each node in a memory group, with a small disk in a loop file: a file system in memory would count against the group. */
-import { mkdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
+import { waitUntil } from "../../lib/support.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
 import { hasMemoryGroups, MEMORY_GROUPS } from "../faults/scarcity.js";
 import { afterShell } from "../faults/tool-terrain.js";
+import { OPERATOR } from "./user.js";
 
 export const MIB = 1024 * 1024;
 
@@ -23,13 +26,15 @@ export function confinesUnavailable(): string | null {
 }
 
 export class ConfinedTerrain extends LoopbackTerrain {
-  readonly #directory: string;
+  /** Apart from the logs, which are kept after a violation. */
+  readonly #directory = mkdtempSync(join(tmpdir(), "jangada-disks-"));
   readonly #confines: Confines;
+  readonly #groups: string[] = [];
   readonly #undo = new UndoList();
 
   constructor(directory: string, confines: Confines) {
     super(directory);
-    this.#directory = directory;
+    this.#undo.push("rm", "-rf", "--one-file-system", this.#directory);
     this.#confines = confines;
   }
 
@@ -37,6 +42,7 @@ export class ConfinedTerrain extends LoopbackTerrain {
     const { memoryMib, diskMib, program } = this.#confines;
     const [group, disk] = [groupOf(id), join(this.#directory, `disk-${id}`)];
     mkdirSync(group);
+    this.#groups.push(group);
     this.#undo.push("rmdir", group);
     writeFileSync(join(group, "memory.limit_in_bytes"), String(memoryMib * MIB));
     const image = `${disk}.img`;
@@ -46,8 +52,10 @@ export class ConfinedTerrain extends LoopbackTerrain {
     await runCommand("mkfs.ext4", "-q", "-F", "-m", "0", "-b", "4096", image);
     await runCommand("mount", "-o", "loop", image, disk);
     this.#undo.push("umount", "-l", disk);
+    const place = await super.place(id);
     return {
-      ...(await super.place(id)),
+      ...place,
+      http: { ...place.http, login: OPERATOR },
       dataDir: join(disk, "data"),
       launcher: afterShell(`echo $$ > ${join(group, "cgroup.procs")}`),
       ...(program && { program }),
@@ -62,6 +70,9 @@ export class ConfinedTerrain extends LoopbackTerrain {
 
   /** The nodes must have ended. */
   override async close(): Promise<void> {
+    // A process that was killed a moment ago may still be in its group.
+    const isEmpty = (group: string): boolean => readFileSync(join(group, "cgroup.procs"), "utf8") === "";
+    await waitUntil(() => this.#groups.every(isEmpty), 30_000);
     for (const complaint of await this.#undo.run()) console.error(complaint);
   }
 }

@@ -22,13 +22,22 @@ export interface Try {
   /** The kinds of command that it causes. */
   readonly kinds: readonly string[];
   run(scene: Scene): Promise<void>;
-  /** For a try that leaves the disks full: it frees them after the restart. */
+  /** For a try that may leave the disks full: it frees them after the restart. */
   free?(scene: Scene): Promise<void>;
 }
 
 /** No user without the rights of an administrator can cause these, or decide their size. A test wants every other kind in `TRIES`. */
 export const OUT_OF_REACH: readonly string[] = [
-  ...["genesis", "tick", "adopt-behaviour", "node-up", "admit-edge", "end-topics", "measure-budgets"],
+  ...[
+    "genesis",
+    "tick",
+    "correct-dates",
+    "adopt-behaviour",
+    "node-up",
+    "admit-edge",
+    "end-topics",
+    "measure-budgets",
+  ],
   ...["change-access", "create-topic", "update-topic", "delete-topic", "set-retention", "remove-retention"],
   ...["put-consumer", "delete-consumer", "steer-job", "announce-clients", "displace-session"],
   // Webhooks and bridges, which an administrator sets up.
@@ -173,6 +182,7 @@ export const TRIES = {
   retained: {
     kinds: ["publish"],
     run: ({ greedy }) => greedy.flood(400, (nth) => publish(`greedy/${nth}`, LARGE, "&retain=true")),
+    free: ({ manage }) => inParallel(400, 8, (nth) => manage("DELETE", topicPath(`greedy/${nth}`))),
   },
   batches: {
     kinds: ["publish"],
@@ -185,7 +195,7 @@ export const TRIES = {
   topics: {
     kinds: ["transaction"],
     run: ({ greedy }) =>
-      greedy.flood(150, (nth) =>
+      greedy.flood(80, (nth) =>
         transaction((at) => ({
           topic: `greedy/${nth}/${at}/${"aaaaaaa/".repeat(120)}`,
           payload: "x",

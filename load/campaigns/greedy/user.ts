@@ -18,6 +18,8 @@ import {
 
 /** A user with this name has 250 grants. */
 export const PRIVILEGED = "privileged";
+/** It may read the state of the cluster. */
+export const OPERATOR: Account = { name: "operator", password: "any" };
 const AT_ONCE = 48;
 
 /** It takes any password, and lets each user read and write under its name. Resolves with its address. */
@@ -27,6 +29,7 @@ export async function startLoginService(): Promise<string> {
     const more = Array.from({ length: user === PRIVILEGED ? 248 : 0 }, (_, nth) => `${nth}`.padEnd(55, "x"));
     const grants = [
       ...["read", "write"].map((right) => ({ right, filter: `${user}/#` })),
+      ...(user === OPERATOR.name ? [{ right: "read", filter: "$SYS/#" }] : []),
       ...more.map((filter) => ({ right: "write", filter })),
     ];
     response.end(JSON.stringify({ user, grants }));
