@@ -1,11 +1,12 @@
 /** Simulated lives with schedules, beside the usual faults. */
 import { expect, test } from "vitest";
 import { sample } from "../../support/effort.js";
-import { delaying } from "../mutants/mutant.js";
+import { delaying, withLulls } from "../mutants/mutant.js";
 import { type RunResult, run } from "../simulation.js";
 import { SLICE_TIMEOUT_MS, total, violations } from "../slice.js";
 
 const WAYS = ["occurrences of periods", "occurrences of cron", "schedules registered again"] as const;
+const LATE_WAYS = ["late occurrences", "expired occurrences", "delays that waited for schedules"] as const;
 
 test("each occurrence comes once, and every schedule goes on after the faults", {
   timeout: SLICE_TIMEOUT_MS,
@@ -22,4 +23,15 @@ test("each occurrence comes once, and every schedule goes on after the faults", 
     );
   expect(violations(results)).toEqual([]);
   expect(WAYS.filter((way) => total(results, way) === 0)).toEqual([]);
+});
+
+test("what an outage has made late comes in order and says so, or has expired", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
+  const outages = withLulls({ mishaps: ["outage"], quietMs: [1_000] }, { hasSchedules: true, tabs: 0 });
+  const results: RunResult[] = [];
+  for (let seed = 1; seed <= sample(3, 60); seed += 1)
+    results.push(await run({ length: "short", seed, nodes: seed % 2 === 0 ? 3 : 1, ...outages }));
+  expect(violations(results)).toEqual([]);
+  expect(LATE_WAYS.filter((way) => total(results, way) === 0)).toEqual([]);
 });

@@ -16,9 +16,9 @@ export class SimScheduler {
   readonly #timings = new Map<string, Timing>();
   #number = 0;
 
-  constructor(setting: Setting, nodes: () => readonly Life[]) {
+  constructor(setting: Setting, nodes: () => readonly Life[], name = "") {
     this.#setting = setting;
-    this.#chance = setting.world.chance.stream("scheduler");
+    this.#chance = setting.world.chance.stream(`scheduler${name}`);
     this.#nodes = nodes;
   }
 
@@ -29,6 +29,23 @@ export class SimScheduler {
     this.#timings.set(key, timing);
     if (chance.of(0.05)) this.#cancel(life, key);
     else life.submit(this.#command(life, key, timing), () => undefined);
+  }
+
+  /** Registers schedules whose periods are long enough to be late after an outage. The result tells whether all are answered. */
+  beforeOutage(life: Life): () => boolean {
+    const chance = this.#chance;
+    let left = KEYS.length;
+    for (const key of KEYS) {
+      const seconds = chance.pick([3, 4, 5]);
+      const rule = chance.of(0.5)
+        ? { everyMs: 1_000 * seconds }
+        : { cron: `*/${seconds} * * * * *`, zone: "UTC" };
+      const command = this.#command(life, key, { delayMs: 0, atMs: 0, schedule: { ...rule, startMs: 0 } });
+      life.submit({ ...command, expirySeconds: chance.pick([null, 1, 2]) }, () => {
+        left -= 1;
+      });
+    }
+    return () => left === 0;
   }
 
   /** Cancels each schedule once it has occurred twice more. One that stands still is left, and the delay book lacks its end. */

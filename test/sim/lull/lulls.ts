@@ -6,6 +6,7 @@
 import type { Command } from "../../../src/commands/command.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import type { Chance } from "../chance.js";
+import { SimScheduler } from "../delays/sim-scheduler.js";
 import type { Life } from "../life.js";
 import type { Mover } from "../order/mover.js";
 import { publishOf, type Writer } from "../order/writer.js";
@@ -77,6 +78,9 @@ export class Lulls {
     if (world.violation !== null) return;
 
     const mishap = luck.pick(profile.lulls.mishaps);
+    const scheduler =
+      mishap === "outage" && profile.hasSchedules ? new SimScheduler(setting, this.#serving, name) : null;
+    if (scheduler !== null) await this.#until("schedules are registered", scheduler.beforeOutage(place));
     const faultMs = strike(mishap, this.#stage, place, luck);
     sleepers.leave(this.#serving);
     // The writes of these clients would tell a node that starts the time.
@@ -89,6 +93,7 @@ export class Lulls {
     await this.#allServe();
     if (world.violation !== null) return;
 
+    scheduler?.windUp();
     await this.#commits(luck.pick(this.#serving()), publishOf(JOBS, `${name}-job`), SOON_MS);
     await waiters.areServedWithin(SOON_MS);
     await this.#tidy(luck);

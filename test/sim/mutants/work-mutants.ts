@@ -1,5 +1,5 @@
 /** The bugs that are planted in consumers, pushes, delays and schedules. */
-import { consuming, delaying, edit, type Mutant } from "./mutant.js";
+import { consuming, delaying, edit, type Mutant, withLulls } from "./mutant.js";
 
 const MACHINE = "dist/src/state-machine";
 const SERVICE = "dist/src/consumers";
@@ -318,6 +318,18 @@ const SCHEDULES: readonly Mutant[] = [
       "calendar.around(schedule, dueMs, nowMs + 1000)",
     ),
     shows: /goes on at/,
+  },
+  {
+    name: "schedules: late occurrences go by their first missed time",
+    rule: "late occurrences go by their last missed time",
+    nodes: 1,
+    conditions: withLulls({ mishaps: ["outage"], quietMs: [1_000] }, { hasSchedules: true, tabs: 0 }),
+    edits: edit(
+      `${MACHINE}/delays/rules/recur.js`,
+      "one.lastMs - other.lastMs",
+      "one.waiting.dueMs - other.waiting.dueMs",
+    ),
+    shows: /appear where/,
   },
   {
     name: "schedules: a new schedule does not wake the leader",
