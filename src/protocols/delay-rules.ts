@@ -4,7 +4,7 @@ import type { DelayCommand, Schedule } from "../commands/command.js";
 import { DAY_MS, readDuration, type Warn } from "../config/units.js";
 import { JangadaError } from "../errors.js";
 import { limits } from "../limits/limits.js";
-import { nextOccurrence } from "../schedules/cron.js";
+import { doubtOfCron, nextOccurrence } from "../schedules/cron.js";
 import { isPrintable, utf8Bytes } from "../topic-names/topic-name.js";
 
 /** Each rule completes a sentence that ends in "is". */
@@ -49,8 +49,12 @@ export function scheduleOf(
       `a schedule needs a name in ${label("key")}, so that sending it again does not add a second one`,
     );
   const zone = option("zone");
-  if (cron !== undefined)
-    return { cron: cron.trim().replace(/\s+/g, " "), zone: zone ?? "UTC", startMs: startMs ?? 0 };
+  if (cron !== undefined) {
+    const rule = { cron: cron.trim().replace(/\s+/g, " "), zone: zone ?? "UTC" };
+    const doubt = doubtOfCron(rule.cron);
+    if (doubt !== undefined) warn(`${label("cron")} ${doubt}`);
+    return { ...rule, startMs: startMs ?? 0 };
+  }
   if (zone !== undefined)
     throw invalid(
       `${label("every")} is a fixed period and has no zone; use ${label("cron")} for a time of day`,

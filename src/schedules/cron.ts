@@ -16,6 +16,9 @@ const EXPRESSION = /^(?:@[a-z]+|(?:[\d*,/-]+ ){2,3}[\w*,/?-]+ [\w*,/-]+ [\w*,/?#
 const ZONE_NAME = /^(?:UTC|GMT|[a-z]+\/[\w/+-]{1,60})$/i;
 /** No `*` or step before the last three fields. */
 const FIXED_TIME = /^[\d, -]+(?: \S+){3}$/;
+/** Quartz's seventh field, and AWS's sixth, which shows in a number or in the place of the `?`. */
+const WITH_YEAR = /^(?:(?:\S+ ){6}\S+|(?:\S+ ){5}\d{4}\S*|(?:\S+ ){2}(?:\? \S+ \S+|\S+ \S+ \?) \S+)$/;
+const WEEKDAYS = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"] as const;
 const OPTIONS = { mode: "5-or-6-parts", fixedTimeRule: "no-wildcard", sloppyRanges: true } as const;
 const ANSWERS_MAX = 4_096;
 
@@ -37,6 +40,10 @@ export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): numbe
   const known = answers.get(key);
   if (known !== undefined && known.afterMs <= afterMs && afterMs < known.nextMs) return known.nextMs;
   if (cron.length > CRON_LENGTH_MAX) throw invalid(`cron has at most ${CRON_LENGTH_MAX} characters`);
+  if (WITH_YEAR.test(cron))
+    throw invalid(
+      "cron takes no year, with which expressions of Quartz and AWS end: leave out the last field, and write weekdays as names such as MON, because those two count Sunday as 1",
+    );
   if (!EXPRESSION.test(cron)) throw invalid(`cron is ${CRON_RULE}`);
   const found = zoneNamed(zone);
   const nextMs = search(cron, found.name, afterMs);
@@ -44,6 +51,19 @@ export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): numbe
   if (answers.size >= ANSWERS_MAX) answers.clear();
   answers.set(key, answer);
   return answer.nextMs;
+}
+
+/**
+ * A `?` for the day is the mark of Quartz and AWS, which count weekdays from 1. Spring takes it too and counts as cron does, so the
+ * expression keeps its meaning. The result ends a sentence that begins with the option's name.
+ */
+export function doubtOfCron(cron: string): string | undefined {
+  const [day, , weekday = ""] = cron.split(" ").slice(-3);
+  const numbers = (weekday.match(/(?<![#/\d])\d+/g) ?? []).map(Number);
+  const [first] = numbers;
+  if (day !== "?" || first === undefined || numbers.some((number) => number < 1 || number > 7))
+    return undefined;
+  return `has the weekday ${first}, which is read as ${WEEKDAYS[first % 7]}. In Quartz and AWS it is ${WEEKDAYS[first - 1]}, since they count Sunday as 1: write the weekdays as names`;
 }
 
 /** The last time of a rule that is not after `nowMs`, or `fromMs` if none lies between them. It halves the span, since a month has millions. */

@@ -1,9 +1,12 @@
 /** Schedules over HTTP and MQTT, on a whole node. */
-import { afterAll, expect, it } from "vitest";
+import { afterAll, expect, it, onTestFinished, vi } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode } from "../../support/test-node.js";
+import { jangada } from "../cli/in-process.js";
 import { clientAt, streamAt } from "../edge/stage.js";
 import { ask } from "../http/access/closed-host.js";
 
+const HOUR_MS = 3_600_000;
 const node = await startTestNode();
 afterAll(() => node.close());
 
@@ -93,4 +96,51 @@ it("over MQTT, user properties make a delay repeat, and a single delay ends that
   expect(await waiting("pump")).toMatchObject([{ cron: "@daily", zone: "Asia/Tokyo" }]);
   await send({});
   expect((await waiting("pump"))[0]).not.toHaveProperty("cron");
+});
+
+it("keeps the meaning of a weekday from Quartz and warns of it, and names a year as the cause of a refusal", async () => {
+  const answer = await fetch(`${node.url}/topic/messages?topic=quartz&key=k&cron=0+0+9+?+*+2`, {
+    method: "POST",
+  });
+  expect(answer.headers.get("jangada-warning")).toMatch(/read as TUE.*Quartz.*MON/);
+  expect(new Date((await waiting("quartz"))[0].due).getUTCDay()).toBe(2);
+  expect((await post("topic=quartz&key=k&cron=0+0+9+?+*+2+*")).json.detail).toContain("no year");
+});
+
+it("the client and the command line pass that warning on", async () => {
+  const warn = vi.spyOn(console, "warn").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  await new Jangada(node.url).publish("quartz", "x", { cron: "0 0 9 ? * 3", key: "k" });
+  expect(String(warn.mock.calls)).toMatch(/WED.*Quartz/);
+  const { notes } = await jangada(`pub quartz x --cron '0 0 9 ? * 4' --key k --url ${node.url}`, {});
+  expect(notes).toMatch(/THU.*Quartz/);
+});
+
+it("after a downtime, a valve is opened and closed in the order of the last missed times", async () => {
+  const first = await startTestNode();
+  onTestFinished(first.close);
+  const send = async (query: string, body: string): Promise<number> =>
+    (await ask(first.url, `POST /topic/messages?topic=valve&key=${body}&${query}`, {}, body)).json.due;
+  const startMs = Date.now();
+  // The node is down from between an opening and its closing until after the next closing.
+  const openMs = await send(`every=24h&at=${startMs - HOUR_MS}`, "open");
+  const closeMs = await send(`every=24h&at=${startMs + HOUR_MS}`, "close");
+  const checkMs = await send(`at=${startMs + 24 * HOUR_MS}`, "check");
+  await send(`every=24h&at=${startMs + HOUR_MS}&expires=15m`, "stale");
+  await first.stop();
+  const { now } = Date;
+  const clock = vi.spyOn(Date, "now").mockImplementation(() => now() + 26 * HOUR_MS);
+  onTestFinished(() => clock.mockRestore());
+  const second = await startTestNode({ dataDir: first.dataDir });
+  onTestFinished(second.stop);
+  const told = async (): Promise<unknown[]> =>
+    (await ask(second.url, "GET /topic/messages?topic=valve")).json.messages?.map(
+      ({ payload, userProperties }: Record<string, unknown>) => [payload, userProperties],
+    );
+  const due = (ms: number): string[][] => [["jangada-due", String(ms)]];
+  await expect.poll(told).toEqual([
+    ["open", due(openMs)],
+    ["check", due(checkMs)],
+    ["close", due(closeMs + 24 * HOUR_MS)],
+  ]);
 });

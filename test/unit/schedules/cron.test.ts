@@ -1,6 +1,6 @@
 /** The times of cron expressions, against a clock on the wall that is read every quarter of an hour. */
 import { expect, it } from "vitest";
-import { nextOccurrence } from "../../../src/schedules/cron.js";
+import { doubtOfCron, nextOccurrence } from "../../../src/schedules/cron.js";
 import { sample } from "../../support/effort.js";
 
 const QUARTER_MS = 900_000;
@@ -85,8 +85,10 @@ it.each([
   ["0 24 * * *", "UTC", /hour: 24/],
   ["*/0 * * * *", "UTC", /step/],
   ["0 3 * *", "UTC", /minute, hour, day/],
-  ["0 3 * * ? *", "UTC", /minute, hour, day/],
-  ["0 0 3 * * * 2030", "UTC", /minute, hour, day/],
+  ["0 3 * * ? *", "UTC", /no year/],
+  ["0 9 ? * 2 *", "UTC", /no year/],
+  ["0 9 * * 1 2030-2032", "UTC", /no year/],
+  ["0 0 3 * * * 2030", "UTC", /no year/],
   ["2030-01-01T00:00:00", "UTC", /minute, hour, day/],
   ["@reboot", "UTC", /minute, hour, day/],
   [`${"1,".repeat(200)}1 * * * *`, "UTC", /255 characters/],
@@ -96,3 +98,19 @@ it.each([
 ])("refuses %s in %s", (cron, zone, cause) => {
   expect(() => timesOf(cron, zone, "2025-02-01")).toThrow(cause);
 });
+
+it.each([
+  ["0 0 9 ? * 2", /2, which is read as TUE. In Quartz and AWS it is MON/],
+  ["0 9 ? * 7", /read as SUN.*it is SAT/],
+  ["0 0 9 ? * 6#3", /read as SAT.*it is FRI/],
+  ["0 0 9 ? * 2-6", /read as TUE/],
+])("doubts the weekday of %s", (cron, words) => {
+  expect(doubtOfCron(cron)).toMatch(words);
+});
+
+it.each(["0 9 * * 2", "0 0 9 ? * MON#2", "0 0 9 ? * */2", "0 0 9 ? * 0-4", "0 0 9 2 * ?", "@daily"])(
+  "has no doubt of %s",
+  (cron) => {
+    expect(doubtOfCron(cron)).toBeUndefined();
+  },
+);
