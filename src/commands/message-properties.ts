@@ -4,6 +4,7 @@
  */
 
 import { JangadaError } from "../errors.js";
+import { limits } from "../limits/limits.js";
 import { NO_PROPERTIES } from "./command.js";
 
 export interface MessageProperties {
@@ -23,6 +24,11 @@ export const EMPTY_PROPERTIES: MessageProperties = {
   correlationData: null,
   userProperties: [],
 };
+
+/** The user property with the time at which a late delayed message was due. */
+export const DUE_PROPERTY = "jangada-due";
+/** The user property of a message that waited at another broker until a bridge connected. */
+export const BACKLOG_PROPERTY = "jangada-backlog";
 
 const PAYLOAD_FORMAT_INDICATOR = 0x01;
 const RESPONSE_TOPIC = 0x08;
@@ -90,6 +96,16 @@ export function buildMessageProperties(properties: MessageProperties): Uint8Arra
     field(utf8(value));
   }
   return joined(parts);
+}
+
+/** Replaces any user property of that name. Properties that leave no room for it stay as they are. */
+export function withUserProperty(properties: Uint8Array, name: string, value: string): Uint8Array {
+  const own = readMessageProperties(properties);
+  const userProperties = [...own.userProperties.filter(([other]) => other !== name), [name, value] as const];
+  const built = buildMessageProperties({ ...own, userProperties });
+  const fits =
+    userProperties.length <= limits.userPropertiesMax && built.length <= limits.messagePropertiesBytesMax;
+  return fits ? built : properties;
 }
 
 function utf8(text: string): Uint8Array {

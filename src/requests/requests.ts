@@ -15,12 +15,17 @@ import { RecentReplies } from "./recent-replies.js";
 import { isRepeatable } from "./reply-topic.js";
 import { correlationOf, type MatchedField, TopicReplies } from "./topic-reply.js";
 
-export type RequestOutcome = { readonly kind: "replied"; readonly reply: Reply } | Failed;
+/** `topic` is missing for a reply under `$reply/`. */
+export type RequestOutcome =
+  | { readonly kind: "replied"; readonly reply: Reply; readonly topic?: string }
+  | Failed;
 
 export interface Caller {
   readonly login: Login | undefined;
   readonly timeoutMs: number;
   readonly field: MatchedField | null;
+  /** The topics on which the device answers, if it does not answer under `$reply/`. */
+  readonly filter?: string | undefined;
   /** The request is committed, or is a repeat of one that was. */
   published(result: Published): void;
   /** Called once, possibly before `send` returns, unless the request is cancelled. */
@@ -37,7 +42,7 @@ interface Waiting {
   mayBeOutlived: boolean;
   isCommitted: boolean;
   cancelTimer: Cancel;
-  stopListening: Cancel | null;
+  readonly listeners: Cancel[];
 }
 
 const NO_REPLY: RequestOutcome = { kind: "failed", code: "no_reply" };
@@ -92,7 +97,7 @@ export class Requests {
       mayBeOutlived: command.idempotency !== null,
       isCommitted: false,
       cancelTimer: this.#clock.after(caller.timeoutMs, () => this.#timeOut(waiting)),
-      stopListening: null,
+      listeners: [],
     };
     this.#waiting.add(waiting);
     // The device would carry the command out, and its reply would be refused.
@@ -148,19 +153,23 @@ export class Requests {
   #listen(waiting: Waiting, properties: Uint8Array, after: number): void {
     if (!this.#waiting.has(waiting)) return;
     const topic = readMessageProperties(properties).responseTopic;
-    if (!isReplyTopic(topic)) {
-      const wanted = { topic, after, correlation: correlationOf(properties), field: waiting.caller.field };
-      waiting.stopListening = this.#topicReplies.listen(wanted, (reply) =>
-        this.#end(waiting, reply === null ? LOST : { kind: "replied", reply }),
+    const { field, filter = isReplyTopic(topic) ? null : topic } = waiting.caller;
+    if (filter !== null) {
+      const expiresAtMs = (): number => waiting.expiresAtMs;
+      const wanted = { filter, after, expiresAtMs, correlation: correlationOf(properties), field };
+      waiting.listeners.push(
+        this.#topicReplies.listen(wanted, (reply) =>
+          this.#end(waiting, reply === null ? LOST : { kind: "replied", reply, topic: reply.topic.name }),
+        ),
       );
-      return;
     }
+    if (!isReplyTopic(topic)) return;
     const listening = (this.#byTopic.get(topic) ?? new Set()).add(waiting);
     this.#byTopic.set(topic, listening);
-    waiting.stopListening = () => {
+    waiting.listeners.push(() => {
       listening.delete(waiting);
       if (listening.size === 0) this.#byTopic.delete(topic);
-    };
+    });
     const reply = this.#recent.get(topic);
     if (reply !== undefined) this.#end(waiting, { kind: "replied", reply });
   }
@@ -181,7 +190,7 @@ export class Requests {
   #forget(waiting: Waiting): boolean {
     if (!this.#waiting.delete(waiting)) return false;
     waiting.cancelTimer();
-    waiting.stopListening?.();
+    for (const stop of waiting.listeners) stop();
     return true;
   }
 }

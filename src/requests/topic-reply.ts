@@ -1,7 +1,7 @@
 /** Finds the reply of a device that answers on a topic of its own, among the messages that follow the request. */
 import type { Broker } from "../broker.js";
 import { packed } from "../commands/codec/owned-copy.js";
-import { readMessageProperties } from "../commands/message-properties.js";
+import { BACKLOG_PROPERTY, DUE_PROPERTY, readMessageProperties } from "../commands/message-properties.js";
 import type { Cancel } from "../runtime/clock.js";
 import type { StoredMessage } from "../state-machine/effects.js";
 import { FilterSet } from "../topics/filter-set.js";
@@ -15,9 +15,11 @@ export interface MatchedField {
 }
 
 export interface WantedReply {
-  readonly topic: string;
+  readonly filter: string;
   /** The position of the request. */
   readonly after: number;
+  /** After this time the request is not delivered any more. */
+  readonly expiresAtMs: () => number;
   /** See `correlationOf`. */
   readonly correlation: string;
   readonly field: MatchedField | null;
@@ -27,6 +29,12 @@ export interface WantedReply {
 export function correlationOf(properties: Uint8Array): string {
   const { correlationData } = readMessageProperties(properties);
   return correlationData === null ? "" : packed(correlationData);
+}
+
+/** It was sent or due long before it was stored, so its place behind a request says nothing. */
+function isLate({ properties }: StoredMessage): boolean {
+  const { userProperties } = readMessageProperties(properties);
+  return userProperties.some(([name]) => name === BACKLOG_PROPERTY || name === DUE_PROPERTY);
 }
 
 const keyOf = (value: string, correlation: string): string => `${value.length} ${value}${correlation}`;
@@ -45,16 +53,25 @@ class ReplyIndex implements BatchEncoder<ReadonlyMap<string, StoredMessage>> {
     // Backwards, so that the first of equal replies stays.
     for (const message of messages.toReversed()) {
       const value = this.#path === undefined ? "" : fieldValueAt(message.payload, this.#path);
-      if (value !== null) index.set(keyOf(value, correlationOf(message.properties)), message);
+      if (value === null) continue;
+      const correlation = correlationOf(message.properties);
+      const namesRequest = this.#path !== undefined || correlation !== "";
+      if (namesRequest || !isLate(message)) index.set(keyOf(value, correlation), message);
     }
     return index;
   }
 
-  /** A message with other Correlation Data answers another request. */
-  find(batch: DeliveryBatch, { field, correlation }: WantedReply): StoredMessage | undefined {
+  /**
+   * A message with other Correlation Data answers another request. One that names no request counts only while this one could be
+   * delivered: a device that returns later reports its state without having got the command.
+   */
+  find(batch: DeliveryBatch, { field, correlation, expiresAtMs }: WantedReply): StoredMessage | undefined {
     const index = batch.encodedBy(this);
     const value = field?.value ?? "";
-    return index.get(keyOf(value, correlation)) ?? index.get(keyOf(value, ""));
+    const named = correlation === "" ? undefined : index.get(keyOf(value, correlation));
+    const next = index.get(keyOf(value, ""));
+    const counts = next !== undefined && (field !== null || next.timestampMs <= expiresAtMs());
+    return named ?? (counts ? next : undefined);
   }
 }
 
@@ -75,7 +92,7 @@ export class TopicReplies {
     index.requests += 1;
     const lost = (): void => found(null);
     const subscription = this.#broker.subscribe({
-      filters: new FilterSet([{ filter: wanted.topic, qos: 0 }]),
+      filters: new FilterSet([{ filter: wanted.filter, qos: 0 }]),
       after: wanted.after,
       sink: {
         isWritable: () => true,

@@ -158,6 +158,7 @@ export class Bridge implements Running {
         this.#hadSession = true;
         if (address > 0 && !settings.roundRobin) this.#returnLater(connection, settings);
         this.#hasNewFilters = false;
+        connection.inbound?.subscribed();
         connection.outbound = new Outbound({
           ...both,
           answers: this.#answers,

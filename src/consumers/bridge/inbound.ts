@@ -1,5 +1,6 @@
 /** Stores what comes over one connection of a bridge, and acknowledges each message after its commit. */
 import type { Command, OutgoingMessage } from "../../commands/command.js";
+import { BACKLOG_PROPERTY, withUserProperty } from "../../commands/message-properties.js";
 import { ERROR_CODES, type ErrorCode } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import type { Cancel } from "../../runtime/clock.js";
@@ -7,6 +8,7 @@ import { type Consumer, refusalOf } from "../../state-machine/consumers/consumer
 import type { CommandResult } from "../../state-machine/effects.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
 import { type ConsumerParts, printable, submit } from "../parts.js";
+import { Backlog } from "./backlog.js";
 import type { BridgeLink, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
 import { Replay } from "./replay.js";
@@ -44,6 +46,7 @@ export class Inbound {
   /** Oldest first, since PUBACKs go in the order of the messages (MQTT-4.6.0-2). */
   readonly #waiting = new Set<Waiting>();
   readonly #replay: Replay;
+  readonly #backlog: Backlog;
   /** Set once a message has found no room. Later ones of QoS 1 are left to the next connection. */
   #cancelHold: Cancel | null = null;
   #isSaturated = false;
@@ -54,6 +57,11 @@ export class Inbound {
   constructor(parts: InboundParts, consumer: Consumer) {
     this.#parts = parts;
     this.#replay = new Replay(parts.parts, parts.replay, consumer);
+    this.#backlog = new Backlog(parts.link, parts.parts.clock, () => this.#waiting.size);
+  }
+
+  subscribed(): void {
+    this.#backlog.subscribed();
   }
 
   get hasKnownCopy(): boolean {
@@ -111,6 +119,7 @@ export class Inbound {
     }
     const { payload, contentType, qos, properties, expirySeconds } = incoming;
     const kept = this.#replay.judge(consumer, topic, incoming);
+    const hasWaited = this.#backlog.includes(incoming.wasQueued === true) || this.#replay.wasPerhapsCopy;
     if (kept === "known") return null;
     const expiresAtMs = expirySeconds === 0 ? 0 : parts.clock.nowMs() + expirySeconds * 1_000;
     const message: OutgoingMessage = {
@@ -119,7 +128,7 @@ export class Inbound {
       qos,
       retain: kept === "retained",
       expiresAtMs,
-      properties,
+      properties: hasWaited ? withUserProperty(properties, BACKLOG_PROPERTY, "true") : properties,
     };
     return { kind: "receive", consumer: number, topic, message, autoCreate: parts.config.autoCreate };
   }

@@ -10,7 +10,7 @@ import type { LinkMessage, LinkTerms } from "./link.js";
 const GAP_MS = 2_000;
 const REPLAY_MS_MAX = 60_000;
 /** A broker sends at least so many queued messages at once. If as many came before the SUBACK, more may be among the copies. */
-const QUEUED_AT_ONCE = 10;
+export const QUEUED_AT_ONCE = 10;
 const QUEUED_KEPT_MAX = 1_024;
 
 function isEqual(one: Uint8Array | undefined, other: Uint8Array): boolean {
@@ -20,6 +20,8 @@ function isEqual(one: Uint8Array | undefined, other: Uint8Array): boolean {
 export class Replay {
   /** The other broker has brought a retained message that is here already, so it has not lost its data. */
   hasKnownCopy = false;
+  /** The last message that was judged may be a copy of a retained one. */
+  wasPerhapsCopy = false;
   readonly #parts: ConsumerParts;
   readonly #kind: LinkTerms["replay"];
   /** When the connection began, the messages from the first of these positions to the second had not gone out. */
@@ -56,6 +58,7 @@ export class Replay {
         this.#queued.set(topic, payload);
     }
     const mayBeCopy = !wasQueued && this.#mayBeCopy(topic, retain);
+    this.wasPerhapsCopy = mayBeCopy && retain;
     if (!retain) {
       this.#isLive ||= !wasQueued && this.#queuedCount < QUEUED_AT_ONCE && this.#kind !== "flagged";
       return "plain";
