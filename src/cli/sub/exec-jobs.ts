@@ -4,8 +4,9 @@ import { Crew } from "../../../clients/js/src/crew.js";
 import { GIVE_BACK } from "../../../clients/js/src/leases.js";
 import type { HeldJob } from "../../../clients/js/src/pulling.js";
 import { ClientFailure } from "../base/failure.js";
-import { note } from "../base/output.js";
+import { note, oneLine } from "../base/output.js";
 import { type Ending, type JobCommand, mayBeSignalled } from "./job-command.js";
+import type { JobReplies } from "./job-replies.js";
 import { answer, jobsOf, nameOf, type Work } from "./jobs.js";
 import { NotStarted, whyNotStarted } from "./not-started.js";
 
@@ -30,6 +31,7 @@ function reasonOf(ending: Ending): string {
 export class Worker {
   readonly #work: Work;
   readonly #command: JobCommand;
+  readonly #replies: JobReplies | null;
   readonly #stopping = new AbortController();
   readonly #crew = new Crew();
   readonly #notStarted = new NotStarted<Kept>();
@@ -40,7 +42,8 @@ export class Worker {
   #failure: unknown;
   #isLastAnswerTaken = true;
 
-  constructor(work: Work, command: JobCommand) {
+  constructor(work: Work, command: JobCommand, replies: JobReplies | null = null) {
+    this.#replies = replies;
     this.#work = work;
     this.#command = command;
     this.#left = work.count;
@@ -69,7 +72,14 @@ export class Worker {
       if (next.done === true) return;
       const job = next.value;
       clearTimeout(this.#verdict);
-      const ending = await this.#command.run(job, this.#stopping.signal);
+      const replies = this.#repliesTo(job);
+      const refusal = await replies?.refusalOf(job);
+      if (refusal) {
+        note(`${nameOf(job)}: ${oneLine(refusal)}`);
+        this.#isLastAnswerTaken = await answer(job, { outcome: "retry", reason: refusal });
+        continue;
+      }
+      const ending = await this.#command.run(job, this.#stopping.signal, replies !== null);
       const isStarted = whyNotStarted(ending) === undefined;
       if (isStarted || this.#notStarted.blames(job.record.id)) {
         const blamed = isStarted && this.#signals === 0 ? this.#notStarted.hasRun() : [];
@@ -118,7 +128,14 @@ export class Worker {
   }
 
   async #answer(job: HeldJob, ending: Ending): Promise<boolean> {
-    if ("status" in ending && ending.status === 0) return answer(job, { outcome: "done" });
+    const replies = this.#repliesTo(job);
+    if ("status" in ending && ending.status === 0) {
+      const { output = null } = ending;
+      if (replies === null) return answer(job, { outcome: "done" });
+      if (output === null) return this.#failRequest(job, replies, "its output is too long for a reply");
+      const isSent = await replies.send(job, output);
+      return (await answer(job, { outcome: "done" })) && isSent;
+    }
     if (job.lost.aborted) {
       note(`${nameOf(job)}: its lease was lost, so its command was ended`);
       return true;
@@ -126,8 +143,21 @@ export class Worker {
     // A service manager signals the commands together with the worker. That is no fault of the job.
     if (this.#signals > 1 || (this.#signals > 0 && mayBeSignalled(ending))) return answer(job, GIVE_BACK);
     const reason = reasonOf(ending);
+    if (replies !== null) return this.#failRequest(job, replies, reason);
     note(`${nameOf(job)}: ${reason}`);
     return answer(job, { outcome: "retry", reason });
+  }
+
+  /** `null` for a job that is no request, or without `--respond`. */
+  #repliesTo({ record }: HeldJob): JobReplies | null {
+    return record.responseTopic === undefined ? null : this.#replies;
+  }
+
+  /** The job is done: a retry would carry out a command whose caller was told that it failed. */
+  async #failRequest(job: HeldJob, replies: JobReplies, reason: string): Promise<boolean> {
+    note(`${nameOf(job)}: ${reason}`);
+    const isSent = await replies.fail(job, `the responder's command failed: ${reason}`);
+    return (await answer(job, { outcome: "done" })) && isSent;
   }
 
   readonly #fail = (failure: unknown): void => {

@@ -1,9 +1,11 @@
 /** Runs the command of `--exec` for one job. Nothing of a message ever becomes part of the command's text. */
 import { type SpawnOptions, spawn, spawnSync } from "node:child_process";
+import type { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type MessageRecord, propertyOf, TopicMessage } from "../../../clients/js/src/message.js";
 import type { HeldJob } from "../../../clients/js/src/pulling.js";
 import { ConfigError } from "../../errors.js";
+import { limits } from "../../limits/limits.js";
 import { note, oneLine } from "../base/output.js";
 import { hasProcesses, IS_WINDOWS, SHELL, signalSession, Watchdog } from "./job-processes.js";
 
@@ -29,8 +31,11 @@ function patient(command: string): string {
   return `trap '${HIDES_A_STATUS.test(command) ? "" : "[ $? = 0 ] || "}exit 143' ${SIGNALS}; ${command}`;
 }
 
-/** How a command ended. */
-export type Ending = { readonly status: number } | { readonly signal: string } | { readonly error: Error };
+/** How a command ended. `output` is there if it was asked for, and `null` if it was too long for a message. */
+export type Ending =
+  | { readonly status: number; readonly output?: Buffer | null }
+  | { readonly signal: string }
+  | { readonly error: Error };
 
 export function mayBeSignalled(ending: Ending): boolean {
   return !("status" in ending) || ending.status > SIGNALLED;
@@ -71,6 +76,19 @@ function traceVariables(record: MessageRecord): NodeJS.ProcessEnv {
   return { TRACEPARENT: parent, TRACESTATE: TRACESTATE.test(state) ? state : undefined };
 }
 
+/** Reads on beyond the limit, so that a full pipe does not stop the command halfway. */
+function outputOf(stream: Readable): Promise<Buffer | null> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  stream.on("data", (chunk: Buffer) => {
+    bytes += chunk.length;
+    if (bytes <= limits.batchBytesMax) chunks.push(chunk);
+  });
+  return new Promise((resolve) =>
+    stream.on("close", () => resolve(bytes <= limits.batchBytesMax ? Buffer.concat(chunks) : null)),
+  );
+}
+
 export class JobCommand {
   readonly #command: string;
   readonly #environment: NodeJS.ProcessEnv;
@@ -90,8 +108,8 @@ export class JobCommand {
   }
 
   /** Ends the command if the job's lease is lost. `stopping` says that it may have been signalled. Never rejects. */
-  async run(job: HeldJob, stopping: AbortSignal): Promise<Ending> {
-    const { session, ended } = this.#start(job);
+  async run(job: HeldJob, stopping: AbortSignal, keepsOutput = false): Promise<Ending> {
+    const { session, ended } = this.#start(job, keepsOutput);
     if (session === undefined) return await ended;
     let killer: NodeJS.Timeout | undefined;
     const onLost = (): void => {
@@ -111,7 +129,10 @@ export class JobCommand {
     return ending;
   }
 
-  #start({ record, attempt }: HeldJob): { session: number | undefined; ended: Promise<Ending> } {
+  #start(
+    { record, attempt }: HeldJob,
+    keepsOutput: boolean,
+  ): { session: number | undefined; ended: Promise<Ending> } {
     const env = {
       ...this.#environment,
       JANGADA_TOPIC: record.topic,
@@ -120,7 +141,7 @@ export class JobCommand {
       JANGADA_CONTENT_TYPE: record.contentType ?? "",
       ...traceVariables(record),
     };
-    const options: SpawnOptions = { env, stdio: ["pipe", "inherit", "inherit"] };
+    const options: SpawnOptions = { env, stdio: ["pipe", keepsOutput ? "pipe" : "inherit", "inherit"] };
     let session: number | undefined;
     const ended = new Promise<Ending>((resolve) => {
       // In a session of its own, the command does not get the terminal's Ctrl-C, and can finish.
@@ -129,11 +150,16 @@ export class JobCommand {
         : spawn(SHELL, ["-c", WRAPPER, "jangada", patient(this.#command)], { ...options, detached: true });
       const end = (ending: Ending): void => {
         child.stdin?.destroy();
+        child.stdout?.destroy();
         resolve(ending);
       };
       session = child.pid;
       child.on("error", (error) => end({ error }));
-      child.on("exit", (status, signal) => end(status === null ? { signal: String(signal) } : { status }));
+      const printed = child.stdout && outputOf(child.stdout);
+      child.on("exit", (status, signal) => {
+        if (status === 0 && printed) void printed.then((output) => end({ status, output }));
+        else end(status === null ? { signal: String(signal) } : { status });
+      });
       if (session !== undefined) this.#watchdog.watch(this.#running.add(session));
       // A command need not read its input.
       child.stdin?.on("error", () => undefined);

@@ -2,7 +2,7 @@
 
 import { partsOf } from "../../../clients/js/src/tickets.js";
 import type { Advice } from "../../config/flags.js";
-import { count, printable, text, toggle } from "../../config/kinds.js";
+import { count, printable, text, toggle, topicFilters } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
@@ -14,6 +14,7 @@ import { logIn, nodeOptions } from "../remote/log-in.js";
 import { chooseTls } from "../tls/client-tls.js";
 import { Worker } from "./exec-jobs.js";
 import { checkSyntax, environmentOf, JobCommand } from "./job-command.js";
+import { JobReplies } from "./job-replies.js";
 import { presenceFlags } from "./presence-flags.js";
 import { printJobs } from "./print-jobs.js";
 import { followStream, type Subscriber, streamAddress } from "./stream.js";
@@ -55,6 +56,11 @@ const options = {
   concurrency: {
     kind: count(1, CONCURRENCY_MAX),
     help: "with --exec, how many commands may run at a time (default: 1)",
+  },
+  respond: { kind: toggle(), help: "with --exec, answer a request with what the command prints" },
+  "reply-topics": {
+    kind: topicFilters(),
+    help: "with --respond, where callers may ask for replies besides $reply/ and _response/",
   },
   "pass-login": {
     kind: toggle(),
@@ -200,6 +206,8 @@ function checkCompany(given: SubOptions): void {
     ["exec", "consumer"],
     ["concurrency", "exec"],
     ["pass-login", "exec"],
+    ["respond", "exec"],
+    ["reply-topics", "respond"],
   ] as const;
   for (const [flag, other] of needs)
     if (flag in given && !(other in given)) throw new ConfigError(`flag --${flag}: only with --${other}`);
@@ -236,7 +244,8 @@ async function consume(consumer: string, filters: readonly string[], given: SubO
   try {
     if (exec !== undefined) {
       const command = new JobCommand(exec, environmentOf(base, consumer, given["pass-login"] === true));
-      return await new Worker(work, command).run(given.concurrency ?? 1);
+      const replies = given.respond ? new JobReplies(base, given["reply-topics"]) : null;
+      return await new Worker(work, command, replies).run(given.concurrency ?? 1);
     }
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => ended.abort());
     const code = await printJobs(work, lineOf, ended.signal);

@@ -1,0 +1,68 @@
+/** `--respond`: sends what a job's command has printed to the caller of a request. */
+
+import { JangadaError } from "../../../clients/js/src/errors.js";
+import { TopicMessage } from "../../../clients/js/src/message.js";
+import { publishOne } from "../../../clients/js/src/publishing.js";
+import type { HeldJob } from "../../../clients/js/src/pulling.js";
+import { ReplyTopics } from "../../../clients/js/src/reply-topics.js";
+import { ERROR_PROPERTY } from "../../../clients/js/src/requesting.js";
+import { note, oneLine } from "../base/output.js";
+import { askAt, topicPath } from "../remote/http.js";
+import { nameOf } from "./jobs.js";
+
+export class JobReplies {
+  readonly #base: URL;
+  readonly #allowed: readonly string[] | undefined;
+  readonly #topics: ReplyTopics;
+
+  constructor(base: URL, allowed: readonly string[] | undefined) {
+    this.#base = base;
+    this.#allowed = allowed;
+    this.#topics = new ReplyTopics((asked) => askAt(base, asked));
+  }
+
+  /** Why the request must not be run; `null` if it can be answered. The caller chooses the topic, but the worker's rights write it. */
+  async refusalOf({ record }: HeldJob): Promise<string | null> {
+    try {
+      await this.#topics.of(new TopicMessage(record), this.#allowed ? { replyTopics: this.#allowed } : {});
+      return null;
+    } catch (failure) {
+      if (!(failure instanceof JangadaError)) throw failure;
+      return failure.code === "reply_topic_refused"
+        ? `the caller wants its reply on ${JSON.stringify(record.responseTopic)}: if every caller may have that topic written, add it to --reply-topics`
+        : failure.message;
+    }
+  }
+
+  /** Resolves with whether a node took the reply. Never rejects. */
+  async send(job: HeldJob, output: Uint8Array): Promise<boolean> {
+    if (await this.#publish(job, output, [])) return true;
+    await this.fail(job, "the command has run, but its output could not be sent");
+    return false;
+  }
+
+  fail(job: HeldJob, reason: string): Promise<boolean> {
+    return this.#publish(job, reason, [[ERROR_PROPERTY, reason]]);
+  }
+
+  async #publish(
+    job: HeldJob,
+    payload: Uint8Array | string,
+    userProperties: [string, string][],
+  ): Promise<boolean> {
+    const { responseTopic = "", correlationData } = new TopicMessage(job.record);
+    try {
+      const publish = await publishOne(payload, {
+        userProperties,
+        ...(correlationData && { correlationData }),
+      });
+      await askAt(this.#base, { ...publish, path: topicPath(responseTopic, "/messages") });
+      return true;
+    } catch (failure) {
+      note(
+        `${nameOf(job)}: the reply failed: ${oneLine(failure instanceof Error ? failure.message : String(failure))}`,
+      );
+      return false;
+    }
+  }
+}
