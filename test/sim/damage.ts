@@ -1,5 +1,5 @@
 /**
- * Bytes of a node's files that change by themselves: a flipped bit, a file that is cut short, a log whose end is zeros as if it had never been
+ * Bytes of a node's files that change by themselves: a flipped bit, a file that is cut short or lost, a log whose end is zeros as if it had never been
  * written. Spared is only the end of the log that no mark speaks for yet: nothing on that disk could tell its damage from a write that
  * never finished.
  */
@@ -12,22 +12,33 @@ import type { SimFile } from "./sim-file.js";
 import type { SimFiles } from "./sim-files.js";
 
 export interface Damage {
-  readonly kind: "bit flipped" | "file cut short" | "end of the log lost";
+  readonly kind: "bit flipped" | "file cut short" | "file lost with its index" | "end of the log lost";
   readonly text: string;
   /** It is not there any more: what it was in was written again or is gone. */
   isGone(): boolean;
+  /** The path of a lost file that was packed. */
+  readonly packedPath?: string;
 }
 
 /** Of what is done to a log, how much takes its end, and of what is done to messages, how much is done to those that came last. */
 const END_CHANCE = 0.4;
+/** Of what is done to messages, how much takes a whole file. */
+const LOSS_CHANCE = 0.35;
+/** Of all damage. A budget counts the bytes of a repaired file. */
+const LOSS_CHANCE_UNDER_BUDGETS = 0.75;
 /** The end of a log begins so many frames before that of its mark. */
 const END_FRAMES_MAX = 3;
+/** In the header of a file of messages. */
+const VERSION_AT = 8;
+const PACKED_VERSION = 2;
 const NEWEST_BYTES = 512;
 /** A frame begins with bytes that are not zero. */
 const MAGIC_BYTES = 4;
 
 /** Damages one file; `null` when there is nothing to damage where chance would have it. */
-export function damageSomewhere(files: SimFiles, chance: Chance): Damage | null {
+export function damageSomewhere(files: SimFiles, chance: Chance, hasBudgets = false): Damage | null {
+  if (hasBudgets && chance.of(LOSS_CHANCE_UNDER_BUDGETS))
+    return loseFile(files, files.paths(MESSAGE_DIRECTORY), chance);
   const directory = chance.pick([
     LOG_DIRECTORY,
     LOG_DIRECTORY,
@@ -38,6 +49,7 @@ export function damageSomewhere(files: SimFiles, chance: Chance): Damage | null 
   const paths = files.paths(directory).filter((path) => files.file(path).size > 0);
   if (paths.length === 0) return null;
   if (directory === LOG_DIRECTORY && chance.of(END_CHANCE)) return loseEnd(files, paths, chance);
+  if (directory === MESSAGE_DIRECTORY && chance.of(LOSS_CHANCE)) return loseFile(files, paths, chance);
   if (directory === MESSAGE_DIRECTORY && chance.of(END_CHANCE)) return flipNewest(files, paths, chance);
   const path = chance.pick(paths);
   const file = files.file(path);
@@ -66,6 +78,27 @@ function cut(files: SimFiles, path: string, at: number): Damage {
     text: `${path} at byte ${at}`,
     isGone: () => !isNamed(files, file) || bytesOf(file, at, lost.byteLength).equals(lost),
   };
+}
+
+/** Nothing is left that says what the file held, or whether it was packed. */
+function loseFile(files: SimFiles, paths: readonly string[], chance: Chance): Damage | null {
+  const indexOf = (path: string): string => path.replace(".seg", ".idx");
+  const sealed = paths.filter((path) => path.endsWith(".seg") && paths.includes(indexOf(path)));
+  const packed = sealed.filter((path) => isPacked(files, path));
+  if (sealed.length === 0) return null;
+  const path = chance.pick(packed.length > 0 ? packed : sealed);
+  const lost = [files.file(path), files.file(indexOf(path))];
+  for (const file of lost) file.shorten(0);
+  return {
+    kind: "file lost with its index",
+    text: path,
+    isGone: () => !lost.some((file) => isNamed(files, file)),
+    ...(packed.length > 0 && { packedPath: path }),
+  };
+}
+
+export function isPacked(files: SimFiles, path: string): boolean {
+  return bytesOf(files.file(path), VERSION_AT, 1)[0] === PACKED_VERSION;
 }
 
 /** Snapshots have names of their own for files of the store. */

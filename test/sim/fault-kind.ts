@@ -34,6 +34,8 @@ export const FAULT_KINDS = [
   "power loss of one node",
   "bit flipped",
   "file cut short",
+  "file lost with its index",
+  "lost packed file repaired",
   "end of the log lost",
   "damage detected",
   "damage repaired",

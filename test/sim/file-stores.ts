@@ -1,7 +1,12 @@
 /** The stores of production as a life of a node opens them, on its simulated disk. */
 import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
 import { SegmentLog } from "../../cluster/log/segment-log.js";
-import type { RewriteOutcome, RewritePolicy } from "../../src/store/message-store.js";
+import type {
+  RetentionOutcome,
+  RetentionPolicy,
+  RewriteOutcome,
+  RewritePolicy,
+} from "../../src/store/message-store.js";
 import { SegmentStore } from "../../src/store/segment-store.js";
 import type { FilesProfile } from "./profile.js";
 import { type Mount, MountedDisk } from "./sim-file-ports.js";
@@ -19,6 +24,10 @@ export interface FileBase {
   readonly mount: Mount;
   readonly sizes: FilesProfile;
   readonly onPacked?: () => void;
+  /** Gets the path of a file of messages that a repair has just replaced. */
+  readonly onRepaired?: (path: string) => void;
+  /** A round of retention has ended without a result, although the store stayed open. */
+  readonly onRoundGivenUp?: () => void;
 }
 
 export function fileLog({ mount, sizes }: FileBase): SegmentLog {
@@ -37,9 +46,12 @@ export function fileSnapshots({ mount }: FileBase): FileSnapshotStore {
 }
 
 export class FileMessages extends SegmentStore {
-  readonly #onPacked: FileBase["onPacked"];
+  readonly #base: FileBase;
+  /** Grows when the store is opened or closed; odd while that is under way. */
+  #changes = 0;
 
-  constructor({ mount, sizes, onPacked }: FileBase) {
+  constructor(base: FileBase) {
+    const { mount, sizes } = base;
     const segmentBytes = sizes.messageSegmentBytes;
     super({
       dir: GROUP_DIRECTORY,
@@ -51,13 +63,47 @@ export class FileMessages extends SegmentStore {
       recentBytesMax: sizes.recentBytesMax,
       disk: new MountedDisk(mount),
     });
-    this.#onPacked = onPacked;
+    this.#base = base;
+  }
+
+  override async open(...given: Parameters<SegmentStore["open"]>): Promise<void> {
+    this.#changes += 1;
+    await super.open(...given);
+    this.#changes += 1;
+    const { repairs } = this;
+    if (repairs === undefined) return;
+    const repair = repairs.repair.bind(repairs);
+    repairs.repair = async (name, policy) => {
+      const outcome = await repair(name, policy);
+      if (outcome.kind === "repaired" && this.repairs === repairs)
+        this.#base.onRepaired?.(`${MESSAGE_DIRECTORY}/${name}`);
+      return outcome;
+    };
+  }
+
+  override close(): Promise<void> {
+    this.#changes += 1;
+    return super.close();
+  }
+
+  override async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
+    const changes = this.#changes;
+    let isDone = policy.isByTopicOnly === true;
+    const outcome = await super.retain({
+      ...policy,
+      onMeasured(rules) {
+        isDone = true;
+        policy.onMeasured?.(rules);
+      },
+    });
+    if (!isDone && changes === this.#changes && changes % 2 === 0) this.#base.onRoundGivenUp?.();
+    return outcome;
   }
 
   override async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
     const before = this.figures.packedBytes;
     const outcome = await super.rewrite(policy);
-    if (outcome.writtenBytes > 0 && this.figures.packedBytes > before) this.#onPacked?.();
+    if (outcome.writtenBytes > 0 && this.figures.packedBytes > before) this.#base.onPacked?.();
     return outcome;
   }
 }

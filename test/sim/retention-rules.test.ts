@@ -2,8 +2,9 @@
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import { withRules } from "./mutants/mutant.js";
+import { REPAIRS_UNDER_RULES } from "./mutants/retention-mutants.js";
 import { type RunResult, run } from "./simulation.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "./slice.js";
+import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./slice.js";
 
 const SEEDS = sample(4, 120);
 const WAYS = [
@@ -22,4 +23,13 @@ test("no member removes a message that its rule keeps", { timeout: SLICE_TIMEOUT
   }
   expect(violations(results)).toEqual([]);
   expect(unseen()).toEqual([]);
+});
+
+test("repairs and rules do not get in each other's way", { timeout: SLICE_TIMEOUT_MS }, async () => {
+  const results: RunResult[] = [];
+  const repaired = (): number => totalFaults(results, "lost packed file repaired");
+  for (let seed = 1; seed <= SEEDS || (seed <= 200 && repaired() === 0); seed += 1)
+    results.push(await run({ length: "short", seed, nodes: 3, ...REPAIRS_UNDER_RULES }));
+  expect(violations(results)).toEqual([]);
+  expect(repaired()).toBeGreaterThan(0);
 });

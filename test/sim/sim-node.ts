@@ -6,7 +6,7 @@ import type { Clock } from "../../src/runtime/clock.js";
 import { FIRST_BEHAVIOUR, NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { Chance } from "./chance.js";
-import { type Damage, damageSomewhere } from "./damage.js";
+import { type Damage, damageSomewhere, isPacked } from "./damage.js";
 import { codeOf, DiskFaults } from "./disk-faults.js";
 import { Scope } from "./event-queue.js";
 import type { FaultKind } from "./fault-kind.js";
@@ -222,8 +222,8 @@ export class SimNode {
 
   /** Some byte of its disk changes. False when none did. */
   damageDisk(chance: Chance): boolean {
-    const { world } = this.#options.setting;
-    this.damage = damageSomewhere(this.#images.files, chance);
+    const { world, profile } = this.#options.setting;
+    this.damage = damageSomewhere(this.#images.files, chance, profile.hasRules);
     if (this.damage === null) return false;
     world.fault(this.damage.kind);
     this.#tell(`${this.damage.kind}: ${this.damage.text}`);
@@ -375,6 +375,17 @@ export class SimNode {
       mount: { files, faults, scope, wait, sleep, unit: this.#chance.unit },
       sizes: profile.files,
       onPacked,
+      onRepaired: (path) => {
+        if (!scope.alive || path !== this.damage?.packedPath || files.find(path) === undefined) return;
+        world.fault("lost packed file repaired");
+        world.check(
+          isPacked(files, path),
+          () => `retention: node ${this.id} repairs ${path} unpacked, which takes the room of other messages`,
+        );
+      },
+      onRoundGivenUp: () => {
+        if (scope.alive) world.fail(`retention: damage stops a whole round at node ${this.id}`);
+      },
     };
   }
 

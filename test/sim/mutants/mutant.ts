@@ -32,7 +32,7 @@ export const ENTRY_BY_ENTRY = publishersAlone({
   hasFullDisks: false,
   files: null,
 });
-const SMALL_FILES = {
+export const SMALL_FILES = {
   logSegmentBytes: 8_192,
   logCacheBytesMax: 0,
   messageSegmentBytes: 4_000,

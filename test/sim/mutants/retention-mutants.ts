@@ -1,9 +1,14 @@
 /** The bugs that are planted in retention rules. */
-import { edit, type Mutant, withRules } from "./mutant.js";
+import { edit, type Mutant, SMALL_FILES, withRules } from "./mutant.js";
 
 const FEATURE = "dist/src/state-machine/retention";
 const STORE = "dist/src/store";
 const REMOVED = /which its rule keeps/;
+/** Members whose files decay while rules remove messages. */
+export const REPAIRS_UNDER_RULES = withRules({
+  files: { ...SMALL_FILES, faultMs: 0, corruptionMs: 100 },
+  hostileMs: 3_000,
+});
 
 export const RETENTION: readonly Mutant[] = [
   {
@@ -53,5 +58,25 @@ export const RETENTION: readonly Mutant[] = [
       "null",
     ),
     shows: /beyond its budget/,
+  },
+  {
+    name: "rules: a lost packed file is repaired unpacked",
+    rule: "a repair takes no room from a budget",
+    nodes: 3,
+    conditions: REPAIRS_UNDER_RULES,
+    edits: edit(`${STORE}/repair/segment-repairs.js`, "policy.mayPack === true", "false"),
+    shows: /unpacked/,
+  },
+  {
+    name: "rules: a damaged index ends the round",
+    rule: "only a damaged file waits",
+    nodes: 3,
+    conditions: REPAIRS_UNDER_RULES,
+    edits: edit(
+      `${STORE}/retention/trim-plan.js`,
+      "await this.#catalog.suspects.unlessDamaged(reading)",
+      "await reading",
+    ),
+    shows: /stops a whole round/,
   },
 ];
