@@ -117,7 +117,10 @@ export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Pro
     const free = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} free`;
     const remedy =
       "Delete large topics (`jangada topics ls --sort bytes`), lower `--retention-bytes`, or enlarge the disk.";
-    const effect = state === "paused" ? "takes no entries and serves no clients" : "refuses publishes";
+    const effect =
+      state === "paused"
+        ? "takes no entries and serves no clients"
+        : "refuses publishes. If no majority has room, delayed messages, schedules and wills wait too";
     if (state !== "ok") {
       const cause = `The disk of node ${node} is full (${free}), so the node ${effect}.`;
       yield problem("disk_full", true, { node, cause, remedy });

@@ -53,8 +53,8 @@ export const RETENTION: readonly Mutant[] = [
     nodes: 1,
     conditions: withRules({ retentionPeriodMs: 1_000 }),
     edits: edit(
-      "dist/src/state-machine/apply-command.js",
-      "refusalOfBudget(state, command, isRepeat)",
+      "dist/src/state-machine/topics/rules/publish.js",
+      "refusalOfBudgets(state, needsOf(state, command))",
       "null",
     ),
     shows: /beyond its budget/,

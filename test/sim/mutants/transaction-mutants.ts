@@ -45,9 +45,9 @@ export const TRANSACTIONS: readonly Mutant[] = [
   planted(
     "the quota of delays is not checked in advance",
     "all or nothing",
-    "room",
-    "!delaysFit(state, writes)",
-    "false",
+    "../../topics/rules/room",
+    "!delaysFit(state, needs)",
+    "!needs.hasParts && !delaysFit(state, needs)",
     /delayed: /,
   ),
   planted(

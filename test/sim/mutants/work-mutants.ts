@@ -213,6 +213,26 @@ const DELAYS: readonly Mutant[] = [
     shows: /appear where/,
   },
   {
+    name: "room: the leader does not say that its disk is full",
+    rule: "what is due waits for room",
+    nodes: 1,
+    conditions: delaying({ hasFullDisks: true }),
+    edits: edit("dist/src/replica/due-room.js", "return withoutRoom(payload)", "return payload"),
+    shows: /every disk is full/,
+  },
+  {
+    name: "room: a will does not wait",
+    rule: "what is due waits for room",
+    nodes: 1,
+    conditions: delaying({ hasFullDisks: true, clients: 2, hostileMs: 3_000 }),
+    edits: edit(
+      `${MACHINE}/sessions/rules/session-lifecycle.js`,
+      "mayPublish && mustWait(state, effects)",
+      "false",
+    ),
+    shows: /published without room/,
+  },
+  {
     name: "delays: a replaced publish still comes",
     rule: "the same topic and key replace a waiting message",
     nodes: 1,
