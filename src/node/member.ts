@@ -3,9 +3,11 @@
  * no subscribers and no clients. Nothing is decided here.
  */
 import { ClusterError } from "../../cluster/base/errors.js";
+import { COPIES } from "../../cluster/disk-pressure.js";
 import { RaftNode } from "../../cluster/node.js";
-import type { GenesisCommand } from "../commands/command.js";
+import type { Command, GenesisCommand } from "../commands/command.js";
 import { dated } from "../commands/envelope/date.js";
+import type { ErrorCode } from "../errors.js";
 import type { EdgeList } from "../feed/edge-list.js";
 import type { Feeds } from "../feed/feeds.js";
 import { settleCopy } from "../replica/copied-directory.js";
@@ -110,7 +112,7 @@ export class Member {
 
   #upstream(): Upstream {
     const { raft, replica, cluster } = this;
-    const { store, space } = this.#ports.storage;
+    const { store } = this.#ports.storage;
     return {
       group: GROUP,
       replica,
@@ -119,12 +121,17 @@ export class Member {
       leads: () => raft.isLeader,
       barrier: () => raft.barrier(),
       isAlone: () => raft.peers().length === 0,
-      refusal: (command, pendingBytes) => roomRefusal(space, raft.diskPressure, command, pendingBytes),
+      refusal: (command, pendingBytes) => this.#roomRefusal(command, pendingBytes),
       memories: () => raft.diskPressure.memories,
       liveness: { otherNode: () => this.upkeep.liveness.otherNode() },
       retention: () => this.upkeep.rules,
       status: () => cluster.localStatus(),
     };
+  }
+
+  #roomRefusal(command: Command, pendingBytes: number): ErrorCode | null {
+    const owedBytes = pendingBytes + this.replica.unstoredBytes / COPIES;
+    return roomRefusal(this.#ports.storage.space, this.raft.diskPressure, command, owedBytes);
   }
 
   #createReplica(): Replica {
@@ -154,11 +161,10 @@ export class Member {
   }
 
   #createDueRoom(): DueRoom {
-    const { storage, logger } = this.#ports;
+    const { logger } = this.#ports;
     return new DueRoom({
       machine: () => this.replica.machine,
-      refuses: (command, bytes) =>
-        roomRefusal(storage.space, this.raft.diskPressure, command, bytes) !== null,
+      refuses: (command, bytes) => this.#roomRefusal(command, bytes) !== null,
       isLeader: () => this.raft.isLeader,
       nowMs: () => this.serving.clock.nowMs(),
       logger,

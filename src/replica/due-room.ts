@@ -62,7 +62,7 @@ export class DueRoom {
   #hasRoomFor(entries: number): boolean {
     const { machine, refuses } = this.#options;
     const { behaviour, owedBytes } = machine();
-    // A command's bytes count twice, for the log and the store. Here the two are the delays and the wills of an entry.
+    // A command's bytes count at least twice, for the log and the store. Here the two are the delays and the wills of an entry.
     const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, owedBytes / 2);
     return behaviour < ADMISSION_SINCE || !refuses(GROWING, pendingBytes);
   }

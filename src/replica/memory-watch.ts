@@ -51,6 +51,8 @@ const SHORT_LIST = 100;
 const LARGE_BYTES = 4 * 1024 * 1024;
 /** The part of the limit by which commands in flight may pass a user's fair share. */
 const FAIR_IN_FLIGHT_SHARE = 0.02;
+/** The same for one large command at each member. It is less than a greedy user leaves to the others. */
+const FAIR_AT_ONCE_SHARE = 0.08;
 /** A user's clients get this part of the limit however large its state is. */
 const OWN_CLIENTS_SHARE_MIN = 0.025;
 
@@ -197,7 +199,9 @@ export class MemoryWatch {
       return null;
     }
     const fairBytes = leavesNothing ? Number.POSITIVE_INFINITY : this.#fairRoom(uses, kind, user);
-    if (bytes > fairBytes) {
+    // One user's large commands at all members at once must not fill the memory between them.
+    const atOnceBytes = (fairBytes + FAIR_AT_ONCE_SHARE * fullest.limitBytes) / uses.length;
+    if (bytes > Math.min(fairBytes, atOnceBytes)) {
       done({ kind: "failed", code: "memory_full", detail: this.#atFairShare(user) });
       return null;
     }
@@ -209,7 +213,7 @@ export class MemoryWatch {
         fairBytes + FAIR_IN_FLIGHT_SHARE * fullest.limitBytes,
         ...uses.map((use) => most * use.limitBytes - use.usedBytes),
       ) / processes;
-    if (this.#bookedBytes > roomBytes) {
+    if (this.#bookedBytes > roomBytes || this.#bookedBytes + bytes > atOnceBytes) {
       // Not `memory_full`: bookings are upper bounds, and the caller's next attempt finds out whether there was room.
       done({ kind: "failed", code: "overloaded" });
       return null;

@@ -113,7 +113,8 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
         ? Number.POSITIVE_INFINITY
         : Math.max(disk.bounds.tightLogBytes, bytes);
     },
-    snapshotBytes: () => store.bytes() + store.unwrittenBytes + COPIES * stateBytes(),
+    // The state is written as the snapshot's file, and then into its store.
+    snapshotBytes: () => store.bytes() + store.unwrittenBytes + 2 * stateBytes(),
     sheddableBytes: () => store.bytes(),
     freeBytes: () => disk.freeBytes,
     leftBytes: () => disk.leftBytes,
@@ -134,7 +135,7 @@ export function spaceOf(
 ): Space {
   return {
     disk: () => space.disk(),
-    bytesAbove: (floor) => space.bytesAbove(floor),
+    bytesAbove: (floor) => space.bytesAbove(floor) - replica.unstoredBytes,
     tightLogBytes: () => space.tightLogBytes(),
     snapshotBytes: () => space.snapshotBytes(),
     sheddableBytes: () => space.sheddableBytes(),

@@ -97,6 +97,30 @@ describe("the memory", () => {
     expect([memory.hasRoomFor("greedy"), memory.hasRoomFor("ana")]).toEqual([false, true]);
   });
 
+  it("is not filled by one large command at each member", () => {
+    const driver = withUsers({}, ["greedy", "ana"]);
+    const report = { limitBytes: LIMIT, stateBytes: 0, clientBytes: 0, appliedIndex: 0 };
+    const peers = () => new Map(["2", "3"].map((id) => [id, report]));
+    const options = {
+      nodeId: "1",
+      limitBytes: LIMIT,
+      machine: () => driver.machine,
+      peers,
+      logger: silentLogger,
+    };
+    for (const share of [0.4, 0.1, 0.1, 0.1]) {
+      const large = { retain: true, payload: new Uint8Array(Math.floor((share * LIMIT) / 2)) };
+      const commands = ["a", "b", "c"].map((name) =>
+        by("greedy", publish(`greedy/${share}/${name}/${driver.machine.head}`, large)),
+      );
+      driver.apply(
+        ...commands.filter((it) => new MemoryWatch(options).admit(it, () => undefined, "greedy") !== null),
+      );
+    }
+    expect(chargedBytesOf(driver.machine.size)).toBeGreaterThan(LIMIT / 2);
+    expect(new MemoryWatch(options).hasRoomFor("ana")).toBe(true);
+  });
+
   it("refuses one command that is larger than all of it", () => {
     const { driver, memory } = watched({}, ["greedy"]);
     const shares = Array.from({ length: 2_000 }, (_, n) => ({ filter: "a", share: `g${n}` }));
