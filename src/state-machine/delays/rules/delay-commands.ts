@@ -1,5 +1,6 @@
 /** Accepting and cancelling delayed publishes, and publishing them when they are due. */
 
+import { DUE_PROPERTY, withUserProperty } from "../../../commands/message-properties.js";
 import {
   CORRECTIONS_SINCE,
   DEADLINES_SINCE,
@@ -18,7 +19,6 @@ import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } f
 import { decodeBody, encodeBody, loginIn } from "../delay-records.js";
 import { Repeating, type Waiting } from "../delays.js";
 import { continues, isLate, nextOnGrid } from "../schedule-times.js";
-import { withDueTime } from "./due-time.js";
 import { type ActedDelay, bodyOf, checkDelay, firstAnswerTo } from "./growth.js";
 
 /** Bounds the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
@@ -147,7 +147,14 @@ export function publishWaiting(
     kind: "publish",
     topic,
     messages: saysWhen
-      ? messages.map((message) => withDueTime(message, dueMs + state.calendar.offsetMs))
+      ? messages.map((message) => ({
+          ...message,
+          properties: withUserProperty(
+            message.properties,
+            DUE_PROPERTY,
+            String(dueMs + state.calendar.offsetMs),
+          ),
+        }))
       : messages,
     autoCreate,
     idempotency: null,
