@@ -6,9 +6,10 @@ import { mayBePublished, REPLY_SECONDS, Reply } from "../../clients/js/src/reque
 import { orUnsupported } from "../../clients/js/src/stream-options.js";
 import { count, path, printable, seconds, text, toggle } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
+import { isWildcard } from "../topic-names/topic-name.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";
-import { print } from "./base/output.js";
+import { note, oneLine, print } from "./base/output.js";
 import { explained } from "./consumers/api.js";
 import { argumentAdvice, payloadOf, topicAndMessage } from "./pub/payload.js";
 import { address, open, SILENCE_MS_MAX, withRetryAfter } from "./remote/http.js";
@@ -20,8 +21,8 @@ const options = {
     help: `how long to wait for the reply; after that the request is not delivered any more (default: ${REPLY_SECONDS}s)`,
   },
   reply: {
-    kind: text("TOPIC"),
-    help: "for a device without MQTT 5: take the next message of this topic as the reply",
+    kind: text("FILTER"),
+    help: "for a device without MQTT 5: take the next message of this topic or filter as the reply",
   },
   match: {
     kind: printable("FIELD"),
@@ -35,7 +36,7 @@ const options = {
     help: "the media type of the payload, such as application/json",
   },
   file: { kind: path("PATH"), help: "read this file instead of standard input" },
-  json: { kind: toggle(), help: "print the reply as JSON, with its content type and user properties" },
+  json: { kind: toggle(), help: "print the reply as JSON, with its topic, content type and user properties" },
   ...nodeOptions,
 };
 
@@ -72,6 +73,8 @@ ${optionsHelp(options)}`,
         `${failure.message}; the request may have been carried out, so it was not repeated`,
       );
     });
+    if (!given.json && reply.topic !== undefined && isWildcard(given.reply ?? ""))
+      note(`the reply came on ${oneLine(reply.topic)}`);
     await print(
       given.json ? jsonLine(reply) : process.stdout.isTTY ? `${reply.text().trimEnd()}\n` : reply.bytes(),
     );
@@ -96,8 +99,8 @@ async function replyTo(
 
 /** With the fields of a record. */
 function jsonLine(reply: Reply): string {
-  const { contentType, userProperties } = reply;
+  const { topic, contentType, userProperties } = reply;
   const bytes = Buffer.from(reply.bytes());
   const payload = isUtf8(bytes) ? { payload: bytes.toString() } : { payloadBase64: bytes.toString("base64") };
-  return `${JSON.stringify({ ...payload, contentType, userProperties })}\n`;
+  return `${JSON.stringify({ topic, ...payload, contentType, userProperties })}\n`;
 }

@@ -13,7 +13,7 @@ export interface RequestOptions
   extends Pick<PublishOptions, "contentType" | "userProperties" | "qos" | "signal"> {
   /** How long to wait for the reply (10), up to 240. After that the request is not delivered any more. */
   readonly timeoutSeconds?: number;
-  /** For a device without MQTT 5: the next message of this topic is the reply. */
+  /** For a device without MQTT 5: the next message of this topic or filter is the reply. */
   readonly reply?: string;
   /** With `reply`: only a message whose JSON has the same value in this field as the request. */
   readonly match?: string;
@@ -54,6 +54,8 @@ export const ERROR_PROPERTY = "jangada-error";
 
 /** The answer to a request. Its payload is bytes; `text()` and `json()` read them. */
 export class Reply {
+  /** With the option `reply`: the topic on which it came. */
+  readonly topic?: string;
   readonly contentType: string | undefined;
   readonly userProperties: readonly (readonly [name: string, value: string])[];
   readonly #bytes: Uint8Array<ArrayBuffer>;
@@ -61,6 +63,8 @@ export class Reply {
   /** Throws `responder_failed` for a reply that reports an error. */
   constructor(bytes: Uint8Array<ArrayBuffer>, header: (name: string) => string | null | undefined) {
     this.#bytes = bytes;
+    const topic = header("jangada-topic");
+    if (topic) this.topic = decodeURIComponent(topic);
     this.contentType = header("content-type") ?? undefined;
     this.userProperties = (header("jangada-user-property")?.split(",") ?? []).map((pair) => {
       const [name = "", value = ""] = pair.trim().split("=").map(decodeURIComponent);

@@ -5,7 +5,7 @@ import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { Api } from "../consumers/api.js";
 import { eventually } from "../tls/support.js";
-import { listening, PlayedBroker, startMosquitto } from "./brokers.js";
+import { listening, PlayedBroker, startJangada, startMosquitto } from "./brokers.js";
 import { CONNECTED, connectBridge, sideAt } from "./support.js";
 
 let node: TestNode;
@@ -273,4 +273,40 @@ it("sends the retained messages again to a broker that has lost the session, and
   other.hangUp();
   await eventually(() => expect(other.payloads).toEqual(["on", "ping", "on"]));
   expect(other.got("publish").at(-1)?.retain).toBe(true);
+});
+
+it.for([
+  ["Jangada", "5.0"],
+  ["mosquitto", "5.0"],
+  ["mosquitto", "3.1.1"],
+] as const)("what has waited at %s is no reply to a request, in %s", async ([other, protocol], context) => {
+  const to = other === "Jangada" ? await startJangada() : `mqtt://${await startMosquitto(context)}`;
+  const name = `plug-${other}-${protocol}`;
+  const line = await lineTo(to);
+  const plug = await sideAt(to, `${name}/set`);
+  const near = await here(`${name}/#`);
+  await connectBridge(api, name, {
+    to: line.url,
+    protocol,
+    filters: [`${name}/set`],
+    in: [`${name}/state/#`],
+  });
+  let asked: Promise<Response> | undefined;
+  await outage(name, line, async () => {
+    // More than a broker sends at once in 3.1.1.
+    for (let left = 50; left > 0; left -= 1) await plug.say(`${name}/state/queued OFF`);
+    await plug.say(`${name}/state/retained OFF`, { qos: 0, retain: true });
+    const url = `${node.url}/topic/requests?topic=${name}/set&reply=${name}/state/+&timeout=240`;
+    asked = fetch(url, { method: "POST", body: "ON" });
+    await near.hears(`${name}/set ON`);
+  });
+  await plug.hears(`${name}/set ON`);
+  await until(() => near.heard.length === 52);
+  expect(near.packets.at(-1)?.properties?.userProperties).toMatchObject({ "jangada-backlog": "true" });
+  // A message that comes right behind a long backlog cannot be told from it.
+  await eventually(async () => {
+    await plug.say(`${name}/state/now ON`);
+    expect(near.packets.at(-1)?.properties?.userProperties).toBeUndefined();
+  });
+  expect(await (await asked)?.text()).toBe("ON");
 });

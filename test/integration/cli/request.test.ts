@@ -35,6 +35,11 @@ it("prints the reply of an MQTT device", async () => {
     "--json",
   ]);
   expect(JSON.parse(String(stdout)).payload).toBe('{"id":2}');
+  const filtered = await run([...request, "dev/old", "x", "--reply", "said/#"]);
+  expect([String(filtered.stdout), filtered.stderr]).toEqual([
+    '{"id":1}',
+    expect.stringContaining("came on said"),
+  ]);
 });
 
 it.each([

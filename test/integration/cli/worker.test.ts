@@ -242,3 +242,56 @@ describe("--exec with exit status 127", () => {
     expect(await stateOf("removed")).toMatchObject({ done: 1, dead: 3, open: 0, lag: 147 });
   });
 });
+
+describe("--respond", () => {
+  it("answers a request with the command's output, or with its failure, and prints that of other jobs", async () => {
+    await queue("asked", ["plain"]);
+    const command = 'read -r word; [ "$word" != bad ] || exit 3; printf "got %s\\0" "$word"';
+    const ended = outcomeOf(worker("asked", ["--count", "3", "--exec", command, "--respond"]));
+    const ask = (word: string) => client.request("asked/a", word, { timeoutSeconds: 240 });
+    const reply = await Promise.race([
+      ask("hello"),
+      ended.then(({ stderr }) => Promise.reject(new Error(stderr))),
+    ]);
+    expect(reply.text()).toBe("got hello\0");
+    await expect(ask("bad")).rejects.toMatchObject({
+      code: "responder_failed",
+      message: expect.stringContaining("exit status 3"),
+    });
+    expect((await ended).stdout.toString()).toBe("got plain\0");
+    expect(await stateOf("asked")).toMatchObject({ done: 3, retried: 0 });
+  });
+
+  it.each([2_000_000, 100_000_000])(
+    "tells the caller of an output of %i bytes that cannot be sent",
+    async (bytes) => {
+      const name = `long${bytes}`;
+      await queue(name, []);
+      worker(name, ["--exec", `head -c ${bytes} /dev/zero`, "--respond"]);
+      await expect(client.request(`${name}/a`, "", { timeoutSeconds: 240 })).rejects.toMatchObject({
+        code: "responder_failed",
+        message: expect.stringContaining("output"),
+      });
+    },
+  );
+
+  it("does not run a request whose reply would go to a topic that is not allowed", async () => {
+    await queue("picky", [], { maxAttempts: 1 });
+    await client.publish("picky/a", "forged", { responseTopic: "door/open" });
+    const flags = [
+      "--count",
+      "2",
+      "--exec",
+      'word=$(cat); echo "$word" >&2; printf %s "$word"',
+      "--respond",
+      "--reply-topics",
+      "answers/#",
+    ];
+    const ended = outcomeOf(worker("picky", flags));
+    const reply = await client.request("picky/a", "honest", { reply: "answers/1", timeoutSeconds: 240 });
+    expect([reply.text(), reply.topic]).toEqual(["honest", "answers/1"]);
+    const { stderr } = await ended;
+    expect(stderr).toContain("add it to --reply-topics");
+    expect(stderr).not.toContain("forged");
+  });
+});

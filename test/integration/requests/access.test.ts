@@ -52,6 +52,7 @@ it("?client= and ?reply= need their rights to the end, and a waiting request cou
     expect(await said(call(node, "refused", query, CALLER))).toBe("403 not_authorized");
   await grant("app", "read", "$clients/+");
   await grant("app", "read", "stat/7");
+  expect(await said(call(node, "refused", "reply=stat/+", CALLER))).toBe("403 not_authorized");
   await admin("PATCH /access/limits?to=app", { connections: 1 });
   expect(await said(call(node, "refused", "client=away", CALLER))).toBe("409 client_not_connected");
   const asked = call(node, "taken", "client=dev-7&reply=stat/7", CALLER);

@@ -148,7 +148,9 @@ describe("a request", () => {
       ...["delay=5", "retain=true", "ack=none", "expires=9"].map(
         (it) => [it, `?${it.split("=")[0]}=`] as const,
       ),
-      ...["a/%23", "a/+/b", "", "$reply/n1", "dev/7/reboot"].map((it) => [`reply=${it}`, "?reply="] as const),
+      ...["a/%23/b", "a%2B", "dev/%23", "$SYS/%23", "", "$reply/n1", "dev/7/reboot"].map(
+        (it) => [`reply=${it}`, "?reply="] as const,
+      ),
       ["match=id", "needs ?reply="],
       ["reply=a&match=a..b", "?match= is malformed"],
       ["reply=a&match=id", "must be JSON", '{"id":null}'],
@@ -206,6 +208,42 @@ describe("with ?reply=", () => {
     await Promise.all([state("next"), state("later")]);
     expect(await said(asked)).toBe("next");
     expect(await said(call(node, "now", "reply=stat/7", KEYED))).toBe("next");
+  });
+
+  it("what a device reports after the time is over is no reply to a repeat, unless it names the request", async () => {
+    const node = await started();
+    const ask = (key: string, more = "") =>
+      said(
+        call(node, '{"id":1}', `reply=stat/7&timeout=300ms${more}`, { headers: { "idempotency-key": key } }),
+      );
+    // On a busy machine a request may end before it is confirmed.
+    for (const [key, more] of [
+      ["plain", ""],
+      ["matched", "&match=id"],
+    ] as const)
+      await expect.poll(() => ask(key, more)).toBe("424 no_reply");
+    await post(node, "stat/7", "OFF");
+    await post(node, "stat/7", '{"id":1}');
+    await expect.poll(() => ask("matched", "&match=id")).toBe('{"id":1}');
+    expect(await ask("plain")).not.toBe("OFF");
+    await expect.poll(() => ask("plain")).toBe("424 no_reply");
+  });
+
+  it("a filter takes the reply from any of its topics, and the answer names it, also for a repeat", async () => {
+    const node = await started();
+    const device = await deviceAt(node);
+    const ask = async (init = {}): Promise<unknown[]> => {
+      const answer = await call(node, "now", "reply=dev/7/reboot/+", init);
+      return [await said(answer), answer.headers.get("jangada-topic")];
+    };
+    const asked = ask(KEYED);
+    await Promise.race([device.next(), asked]);
+    await post(node, "dev/7/other", "no");
+    await device.client.publishAsync("dev/7/reboot/rejeté", "busy", { qos: 1 });
+    const rejected = ["busy", "dev/7/reboot/rejet%C3%A9"];
+    expect([await asked, await ask(KEYED)]).toEqual([rejected, rejected]);
+    device.echo();
+    expect(await ask()).toEqual(["now", null]);
   });
 
   it("each caller gets the reply with its field, in any order", async () => {

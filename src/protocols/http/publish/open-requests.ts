@@ -11,7 +11,7 @@ import { fieldValueAt } from "../../../requests/json-field.js";
 import { replyTopicOf } from "../../../requests/reply-topic.js";
 import type { Caller, RequestOutcome } from "../../../requests/requests.js";
 import type { MatchedField } from "../../../requests/topic-reply.js";
-import { clientTopicOf } from "../../../topic-names/topic-name.js";
+import { clientTopicOf, isWildcard } from "../../../topic-names/topic-name.js";
 import { assertMet, refusal } from "../access/requirement.js";
 import { type HttpContext, refuse } from "../context.js";
 import { problemOf, problemOfError } from "../problem.js";
@@ -99,7 +99,10 @@ export class OpenRequests {
     const { response, target } = asked;
     if (isStopping()) throw new JangadaError("shutting_down");
     if (response.destroyed) return;
-    const responseTopic = target.reply ?? replyTopicOf(secret(), command.idempotency !== null);
+    const { reply } = target;
+    // A Response Topic must have no wildcard (MQTT-3.3.2-14).
+    const responseTopic =
+      reply === null || isWildcard(reply) ? replyTopicOf(secret(), command.idempotency !== null) : reply;
     const messages = command.messages.map((message) => addressed(message, responseTopic));
     const caller = this.#callerOf(asked, matchedField(target, body), body.length);
     response.once("close", requests.send({ ...command, messages }, caller));
@@ -111,6 +114,7 @@ export class OpenRequests {
     return {
       login,
       field,
+      filter: target.reply ?? undefined,
       timeoutMs: target.timeoutMs,
       published({ replayed }) {
         if (!replayed) {
@@ -176,11 +180,11 @@ export class OpenRequests {
       return;
     }
     try {
-      const { reply } = outcome;
+      const { reply, topic } = outcome;
       // A right may have ended during the wait.
       this.#assertRights(asked);
       this.#countAnswer(response, reply.payload.length);
-      response.writeHead(200, { ...replyHeaders(reply), ...context.cors.headersOf(request) });
+      response.writeHead(200, { ...replyHeaders(reply, topic), ...context.cors.headersOf(request) });
       // A view would keep its whole entry in memory until the caller has read it.
       response.end(Buffer.from(reply.payload));
       context.metrics.messagesOut.inc(1);

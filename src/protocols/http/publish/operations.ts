@@ -112,7 +112,14 @@ export const REQUEST: Operation = {
       description:
         "The reply. Its properties come as headers, up to 4 KiB of them. `jangada-error` is always among them.",
       body: { "*/*": binary.describe("The reply's payload, with its content type.") },
-      headers: { ...replayedHeader, ...answeredPropertySchemas },
+      headers: {
+        ...replayedHeader,
+        ...answeredPropertySchemas,
+        "Jangada-Topic": z
+          .string()
+          .optional()
+          .describe("With `reply`: the topic on which the reply came, percent-encoded."),
+      },
     },
   ],
   errors: [

@@ -7,7 +7,8 @@ import { PropertyHeader, propertyHeaders } from "../message/properties.js";
 /** MQTT takes any text as a content type, and HTTP only this (RFC 9110, 8.3.1). */
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+(?: *;[ -~]*)?$/;
 
-export function replyHeaders(reply: Reply): OutgoingHttpHeaders {
+/** `answeredOn` is the topic of a reply that was found by `?reply=`. */
+export function replyHeaders(reply: Reply, answeredOn: string | undefined): OutgoingHttpHeaders {
   const contentType = reply.contentType.trim();
   const { [PropertyHeader.ResponseTopic]: topic, ...properties } = propertyHeaders(reply);
   // Many responders send the request's properties back as they came.
@@ -15,6 +16,9 @@ export function replyHeaders(reply: Reply): OutgoingHttpHeaders {
   return {
     ...properties,
     ...(isOwnTopic && { [PropertyHeader.ResponseTopic]: topic }),
+    ...(answeredOn !== undefined && {
+      "Jangada-Topic": encodeURIComponent(answeredOn).replaceAll("%2F", "/"),
+    }),
     "Content-Type": MEDIA_TYPE.test(contentType) ? contentType : "application/octet-stream",
     "Content-Length": reply.payload.length,
     // A form can make a browser show the answer. A device's HTML or SVG must not run with the node's origin.

@@ -1,9 +1,9 @@
 /** The URL of a request that waits for its reply, beyond what it has in common with a publish. */
 import * as z from "zod";
 import { readDuration } from "../../../config/units.js";
-import { ERROR_CODES, JangadaError } from "../../../errors.js";
+import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
-import { isTopicName } from "../../../topic-names/topic-name.js";
+import { filterMatches, isTopicFilter } from "../../../topic-names/topic-name.js";
 import { refuseDoubt } from "../../duration-rules.js";
 import { FIELD_RULE, type FieldPath, parseFieldPath } from "../past/field.js";
 import { Query } from "../request/query.js";
@@ -15,7 +15,7 @@ const TIMEOUT_SECONDS_MAX = limits.requestTimeoutMsMax / 1_000;
 
 export interface RequestTarget {
   readonly timeoutMs: number;
-  /** `null` where the node makes the Response Topic. */
+  /** A topic or a filter. */
   readonly reply: string | null;
   readonly match: FieldPath | null;
   readonly client: string | null;
@@ -35,7 +35,7 @@ export const requestQuery = {
     .string()
     .optional()
     .describe(
-      "For a device that answers on a topic of its own: the next message there is the reply. Needs the right to read it.",
+      "For a device that answers on topics of its own: a topic or a filter, whose next message is the reply. Needs the right to read all of it.",
     ),
   match: z
     .string()
@@ -71,12 +71,15 @@ function timeoutMsOf(query: Query): number {
 
 function replyOf(query: Query, topic: string): string | null {
   const reply = query.one("reply") ?? null;
-  // In a query, the wildcard + arrives as a space.
-  if (reply !== null && (!isTopicName(reply) || reply.split("/").includes(" ")))
-    throw new JangadaError("invalid_topic", `?reply= is one topic; ${ERROR_CODES.invalid_topic}`);
-  if (reply === topic)
+  if (reply === null) return null;
+  if (!isTopicFilter(reply) || reply.startsWith("$"))
+    throw new JangadaError(
+      "invalid_topic",
+      "?reply= is a topic or a filter that does not begin with $, with '#' only as the last level and '+' only as a whole level",
+    );
+  if (filterMatches(reply, topic))
     throw invalid(
-      "?reply= is the request's own topic, where the next request would pass for the reply: name another",
+      "?reply= includes the request's own topic, where the next request would pass for the reply: name another topic or a narrower filter",
     );
   return reply;
 }

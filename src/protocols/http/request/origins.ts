@@ -13,7 +13,15 @@ import { WARNING_HEADER } from "./warnings.js";
 /** Response headers that a page may read. */
 const EXPOSED = [
   ...["Accept-Encoding", "Allow", "ETag", "Idempotent-Replayed", "Jangada-Position"],
-  ...["Jangada-Skipped", "Link", "Location", "Retry-After", UNKNOWN_PARAMETERS_HEADER, WARNING_HEADER],
+  ...[
+    "Jangada-Skipped",
+    "Jangada-Topic",
+    "Link",
+    "Location",
+    "Retry-After",
+    UNKNOWN_PARAMETERS_HEADER,
+    WARNING_HEADER,
+  ],
   OMITTED_HEADER,
   ...Object.values(PropertyHeader),
 ].join(", ");

@@ -44,7 +44,9 @@ export class Query {
       const name = decodePiece(equals === -1 ? pair : pair.slice(0, equals));
       const written = equals === -1 ? "" : pair.slice(equals + 1);
       const value = decodePiece(
-        name === "topic" || name === "filter" ? written.replace(WILDCARD, "$1%2B") : written,
+        name === "topic" || name === "filter" || name === "reply"
+          ? written.replace(WILDCARD, "$1%2B")
+          : written,
       );
       const known = this.#values.get(name);
       if (known === undefined) this.#values.set(name, [value]);
