@@ -71,6 +71,8 @@ const UNWRITTEN_SHARE = 1 / 2;
 const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
 /** About the room below which a disk is full. */
 const SEGMENTS_LEFT_BY_SNAPSHOT = 3;
+/** A login that many delays share in memory is in the record of each, and a checkpoint holds those so many times. */
+const CHECKPOINT_COPIES = 3;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
@@ -130,7 +132,7 @@ export class Replica implements StateMachine {
 
   /** About what checkpoints have yet to write. Unlike other writes, they can neither wait for room nor use the reserve. */
   get unstoredBytes(): number {
-    return Math.min(this.#replayBytes + this.#committingBytes, this.#machine.size.memoryBytes);
+    return Math.min(this.#replayBytes + this.#committingBytes, unsharedBytesOf(this.#machine));
   }
 
   /** The messages were shed: the state must not be served or copied until a peer's snapshot has replaced it. */
@@ -223,7 +225,7 @@ export class Replica implements StateMachine {
       const letGo = messageStore.hold();
       const view = stateStore.view();
       const files = messageStore.files(this.#mark);
-      const { memoryBytes } = this.#machine.size;
+      const memoryBytes = unsharedBytesOf(this.#machine);
       const writeState = async (sink: SnapshotSink): Promise<void> => {
         const bytes = await writeStateFile(view, sink, (writtenBytes) => this.#assertRoom(writtenBytes));
         this.#filePerMemory = Math.max(1, bytes / (memoryBytes + 1));
@@ -263,7 +265,7 @@ export class Replica implements StateMachine {
     const leftBytes = diskLeftBytes?.() ?? (this.#needsSnapshot ? Number.POSITIVE_INFINITY : null);
     // Deleting what fills the state must free a full disk too, although the old state file would not fit once more.
     const stateBytesMax =
-      leftBytes === null ? undefined : this.#filePerMemory * (this.#machine.size.memoryBytes + 1);
+      leftBytes === null ? undefined : this.#filePerMemory * (unsharedBytesOf(this.#machine) + 1);
     return isOutgrown(files, new Set(kept), leftBytes, segmentBytes, stateBytesMax);
   }
 
@@ -315,8 +317,10 @@ export class Replica implements StateMachine {
         machine.skip(index);
         continue;
       }
+      const before = machine.reservedBytes;
       const applied = machine.apply(decodeEnvelope(data), index);
-      const added = addedBytes(applied, data);
+      const added =
+        addedBytes(applied, data) + CHECKPOINT_COPIES * Math.max(0, machine.reservedBytes - before);
       this.#replayBytes += added;
       this.#stepBytes += added;
       this.accessEvents.notice(machine.access);
@@ -427,6 +431,11 @@ export class Replica implements StateMachine {
     this.#mark = mark;
     this.#durableIndex = index;
   }
+}
+
+/** The memory of the state if nothing were shared, which its records follow. */
+function unsharedBytesOf({ size, reservedBytes }: Machine): number {
+  return size.memoryBytes + reservedBytes;
 }
 
 /** Reads all records of a state store, and returns the mark among them. */

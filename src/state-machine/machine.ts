@@ -198,6 +198,11 @@ export class Machine {
     return this.#size;
   }
 
+  /** That of `size`, without counting the rest. */
+  get reservedBytes(): number {
+    return this.#state.delays.reservedBytes;
+  }
+
   /** Whether the group has adopted the behaviour that the command needs, and the login that becomes its actor. */
   supports(command: Command, login: Login | null | undefined = command.actor?.login): boolean {
     if (login?.by === "service" && this.#state.behaviour < LOGIN_SERVICES_SINCE) return false;
