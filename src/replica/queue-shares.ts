@@ -6,10 +6,22 @@ export interface QueueUse {
   commands: number;
 }
 
+/** A user floods the queue if it has this part of it. */
+const FLOOD_SHARE = 0.75;
+/** The limit of the queue's bytes over that of its commands, roughly. */
+const COMMAND_BYTES = 320;
+
 export class QueueShares {
   readonly #held = new Map<string, QueueUse>();
   /** The part of `#held` that is in the open batch. */
   #open = new Map<string, QueueUse>();
+
+  /** The user that held most when a command last came. */
+  #heaviest = "";
+
+  isFloodedByOther(user: string, used: QueueUse): boolean {
+    return user !== this.#heaviest && weightOf(this.#held.get(this.#heaviest)) > FLOOD_SHARE * weightOf(used);
+  }
 
   hasRoom(user: string, used: QueueUse, max: QueueUse): boolean {
     const held = this.#held.get(user);
@@ -23,6 +35,8 @@ export class QueueShares {
   take(user: string, bytes: number): void {
     count(this.#held, user, bytes, 1);
     count(this.#open, user, bytes, 1);
+    if (user !== this.#heaviest && weightOf(this.#held.get(user)) > weightOf(this.#held.get(this.#heaviest)))
+      this.#heaviest = user;
   }
 
   /** Returns the function that gives back what the batch has taken. */
@@ -39,6 +53,10 @@ export class QueueShares {
     this.#held.clear();
     this.#open.clear();
   }
+}
+
+function weightOf(use: QueueUse | undefined): number {
+  return use === undefined ? 0 : use.bytes + COMMAND_BYTES * use.commands;
 }
 
 function count(uses: Map<string, QueueUse>, user: string, bytes: number, commands: number): void {

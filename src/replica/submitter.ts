@@ -202,6 +202,12 @@ export class Submitter {
     );
   }
 
+  /** See `Broker.isFloodedByOther`. */
+  isFloodedByOther(user: string): boolean {
+    const bytes = this.#pendingBytes + this.#pendingCausedBytes;
+    return this.#shares.isFloodedByOther(user, { bytes, commands: this.#pendingCommands });
+  }
+
   #isSlow(): boolean {
     const { clock, limits } = this.#options;
     const nowMs = clock.monotonicMs();

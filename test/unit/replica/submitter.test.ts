@@ -128,6 +128,7 @@ describe("Submitter", () => {
     const taken = fill();
     expect(taken).toBeLessThan(200);
     expect(isTaken("ana", 0)).toBe(true);
+    expect(["ana", "greedy"].map((user) => submitter.isFloodedByOther(user))).toEqual([true, false]);
     clock.run();
     while (proposed.length > 0) commit(submitter);
     expect([submitter.pendingBytes, fill()]).toEqual([0, taken]);
