@@ -77,6 +77,8 @@ async function missPatches({ cluster, greedy }: Scene): Promise<void> {
 
 async function fillBeforeDue({ cluster, greedy, manage }: Scene): Promise<void> {
   await manage("PUT", "/retention?filter=greedy/%23", { ageMs: 3_600_000, bytes: 2 ** 30 });
+  // At its share of the memory, the user could not make this topic.
+  await greedy.ask(...publish("greedy/filler", "x"));
   const dueMs = Date.now() + 1_000 * DUE_SECONDS;
   const at = new Date(dueMs).toISOString();
   await greedy.flood(70, () => publish("greedy/due", LARGE, `&at=${at}`), 4);
@@ -195,7 +197,7 @@ export const TRIES = {
   topics: {
     kinds: ["transaction"],
     run: ({ greedy }) =>
-      greedy.flood(80, (nth) =>
+      greedy.fill(50, (nth) =>
         transaction((at) => ({
           topic: `greedy/${nth}/${at}/${"aaaaaaa/".repeat(120)}`,
           payload: "x",
@@ -214,7 +216,7 @@ export const TRIES = {
   "delays-with-grants": {
     kinds: ["transaction", "delay"],
     run: ({ cluster, greedy }) =>
-      new User(cluster, PRIVILEGED, greedy.answers).flood(40, () =>
+      new User(cluster, PRIVILEGED, greedy.answers).fill(40, () =>
         transaction(() => ({ topic: `${PRIVILEGED}/later`, payload: "x", delay: "1h" })),
       ),
   },

@@ -79,6 +79,12 @@ export class User {
     return inParallel(count, atOnce, async (nth) => void (await this.ask(...requestOf(nth))));
   }
 
+  /** Much of a flood is refused for the moment, so as many requests follow at a pace that reaches the lasting limits. */
+  async fill(count: number, requestOf: (nth: number) => Request): Promise<void> {
+    await this.flood(count, requestOf);
+    await this.flood(count, (nth) => requestOf(count + nth), 3);
+  }
+
   /** With a kept session of MQTT 5.0, unless the options say otherwise. `null` if it is refused. */
   async connect(
     clientId: string,
