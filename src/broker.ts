@@ -149,6 +149,8 @@ export interface Broker {
 
   /** True while so much waits for commit that edges should stop reading from publishers. */
   readonly saturated: boolean;
+  /** Most of what waits is another user's. A flood over HTTP may never let the queue drain, so this user must not wait for that. */
+  isFloodedByOther?(user: string): boolean;
   /** Calls `listener` once, when the node is not saturated any more. */
   onceDrained(listener: () => void): void;
 

@@ -56,7 +56,8 @@ export interface LocalBrokerOptions {
     "lastPosition" | "read" | "readRecent" | "startOfPast" | "stats" | "trimmedThrough"
   >;
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
-  readonly submitter: Pick<Submitter, "submit" | "saturated" | "onceDrained">;
+  readonly submitter: Pick<Submitter, "submit" | "saturated" | "onceDrained"> &
+    Partial<Pick<Submitter, "isFloodedByOther">>;
   /** Without it nothing is refused for lack of memory. */
   readonly memory?: Pick<
     MemoryWatch,
@@ -140,6 +141,10 @@ export class LocalBroker implements Broker, Management {
 
   get saturated(): boolean {
     return this.#options.submitter.saturated || this.#options.memory?.saturated === true;
+  }
+
+  isFloodedByOther(user: string): boolean {
+    return this.#options.submitter.isFloodedByOther?.(user) === true;
   }
 
   onceDrained(listener: () => void): void {

@@ -327,6 +327,7 @@ export class Publisher {
     const { connection, context } = this.#client;
     if (this.#window.isFull) connection.hold(Hold.Publishes);
     if (!context.broker.saturated || connection.isHeldBy(Hold.Saturated)) return;
+    if (context.broker.isFloodedByOther?.(this.#client.access.login.user)) return;
     connection.hold(Hold.Saturated);
     context.broker.onceDrained(() => this.#client.release(Hold.Saturated));
   }

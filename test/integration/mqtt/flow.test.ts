@@ -157,6 +157,15 @@ describe("a publisher that is quicker than the log", () => {
     await publisher.take(4 * total);
   });
 
+  it("does not wait for a queue that another user fills", async () => {
+    const publisher = await RawClient.connected(server.port, "publisher");
+    Object.assign(server.broker, { isSaturated: true, isFloodedByOther: () => true });
+    for (const id of [1, 2]) {
+      publisher.send(publishPacket("a", "1", id));
+      await publisher.expect(`40 02 00 0${id}`);
+    }
+  });
+
   it("waits while the node is saturated", async () => {
     const publisher = await RawClient.connected(server.port, "publisher");
     server.broker.isSaturated = true;
