@@ -24,7 +24,7 @@ it("every route but the public ones refuses a client without a login or a right,
   const paths: Record<string, object> = (await host.ask("GET /openapi.json")).json.paths;
   const passed: Record<string, string[]> = { 401: [], 403: [] };
   for (const [path, operations] of Object.entries(paths)) {
-    const target = `${path.replace(/\{\w+\}/, "1")}${path === "/login" ? "" : "?topic=1&id=1"}`;
+    const target = `${path.replace(/\{\w+\}/, "1")}${/\/(login|pull)$/.test(path) ? "" : "?topic=1&id=1"}`;
     for (const method of Object.keys(operations).map((name) => name.toUpperCase())) {
       for (const [refusal, headers] of [
         [401, {}],
