@@ -21,7 +21,7 @@ const options = {
     help: `how long to wait for the reply; after that the request is not delivered any more (default: ${REPLY_SECONDS}s)`,
   },
   reply: {
-    kind: text("FILTER"),
+    kind: text("TOPIC"),
     help: "for a device without MQTT 5: take the next message of this topic or filter as the reply",
   },
   match: {

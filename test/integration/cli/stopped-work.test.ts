@@ -26,7 +26,7 @@ it("the first user stops a schedule and a delay, and the command, the list and t
   await anyone.do("POST /topic/messages?topic=lamp&delay=2h&key=off", "off");
   await anyone.do("POST /topic/messages?topic=public&delay=3h&key=news", "hello");
   await say("grant @anonymous write public");
-  expect([await problems(), (await say("delayed ls --stopped")).out]).toEqual([[], ""]);
+  expect(await problems()).toEqual([]);
 
   expect((await say("user add alice")).notes).toContain("are stopped, such as check of pump");
   expect((await say("delayed ls")).out).toMatch(

@@ -207,8 +207,8 @@ const DELAYS: readonly Mutant[] = [
     conditions: delaying(),
     edits: edit(
       `${MACHINE}/delays/rules/delay-commands.js`,
-      "delays.takeDue(state.timeMs)",
-      "delays.takeDue(state.timeMs + 20)",
+      "delays.takeDue(throughMs)",
+      "delays.takeDue(throughMs + 20)",
     ),
     shows: /appear where/,
   },
@@ -292,11 +292,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "a period does not drift",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit(
-      `${MACHINE}/delays/rules/recur.js`,
-      "nextOnGrid(dueMs, schedule.everyMs, timeMs)",
-      "timeMs + schedule.everyMs",
-    ),
+    edits: edit(`${MACHINE}/delays/rules/recur.js`, "nextOnGrid(dueMs, everyMs, timeMs)", "timeMs + everyMs"),
     shows: /appear where|is due at/,
   },
   {
@@ -304,11 +300,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "one late message follows an outage",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit(
-      `${MACHINE}/delays/rules/recur.js`,
-      "nextOnGrid(dueMs, schedule.everyMs, timeMs)",
-      "dueMs + schedule.everyMs",
-    ),
+    edits: edit(`${MACHINE}/delays/rules/recur.js`, "nextOnGrid(dueMs, everyMs, timeMs)", "dueMs + everyMs"),
     shows: /appear where|is due at/,
   },
   {
@@ -332,11 +324,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "no occurrence is dropped",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit(
-      "dist/src/schedules/schedule-keeper.js",
-      "calendar.around(schedule, dueMs, nowMs)",
-      "calendar.around(schedule, dueMs, nowMs + 1000)",
-    ),
+    edits: edit("dist/src/schedules/schedule-keeper.js", "nowMs + offsetMs)", "nowMs + offsetMs + 1000)"),
     shows: /goes on at/,
   },
   {
