@@ -9,6 +9,8 @@ export interface WaitingMessage extends Delayed {
   readonly every?: string;
   readonly cron?: string;
   readonly zone?: string;
+  /** Why it will be dropped when it is due, unless that changes: a missing right to write, or a missing topic. */
+  readonly stopped?: "not_authorized" | "topic_not_found";
   /** Several for a batch. */
   readonly count: number;
   readonly bytes: number;
