@@ -12,6 +12,7 @@ import { formatNumber, renderText } from "../../lib/table.js";
 import { Campaign, inDirectory, messageOf, type Report } from "../harness/campaign.js";
 import { lastCode } from "../harness/node-ends.js";
 import { Faults, KINDS, type Kind } from "./faults.js";
+import { waitForRoom } from "./full-disk.js";
 import { GROWTH_MINUTES_MIN, Growth, tableOf } from "./growth.js";
 import { Pace } from "./pace.js";
 import { LASTING_NODE, type Site, startSite } from "./site.js";
@@ -84,16 +85,27 @@ class Soak {
     this.isFinished = true;
     this.campaign.log("all features are checked");
     for (const { feature } of this.#features) await feature.close?.();
+    await waitForRoom(await this.#stageFor("full-disk", this.#random));
+    this.campaign.log("delayed messages have waited for room on full disks");
+  }
+
+  #stageFor(name: string, random: () => number): Promise<Stage> {
+    const report: Report = (kind, detail) => this.campaign.report(kind, `${name}: ${detail}`);
+    return Stage.create(name, {
+      site: this.#site,
+      random,
+      report,
+      isLong: this.#plan.isLong,
+      pace: this.#pace,
+    });
   }
 
   async #beginFeatures(): Promise<void> {
-    const site = this.#site;
     const { seed, isLong } = this.#plan;
     const random = seededRandom(seed + 1);
     for (const file of readdirSync(FEATURES).filter((name) => name.endsWith(".js"))) {
       const name = basename(file, ".js");
-      const report: Report = (kind, detail) => this.campaign.report(kind, `${name}: ${detail}`);
-      const stage = await Stage.create(name, { site, random, report, isLong, pace: this.#pace });
+      const stage = await this.#stageFor(name, random);
       const { begin } = (await import(new URL(file, FEATURES).href)) as { begin: Begin };
       this.#features.push({ name, stage, feature: await begin(stage) });
     }

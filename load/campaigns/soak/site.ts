@@ -1,4 +1,5 @@
 /** The soak's processes: three members, two of them with workers, and an edge. The cluster has users, and relays on all its links. */
+import { join } from "node:path";
 import { type Account, Administrator } from "../../lib/accounts.js";
 import { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -31,6 +32,11 @@ export interface Site {
   readonly clocks: WallClocks;
 }
 
+/** While it exists, all members find their disks full. */
+export function fullDiskFile(directory: string): string {
+  return join(directory, "full-disk");
+}
+
 /** `program` is another build than this one. */
 export async function startSite(directory: string, program?: string): Promise<Site> {
   const loopback = LoopbackTerrain.withSecret(directory);
@@ -49,7 +55,9 @@ export async function startSite(directory: string, program?: string): Promise<Si
     },
   });
   const clocks = new WallClocks(directory);
-  const nodeArgs = [...probeArgs(), ...clocks.nodeArgs];
+  const littleRoom = new URL("little-room.js", import.meta.url);
+  littleRoom.searchParams.set("while", fullDiskFile(directory));
+  const nodeArgs = [...probeArgs(), ...clocks.nodeArgs, "--import", littleRoom.href];
   const cluster = await Cluster.start({ size: MEMBERS, terrain, flags: FLAGS, nodeArgs });
   const members: Address[] = [];
   for (const slot of SLOTS.slice(0, MEMBERS)) {

@@ -1,0 +1,17 @@
+/** Loaded into a node before the product (`--import little-room.js?while=FILE`). While that file exists, the node finds its disk full. */
+import fs from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+
+const file = new URL(import.meta.url).searchParams.get("while") ?? "";
+/** A node refuses writes below a tenth of a disk this small, and pauses below a twentieth. */
+const TOTAL_BYTES = 1024 ** 3;
+const FREE_BYTES = 0.08 * TOTAL_BYTES;
+
+fs.promises.statfs = new Proxy(fs.promises.statfs, {
+  async apply(statfs, self, args) {
+    const stats: fs.StatsFs = await Reflect.apply(statfs, self, args);
+    if (!fs.existsSync(file)) return stats;
+    return { ...stats, blocks: TOTAL_BYTES / stats.bsize, bavail: Math.floor(FREE_BYTES / stats.bsize) };
+  },
+});
+syncBuiltinESMExports();
