@@ -41,7 +41,7 @@ async function oldProgram(refOrPath: string, log: (line: string) => void): Promi
   return join(directory, ...PROGRAM);
 }
 
-const LAST_RELEASE = "4b71903";
+const LAST_RELEASE = "4d5b3ab";
 const ROUND_SECONDS_MAX = 900;
 const BUILD_SECONDS_MAX = 600;
 

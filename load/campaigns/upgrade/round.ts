@@ -15,6 +15,7 @@ import { stopCleanly } from "../harness/node-ends.js";
 import { ConsumersAndDelays } from "./consumers.js";
 import { admitMortal, Crowd } from "./crowd.js";
 import { OpenJobs } from "./open-jobs.js";
+import { patchAtAll } from "./patches.js";
 import { Presence } from "./presence.js";
 import { Rules } from "./rules.js";
 import { Transactions } from "./transactions.js";
@@ -201,6 +202,8 @@ class Round {
         await transactions.expectRefusal(node);
         this.#options.log(`  ${await presence.expectNothing(node)}`);
         await this.#crowd.waitForProgress(BETWEEN);
+        await patchAtAll(this.#cluster);
+        if (this.#isAdopted()) throw new Error("the upgrade did not wait for the older members");
         for (const { id, running } of left)
           if (!running) throw new Error(`node ${id} of the older build has ended`);
       }
@@ -222,6 +225,7 @@ class Round {
     await presence.use();
     await rules.use();
     await transactions.use();
+    await patchAtAll(this.#cluster);
     await openJobs.release();
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
     // Whether it works or refuses: it may harm nothing.
@@ -234,16 +238,20 @@ class Round {
       this.#options.log(`  ${await feature.check()}`);
   }
 
+  #isAdopted(): boolean {
+    return countInLogs(this.#cluster.nodes, "the upgrade is complete") > 0;
+  }
+
   /** Each older edge holds the upgrade back, also while its member restarts. The last one is killed, and so never says that it leaves. */
   async #replaceLastEdges(): Promise<void> {
     const { nodes, edges } = this.#cluster;
-    const isAdopted = (): boolean => countInLogs(nodes, "the upgrade is complete") > 0;
-    const isDecided = (): boolean => isAdopted() || countInLogs(nodes, "the upgrade waits for edges") > 0;
+    const isDecided = (): boolean =>
+      this.#isAdopted() || countInLogs(nodes, "the upgrade waits for edges") > 0;
     if (!(await waitUntil(isDecided, ADOPTED_TIMEOUT_MS, 500)))
       throw new Error("the leader does not say that the upgrade waits for edges");
     for (const edge of edges) {
       await this.#restart(this.#cluster.node(edge.memberId), false);
-      if (isAdopted() || !edge.running) throw new Error(`the upgrade did not wait for edge ${edge.id}`);
+      if (this.#isAdopted() || !edge.running) throw new Error(`the upgrade did not wait for edge ${edge.id}`);
       await this.#replace(edge, edge === edges.at(-1));
     }
   }
