@@ -117,7 +117,7 @@ function storageFindings({ diskFull, durability }: Fields, figures: Figures): re
   if (postponed > 0)
     findings.push({
       verdict: "bad",
-      text: `the settings or the clock have changed, so in ${formatSpan(leftMs)} the node removes messages: ${formatNumber(postponed)}; jangada retention apply --dry-run names the cause. Put that right to keep them, or run jangada retention apply to remove them now`,
+      text: `the settings or the clock have changed, so the node removes ${formatNumber(postponed)} of its messages in ${formatSpan(leftMs)}: put that right to keep them, or run jangada retention apply to go ahead (--dry-run names the cause)`,
     });
   if (durability === "os")
     findings.push({ verdict: "warning", text: "--durability os: a power cut loses acknowledged messages" });
