@@ -1,4 +1,6 @@
 /** One fault after another. Kinds and victims are dealt like cards, so that a short run meets each of them too. */
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay } from "../../lib/support.js";
 import type { Cut } from "../../lib/terrain.js";
@@ -16,6 +18,7 @@ export const KINDS = [
   "restart",
   "kill-worker",
   "wipe",
+  "lose-file",
   "wrong-clock",
 ] as const;
 export type Kind = (typeof KINDS)[number];
@@ -45,6 +48,11 @@ function dealer<Card>(cards: readonly Card[], random: () => number): () => Card 
     left = left.filter((other) => other !== card);
     return card;
   };
+}
+
+/** By the version in its header. */
+function isPacked(path: string): boolean {
+  return readFileSync(path)[8] === 2;
 }
 
 export class Faults {
@@ -81,7 +89,8 @@ export class Faults {
   #victimOf(kind: Kind, leader: ClusterNode): ClusterNode {
     const { site, random } = this.#options;
     const members = site.cluster.nodes.filter(({ id }) => SURVIVED.includes(kind) || id !== LASTING_NODE);
-    if (kind === "wipe" || kind === "wrong-clock" || kind === "kill-worker") return pick(members, random);
+    if (kind === "wipe" || kind === "lose-file" || kind === "wrong-clock" || kind === "kill-worker")
+      return pick(members, random);
     const role = this.#nextRole();
     if (role === "edge") return site.edge;
     if (role === "leader" && members.includes(leader)) return leader;
@@ -118,9 +127,32 @@ export class Faults {
         return site.clocks.set(0);
       case "kill-worker":
         return killWorkers(victim, [pick(await workersOf(victim), random)])();
+      case "lose-file":
+        return this.#loseFile(victim);
       case "wipe":
         return onStarted(await wipeAndReplace(site.cluster, victim, report));
     }
+  }
+
+  /** The oldest packed file has messages of the budgets. The features then find out whether the member still has what the others have. */
+  async #loseFile(victim: ClusterNode): Promise<void> {
+    const { report, log } = this.#options;
+    await stopCleanly(victim, report);
+    const folder = join(victim.place.dataDir, "groups/0/messages");
+    const indexOf = (path: string): string => path.replace(/seg$/, "idx");
+    const lost = readdirSync(folder)
+      .sort()
+      .map((name) => join(folder, name))
+      .find((path) => path.endsWith(".seg") && existsSync(indexOf(path)) && isPacked(path));
+    for (const path of lost === undefined ? [] : [lost, indexOf(lost)]) rmSync(path);
+    log(`  ${lost ?? "no file is packed yet, so none"} is lost`);
+    await this.#start(victim);
+    if (lost === undefined) return;
+    const replaced = async (): Promise<number> =>
+      (await victim.metric('jangada_damaged_files_replaced_total{outcome="repaired"}')) +
+      (await victim.metric('jangada_damaged_files_replaced_total{outcome="given_up"}'));
+    for (const untilMs = performance.now() + PATIENCE_MS; (await replaced()) === 0; await delay(200))
+      if (performance.now() > untilMs) throw new Error(`node ${victim.id} does not replace ${lost}`);
   }
 
   #hold(): Promise<void> {
