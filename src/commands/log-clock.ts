@@ -244,7 +244,8 @@ export class LogClock implements Clock {
     const isBehind = Math.max(appliedMs, heardMs) - this.#timeMs > SLACK_MS;
     if (isBehind || monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look(monotonicMs);
     this.#timeMs = Math.max(this.#timeMs, appliedMs);
-    if (offsetMs > this.#appliedOffsetMs) this.#fallBack(appliedMs, offsetMs - this.#appliedOffsetMs);
+    // Wrong clocks hide a downtime of any length.
+    if (offsetMs !== this.#appliedOffsetMs) this.#fallBack(appliedMs, Number.POSITIVE_INFINITY, 0);
     this.#appliedOffsetMs = offsetMs;
     if (appliedMs === this.#appliedMs) return;
     this.#appliedMs = appliedMs;
@@ -253,8 +254,8 @@ export class LogClock implements Clock {
   }
 
   /** The cluster may have restarted without this node, and gone on from an earlier time. The next poll or report gives the exact one. */
-  #fallBack(appliedMs: number, lostMs: number): void {
-    if (!this.#isSet || this.#timeMs - appliedMs <= SLACK_MS || this.#options.leads()) return;
+  #fallBack(appliedMs: number, lostMs: number, slackMs = SLACK_MS): void {
+    if (!this.#isSet || this.#timeMs - appliedMs <= slackMs || this.#options.leads()) return;
     this.#timeMs = Math.max(appliedMs, this.#timeMs - lostMs);
     this.#jumps += 1;
   }

@@ -3,9 +3,6 @@ import type { LogTime } from "../../../common/log-time.js";
 import { ADMISSION_SINCE } from "../../state-machine/behaviour.js";
 import * as format from "./format.js";
 
-/** A node that is further ahead has kept its time while the others restarted with wrong clocks. */
-const AHEAD_MS_MAX = 1_000;
-
 /**
  * The envelope with this time. A later time of its own stays, unless it could step over a lag or a correction. A change is made in a copy, because the
  * bytes may be in the log already.
@@ -13,7 +10,8 @@ const AHEAD_MS_MAX = 1_000;
 export function dated(payload: Uint8Array, { timeMs, lagMs, offsetMs = 0 }: LogTime): Uint8Array {
   const given = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
   const ownMs = given.readBigUInt64LE(format.TIME_AT);
-  const isOff = ownMs < timeMs || (offsetMs !== 0 && ownMs > timeMs + AHEAD_MS_MAX);
+  // A node that is ahead may have kept its time while the others restarted with wrong clocks.
+  const isOff = ownMs < timeMs || (offsetMs !== 0 && ownMs > timeMs);
   const hasDeadline = (given.readUInt8(format.FLAGS_AT) & format.HAS_DEADLINE) !== 0;
   const lags = hasDeadline && lagMs > 0;
   if (!isOff && !lags) return payload;
