@@ -14,8 +14,10 @@ const QUOTA_EXCEEDED = 0x97;
 export class Neighbour {
   slowestMs = 0;
   readonly user: User;
+  readonly #cluster: Cluster;
 
   constructor(cluster: Cluster) {
+    this.#cluster = cluster;
     this.user = new User(cluster, "ana");
   }
 
@@ -23,14 +25,17 @@ export class Neighbour {
   async watch(isOver: () => boolean, report: Report): Promise<void> {
     const seen = new Set<string>();
     while (!isOver()) {
+      const { length } = this.#cluster.running;
       const failures = await this.#round();
+      await delay(PAUSE_MS);
+      // A try may kill a node. One that ends by itself is found afterwards.
+      if (this.#cluster.running.length < length) continue;
       // A member with a full disk pauses, and sends its clients away.
       const isDiskFull = failures.some((failure) => /disk_full|disk is full/.test(failure));
       for (const failure of isDiskFull ? [] : failures.filter((it) => !seen.has(it))) {
         seen.add(failure);
         report("wrong_answer", `the other user's ${failure}`);
       }
-      await delay(PAUSE_MS);
     }
   }
 
