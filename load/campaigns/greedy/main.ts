@@ -54,9 +54,9 @@ async function attempt(attempted: Try, cluster: Cluster, campaign: Campaign): Pr
     campaign.log(`  greedy: ${shown(scene.greedy)}`);
     campaign.log(`  other: ${shown(neighbour.user)}; slowest ${Math.round(neighbour.slowestMs)} ms`);
   }
+  expectAllRunning();
   if (!scene.greedy.answers.has("ok"))
     throw new Error("the greedy user got nothing done, so nothing was tried");
-  expectAllRunning();
   if (attempted.free === undefined) await neighbour.untilServed("afterwards");
   await cluster.close();
   const starts = await Promise.allSettled(cluster.nodes.map((node) => node.start(PATIENCE_MS)));

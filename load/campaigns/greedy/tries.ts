@@ -145,7 +145,6 @@ async function buryJobs({ greedy, manage }: Scene): Promise<void> {
   for (const order of ["none", "topic"])
     await manage("PUT", `/consumers/${order}`, {
       filters: ["greedy/#"],
-      as: "greedy",
       order,
       maxOpen: 10_000,
     });

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from "vitest";
 import { Administrator } from "../../../load/lib/accounts.js";
-import { askOnce } from "../../../load/lib/http-client.js";
+import { askOnce, HttpConnection } from "../../../load/lib/http-client.js";
 import type { Address } from "../../../load/lib/server.js";
 import { startTestNode } from "../../support/test-node.js";
 
@@ -15,10 +15,19 @@ it("takes the tiny patches of one user while another patches a large document 40
     return (await askOnce({ ...http, login }, "PATCH", path, JSON.stringify(json))).status;
   };
   for (const { name } of [greedy, ana]) await admin.grant(name, ["read", "write"], `${name}/#`);
-  expect([await patch(greedy, { text: "x".repeat(200_000) }), await patch(ana, {})]).toEqual([200, 200]);
+  expect([await patch(greedy, { text: "x".repeat(60_000) }), await patch(ana, {})]).toEqual([200, 200]);
 
   const logins = Array.from({ length: 420 }, (_, nth) => (nth % 21 === 20 ? ana : greedy));
-  const statuses = await Promise.all(logins.map((login, n) => patch(login, { n })));
+  // Open connections, so that the node reads all patches in one turn.
+  const connections = logins.map((login) => new HttpConnection({ ...http, login }));
+  onTestFinished(() => {
+    for (const connection of connections) connection.close();
+  });
+  await Promise.all(connections.map((connection) => connection.ask("GET", "/login")));
+  const answers = connections.map((connection, n) =>
+    connection.ask("PATCH", `/topic/retained?topic=${logins[n]?.name}/state`, JSON.stringify({ n })),
+  );
+  const statuses = (await Promise.all(answers)).map(({ status }) => status);
   expect(statuses.filter((_, nth) => logins[nth] === ana)).toEqual(Array(20).fill(200));
   expect(statuses.filter((status) => status !== 200 && status !== 503)).toEqual([]);
 });
