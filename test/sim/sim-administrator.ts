@@ -4,6 +4,7 @@ import type { Chance } from "./chance.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";
 import type { Life } from "./life.js";
 import type { Setting } from "./setting.js";
+import { SimGlutton } from "./sim-glutton.js";
 import { isGuest, simLogin } from "./sim-logins.js";
 import { ALWAYS, PASSING, ROLES } from "./sim-user.js";
 
@@ -35,12 +36,14 @@ export class SimAdministrator {
   readonly #setting: Setting;
   readonly #chance: Chance;
   readonly #nodes: () => readonly Life[];
+  readonly #glutton: SimGlutton;
   #published = 0;
 
   constructor(setting: Setting, nodes: () => readonly Life[]) {
     this.#setting = setting;
     this.#chance = setting.world.chance.stream("administrator");
     this.#nodes = nodes;
+    this.#glutton = new SimGlutton(setting);
   }
 
   start(): void {
@@ -67,6 +70,7 @@ export class SimAdministrator {
       submit(Array.from({ length: this.#chance.whole(1, 4) }, () => this.#change()));
       for (const topic of [PASSING, ALWAYS]) this.#publish(life, topic);
       for (const user of UNSTEADY) this.#publishBehindChange(life, user);
+      this.#glutton.visit(life);
     }
   }
 

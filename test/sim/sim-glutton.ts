@@ -1,0 +1,87 @@
+/** A user that submits a flood of one kind of command in one turn. A modest user comes right behind it, and must not be refused for that. */
+import { type Login, NO_LOGIN } from "../../src/access/model.js";
+import { type Command, immediateWrite } from "../../src/commands/command.js";
+import type { Chance } from "./chance.js";
+import { DELAYED } from "./delays/delay-book.js";
+import type { Life } from "./life.js";
+import { publishOf } from "./order/writer.js";
+import { mqttFilterOf } from "./profile.js";
+import type { Setting } from "./setting.js";
+import { transactionOf } from "./transactions/sim-editor.js";
+import { VALUES } from "./transactions/transaction-book.js";
+
+const GLUTTON = "glutton";
+const LATER = "glutton/later";
+/** Several times what the smallest queue of a profile holds. */
+const FLOOD = 24;
+const FLOOD_CHANCE = 0.05;
+
+export class SimGlutton {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  #number = 0;
+
+  constructor(setting: Setting) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream(GLUTTON);
+  }
+
+  /** Most calls do nothing. */
+  visit(life: Life): void {
+    const { world, profile } = this.#setting;
+    const { access, saturated } = life.broker;
+    if (!profile.hasTransactions || !access.usesLoginService || !this.#chance.of(FLOOD_CHANCE)) return;
+    const [name, make] = this.#chance.pick(Object.entries(this.#floods()));
+    world.tell(GLUTTON, `floods n${life.id} with ${name}`);
+    const loginOf = (user: string): Login => {
+      const grants = { read: ["#"], write: ["#"] };
+      return { ...NO_LOGIN, by: "service", user, revision: access.revision, grants };
+    };
+    for (let left = FLOOD; left > 0; left -= 1)
+      life.submit(make(this.#id()), () => undefined, loginOf(GLUTTON));
+    // Under a new name each time, so that it has nothing in the queue.
+    life.submit(
+      { kind: "cancel-delay", topic: LATER, key: "none" },
+      (result) =>
+        world.check(
+          saturated || result.kind !== "failed" || result.code !== "overloaded",
+          () => `a modest user is refused at node ${life.id}, behind another's flood of ${name}`,
+        ),
+      loginOf(`modest-${this.#id()}`),
+    );
+  }
+
+  #floods(): Record<string, (id: string) => Command> {
+    const value = (id: string) => publishOf(`${VALUES}glutton`, id);
+    const delay = (id: string) => {
+      const wait = {
+        key: id,
+        delayMs: this.#chance.whole(1, 3_000),
+        atMs: 0,
+        expirySeconds: null,
+        clientId: "",
+      };
+      return { ...publishOf(LATER, DELAYED + id), kind: "delay", ...wait } as const;
+    };
+    const patch = (id: string): Command => {
+      const { messages, ...publish } = publishOf(`${VALUES}document`, id);
+      const payload = Buffer.from(JSON.stringify({ [`field ${this.#number % FLOOD}`]: id }));
+      const message = { ...messages[0]!, payload, contentType: "application/json" };
+      return transactionOf({ writes: [immediateWrite({ ...publish, messages: [message] }, null, 10_000)] });
+    };
+    return {
+      publishes: (id) => publishOf("glutton/now", id),
+      delays: delay,
+      cancellations: (key) => ({ kind: "cancel-delay", topic: LATER, key }),
+      replies: (id) => ({ kind: "reply", topic: `$reply/${id}`, message: value(id).messages[0]! }),
+      transactions: (id) => transactionOf({ writes: [immediateWrite(value(id), null), delay(this.#id())] }),
+      // See `SimEditor`.
+      ...(mqttFilterOf(this.#setting.profile, "#") !== "#" && { patches: patch }),
+    };
+  }
+
+  #id(): string {
+    this.#number += 1;
+    return `${GLUTTON}-${this.#number}`;
+  }
+}
