@@ -343,11 +343,13 @@ export class SegmentStore implements MessageStore {
   }
 
   async check(file: CheckedFile): Promise<void> {
+    const parsed = parseStoreFileName(file.name);
+    const number = parsed === null || parsed.kind === "trims" ? TRIMS : parsed.number;
     try {
+      // What stands in for a lost file has sound checksums, and would replace a peer's messages.
+      this.#opened?.catalog.suspects.assertWhole(number);
       await checkStoreFile(this.#options.disk, file);
     } catch (error) {
-      const parsed = parseStoreFileName(file.name);
-      const number = parsed === null || parsed.kind === "trims" ? TRIMS : parsed.number;
       const failure = diskError(error, `checking ${file.path}`);
       throw this.#opened?.catalog.suspects.note(number, error) ? messagesDamaged(failure) : failure;
     }

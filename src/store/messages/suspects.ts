@@ -64,6 +64,12 @@ export class Suspects {
     return ranges.find((range) => Math.min(range.through, through) > Math.max(range.after, after));
   }
 
+  /** `assertListed` for all positions of a segment. */
+  assertWhole(number: number): void {
+    const ranges = this.unlisted.filter((range) => range.number === number);
+    this.assertListed(0, Number.POSITIVE_INFINITY, ranges);
+  }
+
   /** Throws `FatalError` `store_corrupt`. */
   assertListed(after: number, through: number, ranges = this.unlisted): void {
     const range = this.unlistedIn(after, through, ranges);

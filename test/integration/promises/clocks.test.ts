@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { askOnce } from "../../../load/lib/http-client.js";
+import { askOnce, type Request } from "../../../load/lib/http-client.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { WallClocks } from "../../../load/lib/wall-clocks.js";
@@ -31,7 +31,7 @@ async function boot(wrongMs: number): Promise<void> {
   node = await startServer({ dataDir: join(directory, "data"), nodeArgs: clocks.nodeArgs });
 }
 
-async function ask(method: string, path: string, body?: string | object) {
+async function ask(method: Request[0], path: string, body?: string | object) {
   const headers = typeof body === "object" ? { "content-type": "application/json" } : {};
   const text = typeof body === "object" ? JSON.stringify(body) : body;
   const answer = await askOnce(node!.http, method, path, text, headers);

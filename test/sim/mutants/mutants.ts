@@ -161,7 +161,7 @@ const CONSENSUS: readonly Mutant[] = [
     name: "consensus: what a start finds applied is applied again",
     rule: "ARCHITECTURE: applying is exactly-once",
     nodes: 1,
-    edits: edit(LOOP, "if (entry.index > this.#appliedBefore) {", "if (entry.index > 0) {"),
+    edits: edit(LOOP, "if (entry.index > this.#appliedBefore)", "if (entry.index > 0)"),
     shows: /a second time|does not start|stopped by itself|was seen before|another state/,
   },
 ];
@@ -514,11 +514,7 @@ const ACCESS: readonly Mutant[] = [
     name: "access: a will is not checked when it is published",
     rule: "docs/access.md: a will needs the right when it is published",
     nodes: 3,
-    edits: edit(
-      `${MACHINE}/sessions/rules/session-lifecycle.js`,
-      ".mayWrite(will.topic, clientId)",
-      "",
-    ),
+    edits: edit(`${MACHINE}/sessions/rules/session-lifecycle.js`, ".mayWrite(will.topic, clientId)", ""),
     conditions: USERS,
     shows: /is published, and is not due/,
   },

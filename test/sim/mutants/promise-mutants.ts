@@ -110,8 +110,8 @@ export const PROMISES: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       CLOCK,
-      "const offsets = this.#offsets;",
-      "const ownMs = this.#options.clock.nowMs() - this.#monotonicMs; const offsets = this.#offsets && { ...this.#offsets, latestMs: Math.min(ownMs, this.#offsets.latestMs) };",
+      "return shifted(this.#dates(), -this.#offsetMs - this.#errorMs());",
+      "const all = shifted(this.#dates(), -this.#offsetMs - this.#errorMs()); return { ...all, latestMs: Math.min(this.#options.clock.nowMs() - this.#offsetMs, all.latestMs) };",
     ),
     conditions: withLulls({ mishaps: ["none"], quietMs: [45_000] }),
     shows: EARLY,

@@ -105,3 +105,17 @@ it("a file that is lost with its index holds up only the topics that are in it",
   await home.pack();
   expect(home.store.bytes()).toBeLessThan(before);
 });
+
+it("what stands in for a lost file enters no snapshot, where it would replace a peer's messages", async () => {
+  const { all } = fleet(6, 400);
+  const filled = () => PackedStore.filled(all, { segmentBytes: 100_000 });
+  const [home, peer] = [await filled(), await filled()];
+  for (const kind of ["seg", "idx"]) await home.disk.unlink(path(1, kind));
+  const { store } = await home.start();
+  const checkAll = async (): Promise<void> => {
+    for (const file of store.files(await store.sync())) await store.check({ ...file, from: 0 });
+  };
+  await expect(checkAll()).rejects.toMatchObject({ code: "not_ready" });
+  expect(await home.repair([peer.source])).toEqual(["repaired"]);
+  await checkAll();
+});
