@@ -5,12 +5,15 @@ import { type Command, immediateWrite } from "../../../src/commands/command.js";
 import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/limits/limits.js";
 import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.js";
 import { MemoryWatch } from "../../../src/replica/memory-watch.js";
+import { Replica } from "../../../src/replica/replica.js";
 import type { Done } from "../../../src/replica/submitter.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
-import { publishOf } from "../commands/arbitrary-command.js";
+import { MemoryStateStore } from "../../support/memory-state-store.js";
+import { MemoryMessageStore } from "../../support/memory-store.js";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 import { started } from "../consumers/script.js";
 import { delayOf, everyOf } from "../state-machine/delay-script.js";
 import { appended } from "../state-machine/driver.js";
@@ -76,6 +79,27 @@ describe("a user with 250 grants", () => {
     expect(answers.at(-1)).toBe("memory_full");
     expect(chargedBytesOf(machine.size)).toBeLessThan(limitBytes);
     expect([submit(tinyDelays(1_000, 999), PLAIN), inFlight.length]).toEqual(["", 1]);
+  });
+
+  it("makes a replay of its delays take a checkpoint before their records outgrow the memory", async () => {
+    const stateStore = new MemoryStateStore();
+    const ignore = (): void => undefined;
+    const replica = new Replica({
+      stateStore,
+      messageStore: new MemoryMessageStore(),
+      onEffect: ignore,
+      onApplied: ignore,
+      onBroken: ignore,
+    });
+    await replica.open();
+    const transactions = [1, 2, 3, 4, 5].map((round) => ({
+      ...tinyDelays(1_000, round),
+      actor: { revision: 1, login: GRANTED },
+    }));
+    const envelope = envelopeOf({ kind: "adopt-behaviour", behaviour: 7 }, RULES, ...transactions);
+    replica.apply([{ index: 1, term: 1, data: encodeEnvelope({ ...envelope, sequence: 1 }) }]);
+    await replica.rest();
+    expect([replica.machine.delayedCounts().messages, replica.durableIndex]).toEqual([5_000, 1]);
   });
 
   it("has delays from an earlier release, which start in less memory than their records take", () => {
