@@ -276,7 +276,9 @@ export class DiskPressure {
     if (this.#isShedding || isReceiving()) return;
     const spareBytes = space.bytesAbove(this.#floor("resume"));
     const isSmall = !this.#isDispensable && lackedBytes <= COPIES * SMALL_BYTES;
-    if (!space.needsSnapshot() && (lackedBytes <= spareBytes || isSmall || core.isLeader)) {
+    // A member that began to hold entries before it had heard from its peers must take the deletion that frees them all.
+    const isNeeded = core.isLeader || (this.#holdsEntries && this.#isGroupFull);
+    if (!space.needsSnapshot() && (lackedBytes <= spareBytes || isSmall || isNeeded)) {
       this.#lackedBytes = null;
       return;
     }

@@ -76,6 +76,8 @@ export class ReadyLoop {
   #uncommittedChanges: readonly LogIndex[];
   /** The last entry that came out of the core. */
   #applied: LogIndex;
+  /** Appended and not applied. While entries are held, a Ready does not show those that it commits. */
+  #removals: readonly Removal[] = [];
   /** See `StateMachine.rest`. */
   #rest: Promise<void> | null = null;
   #wake: (() => void) | null = null;
@@ -202,7 +204,7 @@ export class ReadyLoop {
 
   async #round(given: CoreReady): Promise<void> {
     const { core, send, crashPoint, onRead } = this.#options;
-    const ready = withoutMessagesToRemoved(given);
+    const ready = this.#withoutMessagesToRemoved(given);
     this.#isCutShort = this.isHeld;
     crashPoint("round-begun");
     const late = this.#sendEarly(ready);
@@ -219,6 +221,21 @@ export class ReadyLoop {
     crashPoint("applied");
     core.advance(this.#applied);
     for (const { context, index } of ready.reads) onRead(context, index);
+  }
+
+  /**
+   * Drops the messages to members whose removal is committed but not applied. Such a member would stop on learning of the commit,
+   * possibly while the others still count it towards their quorum. It learns of its removal when they refuse its connections.
+   */
+  #withoutMessagesToRemoved(ready: CoreReady): CoreReady {
+    const { entries, committed, hardState, messages } = ready;
+    if (this.#removals.length === 0 && entries.every(isCommand) && committed.every(isCommand)) return ready;
+    const replacedFrom = entries[0]?.index ?? Number.POSITIVE_INFINITY;
+    const waiting = this.#removals.filter(({ index }) => index > this.#applied && index < replacedFrom);
+    this.#removals = [...waiting, ...removalsIn(entries)];
+    const { commit } = hardState ?? this.#hardState;
+    const removed = [...this.#removals.filter(({ index }) => index <= commit), ...removalsIn(committed)];
+    return { ...ready, messages: messages.filter(({ to }) => !removed.some(({ id }) => id === to)) };
   }
 
   /** How many committed entries are on this disk already, and depend on nothing that this round writes (engine rule 1). */
@@ -401,13 +418,14 @@ export class ReadyLoop {
   }
 }
 
-/**
- * Drops the messages to members that this Ready removes. Such a member would stop on learning of the commit, possibly while
- * the others still count it towards their quorum. It learns of its removal when they refuse its connections.
- */
-function withoutMessagesToRemoved(ready: CoreReady): CoreReady {
-  if (ready.committed.every(isCommand)) return ready;
-  const changes = ready.committed.filter(({ kind }) => kind !== EntryKind.Command).map(changeOf);
-  const removed = changes.flatMap((change) => (change?.kind === "remove" ? [change.id] : []));
-  return { ...ready, messages: ready.messages.filter(({ to }) => !removed.includes(to)) };
+interface Removal {
+  readonly index: LogIndex;
+  readonly id: NodeId;
+}
+
+function removalsIn(entries: readonly Entry[]): Removal[] {
+  return entries.flatMap((entry) => {
+    const change = isCommand(entry) ? null : changeOf(entry);
+    return change?.kind === "remove" ? [{ index: entry.index, id: change.id }] : [];
+  });
 }

@@ -20,6 +20,8 @@ export interface LogClockOptions {
   readonly leads: () => boolean;
   /** Whether the group has adopted the behaviour in which dates are corrected. */
   readonly hasCalendar?: () => boolean;
+  /** See `Calendar.setBackMs`. */
+  readonly setBackMs?: () => number;
   /** The wall clock was set by so much: forward is positive. */
   readonly onJump: (jumpMs: number) => void;
 }
@@ -159,7 +161,10 @@ export class LogClock implements Clock {
     this.#advance();
     this.#isSet = true;
     this.#doubtMs = SLEWED_LAG_MS_MAX;
-    return this.#stepTo(earliestMs - this.#offsetMs - (lagMs > SLEWED_LAG_MS_MAX ? 0 : lagMs));
+    const timeMs = earliestMs - this.#offsetMs - (lagMs > SLEWED_LAG_MS_MAX ? 0 : lagMs);
+    // Clocks that were behind have been put right during the stop. That part of the step is a correction, and no downtime.
+    const backMs = this.#options.setBackMs?.() ?? 0;
+    return this.#stepTo(timeMs - this.#timeMs >= backMs - SLACK_MS ? timeMs - backMs : timeMs);
   }
 
   /** Takes what the voters' wall clocks say. Returns the step in milliseconds, if the leader learns of a long downtime only now. */

@@ -63,7 +63,8 @@ export interface MemberPorts extends PeerPorts {
   readonly config: PeerPorts["config"] &
     Pick<ServeConfig, "autoCreate" | "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes">;
   readonly limits: MemberLimits;
-  readonly directory: PeerPorts["directory"] & Pick<DataDirectory, "isCopy" | "keepHasRun" | "keepSettled" | "retentionNote" | "keepRetentionNote">;
+  readonly directory: PeerPorts["directory"] &
+    Pick<DataDirectory, "isCopy" | "keepHasRun" | "keepSettled" | "retentionNote" | "keepRetentionNote">;
   readonly storage: Storage;
   /** The newest behaviour that this build offers to the group. */
   readonly behaviour: number;

@@ -144,6 +144,7 @@ function createLogClock(
     applied: () => replica.machine,
     leads,
     hasCalendar: () => replica.machine.behaviour >= CORRECTIONS_SINCE,
+    setBackMs: () => replica.machine.calendar.setBackMs(replica.machine.timeMs),
     onJump: (jumpMs) => {
       metrics.wallClockJumps.inc();
       logger.warn(

@@ -183,7 +183,11 @@ function createPostponement(
   { raft, replica, clock, contact }: Group,
 ): Postponement {
   return new Postponement({
-    settings: { ageMs: config.retentionAgeMs, bytes: config.retentionBytes, heldBytes: config.sessionBacklogBytes },
+    settings: {
+      ageMs: config.retentionAgeMs,
+      bytes: config.retentionBytes,
+      heldBytes: config.sessionBacklogBytes,
+    },
     directory,
     machine: () => replica.machine,
     currentAtMs: () =>

@@ -215,7 +215,10 @@ export class Housekeeping {
   }
 
   /** What sessions, shares and consumers need, for one round or survey. */
-  #holders(): { readonly needed: SessionHolds; readonly policy: Pick<RetentionPolicy, "holds" | "rankHeld"> } {
+  #holders(): {
+    readonly needed: SessionHolds;
+    readonly policy: Pick<RetentionPolicy, "holds" | "rankHeld">;
+  } {
     const { replica, clock } = this.#options;
     const { machine } = replica;
     const yieldTurn = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));

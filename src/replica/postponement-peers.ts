@@ -8,7 +8,9 @@ const CALL = "postponed-removal";
 const TIMEOUT_MS = 5_000;
 
 const answer = z.object({
-  removal: z.object({ messages: z.number(), bytes: z.number(), leftMs: z.number(), cause: z.string() }).nullable(),
+  removal: z
+    .object({ messages: z.number(), bytes: z.number(), leftMs: z.number(), cause: z.string() })
+    .nullable(),
 });
 
 /** The function that it returns gives what the members postpone, and with `goAhead` ends that. */
@@ -17,8 +19,11 @@ export function askingMembers(
   raft: Pick<RaftNode, "calls" | "peers">,
   own: Pick<Postponement, "notice" | "goAhead">,
 ): (goAhead: boolean) => Promise<PostponedRemovals> {
-  const here = async (goAhead: boolean): Promise<PostponedRemoval | null> => (goAhead ? own.goAhead() : own.notice);
-  raft.calls.handle(CALL, async (_from, { goAhead }) => ({ params: { removal: await here(goAhead === true) } }));
+  const here = async (goAhead: boolean): Promise<PostponedRemoval | null> =>
+    goAhead ? own.goAhead() : own.notice;
+  raft.calls.handle(CALL, async (_from, { goAhead }) => ({
+    params: { removal: await here(goAhead === true) },
+  }));
   return async (goAhead) => {
     const unanswered: string[] = [];
     const at = async (node: string): Promise<PostponedRemoval | null> => {

@@ -3,7 +3,13 @@
  * and on the leader tells the machine how full the refusing budgets are.
  */
 import { TurnCounter } from "../../common/turn-counter.js";
-import type { PostponedRemovals, RetentionControl, RetentionPreview, RuleView, TopicRetention } from "../broker.js";
+import type {
+  PostponedRemovals,
+  RetentionControl,
+  RetentionPreview,
+  RuleView,
+  TopicRetention,
+} from "../broker.js";
 import type { BudgetUse, Command, Retention, RetentionChange, RetentionRule } from "../commands/command.js";
 import { JangadaError } from "../errors.js";
 import type { Clock } from "../runtime/clock.js";
@@ -231,7 +237,11 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /** `null` if the store cannot tell now. */
-  async excess(strict: Terms, lenient: Terms, { holds, rankHeld }: Pick<RetentionPolicy, "holds" | "rankHeld">): Promise<Excess | null> {
+  async excess(
+    strict: Terms,
+    lenient: Terms,
+    { holds, rankHeld }: Pick<RetentionPolicy, "holds" | "rankHeld">,
+  ): Promise<Excess | null> {
     const { machine, store } = this.#options;
     const { current } = machine().retention;
     const limitsBy = (terms: Terms): RetentionLimits => ({
@@ -247,7 +257,12 @@ export class RuleKeeper implements RetentionControl {
     return { messages, bytes, ofMessages };
   }
 
-  async #matched(filter: string, isSet: boolean, before: RuleOf, after: RuleOf): Promise<Matched & { messages: number }> {
+  async #matched(
+    filter: string,
+    isSet: boolean,
+    before: RuleOf,
+    after: RuleOf,
+  ): Promise<Matched & { messages: number }> {
     const { machine, clock, store } = this.#options;
     const matched = { messages: 0, ruled: 0, withOwn: 0, overridden: 0, exposed: 0, unruled: 0 };
     const turns = new TurnCounter();
@@ -308,7 +323,11 @@ function isOwn({ ageMs, bytes }: Retention): boolean {
 }
 
 /** `onTopic` gets each topic that loses more, with its messages that are due anyway. */
-function removedBeyond(changed?: Survey, unchanged?: Survey, onTopic?: (id: number, due: number) => void): RetentionPreview["removes"] {
+function removedBeyond(
+  changed?: Survey,
+  unchanged?: Survey,
+  onTopic?: (id: number, due: number) => void,
+): RetentionPreview["removes"] {
   const removes = { topics: 0, messages: 0, bytes: 0 };
   for (const [id, { messages, bytes }] of changed?.trims ?? []) {
     const due = unchanged?.trims.get(id) ?? { messages: 0, bytes: 0 };

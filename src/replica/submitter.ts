@@ -158,10 +158,14 @@ export class Submitter {
   }
 
   /** See `Broker.submit`. The command's bytes are copied before this returns. */
-  submit(command: Command, done: Done, { user, causedBytes }: Charge = NO_CHARGE): void {
+  submit(command: Command, done: Done, charge: Charge = NO_CHARGE): void {
     const { limits } = this.#options;
+    const { user } = charge;
+    // The machine refuses a command that would copy more, and its charge alone would close the queue to all users.
+    const causedBytes = Math.min(charge.causedBytes, limits.submitBytesMax / 2);
     const code = this.#options.refusal(command);
-    const refusal: CommandResult | null = code === null ? this.#overload(user) : { kind: "failed", code };
+    const refusal: CommandResult | null =
+      code === null ? this.#overload(user, causedBytes) : { kind: "failed", code };
     if (refusal !== null) {
       done(refusal);
       return;
@@ -336,9 +340,11 @@ export class Submitter {
     this.abandon("outcome_unknown");
   }
 
-  #overload(user: string | null): CommandResult | null {
+  #overload(user: string | null, causedBytes: number): CommandResult | null {
     const { submitBytesMax: bytes, submitCommandsMax: commands } = this.#options.limits;
-    const usedBytes = this.#pendingBytes + this.#pendingCausedBytes;
+    // Without users to tell apart, waiting patches hold up only further patches.
+    const usedBytes =
+      this.#pendingBytes + (user === null && causedBytes === 0 ? 0 : this.#pendingCausedBytes);
     const fullness = Math.max(usedBytes / bytes, this.#pendingCommands / commands);
     if (user === null) return fullness < 1 ? null : QUEUE_FULL;
     const used = { bytes: usedBytes, commands: this.#pendingCommands };

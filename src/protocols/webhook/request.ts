@@ -36,9 +36,9 @@ function signatures(
   { secret, previous }: Destination,
   head: string,
   body: Uint8Array,
-  nowMs: number,
+  isPast: (timeMs: number) => boolean,
 ): string {
-  const secrets = previous !== undefined && nowMs < previous.untilMs ? [secret, previous.secret] : [secret];
+  const secrets = previous !== undefined && !isPast(previous.untilMs) ? [secret, previous.secret] : [secret];
   return secrets
     .map((it) => Buffer.from(it.slice(SECRET_PREFIX.length), "base64"))
     .map((key) => `v1,${createHmac("sha256", key).update(head).update(body).digest("base64")}`)
@@ -91,7 +91,12 @@ export function requestOf(push: Push, forms: MessageForms, nowMs: number): Webho
     "Jangada-Attempt": String(push.attempt),
     "webhook-id": id,
     "webhook-timestamp": timestamp,
-    "webhook-signature": signatures(destination, `${id}.${timestamp}.`, body, nowMs),
+    "webhook-signature": signatures(
+      destination,
+      `${id}.${timestamp}.`,
+      body,
+      (timeMs) => push.dates.dateOf(timeMs) <= nowMs,
+    ),
   };
   return { url, headers, body };
 }

@@ -28,7 +28,7 @@ interface Placed {
   latestMs: number;
 }
 
-export type CalendarView = Pick<Calendar, "offsetMs" | "dateOf" | "logTimeOf" | "cutoffOf">;
+export type CalendarView = Pick<Calendar, "offsetMs" | "dateOf" | "logTimeOf" | "cutoffOf" | "setBackMs">;
 export type Dates = Pick<Calendar, "dateOf">;
 
 const KEY = "y";
@@ -75,6 +75,15 @@ export class Calendar {
    */
   cutoffOf(nowMs: number, ageMs: number): number {
     return Math.min(nowMs - ageMs, this.logTimeOf(this.dateOf(nowMs) - ageMs));
+  }
+
+  /** By how much the last correction set the dates back, while they have not got to where they were before it; else 0. */
+  setBackMs(nowMs: number): number {
+    const at = this.#eras.findLastIndex(({ offsetMs }) => offsetMs !== this.offsetMs);
+    const [before, era] = [this.#eras[at], this.#eras[at + 1]];
+    if (before === undefined || era === undefined) return 0;
+    const backMs = before.offsetMs - era.offsetMs;
+    return nowMs - era.fromMs < backMs ? backMs : 0;
   }
 
   /** The log's time moves on. The first call begins an era, so that a clock which was wrong from the start can be taken back too. */

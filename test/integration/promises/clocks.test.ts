@@ -117,6 +117,15 @@ it("follows a clock that gains a week after the start, and keeps each duration a
   }
 });
 
+it("keeps each duration when a clock that was a month behind is put right during a stop", async () => {
+  await boot(0);
+  await publish("later", "x", "delay=1h");
+  await boot(-30 * DAY);
+  await boot(0);
+  expect(minutesTo((await publish("heat", "x")).timestamp)).toBe(0);
+  expect(minutesTo((await dueOf("later")) ?? 0)).toBeGreaterThan(57);
+});
+
 it("keeps its dates under a clock that was never set", async () => {
   await boot(0);
   await publish("heat", "x");

@@ -72,8 +72,7 @@ export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
   const endsMs = world.nowMs + DELAY_MS;
   const delay = { key: "boot", delayMs: DELAY_MS, atMs: 0, expirySeconds: null, clientId: "" };
   await commit({ ...publishOf("keep/a", "later-boot"), ...delay, kind: "delay" });
-  // A boot cannot tell a clock that was put forward from downtime.
-  if (wrongMs > 0 && luck.of(0.5)) await boot(0);
+  if (luck.of(0.5)) await boot(0);
   else setClocks(0);
   await until("a delay ends", () => history.delays.occurrencesOf("keep/a", "boot") === undefined);
   const earlyMs = Math.round(endsMs - world.nowMs);

@@ -307,7 +307,7 @@ export const consumerRoutes: readonly Route[] = [
         const { destination, secret } = rotateSecret(
           settings.destination,
           millisecondsOf(graceSeconds),
-          context.broker.dateMs(),
+          context.broker.nowMs(),
         );
         return { settings: { ...settings, destination }, secret };
       });
