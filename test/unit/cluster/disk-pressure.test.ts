@@ -1,6 +1,12 @@
 /** A member without room pauses while the others go on, and returns by itself. */
 import { afterEach, expect, it } from "vitest";
-import type { Floor, MemberDisk, MemberMemory, Space } from "../../../cluster/disk-pressure.js";
+import {
+  DiskPressure,
+  type Floor,
+  type MemberDisk,
+  type MemberMemory,
+  type Space,
+} from "../../../cluster/disk-pressure.js";
 import { type Member, MemoryGroup } from "../../support/memory-group.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";
 
@@ -147,6 +153,30 @@ it.each(["room", "a snapshot", "a group that needs it"])(
     expect(full.machine.applied).toEqual(leader.machine.applied);
   },
 );
+
+it("takes a deletion when its peers turn out to be full too, although it began to hold entries alone", async () => {
+  const space = Object.assign(new TestSpace(), { spareBytes: -1 });
+  const handlers: ((from: string, report: object) => Promise<unknown>)[] = [];
+  const alive = ["1"];
+  const pressure = new DiskPressure({
+    id: "1",
+    space,
+    calls: { call: async () => ({}), handle: (_: string, handler: never) => handlers.push(handler) },
+    core: { isLeader: false, leaderId: "2", applied: 10, lastIndex: 10 },
+    members: () => ({ voters: IDS, learners: [] }),
+    isAlive: (id: string) => alive.includes(id),
+    isReceiving: () => false,
+    barrier: async () => undefined,
+  } as never);
+  pressure.stepEnded();
+  expect(pressure.holdsEntries).toBe(true);
+  alive.push("2", "3");
+  for (const peer of ["2", "3"])
+    await handlers.at(-1)!(peer, { ...space.disk(), applied: 10, snapshotBytes: PLENTY });
+  pressure.tick();
+  const deletion = { kind: 3, index: 10, entries: [{ data: new Uint8Array(50) }], snapshot: null };
+  expect([pressure.holdsEntries, pressure.admits(deletion as never)]).toEqual([false, true]);
+});
 
 it("hands over the leadership", async () => {
   const { group, leader, other, full } = await three();

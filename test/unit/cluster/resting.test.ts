@@ -43,6 +43,23 @@ it("applies nothing while the machine rests, goes on replicating, and then appli
     expect([failures, machine.applied]).toEqual([[], ["a", "large", "b", "c"]]);
 });
 
+it("does not tell a member of its removal before the resting leader has applied that", async () => {
+  const group = new MemoryGroup(new MemoryNetwork());
+  const members = IDS.map((id) => group.member(id, IDS, { machine: new RestingMachine() }));
+  onTestFinished(() => group.stop());
+  for (const member of members) await member.start();
+  await group.until(() => members.some(({ node }) => node.changes.isFounded), "founded");
+  const [leader, removed] = [members.find(leads)!, members.find((member) => !leads(member))!];
+  const { commit } = leader.node.status();
+  leader.node.propose(command("large"));
+  await group.pass(5);
+  leader.node.changes.remove(removed.id).catch(() => undefined);
+  await group.until(() => leader.node.status().commit === commit + 2, "committed");
+  await group.pass(5);
+  expect(removed.node.status().commit).toBe(commit + 1);
+  for (const { machine } of members) (machine as RestingMachine).wake?.();
+});
+
 it("replays its log at a start in steps", async () => {
   const group = new MemoryGroup(new MemoryNetwork());
   const first = group.member("1", ["1"]);

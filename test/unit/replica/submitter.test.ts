@@ -134,6 +134,16 @@ describe("Submitter", () => {
     expect([submitter.pendingBytes, fill()]).toEqual([0, taken]);
   });
 
+  test.each(["greedy", null])("a command of %s that would copy gigabytes holds up no plain one", (user) => {
+    const submitter = create();
+    for (let count = 0; count < 3; count += 1)
+      submitter.submit(publish("a"), () => undefined, { user, causedBytes: 1e9 });
+    const before = submitter.pendingCommands;
+    submitter.submit(publish("b"), () => undefined, { user: user && "ana", causedBytes: 0 });
+    submitter.submit({ kind: "tick" }, () => undefined);
+    expect([before, submitter.pendingCommands]).toEqual([2, 4]);
+  });
+
   test("a batch ends before it copies more than the machine allows an envelope", () => {
     const submitter = create({ submitBytesMax: 1e9, proposalsInFlightMax: 4 });
     for (const text of ["a", "b", "c"])
