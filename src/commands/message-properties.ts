@@ -98,14 +98,22 @@ export function buildMessageProperties(properties: MessageProperties): Uint8Arra
   return joined(parts);
 }
 
-/** Replaces any user property of that name. Properties that leave no room for it stay as they are. */
+/** Replaces any user property of that name. Properties that leave no room for it, or cannot be read, stay as they are. */
 export function withUserProperty(properties: Uint8Array, name: string, value: string): Uint8Array {
-  const own = readMessageProperties(properties);
-  const userProperties = [...own.userProperties.filter(([other]) => other !== name), [name, value] as const];
-  const built = buildMessageProperties({ ...own, userProperties });
-  const fits =
-    userProperties.length <= limits.userPropertiesMax && built.length <= limits.messagePropertiesBytesMax;
-  return fits ? built : properties;
+  try {
+    const own = readMessageProperties(properties);
+    const userProperties = [
+      ...own.userProperties.filter(([other]) => other !== name),
+      [name, value] as const,
+    ];
+    const built = buildMessageProperties({ ...own, userProperties });
+    const fits =
+      userProperties.length <= limits.userPropertiesMax && built.length <= limits.messagePropertiesBytesMax;
+    return fits ? built : properties;
+  } catch {
+    // The state machine calls this, where one such message would stop every node at every start.
+    return properties;
+  }
 }
 
 function utf8(text: string): Uint8Array {

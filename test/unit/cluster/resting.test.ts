@@ -10,7 +10,7 @@ class RestingMachine extends CountingMachine {
   wake: (() => void) | null = null;
 
   rest(): Promise<void> | null {
-    if (this.applied.at(-1) !== "large") return null;
+    if (this.applied.at(-1) !== "large" || this.wake !== null) return null;
     return new Promise((resolve) => {
       this.wake = resolve;
     });

@@ -64,6 +64,16 @@ it("lets a schedule begin anew after a step back, without an occurrence", () => 
   expect(minutesLeft(driver)["cron"]).toBe(1);
 });
 
+it("publishes a late message whose properties cannot be read", () => {
+  const driver = new Driver();
+  driver.apply(
+    { kind: "adopt-behaviour", behaviour: 8 },
+    delayOf("t", "k", {}, { properties: Uint8Array.of(0) }),
+  );
+  driver.timeMs += MINUTE;
+  expect(appended(driver.apply({ kind: "tick" }))).toHaveLength(1);
+});
+
 it("reads and writes the bytes of version 8", () => {
   const golden = readGolden("corrections-v8.txt");
   const driver = waiting();

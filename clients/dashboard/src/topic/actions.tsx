@@ -33,11 +33,14 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
     const amount = (field: string, unit: number): number | null =>
       Math.round(Number(value(field)) * unit) || null;
     const own = { ageMs: amount("hours", HOUR_MS), bytes: amount("mib", MIB) };
-    const lost = value("sure") === JSON.stringify(own) ? 0 : await removedBy(name, own).catch(orAll(messages));
+    const lost =
+      value("sure") === JSON.stringify(own) ? 0 : await removedBy(name, own).catch(orAll(messages));
     // A refusal stays in the dialog, beside the fields.
     if (2 * lost > messages) {
       setDoubted(JSON.stringify(own));
-      throw new Error(`This removes up to ${formatNumber(lost)} of the topic's ${counted(messages)} for good. Nothing was changed yet.`);
+      throw new Error(
+        `This removes up to ${formatNumber(lost)} of the topic's ${counted(messages)} for good. Nothing was changed yet.`,
+      );
     }
     await jangada.topics.retain(name, own);
     setDoubted(null);
@@ -90,10 +93,12 @@ async function removedBy(topic: string, own: Readonly<Record<string, number | nu
 }
 
 /** A node of an older release cannot count them. */
-const orAll = (messages: number) => (error: unknown): number => {
-  if (error instanceof JangadaError && error.code === "not_found") return messages;
-  throw error;
-};
+const orAll =
+  (messages: number) =>
+  (error: unknown): number => {
+    if (error instanceof JangadaError && error.code === "not_found") return messages;
+    throw error;
+  };
 
 interface AmountProps {
   readonly label: string;

@@ -62,7 +62,7 @@ function delaysFit({ delays }: State, { writes }: Needs): boolean {
     bytes += Math.max(0, delay.bodyBytes - (replaced?.bodyBytes ?? 0));
     onlyReplaces &&= replaced !== undefined;
   }
-  // Wills that wait for room keep no delay out.
+  // Wills that wait for room count only with their bytes, so that a fleet's outage keeps no delay out.
   return count + bytes === 0 || delays.hasRoom(count - delays.wills.size, bytes, onlyReplaces);
 }
 
