@@ -65,6 +65,8 @@ describe("numbers in queries", () => {
       "GET /messages?limit",
       "GET /overview?since",
       "GET /retained?limit",
+      "GET /retention/preview?ageMs",
+      "GET /retention/preview?bytes",
       "GET /sessions?limit",
       "GET /stream?last",
       "GET /topic/messages?last",

@@ -15,6 +15,9 @@ async function restart(overrides: Parameters<typeof startTestNode>[0]): Promise<
   if (overrides?.retentionAgeMs !== undefined) await ageMessages(node, overrides.retentionAgeMs);
   await node.stop();
   node = await startTestNode({ ...overrides, dataDir });
+  // A start with stricter settings postpones their removals.
+  const applied = await fetch(`${node.url}/retention/apply`, { method: "POST" });
+  if (((await applied.json()) as { members: unknown[] }).members.length > 0) await restart(overrides);
 }
 
 function connect(clientId: string, clean: boolean): MqttClient {

@@ -27,7 +27,7 @@ import type { World } from "../world.js";
 export const DELAYED = "later-";
 
 interface Waiting {
-  readonly command: DelayCommand;
+  readonly command: DelayCommand & Pick<Command, "actor">;
   readonly user: string;
   readonly dueMs: number;
   readonly number: number;
@@ -172,11 +172,14 @@ export class DelayBook {
 
   #publish(
     key: string,
-    { command: { topic, messages, expirySeconds }, user }: Waiting,
+    { command: { topic, messages, expirySeconds, actor }, user }: Waiting,
     dueMs: number,
   ): string[] {
     // What was delayed while the cluster was open goes by the grants of `@anonymous`, which cover everything.
-    const hasRight = user === "" || this.#access.permitsAt(this.#access.version, user, "write", topic);
+    const hasRight =
+      user === "" ||
+      actor?.login?.grants?.write.includes("#") ||
+      this.#access.permitsAt(this.#access.version, user, "write", topic);
     this.#world.counts[hasRight ? "delayed publishes" : "delayed without the right"] += 1;
     const expiresAtMs =
       expirySeconds === null ? 0 : this.#time.begins(`the life of ${key}`, 1_000 * expirySeconds);

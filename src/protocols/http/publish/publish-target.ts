@@ -54,7 +54,7 @@ function expiresSecondsOf(query: Query): number {
     { plain: "s", mostMs: EXPIRES_SECONDS_MAX * 1_000 },
     refuseDoubt("?expires="),
   );
-  if (ms && ms % 1_000 === 0) return ms / 1_000;
+  if (ms && ms % 1_000 === 0 && text === text.trim()) return ms / 1_000;
   throw new JangadaError(
     "invalid_request",
     `?expires= is a whole number from 1 to ${EXPIRES_SECONDS_MAX}, or whole seconds with a unit, such as 10m`,
