@@ -21,6 +21,8 @@ import { type Begin, type Feature, PATIENCE_MS, RETRY_MS, Stage } from "./stage.
 const FEATURES = new URL("./features/", import.meta.url);
 /** Beyond the minutes: filling at the beginning, waiting for the subscribers at the end. */
 const SETTLING_SECONDS = 900;
+/** The closing trials, with wrong clocks and full disks, take minutes of their own. */
+const CLOSED_MINUTES_MIN = 3;
 /** A fatal line, or the end of a worker that was not killed. */
 const FAILURE = /"level":60|"reason":"it (exited with code [^0]|was killed by SIG(?!KILL))/;
 /** A member that has lost its disk has to end with one of these. */
@@ -84,6 +86,7 @@ class Soak {
     if (behind !== null) this.campaign.report("stuck", behind);
     this.isFinished = true;
     this.campaign.log("all features are checked");
+    if (this.#plan.seconds < 60 * CLOSED_MINUTES_MIN) return;
     for (const { feature } of this.#features) await feature.close?.();
     await waitForRoom(await this.#stageFor("full-disk", this.#random));
     this.campaign.log("delayed messages have waited for room on full disks");

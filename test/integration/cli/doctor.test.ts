@@ -13,9 +13,9 @@ function directory(): string {
   return made;
 }
 
-const flags = async (): Promise<string[]> => [
+const flags = async (dataDir = join(directory(), "not", "there", "yet")): Promise<string[]> => [
   ...["--mqtt-port", String(await freePort()), "--http-port", String(await freePort())],
-  ...["--data-dir", join(directory(), "not", "there", "yet")],
+  ...["--data-dir", dataDir],
 ];
 
 it("looks at everything that a node needs, and leaves nothing behind", async () => {
@@ -57,7 +57,7 @@ it("finds a port that is taken, and ends with 1", async () => {
 it("finds a data directory that is a file", async () => {
   const file = join(directory(), "file");
   writeFileSync(file, "");
-  const { code, stdout, stderr } = await run(["doctor", ...(await flags()), "--data-dir", file]);
+  const { code, stdout, stderr } = await run(["doctor", ...(await flags(file))]);
   expect(stdout.toString()).toContain(`bad ${file} cannot be written: ENOTDIR`);
   expect({ code, stderr }).toEqual({ code: 1, stderr: "" });
 });

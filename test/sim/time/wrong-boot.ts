@@ -16,7 +16,8 @@ const WRONG_MS = [-7 * DAY_MS, -HOUR_MS, HOUR_MS, 365 * DAY_MS];
 const PATIENCE_MS = 60_000;
 /** What is left to slewing, and the time of an answer. */
 const SLACK_MS = 3_000;
-const DELAY_MS = 20_000;
+/** Longer than a leader takes to notice that its clock was set. */
+const DELAY_MS = 5_000;
 
 export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
   const { setting, group, edges } = stage;
