@@ -156,7 +156,11 @@ export class MemberLife implements Life {
 
   #watchRetention(): void {
     const { rules } = this.#host.setting.history;
-    intercept(this.#core.serving.clock, "nowMs", (nowMs) => () => rules.clockShows(nowMs()));
+    intercept(this.#core.serving.clock, "nowMs", (nowMs) => () => {
+      const shownMs = rules.clockShows(nowMs());
+      if (this.raft.diskPressure.isPausedAndNeeded) rules.agesWhilePaused(this.replica.machine, shownMs);
+      return shownMs;
+    });
     intercept(this.feeds, "retained", (retained) => () => {
       if (this.scope.alive) rules.retained(this.id, this.store);
       retained();

@@ -46,7 +46,7 @@ it.each([
   ["one topic", 1],
   ["many topics, each smaller than the jobs", 100],
 ])("the largest backlog loses, when it is in %s", async (_, topics) => {
-  const small = { messageSegmentBytes: 100_000, retentionBytes: 300_000 };
+  const small = { messageSegmentBytes: 100_000, retentionBytes: 300_000, sessionBacklogBytes: 400_000 };
   const first = await started(small);
   const { root, greedy, billing } = await usersAt(first.url);
   await root.add("billing", { as: "billing" });
@@ -60,7 +60,7 @@ it.each([
 
   // Retention has its first round when a node starts.
   await first.stop();
-  const { url } = await started({ ...small, sessionBacklogBytes: 400_000, dataDir: first.dataDir });
+  const { url } = await started({ ...small, dataDir: first.dataDir });
   expect(payloadsOf(await new Api(url, as("billing")).drain("billing")).map(Number)).toEqual([1, 2, 3, 4, 5]);
   const listed: { bytes: number }[] = (await new Api(url, as("root")).do("GET /topics?prefix=greedy/"))
     .topics;

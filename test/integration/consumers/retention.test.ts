@@ -14,7 +14,9 @@ async function restarted(overrides: Parameters<typeof startTestNode>[0]): Promis
   if (overrides?.retentionAgeMs !== undefined) await ageMessages(node, overrides.retentionAgeMs);
   await node.stop();
   node = await startTestNode({ ...overrides, dataDir: node.dataDir });
-  return new Api(node.url);
+  const api = new Api(node.url);
+  // A start with stricter settings postpones their removals.
+  return (await api.do("POST /retention/apply")).members.length > 0 ? restarted(overrides) : api;
 }
 
 it("what is too old stays until it is done, and a dead letter until it is redriven", async () => {

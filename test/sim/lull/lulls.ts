@@ -79,7 +79,9 @@ export class Lulls {
 
     const mishap = luck.pick(profile.lulls.mishaps);
     const scheduler =
-      mishap === "outage" && profile.hasSchedules ? new SimScheduler(setting, this.#serving, name) : null;
+      mishap === "outage" && profile.hasDelays && profile.hasSchedules
+        ? new SimScheduler(setting, this.#serving, name)
+        : null;
     if (scheduler !== null) await this.#until("schedules are registered", scheduler.beforeOutage(place));
     const faultMs = strike(mishap, this.#stage, place, luck);
     sleepers.leave(this.#serving);

@@ -4,6 +4,7 @@
  */
 import type { Envelope, RetentionRule } from "../../../src/commands/command.js";
 import type { Applied, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Machine } from "../../../src/state-machine/machine.js";
 import type { MessageStore } from "../../../src/store/message-store.js";
 import { filterMatches } from "../../../src/topic-names/topic-name.js";
 import { PLENTY, type Profile } from "../profile.js";
@@ -27,6 +28,7 @@ export class RuleBook {
   readonly #profile: Profile;
   #now: Period = { rules: new Map(), through: 0, untilMs: 0 };
   readonly #periods = [this.#now];
+  readonly #outdated = new Map<object, Period>();
   readonly #messages: StoredMessage[] = [];
   /** By topic id, the messages that no member has removed yet. */
   readonly #kept = new Map<number, StoredMessage[]>();
@@ -43,6 +45,17 @@ export class RuleBook {
   clockShows(nowMs: number): number {
     this.#now.untilMs = Math.max(this.#now.untilMs, nowMs);
     return nowMs;
+  }
+
+  /** A paused member without which no majority has room goes on by the rules that it knows (docs/retention.md). */
+  agesWhilePaused({ retention: { current }, head }: Machine, nowMs: number): void {
+    let period = this.#outdated.get(current);
+    if (period === undefined) {
+      period = { rules: new Map(current.all.map((rule) => [rule.filter, rule])), through: 0, untilMs: 0 };
+      this.#outdated.set(current, period);
+      this.#periods.push(period);
+    }
+    Object.assign(period, { through: head, untilMs: Math.max(period.untilMs, nowMs) });
   }
 
   applied({ commands, timeMs }: Envelope, { results, effects }: Applied): void {
