@@ -37,6 +37,7 @@ interface Waiting {
 
 /** The due time of a schedule whose next time is not known. */
 const UNTIMED = 1;
+const PUT_OFF_MS = 1_800_000;
 
 interface Owed {
   readonly key: string;
@@ -70,7 +71,11 @@ export class DelayBook {
 
   /** What is still to happen by itself; `null` for nothing. */
   get lacks(): string | null {
-    const [first] = this.#waiting;
+    // A date that a correction has put off by an hour does not come within a run.
+    const first = [...this.#waiting].find(
+      ([, { command, isDated, dueMs }]) =>
+        !isDated || command.schedule !== undefined || dueMs - this.#timeMs < PUT_OFF_MS,
+    );
     if (first === undefined) return null;
     return `the delayed publish ${first[0]}, due ${first[1].dueMs - this.#timeMs} ms after the last entry`;
   }

@@ -28,7 +28,10 @@ test("each occurrence comes once, and every schedule goes on after the faults", 
 test("what an outage has made late comes in order and says so, or has expired", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
-  const outages = withLulls({ mishaps: ["outage"], quietMs: [1_000] }, { hasSchedules: true, tabs: 0 });
+  const outages = withLulls(
+    { mishaps: ["outage"], quietMs: [1_000] },
+    { hasDelays: true, hasSchedules: true, tabs: 0 },
+  );
   const results: RunResult[] = [];
   for (let seed = 1; seed <= sample(3, 60); seed += 1)
     results.push(await run({ length: "short", seed, nodes: seed % 2 === 0 ? 3 : 1, ...outages }));
