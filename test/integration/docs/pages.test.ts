@@ -64,6 +64,7 @@ const CHAPTERS: readonly Chapter[] = [
       "How long messages are kept",
       "Rules",
       "Which retention holds",
+      "After a wrong setting or clock",
       "Changing a rule",
       "Sessions that are behind",
     ],
