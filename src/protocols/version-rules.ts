@@ -32,16 +32,9 @@ export function versionOf(text: string, field: string): Version {
   );
 }
 
+/** For a conditional write with an expiry and no payload. Without the expiry it may be a clearing, as released programs send it. */
 export const EMPTY_LOCK =
   "an empty retained message clears the topic, so it can neither take a lock nor renew one: send a payload, such as the holder's name. To release a lock, give its version and no expiry";
-
-/**
- * Whether a conditional write without a payload is meant to take or renew a lock: nobody clears what is absent, or gives a clearing
- * an expiry. Every caller would be told that it holds the lock.
- */
-export function isEmptyLock(conditions: readonly VersionCondition[], hasExpiry: boolean): boolean {
-  return hasExpiry || conditions.some(asksForAbsence);
-}
 
 export function asksForAbsence({ versions, isNegated }: VersionCondition): boolean {
   return versions === null && isNegated;

@@ -2,7 +2,7 @@
 import type { VersionCondition } from "../../commands/command.js";
 import { buildMessageProperties, readMessageProperties } from "../../commands/message-properties.js";
 import { JangadaError } from "../../errors.js";
-import { conditionOf, EMPTY_LOCK, isEmptyLock, isGuardName, ownNameOf } from "../version-rules.js";
+import { conditionOf, EMPTY_LOCK, isGuardName, ownNameOf } from "../version-rules.js";
 import type { ConnectPacket } from "./packets/connect.js";
 import type { MessageFault, PublishPacket } from "./packets/publish.js";
 import { PacketRefused } from "./packets/refusal.js";
@@ -48,7 +48,7 @@ export function conditionalIn(
     for (const [key] of userProperties) assertHeeded(key, conditions.length > 0);
     if (conditions.length === 0) return null;
     if (!retain) return NOT_CONDITIONAL;
-    if (payload.length === 0 && isEmptyLock(conditions, expirySeconds !== null))
+    if (payload.length === 0 && expirySeconds !== null)
       return { code: "invalid_request", detail: EMPTY_LOCK };
     return { conditions, properties: buildMessageProperties({ ...values, userProperties }) };
   } catch (error) {

@@ -23,7 +23,12 @@ const transact = (condition: object, message: object) =>
   api.ask("POST /transactions", { if: [condition], publish: [{ retain: true, ...message }] });
 
 describe("an empty body", () => {
-  it.each(["&expires=30", ""])("takes no lock (%s)", async (expiry) => {
+  it("clears what is absent, if it has no expiry", async () => {
+    expect((await put("nothing", "", ABSENT)).status).toBe(201);
+  });
+
+  it("takes no lock", async () => {
+    const expiry = "&expires=30";
     expect(await put(`free${expiry}`, "", ABSENT)).toMatchObject(REFUSED);
     const line = `POST /topic/records?retain=true&topic=free${expiry}`;
     expect(await ask(node.url, line, ABSENT, '{"payload":"me"}\n{"payload":""}')).toMatchObject(REFUSED);

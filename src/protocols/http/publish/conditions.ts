@@ -12,7 +12,7 @@ import type { Warn } from "../../../config/units.js";
 import { ERROR_CODES, JangadaError } from "../../../errors.js";
 import type { Failed } from "../../../state-machine/effects.js";
 import { FilterSet } from "../../../topics/filter-set.js";
-import { asksForAbsence, conditionOf, EMPTY_LOCK, isEmptyLock } from "../../version-rules.js";
+import { asksForAbsence, conditionOf, EMPTY_LOCK } from "../../version-rules.js";
 import type { HttpContext } from "../context.js";
 import { UnmetCondition } from "../problem.js";
 import type { RequestHead } from "../request/request-head.js";
@@ -46,7 +46,7 @@ export function conditionalWrite(
 ): TransactionCommand {
   const { topic, messages, idempotency } = publish;
   // The last message of a batch is the one that stays.
-  if (messages.at(-1)?.payload.length === 0 && isEmptyLock(conditions, expiresSeconds !== 0))
+  if (messages.at(-1)?.payload.length === 0 && expiresSeconds !== 0)
     throw new JangadaError("invalid_request", EMPTY_LOCK);
   return {
     kind: "transaction",
