@@ -98,7 +98,7 @@ function doubtOfNumber(text: string, mostMs: number): string | undefined {
   return `is read as ${text} milliseconds${seconds}; write ${text}s if you mean seconds, or ${text}ms to keep it`;
 }
 
-/** For systemd and Grafana `6M` is six months. Nobody means that where not even one month is allowed. */
+/** For systemd and Grafana `6M` is six months. A setting that allows less than a month needs no warning. */
 function doubtOfMinutes(text: string, mostMs: number): string | undefined {
   // Behind hours or days it is plainly minutes, as in `1H30M`.
   const months = Number(/^(?:[\d.]+\s*[yY][a-zA-Z]*\s*)?([\d.]+)\s*M(?![A-Za-z])/.exec(text)?.[1]);

@@ -36,7 +36,7 @@ const noteShape = z.object({
   earlier: settings,
   /** Data of an older release, or from a backup, has no note. `earlier` is then a guess, and this the log's time of that data. */
   guessedAtMs: z.number().nullable(),
-  /** Whoever restores a backup wants its messages, so the time since then is no ordinary downtime. */
+  /** An operator restores a backup for its messages, so the time since then is no ordinary downtime. */
   isRestored: z.boolean(),
   /** It stays after the calendar has taken it back, in case the clock goes wrong again. */
   leap: z.object({ fromMs: z.number(), toMs: z.number() }).nullable(),

@@ -35,7 +35,7 @@ const GAP_MS = 10;
 const RETRY_MS = 1_000;
 /** The log's time can run ahead of a timer. */
 const REST_MS_MAX = 1_000;
-/** For so long after an outage, the order of all that is late goes before the turns. Then one user's backlog holds up nobody else. */
+/** For so long after an outage, the order of all that is late goes before the turns. Then one user's backlog holds up no other user's. */
 const CATCH_UP_MS = 5_000;
 
 /** The next command, while it is put together. */

@@ -9,7 +9,7 @@ import type { PublishCommand } from "./topics/commands.js";
 export interface TopicWrite extends Pick<PublishCommand, "topic" | "autoCreate" | "messages"> {
   /** They wait under this key, in a body of this length. */
   readonly delay?: { readonly key: string; readonly bodyBytes: number; readonly refusal: Failed | null };
-  /** Nobody could be told of a refusal, as for a will. It counts against a budget, but passes a full one. */
+  /** No client waits for an answer, as with a will. It counts against a budget, but passes a full one. */
   readonly isOwed?: boolean;
 }
 
