@@ -118,17 +118,22 @@ export class Bridge implements Running {
     }
     if (isPaused || isUnauthorized) {
       this.#disconnect();
-      for (const job of consumer.open)
-        if (!this.#answers.has(job.number)) this.#answers.add(ackOf(job, "release"));
+      this.#giveBack(consumer);
     } else if (this.#connection !== null) this.#use(this.#connection, consumer);
     else if (this.#cancelPause === null) this.#connect(this.#settings);
   }
 
-  #use(connection: Connection, { link }: Consumer): void {
+  #giveBack({ open }: Consumer): void {
+    for (const job of open) if (!this.#answers.has(job.number)) this.#answers.add(ackOf(job, "release"));
+  }
+
+  #use(connection: Connection, consumer: Consumer): void {
     const { outbound, isAnnounced } = connection;
     // Jobs that a pause is still giving back must go out before the later ones.
     if (outbound === undefined || (!isAnnounced && !this.#answers.isEmpty)) return;
-    if (!isAnnounced || link === null) void this.#announce(connection);
+    // Later jobs that were leased meanwhile may have taken their places.
+    if (!isAnnounced && consumer.hasJobOutOfTurn()) this.#giveBack(consumer);
+    else if (!isAnnounced || consumer.link === null) void this.#announce(connection);
     if (isAnnounced) outbound.look();
   }
 

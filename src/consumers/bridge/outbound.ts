@@ -161,10 +161,11 @@ export class Outbound {
     const stopped = new Set(this.#holds.keys());
     const idle: Job[] = [];
     const hasRefusals = !this.#refusals.isEmpty;
-    for (const job of open) {
+    // Every look passes thousands of jobs that are under way, so these cost one lookup.
+    const jobs = [...open].filter(({ number }) => hasRefusals || !this.#taken.has(number));
+    // A job that was leased again stands behind later ones in `open`, and has to stop them all the same.
+    for (const job of jobs.sort((one, other) => one.number - other.number)) {
       const { number, lane } = job;
-      // Every look passes thousands of jobs that are under way, so these cost one lookup.
-      if (!hasRefusals && this.#taken.has(number)) continue;
       if (stopped.size > 0 && stopped.has(lane)) continue;
       if (answers.has(number)) {
         if (answers.setsAside(number)) stopped.add(lane);
@@ -175,7 +176,7 @@ export class Outbound {
         if (!this.#taken.has(number)) idle.push(job);
       }
     }
-    return idle.sort((one, other) => one.number - other.number);
+    return idle;
   }
 
   /** One of another topic if there is one, because it overtakes the suspect. */

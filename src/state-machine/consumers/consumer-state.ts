@@ -196,6 +196,12 @@ export class ConsumerState implements Consumer {
     return Math.max(0, this.#others.window - (setsAside ? table.ready.size : table.size - table.open.size));
   }
 
+  hasJobOutOfTurn(): boolean {
+    for (const { state, behind } of this.table.all())
+      if (state === "waiting" && behind?.state === "leased" && behind.blamedFrom === 0) return true;
+    return false;
+  }
+
   job(number: number): Job | undefined {
     return this.table.get(number);
   }

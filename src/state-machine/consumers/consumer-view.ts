@@ -107,6 +107,8 @@ export interface Consumer {
   failing(): Iterable<Job>;
   /** Of a bridge: the position of the topic's oldest message that is in the table or behind a bookmark; `Infinity` for none. */
   oldestOf(topicId: number): number;
+  /** Of a bridge: whether a job that has never failed is open while the one before it in its topic waits. It walks the whole table. */
+  hasJobOutOfTurn(): boolean;
   /** No dead letter up to this position counts any more. */
   readonly lettersAfter: number;
   /** Whether the letter at this position of its topic `$dead/NAME` has been neither redriven nor discarded. */

@@ -125,17 +125,37 @@ it("sends nothing as a leader that has been deposed without knowing it", async (
   expect(node.link.sent.map(text)).toEqual(["old"]);
 });
 
-it("keeps the order when it is resumed before the pause has given its jobs back", async () => {
+/** "a" is given back only after "b" has been leased. */
+async function resumedEarly(maxOpen: number): Promise<BridgeNode> {
   const node = await linked();
   await node.run(local("a"));
   node.refuses = "ack";
   await node.put({}, { isPaused: true });
   await node.put({}, { isPaused: false });
   await node.run(local("b"));
+  await node.put({ maxOpen });
   await node.accept();
   node.refuses = null;
   await node.settle(250);
-  expect([await node.puback(), await node.puback()]).toEqual(["a", "b"]);
+  await node.settle();
+  return node;
+}
+
+it.each([1, 10])(
+  "keeps the order when it is resumed before its jobs are given back, with %i open",
+  async (maxOpen) => {
+    const node = await resumedEarly(maxOpen);
+    expect([await node.puback(), await node.puback()]).toEqual(["a", "b"]);
+  },
+);
+
+it("lets no message overtake a refused one that was leased after it", async () => {
+  const node = await resumedEarly(10);
+  node.isStalled = true;
+  expect(await node.puback("not authorized")).toBe("a");
+  node.service.lookAtAll();
+  await node.settle();
+  expect(node.link.sent).toEqual([]);
 });
 
 it("does not send back what came in, whether it is caught up or reads a backlog", async () => {
