@@ -65,7 +65,7 @@ export class History {
     this.voters = new Set(voters);
     this.proposals = new Proposals(world);
     this.order = new OrderBook(world, profile.submit.submitPatienceMs);
-    this.time = new TimeBook(world, () => this.voters);
+    this.time = new TimeBook(world, this.machine.calendar, () => this.voters);
     this.book = new SessionBook(world, this.time, this.order);
     this.consumers = new ConsumerBook(world, this.time, this.machine, this.book.access, mayTrim(profile));
     this.delays = new DelayBook(world, this.time, this.book.access, ceilings.delayedMessagesMax);

@@ -26,7 +26,7 @@ import type { AccessBook } from "../access-book.js";
 import { isDeadLetter, isFromBridge } from "../ledger.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
-import { ConsumerModel, type Grant, type Moment, type Work } from "./consumer-model.js";
+import { ConsumerModel, dateIn, type Grant, type Moment, type Work } from "./consumer-model.js";
 
 export class ConsumerBook implements Moment {
   readonly name = "a consumer";
@@ -181,8 +181,7 @@ export class ConsumerBook implements Moment {
       Buffer.compare(message.properties, original.properties) === 0 &&
       message.topic.name === original.topic.name &&
       message.offset === original.offset &&
-      (message.timestampMs === original.timestampMs ||
-        (grant.work.stored !== original && this.time.isCorrectedSince(original.timestampMs))) &&
+      grant.work.timesMs.has(message.timestampMs) &&
       namesPosition(id, original);
     this.world.check(isSame, () => `${what} otherwise than it was published at ${original.position}`);
   }
@@ -337,7 +336,7 @@ export class ConsumerBook implements Moment {
       return;
     }
     const letter = this.#letters.shift();
-    const isRight = letter?.topic.name === `$dead/${model.name}` && isLetterOf(letter, work, this.time);
+    const isRight = letter?.topic.name === `$dead/${model.name}` && isLetterOf(letter, work);
     this.world.check(
       isRight,
       () => `consumer ${model.name} has no true dead letter of ${work.stored.position}`,
@@ -353,6 +352,7 @@ export class ConsumerBook implements Moment {
     const consumer = this.#machine.consumers.byNumber(number)!;
     const open = model.isPushed ? [...consumer.open] : [];
     this.#leased(number, open.filter((job) => !model.isGranted(job)).map(leaseOf));
+    model.noteDates();
     const isAsked = model.owner !== null || consumer.waitingPulls(this.timeMs) > 0;
     // A job that can run is offered, unless the leader is about to read it.
     const isRead = this.setsAside
@@ -385,15 +385,14 @@ function namesPosition(eventId: string, { position }: StoredMessage): boolean {
   return eventId.startsWith(`${position}-`);
 }
 
-function isLetterOf(letter: StoredMessage, { original, attempts, reason }: Work, time: TimeBook): boolean {
+function isLetterOf(letter: StoredMessage, { original, attempts, reason, datesMs }: Work): boolean {
   const said = new Map(readMessageProperties(letter.properties).userProperties);
   return (
     hasBodyOf(letter, original) &&
     said.get("jangada-topic") === original.topic.name &&
     namesPosition(said.get("jangada-id") ?? "", original) &&
     said.get("jangada-offset") === String(original.offset) &&
-    (said.get("jangada-timestamp") === String(original.timestampMs + time.offsetMs) ||
-      time.isCorrectedSince(original.timestampMs)) &&
+    datesMs.has(dateIn(letter)) &&
     said.get("jangada-attempts") === String(attempts) &&
     (reason === "" || said.get("jangada-reason") === reason)
   );

@@ -32,6 +32,10 @@ export interface Work {
   isHeld: boolean;
   /** Its last lease ran out. */
   isAlone: boolean;
+  /** Its time by each calendar under which it was leased. That of a redriven message follows from its letter's date. */
+  readonly timesMs: Set<number>;
+  /** Its date by each calendar under which it was dying. The leader may write the letter under any of them. */
+  readonly datesMs: Set<number>;
 }
 
 export interface Grant extends Lease {
@@ -116,7 +120,20 @@ export class ConsumerModel {
       failedAt: null,
       isHeld: false,
       isAlone: false,
+      timesMs: new Set(),
+      datesMs: new Set(),
     });
+  }
+
+  /** At the end of an envelope, which may have moved the dates of the past. */
+  noteDates(): void {
+    const { calendar } = this.#now.time;
+    for (const { state, stored, original, timesMs, datesMs } of this.unfinished.values()) {
+      if (state !== "leased" && state !== "dying") continue;
+      const timeMs = stored === original ? stored.timestampMs : calendar.logTimeOf(dateIn(stored));
+      if (state === "leased") timesMs.add(timeMs);
+      else datesMs.add(calendar.dateOf(timeMs));
+    }
   }
 
   configure(settings: ConsumerSettings): void {
@@ -388,6 +405,11 @@ export class ConsumerModel {
     work.state = state;
     work.dueMs = 0;
   }
+}
+
+/** The date of the message that a dead letter stands for. */
+export function dateIn({ properties }: StoredMessage): number {
+  return Number(new Map(readMessageProperties(properties).userProperties).get("jangada-timestamp"));
 }
 
 /** Of the messages in dead letters, only requests keep their expiry. */

@@ -5,6 +5,7 @@
  */
 import type { Envelope } from "../../../src/commands/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
+import type { CalendarView } from "../../../src/state-machine/stream/calendar.js";
 import { identityOf } from "../ledger.js";
 import type { Proposal } from "../order/proposals.js";
 import { EPOCH_MS } from "../sim-clock.js";
@@ -14,6 +15,8 @@ import type { World } from "../world.js";
 const SLACK_MS = 2_000;
 /** A node learns the time from messages, and does not know how long they were on their way. */
 export const PRECISION_MS = 100;
+/** A step of the log's time from this size on is a downtime, which may show that earlier clocks were behind. */
+const DOWNTIME_MS = 120_000;
 
 interface Duration {
   readonly what: string;
@@ -24,8 +27,7 @@ interface Duration {
 }
 
 export class TimeBook {
-  /** The date minus the log's time. */
-  offsetMs = 0;
+  readonly calendar: CalendarView;
   readonly #world: World;
   readonly #voters: () => ReadonlySet<string>;
   /** How wrong each node's wall clock is. */
@@ -38,10 +40,13 @@ export class TimeBook {
   /** Of the present envelope; 0 before the first. */
   #timeMs = 0;
   #lagMs = 0;
-  #correctedMs = 0;
+  /** The date minus the log's time, for all times since the last correction or downtime. */
+  offsetMs = 0;
+  #steadySinceMs = 0;
   #proposal: Proposal = { atMs: 0, isPromised: false };
 
-  constructor(world: World, voters: () => ReadonlySet<string>) {
+  constructor(world: World, calendar: CalendarView, voters: () => ReadonlySet<string>) {
+    this.calendar = calendar;
     this.#world = world;
     this.#voters = voters;
   }
@@ -71,11 +76,6 @@ export class TimeBook {
     this.#wasMajorityRight &&= this.canSpare("");
   }
 
-  /** Whether a correction has come since this time of the log, which may have moved its date. */
-  isCorrectedSince(timeMs: number): boolean {
-    return timeMs <= this.#correctedMs;
-  }
-
   /** A client sends a message that expires after `ms`. */
   expires(id: string, ms: number): void {
     if (!this.#expiriesMs.has(id)) this.#expiriesMs.set(id, this.#world.nowMs + ms);
@@ -92,11 +92,16 @@ export class TimeBook {
   applied(envelope: Envelope, { effects, results }: Applied, proposal: Proposal): void {
     const world = this.#world;
     const timeMs = Math.max(this.#timeMs, envelope.timeMs);
+    if (timeMs - this.#timeMs >= DOWNTIME_MS) this.#steadySinceMs = timeMs;
     this.#timeMs = timeMs;
     this.#lagMs = envelope.lagMs ?? this.#lagMs;
     this.#proposal = proposal;
     for (const [at, command] of envelope.commands.entries())
       if (command.kind === "correct-dates" && results[at]?.kind === "done") this.#corrected(command.offsetMs);
+    for (const atMs of [this.#steadySinceMs, timeMs]) {
+      const movedMs = this.calendar.dateOf(atMs) - atMs - this.offsetMs;
+      world.check(movedMs === 0, () => `time: a date has moved by ${movedMs} ms without a cause`);
+    }
     const aheadMs = timeMs + this.offsetMs - EPOCH_MS - world.nowMs;
     world.check(
       aheadMs <= this.#aheadMs + SLACK_MS,
@@ -114,7 +119,7 @@ export class TimeBook {
 
   #corrected(offsetMs: number): void {
     this.offsetMs = offsetMs;
-    this.#correctedMs = this.#timeMs;
+    this.#steadySinceMs = this.#timeMs;
     this.#world.counts["corrections of the dates"] += 1;
   }
 
