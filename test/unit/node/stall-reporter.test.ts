@@ -74,11 +74,7 @@ it("names the upkeep that overlapped a stall, and none that had ended", async ()
   await asUpkeep("new log file", Promise.resolve());
   clock.advance(100);
   reporter.appended(0.15);
-  expect(lines.map(({ during }) => during)).toEqual([
-    expect.arrayContaining(["rewrite", "checkpoint"]),
-    expect.arrayContaining(["new log file"]),
-  ]);
-  expect(lines[0]?.["during"]).not.toContain("snapshot");
+  expect(lines.map(({ during }) => during)).toEqual([["rewrite", "checkpoint"], ["new log file"]]);
 });
 
 it("blames the disk for a slow write only if the event loop went on meanwhile", () => {
