@@ -81,9 +81,12 @@ export class Outlet {
     if (this.#isGone) return;
     if (raw instanceof Http2ServerResponse) {
       const { session } = raw.stream;
-      // After `session.close()`, Node would wait without a limit for a peer that no longer answers.
-      if (session?.destroyed === false) session.goaway();
-      setTimeout(() => session?.destroy(), HTTP2_HANG_UP_MS).unref();
+      if (session?.destroyed !== false) return;
+      session.goaway();
+      // A session that its server has closed waits without a limit for a peer that no longer answers, even after `session.destroy()`.
+      // `session.socket` is a proxy without `destroy`, but an emitter's setter returns the socket itself.
+      const connection = session.socket.setMaxListeners(0);
+      setTimeout(() => connection.destroy(), HTTP2_HANG_UP_MS).unref();
     } else {
       socket?.end();
       setTimeout(() => socket?.destroy(), HANG_UP_MS).unref();
