@@ -118,9 +118,15 @@ export class Terminal {
     await this.#nodesServe();
     const { env, cwd } = this.#place();
     const options = { cwd, env: { ...process.env, ...env }, timeout: PATIENCE_MS };
-    await run("sh", ["-c", this.#translated(command)], options).catch((cause: unknown) => {
-      throw new Error(`this command failed: ${command}`, { cause });
+    await run("sh", ["-c", this.#translated(command)], options).catch(({ code, signal, stdout, stderr }) => {
+      throw new Error(
+        `this command failed (${signal ?? code}): ${command}\n${stdout}${stderr}\n${this.#tails()}`,
+      );
     });
+  }
+
+  #tails(): string {
+    return this.#others.map(({ command, child }) => `${command}\n${child.tail}`).join("\n\n");
   }
 
   #translated(command: string): string {
@@ -135,9 +141,7 @@ export class Terminal {
   async #nodesServe(): Promise<void> {
     if (!this.#hasNodes) return;
     if (!(await waitUntil(() => isReady(this.#environment["JANGADA_URL"] ?? ""), PATIENCE_MS)))
-      throw new Error(
-        `no node is ready\n${this.#others.map(({ command, child }) => `${command}\n${child.tail}`).join("\n\n")}`,
-      );
+      throw new Error(`no node is ready\n${this.#tails()}`);
     this.#environment["id"] ??= await this.#publishOnce("room/1");
   }
 
