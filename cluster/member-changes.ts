@@ -44,6 +44,8 @@ const ATTEMPT_MS = 4_000;
 const PAUSE_MS = 50;
 /** A learner this near to the end of the log has caught up. */
 const CAUGHT_UP_ENTRIES = 64;
+/** Errors worth a retry: an election, a lost frame, another change under way. */
+const TRANSIENT = ["no_leader", "call_timeout", "change_pending"];
 const METHODS = {
   add: "member-add",
   promote: "member-promote",
@@ -68,7 +70,7 @@ export class MemberChanges {
     const { calls } = options;
     calls.handle(METHODS.add, async (_from, params) => this.#add(params));
     calls.handle(METHODS.promote, async (_from, params) => this.#promote(idOf(params)));
-    calls.handle(METHODS.remove, async (_from, params) => this.#remove(idOf(params)));
+    calls.handle(METHODS.remove, async (_from, params) => this.#remove(params));
     calls.handle(METHODS.transfer, async (_from, params) => this.#transfer(params));
     calls.handle(METHODS.moved, async (_from, params) => {
       options.onMoved(idOf(params), memberOf(params).peer);
@@ -91,12 +93,21 @@ export class MemberChanges {
    * `quorum_at_risk`, `no_leader`.
    */
   async remove(id: NodeId): Promise<void> {
-    await this.#onLeader(METHODS.remove, { id }, () => this.#remove(id));
+    await this.#onLeader(METHODS.remove, { id }, (params) => this.#remove(params), true);
   }
 
-  /** Hands the leadership to `to`, or to the voter that is furthest (""). Gives the new leader. Rejects with `transfer_failed`, `member_unknown`. */
-  async transfer(to: NodeId | ""): Promise<NodeId> {
-    const { params } = await this.#onLeader(METHODS.transfer, { id: to }, (given) => this.#transfer(given));
+  /**
+   * Hands the leadership to `to`, or to the voter that is furthest (""). Gives the new leader. Rejects with `transfer_failed`,
+   * `member_unknown`. `waits`: for a successor that is starting or behind. The engine's member ignores a handover until it has
+   * applied the last change of membership.
+   */
+  async transfer(to: NodeId | "", waits = false): Promise<NodeId> {
+    const { params } = await this.#onLeader(
+      METHODS.transfer,
+      { id: to },
+      (given) => this.#transfer(given),
+      waits,
+    );
     return idOf({ id: params["leaderId"] });
   }
 
@@ -172,32 +183,41 @@ export class MemberChanges {
   }
 
   #duePromotion(): MembershipChange | null {
-    const { membership, status, lastIndex, isAlive, mayVote } = this.#options;
+    const { membership, isAlive, mayVote } = this.#options;
     for (const id of membership.current.learners) {
       const member = membership.roster.members[id];
-      const progress = status().progress.get(id);
-      if (member?.wantsVote !== true || progress === undefined || progress.awaitsSnapshot) continue;
-      const hasCaughtUp = progress.match > 0 && progress.match + CAUGHT_UP_ENTRIES >= lastIndex();
-      if (isAlive(id) && hasCaughtUp && mayVote(id)) return { kind: "promote", id, member };
+      if (member?.wantsVote && isAlive(id) && this.#hasCaughtUp(id) && mayVote(id))
+        return { kind: "promote", id, member };
     }
     return null;
   }
 
-  /** Runs the operation here if this node leads, else on the leader; retries until the deadline. */
+  #hasCaughtUp(id: NodeId): boolean {
+    const { status, lastIndex } = this.#options;
+    const { match = 0, awaitsSnapshot } = status().progress.get(id) ?? {};
+    return !awaitsSnapshot && match > 0 && match + CAUGHT_UP_ENTRIES >= lastIndex();
+  }
+
+  /** Runs the operation here if this node leads, else on the leader; retries until the deadline. After a failed handover, `failedAt` names its leader. */
   async #onLeader(
     method: string,
-    params: CallParams,
+    first: CallParams,
     here: (params: CallParams) => Promise<{ readonly params?: CallParams }>,
+    waitsForSuccessor = false,
   ): Promise<{ readonly params: CallParams }> {
     const { status, calls, monotonicMs, after, electionMs = 0 } = this.#options;
-    const deadlineMs = monotonicMs() + Math.max(PATIENCE_MS, 5 * electionMs);
-    for (;;) {
+    const startMs = monotonicMs();
+    const deadlineMs = startMs + Math.max(PATIENCE_MS, 5 * electionMs);
+    for (let params = first; ; ) {
       const { role, leaderId } = status();
       try {
         if (role === "leader") return { params: {}, ...(await here(params)) };
         if (leaderId !== "") return await calls.call(leaderId, method, params, { timeoutMs: ATTEMPT_MS });
       } catch (error) {
-        if (!isTransient(error)) throw error;
+        const isInTime = monotonicMs() < startMs + PATIENCE_MS;
+        if (waitsForSuccessor && isInTime && hasCode(error, ["transfer_failed"])) {
+          params = { ...first, failedAt: leaderId };
+        } else if (!hasCode(error, TRANSIENT)) throw error;
       }
       if (monotonicMs() >= deadlineMs) throw noLeader();
       await pause(after, PAUSE_MS);
@@ -248,7 +268,8 @@ export class MemberChanges {
     return {};
   }
 
-  async #remove(id: NodeId): Promise<{ readonly params?: CallParams }> {
+  async #remove(params: CallParams): Promise<{ readonly params?: CallParams }> {
+    const id = idOf(params);
     this.#assertLeads();
     const { membership, id: own } = this.#options;
     if (!membership.roster.removed.includes(id)) {
@@ -256,7 +277,7 @@ export class MemberChanges {
       this.#checkQuorumWithout(id);
       if (id === own) {
         // A removed leader would go on leading (engine rule 3): the retry goes to its successor.
-        await this.#transfer({ id: "" });
+        await this.#transfer({ ...params, id: "" });
         throw noLeader();
       }
       await this.#propose({ kind: "remove", id, member: null });
@@ -277,13 +298,20 @@ export class MemberChanges {
   async #transfer(params: CallParams): Promise<{ readonly params: CallParams }> {
     this.#assertLeads();
     const { id, status, isAlive, monotonicMs, after, transferLeader } = this.#options;
-    const to = params["id"] === "" ? this.#furthestVoter() : idOf(params);
+    const { failedAt } = params;
+    // A successor that has taken over late must not hand the leadership back.
+    const unnamed = (): NodeId => ((failedAt ?? id) === id ? this.#furthestVoter() : id);
+    const to = params["id"] === "" ? unnamed() : idOf(params);
     if (to === id) return { params: { leaderId: id } };
-    if (!this.#options.membership.current.voters.includes(to)) {
+    const { current, roster } = this.#options.membership;
+    const isVoter = current.voters.includes(to);
+    if (!isVoter && !(roster.members[to]?.wantsVote && isAlive(to))) {
       throw new ClusterError("member_unknown", `node ${to} is not a voter; GET /cluster lists the members`);
     }
-    // A transfer blocks writes, so none begins to a silent member.
+    // A transfer blocks writes, so none begins to a silent member, and only one to a member that is far behind.
     if (!isAlive(to)) throw new ClusterError("transfer_failed", `node ${to} cannot be reached`);
+    if (!isVoter || (failedAt !== undefined && !this.#hasCaughtUp(to)))
+      throw new ClusterError("transfer_failed", `node ${to} is still catching up`);
     const deadlineMs = monotonicMs() + ATTEMPT_MS / 2;
     transferLeader(to);
     while (monotonicMs() < deadlineMs) {
@@ -371,11 +399,8 @@ function isSameNode(known: Member, asking: Member): boolean {
   return known.peer === asking.peer;
 }
 
-/** Errors worth a retry: an election, a lost frame, another change under way. */
-function isTransient(error: unknown): boolean {
-  return (
-    error instanceof ClusterError && ["no_leader", "call_timeout", "change_pending"].includes(error.code)
-  );
+function hasCode(error: unknown, codes: readonly string[]): boolean {
+  return error instanceof ClusterError && codes.includes(error.code);
 }
 
 function noLeader(): ClusterError {

@@ -70,7 +70,7 @@ export class GroupControl implements ClusterControl {
   }
 
   transferLeadership(to: string | null): Promise<string> {
-    return translated(this.#raft.changes.transfer(to ?? ""));
+    return translated(this.#raft.changes.transfer(to ?? "", true));
   }
 }
 

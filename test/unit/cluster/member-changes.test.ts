@@ -100,7 +100,7 @@ describe.each([
   });
 
   test("to whom it is handed is a voter, alive and another", async () => {
-    await outcome(changes.add("4", member("4")));
+    await outcome(changes.add("4", member("4", "t4", false)));
     expect(await outcome(changes.transfer("4"))).toBe("member_unknown");
     expect(await outcome(changes.transfer("8"))).toBe("member_unknown");
     expect(await outcome(changes.transfer("1"))).toBe("1");
@@ -121,6 +121,23 @@ describe.each([
     expect(leader.transfers).toHaveLength(2);
   });
 
+  test("a request that waits holds up writes only once for a member that is far behind, and never for a silent one", async () => {
+    leader.progress.set("3", { match: 1, awaitsSnapshot: false });
+    leader.dead.add("2");
+    expect(await outcome(changes.transfer("3", true))).toBe("transfer_failed");
+    expect(await outcome(changes.transfer("2", true))).toBe("transfer_failed");
+    expect(leader.transfers).toEqual(["3"]);
+  });
+
+  test("a request that waits hands over to a learner once that has its vote", async () => {
+    await outcome(changes.add("4", member("4")));
+    leader.progress.set("4", { match: 100, awaitsSnapshot: false });
+    ticker.after(3_000, () => leader.changes.chore());
+    ticker.after(4_000, () => Object.assign(leader, { isLeader: false, leaderId: "4" }));
+    expect(await outcome(changes.transfer("4", true))).toBe("4");
+    expect(leader.transfers).toEqual(["4"]);
+  });
+
   test("a change waits while another is under way, and is told so when that lasts", async () => {
     leader.isBusy = true;
     const added = outcome(changes.add("4", member("4")));
@@ -132,6 +149,15 @@ describe.each([
     expect(await added).toBeUndefined();
     expect(leader.proposed).toHaveLength(1);
   });
+});
+
+test("a successor that takes over after its attempt has failed does not hand the leadership on", async () => {
+  const former = new PlayedMember(peers, "1", "1", THREE);
+  const next = new PlayedMember(peers, "2", "2", THREE);
+  former.dead = new Set(["2", "3"]);
+  ticker.after(1_000, () => Object.assign(former, { isLeader: false, leaderId: "2" }));
+  expect(await outcome(former.changes.transfer("", true))).toBe("2");
+  expect(next.transfers).toEqual([]);
 });
 
 describe("the quorum", () => {

@@ -137,3 +137,15 @@ test("who is taken out does not hear it from the log: it would stop, and be miss
   expect(told.get(other.id)).toBeGreaterThanOrEqual(removal);
   expect(told.get(out.id)).toBeLessThan(removal);
 });
+
+test("a handover just after a removal waits for a successor that has not applied it yet", async () => {
+  const { leader, others, disks } = await begun(["1", "2", "3", "4"]);
+  const [out, slow] = others as [Member, Member];
+  disks.get(slow.id)!.hold();
+  await group.settled(leader.node.changes.remove(out.id), "it is removed");
+  const transferred = leader.node.changes.transfer(slow.id, true);
+  await group.pass(25);
+  expect(leads(leader)).toBe(true);
+  disks.get(slow.id)!.release();
+  expect(await group.settled(transferred, "it has taken over")).toBe(slow.id);
+});
