@@ -164,7 +164,7 @@ export class LogClock implements Clock {
     const timeMs = earliestMs - this.#offsetMs - (lagMs > SLEWED_LAG_MS_MAX ? 0 : lagMs);
     // Clocks that were behind have been put right during the stop. How much of the step is downtime cannot be told.
     const backMs = this.#options.setBackMs?.() ?? 0;
-    return backMs > 0 && timeMs - this.#timeMs >= backMs - SLACK_MS ? 0 : this.#stepTo(timeMs);
+    return backMs > 0 && timeMs - this.#timeMs >= backMs - SLEWED_ERROR_MS_MAX ? 0 : this.#stepTo(timeMs);
   }
 
   /** Takes what the voters' wall clocks say. Returns the step in milliseconds, if the leader learns of a long downtime only now. */

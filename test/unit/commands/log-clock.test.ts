@@ -20,12 +20,13 @@ describe("a log clock", () => {
   let jumps: number[];
   let clock: LogClock;
 
-  const create = (): LogClock =>
+  const create = (setBackMs = 0): LogClock =>
     new LogClock({
       clock: own,
       uptimeMs: () => own.monotonicMs() + suspendedMs,
       applied: () => ({ timeMs: appliedMs, lagMs }),
       leads: () => leads,
+      setBackMs: () => setBackMs,
       onJump: (jumpMs) => jumps.push(jumpMs),
     });
   /** Somebody asks every second, as its keeper does. */
@@ -54,6 +55,11 @@ describe("a log clock", () => {
     leads = true;
     jumps = [];
     clock = create();
+  });
+
+  it("counts no downtime when a clock that was behind is put right to within what slewing makes up", () => {
+    clock = create(HOUR_MS);
+    expect(clock.resume(exactly(START_MS + HOUR_MS - 1_500))).toBe(0);
   });
 
   it("is the wall clock before there is a log", () => {
