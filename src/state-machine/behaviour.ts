@@ -15,7 +15,8 @@
  *         a subscription of a kept session can begin in the past; a login service closes the cluster, and its logins have grants of their own;
  *         the hashes of ended topics outlast their names;
  *         jobs that must wait are set aside, a message is blamed only for its own failures, and time without a leader ends no lease
- *     8   a correction of the clocks changes dates and no duration; what becomes due waits for room; late occurrences keep their order
+ *     8   a correction of the clocks changes dates and no duration; what becomes due waits for room; late occurrences keep their order;
+ *         every held job gets its probe
  */
 import { FatalError } from "../errors.js";
 
@@ -50,6 +51,7 @@ export const LOGIN_SERVICES_SINCE = 7;
 export const CORRECTIONS_SINCE = 8;
 export const ADMISSION_SINCE = 8;
 export const LATE_OCCURRENCES_SINCE = 8;
+export const LASTING_PROBES_SINCE = 8;
 
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(

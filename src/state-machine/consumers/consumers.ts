@@ -5,7 +5,7 @@
 
 import { limits } from "../../limits/limits.js";
 import { TopicTrie } from "../../topic-names/topic-trie.js";
-import { SET_ASIDE_SINCE } from "../behaviour.js";
+import { LASTING_PROBES_SINCE, SET_ASIDE_SINCE } from "../behaviour.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner, StoredMessage, TopicRef } from "../effects.js";
 import type { BacklogHold } from "../holdings.js";
@@ -14,7 +14,7 @@ import { writeAllOf, writeChangesOf } from "./consumer-records.js";
 import { ConsumerState } from "./consumer-state.js";
 import type { Consumer, Job } from "./consumer-view.js";
 import { consumerCost } from "./costs.js";
-import { expire } from "./job-outcomes.js";
+import { expire, keepProbing } from "./job-outcomes.js";
 
 /** The cache of consumers by topic is cleared at this size. */
 const CACHED_TOPICS_MAX = 16_384;
@@ -174,6 +174,7 @@ export class Consumers {
       const exists = this.#byNumber.has(number);
       if (exists && consumer.owner !== null) consumer.lease(Number.POSITIVE_INFINITY, nowMs);
       else if (exists) serve(consumer, nowMs, isUp, effects);
+      if (exists && this.#behaviour() >= LASTING_PROBES_SINCE) keepProbing(consumer, nowMs);
       if (!exists || table.open.size + table.resting.size + consumer.probeAtMs === 0) consumer.dueMs = 0;
       if (consumer.dueMs !== dueMsBefore) this.#due.changed(consumer);
       this.#changed.add(consumer);

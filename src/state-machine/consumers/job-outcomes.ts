@@ -163,6 +163,12 @@ function probe(consumer: ConsumerState, nowMs: number): void {
   if (table.held.size > 0) awaitProbe(consumer, nowMs);
 }
 
+/** A job that was held behind another of its lane had no part in the probes, and would wait for ever once it is the first. */
+export function keepProbing(consumer: ConsumerState, nowMs: number): void {
+  const isHeld = consumer.isPushed && (consumer.table.held.first?.blamedFrom ?? 0) > consumer.counts.done;
+  if (isHeld && consumer.probeAtMs === 0) awaitProbe(consumer, nowMs);
+}
+
 /** A pause is as long as the outage so far, so the pauses double. */
 function awaitProbe(consumer: ConsumerState, nowMs: number): void {
   const sinceMs = consumer.failingSinceMs || consumer.downSinceMs || nowMs;

@@ -70,6 +70,19 @@ describe("the rule of blame", () => {
     expect(node.consumer).toMatchObject({ size: 0, downSinceMs: 0, counts: { done: 4, retried: 0 } });
   });
 
+  it("tries a held job that a new topic order had put behind another", async () => {
+    const node = new Node();
+    await node.put({ ...WEBHOOK, order: "none", giveUpMs: 1_000 });
+    await node.run(...jobs("a", "a"));
+    await serve(node, () => REFUSED);
+    await node.put({ order: "topic" });
+    for (let round = 0; round < 5; round += 1) {
+      await node.pass(300_000);
+      await serve(node, () => REFUSED);
+    }
+    expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 2 } });
+  });
+
   it("lets time decide where there is no other message", async () => {
     const node = new Node();
     await node.put(WEBHOOK);
