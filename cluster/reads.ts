@@ -22,7 +22,7 @@ export interface ReadsOptions {
   readonly monotonicMs: () => number;
 }
 
-/** Deadlines of one attempt and of all attempts; the latter leaves time for an election. */
+/** The time between two attempts, and the deadline of all, which leaves time for an election. */
 const ATTEMPT_MS = 500;
 const PATIENCE_MS = 5_000;
 const PAUSE_MS = 20;
@@ -51,7 +51,7 @@ export class Reads {
     this.#options = options;
     options.calls.handle(METHOD, async () => {
       if (options.status().role !== "leader") throw noLeader();
-      return { params: { index: await this.#confirm() } };
+      return { params: { index: await this.#confirm(patienceMs(options)) } };
     });
   }
 
@@ -110,31 +110,39 @@ export class Reads {
     this.#isAsking = false;
   }
 
+  /** An attempt's answer counts even after the next has begun, or a busy cluster's answers would all come too late. */
   async #ask(): Promise<LogIndex> {
-    const { status, calls, monotonicMs, after } = this.#options;
+    const { monotonicMs, after } = this.#options;
     const deadlineMs = monotonicMs() + patienceMs(this.#options);
+    let answer: (index: LogIndex) => void = () => undefined;
+    const answered = new Promise<LogIndex>((resolve) => (answer = resolve));
     while (monotonicMs() < deadlineMs) {
-      const { role, leaderId } = status();
-      try {
-        if (role === "leader") return await this.#confirm();
-        if (leaderId !== "") {
-          const { params } = await calls.call(leaderId, METHOD, {}, { timeoutMs: ATTEMPT_MS });
-          const index = params["index"];
-          if (isCount(index)) return index;
-        }
-      } catch (error) {
+      const attempt = this.#askLeader(deadlineMs - monotonicMs()).then(answer, (error) => {
         if (error instanceof ClusterError && error.code === "shutdown") throw error;
-      }
+      });
+      let cancel = (): void => undefined;
+      const overdue = new Promise<void>((resolve) => (cancel = after(ATTEMPT_MS, resolve)));
+      const index = await Promise.race([answered, attempt, overdue]).finally(cancel);
+      if (isCount(index)) return index;
       await pause(after, PAUSE_MS);
     }
     throw noLeader();
   }
 
-  #confirm(): Promise<LogIndex> {
+  async #askLeader(timeoutMs: number): Promise<LogIndex> {
+    const { role, leaderId } = this.#options.status();
+    if (role === "leader") return this.#confirm(timeoutMs);
+    if (leaderId === "") throw noLeader();
+    const { index } = (await this.#options.calls.call(leaderId, METHOD, {}, { timeoutMs })).params;
+    if (isCount(index)) return index;
+    throw noLeader();
+  }
+
+  #confirm(timeoutMs: number): Promise<LogIndex> {
     this.#attempt += 1;
     const context = `${this.#options.id}.${this.#attempt}`;
     return new Promise((resolve, reject) => {
-      const cancel = this.#options.after(ATTEMPT_MS, () => {
+      const cancel = this.#options.after(timeoutMs, () => {
         this.#attempts.delete(context);
         reject(noLeader());
       });

@@ -92,19 +92,23 @@ describe("a leader", () => {
     expect(seen.state).toBe("read");
   });
 
-  test("asks again after silence, under a context that was never used, and takes no late answer to the first", async () => {
+  test("asks again after silence, under a context that was never used, and takes a late answer only for the questions that came before it", async () => {
     const leader = reader("1", "leader", "1");
     const seen = watch(leader.reads.barrier());
     await pass(8);
     expect(leader.contexts.length).toBeGreaterThan(1);
     expect(new Set(leader.contexts).size).toBe(leader.contexts.length);
-    leader.reads.confirmed(leader.contexts[0]!, 1);
+    const [first, second] = leader.contexts;
+    const later = watch(leader.reads.barrier());
     leader.reads.applied(5);
+    leader.reads.confirmed(first!, 1);
     await turnOfLoop();
-    expect(seen.state).toBe("open");
+    leader.reads.confirmed(second!, 1);
+    await turnOfLoop();
+    expect([seen.state, later.state]).toEqual(["read", "open"]);
     leader.reads.confirmed(leader.contexts.at(-1)!, 5);
     await turnOfLoop();
-    expect(seen.state).toBe("read");
+    expect(later.state).toBe("read");
   });
 
   test("gives a question that comes while one is under way a round of its own", async () => {
