@@ -1,5 +1,5 @@
 /** Arithmetic on topic filters: the topics that two have in common, and the filter that a grant stands for. */
-import { isTopicFilter } from "../topic-names/topic-name.js";
+import { filterMatches, isTopicFilter, levels } from "../topic-names/topic-name.js";
 
 const PLACEHOLDER = /%[uc%]/g;
 const NOT_A_LEVEL = /^$|[+#/]/;
@@ -36,9 +36,11 @@ export function overlap(a: string, b: string): string | null {
   return both.join("/") || null;
 }
 
-/** Whether `outer` matches every topic that `inner` matches. */
+/** Whether `outer` matches every topic that `inner` matches. Allocates nothing, because one SUBSCRIBE may have 100,000 filters. */
 export function covers(outer: string, inner: string): boolean {
-  return outer === inner || overlap(outer, inner) === inner;
+  if (!filterMatches(outer, inner)) return false;
+  // Taken as a name, the last level of `inner` also matches a `+`, which covers less.
+  return !inner.endsWith("#") || (outer.endsWith("#") && levels(outer) <= levels(inner));
 }
 
 /** Wildcards do not match a first level that begins with `$` (MQTT-4.7.2-1). */

@@ -21,7 +21,7 @@ export function utf8Bytes(text: string): number {
   return bytes;
 }
 
-function levels(text: string): number {
+export function levels(text: string): number {
   let count = 1;
   for (let i = text.indexOf("/"); i !== -1; i = text.indexOf("/", i + 1)) count += 1;
   return count;
@@ -42,7 +42,9 @@ export function isPrintable(name: string): boolean {
 function isPlausible(text: string): boolean {
   if (text.length === 0 || text.length > limits.topicBytesMax) return false;
   if (!isPrintable(text) || !text.isWellFormed()) return false;
-  return utf8Bytes(text) <= limits.topicBytesMax && levels(text) <= limits.topicLevelsMax;
+  // Most names are too short to pass either limit: a unit of UTF-16 takes at most three bytes.
+  const fits = 3 * text.length <= limits.topicBytesMax || utf8Bytes(text) <= limits.topicBytesMax;
+  return fits && (text.length < limits.topicLevelsMax || levels(text) <= limits.topicLevelsMax);
 }
 
 /** Whether messages may be published to `name`: no wildcards (MQTT-3.3.2-2). Names under `$` are the broker's own, but for the state of a bridge. */
@@ -99,14 +101,11 @@ export function bridgeOf(name: string): string | null {
 
 /** Whether `filter` may be subscribed to: `#` last and alone in its level, `+` alone in its level (MQTT-4.7.1-2, 4.7.1-3). */
 export function isTopicFilter(filter: string): boolean {
-  if (!isPlausible(filter)) return false;
-  if (!isWildcard(filter)) return true;
-  const parts = filter.split("/");
-  return parts.every((part, at) => {
-    if (part === "#") return at === parts.length - 1;
-    return part === "+" || !isWildcard(part);
-  });
+  return isPlausible(filter) && !MISPLACED_WILDCARD.test(filter);
 }
+
+/** A `#` or `+` with a neighbour in its level, or a level after `#`. */
+export const MISPLACED_WILDCARD = /[^/][#+]|[#+][^/]|#\//;
 
 /** Whether a shared subscription may have this name: not empty, without a separator or a wildcard (MQTT-4.8.2-1, MQTT-4.8.2-2). */
 export function isShareName(name: string): boolean {

@@ -1,7 +1,7 @@
 /** The decisions that follow from users and grants. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { expand } from "../../../src/access/filters.js";
+import { covers, expand, overlap } from "../../../src/access/filters.js";
 import { type AccessChange, NO_LOGIN, OPEN_LOGIN } from "../../../src/access/model.js";
 import { Rights } from "../../../src/access/rights.js";
 import { AccessRules } from "../../../src/access/rules.js";
@@ -99,4 +99,16 @@ it("a limit is the user's own, else the highest of the groups", () => {
     publishesPerSecond: 0,
     bytesPerSecond: 0,
   });
+});
+
+it("a filter covers another exactly if their overlap is that other one", () => {
+  const levels = ["a", "ab", "", "+", "#", "$a"];
+  const longer = (names: string[]) => names.flatMap((name) => levels.map((level) => `${name}/${level}`));
+  const filters = [...levels, ...longer(levels), ...longer(longer(levels))].filter(isTopicFilter);
+  const wrong = filters.flatMap((outer) =>
+    filters.flatMap((inner) =>
+      covers(outer, inner) === (overlap(outer, inner) === inner) ? [] : `${outer} ${inner}`,
+    ),
+  );
+  expect([filters.length, wrong]).toEqual([185, []]);
 });

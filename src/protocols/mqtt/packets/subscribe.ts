@@ -1,7 +1,7 @@
 /** SUBSCRIBE, UNSUBSCRIBE and their acknowledgements (MQTT 3.1.1 and 5.0, 3.8 to 3.11). */
 import type { SubscriptionOptions } from "../../../commands/command.js";
 import { limits } from "../../../limits/limits.js";
-import { isShareName, isTopicFilter } from "../../../topic-names/topic-name.js";
+import { isShareName, isTopicFilter, MISPLACED_WILDCARD } from "../../../topic-names/topic-name.js";
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
 import { PacketWriter } from "./packet-writer.js";
 import {
@@ -199,6 +199,3 @@ const SHARED = /^\$share\/([^/+#]+)\/(.+)$/s;
 function isWellFormed(filter: string): boolean {
   return filter !== "" && !MISPLACED_WILDCARD.test(filter);
 }
-
-/** A `#` or `+` with a neighbour in its level, or a level after `#`. */
-const MISPLACED_WILDCARD = /[^/][#+]|[#+][^/]|#\//;
