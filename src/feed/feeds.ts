@@ -13,10 +13,14 @@ export interface FeedsOptions extends FeedSource {
   readonly nodeId: string;
   /** The cheap part of `status`. */
   readonly refuses: () => MemberStatus["refuses"];
+  readonly spareBytes: () => number;
 }
 
 /** Keeps a frame far below the ceiling. */
 const FLOOR_NUMBERS_MAX = 2 ** 17;
+
+/** The edges hear of the room on the disk again when it has shrunk to this part. */
+const STALE_ROOM_SHARE = 0.875;
 
 export class Feeds {
   readonly #options: FeedsOptions;
@@ -26,6 +30,8 @@ export class Feeds {
   /** By topic id, as the edges were told; `null` without edges. */
   #floors: Map<number, number> | null = null;
   #refuses: MemberStatus["refuses"] = "nothing";
+  /** The most that the disk has had to spare since a proposal last made the edges hear of it. */
+  #spareBytes = 0;
   #isStopped = false;
 
   constructor(options: FeedsOptions) {
@@ -135,7 +141,10 @@ export class Feeds {
     onProposal: () => {
       const before = this.#refuses;
       this.#refuses = this.#options.refuses();
-      if (this.#refuses !== before) this.tellStatus();
+      const spareBytes = Math.max(0, this.#options.spareBytes());
+      const isNews = this.#refuses !== before || spareBytes < STALE_ROOM_SHARE * this.#spareBytes;
+      if (isNews || spareBytes > this.#spareBytes) this.#spareBytes = spareBytes;
+      if (isNews) this.tellStatus();
     },
     onLeaving: ({ name }) => this.end(name),
     onClosed: (feed, reason) => {

@@ -16,6 +16,7 @@ import type { NodeStatus } from "../broker.js";
 import { ByteReader } from "../commands/codec/byte-reader.js";
 import { ByteWriter } from "../commands/codec/byte-writer.js";
 import type { ClockReport } from "../commands/log-clock.js";
+import type { DiskRoom } from "../replica/disk-shares.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import { decodeMessage, encodeMessage } from "../state-machine/topics/message-codec.js";
 
@@ -58,6 +59,8 @@ export interface MemberStatus {
   readonly refuses: "nothing" | "growth" | "all";
   /** An edge's share of the room on the member's disk, for commands that are submitted and not yet applied. */
   readonly spareBytes: number;
+  /** Missing from a member of behaviour 7. */
+  readonly diskRoom?: DiskRoom | undefined;
   /** The member's `FeedLimits.beatMs`, which the edge takes over. */
   readonly beatMs: number;
   readonly memories: readonly (readonly [string, MemberMemory])[];

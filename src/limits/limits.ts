@@ -583,6 +583,8 @@ export function diskBounds(totalBytes: number) {
     resume: part(256, 8),
     /** Free bytes below which publishes are refused: those in flight, a checkpoint and a rewritten segment still fit. */
     full: part(192, 10),
+    /** The room above `full` that the user who writes most leaves to the others. */
+    shared: part(128, 10),
     /** Free bytes below which a member takes no entries, if the group can do without it. */
     pause: part(96, 20),
     /** Free bytes below which the reserve is spent, and only commands that free room are taken. */

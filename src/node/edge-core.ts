@@ -157,6 +157,7 @@ export class EdgeCore implements Half {
       barrier: () => this.#barrier(),
       isAlone: () => this.ports.isWorker && this.#status?.cluster.members.length === 1,
       refusal: (command, pendingBytes) => this.#refusal(command, pendingBytes),
+      diskRoom: () => this.#status?.diskRoom,
       memories: () => new Map(this.#status?.memories),
       // An edge's clients come through a balancer, and must not be sent to the members behind it.
       liveness: { otherNode: () => (this.ports.isWorker ? (this.#status?.otherNode ?? null) : null) },

@@ -44,6 +44,7 @@ export function createFeeding(
     submit: (command, done) => serving.submitter.submit(command, done),
     barrier: () => cluster.readBarrier(),
     refuses,
+    spareBytes: () => space.room().spareBytes,
     status: () => ({
       cluster: cluster.localStatus(),
       isPaused: diskPressure.isPaused,
@@ -52,6 +53,7 @@ export function createFeeding(
       // JSON has no infinity.
       spareBytes:
         Math.min(space.bytesAbove("pause"), Number.MAX_SAFE_INTEGER) / (replica.machine.edgeCount + 1),
+      diskRoom: serving.diskShares.room,
       beatMs: limits.feed.beatMs,
       memories: [[nodeId, serving.memory.report()], ...diskPressure.memories],
       otherNode: otherNode(),

@@ -12,6 +12,7 @@ import type { EdgeList } from "../feed/edge-list.js";
 import type { Feeds } from "../feed/feeds.js";
 import { settleCopy } from "../replica/copied-directory.js";
 import { GROUP } from "../replica/data-directory.js";
+import type { DiskRoom } from "../replica/disk-shares.js";
 import { DueRoom } from "../replica/due-room.js";
 import { GroupControl } from "../replica/group-control.js";
 import { Replica } from "../replica/replica.js";
@@ -63,6 +64,7 @@ export class Member {
       submitter,
       clock,
       contact,
+      diskShares: this.serving.diskShares,
       feeds,
       edges,
       dueRoom: this.#dueRoom,
@@ -122,6 +124,7 @@ export class Member {
       barrier: () => raft.barrier(),
       isAlone: () => raft.peers().length === 0,
       refusal: (command, pendingBytes) => this.#roomRefusal(command, pendingBytes),
+      diskRoom: () => this.#diskRoom(),
       memories: () => raft.diskPressure.memories,
       liveness: { otherNode: () => this.upkeep.liveness.otherNode() },
       retention: () => this.upkeep.rules,
@@ -132,6 +135,13 @@ export class Member {
   #roomRefusal(command: Command, pendingBytes: number): ErrorCode | null {
     const owedBytes = pendingBytes + this.replica.unstoredBytes / COPIES;
     return roomRefusal(this.#ports.storage.space, this.raft.diskPressure, command, owedBytes);
+  }
+
+  #diskRoom(): DiskRoom {
+    const { spareBytes, sharedBytes } = this.#ports.storage.space.room();
+    const { unstoredBytes, machine } = this.replica;
+    const processes = 1 + this.raft.diskPressure.memories.size + machine.edgeCount;
+    return { spareBytes: spareBytes - unstoredBytes, sharedBytes, processes };
   }
 
   #createReplica(): Replica {

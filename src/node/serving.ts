@@ -10,6 +10,7 @@ import type { ErrorCode } from "../errors.js";
 import { memoryLimitOf } from "../limits/limits.js";
 import { Presences } from "../presence/presences.js";
 import { ContactWatch, type ContactWatchOptions } from "../replica/contact-watch.js";
+import { DiskShares, type DiskSharesOptions } from "../replica/disk-shares.js";
 import { SessionEvents } from "../replica/edge-events.js";
 import { EventIds } from "../replica/event-id.js";
 import { LocalBroker, type LocalBrokerOptions } from "../replica/local-broker.js";
@@ -35,6 +36,7 @@ export interface Upstream
   readonly store: LocalBrokerOptions["store"] & TopicBrokersOptions["store"];
   /** The code with which a command is refused for lack of room, or `null`. `pendingBytes` are submitted and not yet applied. */
   readonly refusal: (command: Command, pendingBytes: number) => ErrorCode | null;
+  readonly diskRoom: DiskSharesOptions["room"];
   readonly memories: MemoryWatchOptions["peers"];
 }
 
@@ -53,6 +55,7 @@ export interface Serving {
   readonly brokers: TopicBrokers;
   readonly submitter: Submitter;
   readonly memory: MemoryWatch;
+  readonly diskShares: DiskShares;
   readonly consumers: ConsumerService;
   readonly presences: Presences;
   readonly requests: Requests;
@@ -99,7 +102,12 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     peers: upstream.memories,
     logger,
   });
-  const parts = { brokers, submitter, memory, clock, stalls: new StallWatch(ports.clock) };
+  const diskShares = new DiskShares({
+    machine: () => replica.machine,
+    room: upstream.diskRoom,
+    waitingBytes: (user) => submitter.waitingBytes(user),
+  });
+  const parts = { brokers, submitter, memory, diskShares, clock, stalls: new StallWatch(ports.clock) };
   const broker = createBroker(ports, upstream, { ...parts, sessions });
   const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
   const presences = new Presences({ broker, clock, logger, autoCreate: config.autoCreate });
@@ -130,7 +138,7 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
   };
 }
 
-type Parts = Pick<Serving, "brokers" | "submitter" | "memory" | "clock" | "stalls"> & {
+type Parts = Pick<Serving, "brokers" | "submitter" | "memory" | "diskShares" | "clock" | "stalls"> & {
   readonly sessions: SessionEvents;
 };
 
@@ -157,7 +165,7 @@ function createLogClock(
 
 function createBroker(
   { config, limits, lifecycle, clock: wallClock }: ServingPorts,
-  { group, replica, store, liveness, status, retention, refusal }: Upstream,
+  { group, replica, store, liveness, status, retention }: Upstream,
   { clock, ...parts }: Parts,
 ): LocalBroker {
   let eventIds: EventIds | undefined;
@@ -168,7 +176,6 @@ function createBroker(
     liveness,
     status,
     retention,
-    fitsDisk: (command, bytes) => refusal(command, parts.submitter.pendingBytes + bytes) !== "disk_full",
     // Made at the first use, because the stream gets its tag during the start.
     eventIds: () => {
       eventIds ??= new EventIds(group, replica.machine);

@@ -13,6 +13,7 @@ import { SelfRepair } from "../repair/self-repair.js";
 import { BehaviourKeeper } from "../replica/behaviour-keeper.js";
 import { CatchUpWatch } from "../replica/catch-up-watch.js";
 import type { ContactWatch } from "../replica/contact-watch.js";
+import type { DiskShares } from "../replica/disk-shares.js";
 import type { DueRoom } from "../replica/due-room.js";
 import { Housekeeping } from "../replica/housekeeping.js";
 import { NodeLiveness } from "../replica/node-liveness.js";
@@ -36,6 +37,7 @@ export interface Group {
   readonly submitter: Submitter;
   readonly clock: LogClock;
   readonly contact: Pick<ContactWatch, "currentAtMs">;
+  readonly diskShares: Pick<DiskShares, "roomOf">;
   readonly dueRoom: Pick<DueRoom, "nextDueMs">;
   readonly feeds: Pick<Feeds, "retained" | "behaviours">;
   readonly edges: Pick<EdgeList, "isVouchedFor" | "isStarting">;
@@ -97,7 +99,12 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const peers = (): string[] =>
     raft.peers().flatMap(({ id, isAlive }) => (isAlive && id !== config.nodeId ? [id] : []));
   const cronTimes = new CronTimes({ own: nextOccurrence, calls: raft.calls, peers, clock, logger });
-  const schedules = new ScheduleKeeper({ ...shared, machine: () => replica.machine, cronTimes });
+  const schedules = new ScheduleKeeper({
+    ...shared,
+    machine: () => replica.machine,
+    cronTimes,
+    diskRoomOf: (user) => group.diskShares.roomOf(user),
+  });
   const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
   return {
     catchUp,

@@ -39,6 +39,7 @@ import { clientTopicOf } from "../topic-names/topic-name.js";
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
+import type { DiskShares } from "./disk-shares.js";
 import type { SessionEvents } from "./edge-events.js";
 import type { EventIds } from "./event-id.js";
 import type { MemoryWatch } from "./memory-watch.js";
@@ -63,8 +64,7 @@ export interface LocalBrokerOptions {
     MemoryWatch,
     "admit" | "hasRoomFor" | "lackFor" | "takesClients" | "holdList" | "saturated" | "onceDrained"
   >;
-  /** Whether the disk has room for the command if it writes so many bytes beyond its own. */
-  readonly fitsDisk?: (command: Command, causedBytes: number) => boolean;
+  readonly diskShares?: Pick<DiskShares, "refusal">;
   readonly stalls?: Pick<StallWatch, "unreadMs">;
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly liveness: Pick<NodeLiveness, "otherNode">;
@@ -86,17 +86,12 @@ export interface LocalBrokerOptions {
 const STALLED =
   "this node has just stood still for so long that the request may be out of date, so it was not applied; send it again";
 
-/** The margins of a disk allow for so much from each command in flight. */
-const CAUSED_BYTES_FREE = 4096;
-
 /** Sorting so many names takes a few milliseconds. */
 const TOPICS_SORTED_PER_TURN = 5_000;
 
 export class LocalBroker implements Broker, Management {
   readonly #options: LocalBrokerOptions;
   readonly #pools: PoolWatch;
-  /** Of the commands that are submitted and not answered. */
-  #causedBytes = 0;
 
   constructor(options: LocalBrokerOptions) {
     this.#options = options;
@@ -348,26 +343,14 @@ export class LocalBroker implements Broker, Management {
 
   /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
   #admit(command: Command, needs: Needs, done: Done, user: string): Done | null {
-    const { memory } = this.#options;
-    const inMemory = memory === undefined ? done : memory.admit(command, done, user, needs);
-    const inPools = inMemory && this.#pools.admit(command, inMemory, user, needs);
-    return inPools && needs.causedBytes > CAUSED_BYTES_FREE
-      ? this.#bookDisk(command, needs, inPools)
-      : inPools;
-  }
-
-  /** Only such commands wait for each other, so that one user's patches do not make the disk look full to all. */
-  #bookDisk(command: Command, { causedBytes }: Needs, done: Done): Done | null {
-    const { fitsDisk } = this.#options;
-    if (fitsDisk?.(command, this.#causedBytes + causedBytes) === false) {
-      done({ kind: "failed", code: fitsDisk(command, causedBytes) ? "overloaded" : "disk_full" });
+    const { memory, diskShares } = this.#options;
+    const lack = diskShares?.refusal(command, needs, user) ?? null;
+    if (lack !== null) {
+      done(lack);
       return null;
     }
-    this.#causedBytes += causedBytes;
-    return (result) => {
-      this.#causedBytes -= causedBytes;
-      done(result);
-    };
+    const inMemory = memory === undefined ? done : memory.admit(command, done, user, needs);
+    return inMemory && this.#pools.admit(command, inMemory, user, needs);
   }
 
   /** The limit is checked here, not in the machine: an operator may lower it, and a replay of the log must give the acknowledged results. */

@@ -23,6 +23,10 @@ export class QueueShares {
     return user !== this.#heaviest && weightOf(this.#held.get(this.#heaviest)) > FLOOD_SHARE * weightOf(used);
   }
 
+  bytesOf(user: string): number {
+    return this.#held.get(user)?.bytes ?? 0;
+  }
+
   hasRoom(user: string, used: QueueUse, max: QueueUse): boolean {
     const held = this.#held.get(user);
     if (held === undefined) return true;

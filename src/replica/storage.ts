@@ -22,6 +22,7 @@ import { SegmentStore } from "../store/segment-store.js";
 import { LmdbStateStore } from "../store/state/lmdb-state-store.js";
 import type { StateStore } from "../store/state/state-store.js";
 import type { DataDirectory } from "./data-directory.js";
+import type { DiskRoom } from "./disk-shares.js";
 import { DiskWatch } from "./disk-watch.js";
 import type { RetentionReport } from "./housekeeping.js";
 import type { Replica } from "./replica.js";
@@ -49,6 +50,7 @@ export interface StorageSpace
   extends Pick<Space, "disk" | "bytesAbove" | "tightLogBytes" | "snapshotBytes" | "sheddableBytes">,
     Pick<DiskWatch, "refuses" | "stop"> {
   freeBytes(): number;
+  room(): Pick<DiskRoom, "spareBytes" | "sharedBytes">;
   /** Free bytes while room is tight, otherwise `null`. */
   leftBytes(): number | null;
   /** Begins to watch the disk. */
@@ -117,6 +119,11 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
     snapshotBytes: () => store.bytes() + store.unwrittenBytes + 2 * stateBytes(),
     sheddableBytes: () => store.bytes(),
     freeBytes: () => disk.freeBytes,
+    room: () => ({
+      // An edge is told in JSON, which has no infinity.
+      spareBytes: Math.min(disk.freeBytes - disk.bounds.full - store.unwrittenBytes, Number.MAX_SAFE_INTEGER),
+      sharedBytes: disk.bounds.shared,
+    }),
     leftBytes: () => disk.leftBytes,
     refuses: (command) => disk.refuses(command),
     start: (clock) => disk.start(clock),

@@ -237,6 +237,11 @@ export class Submitter {
     return this.#pendingBytes;
   }
 
+  /** Of the user's pending commands, with what they cause. For `null`, only what all commands cause. */
+  waitingBytes(user: string | null): number {
+    return user === null ? this.#pendingCausedBytes : this.#shares.bytesOf(user);
+  }
+
   /** An envelope was applied. If it is one of this submitter's, its callers are answered, in order. */
   applied(applied: Applied): void {
     if (applied.origin !== this.#options.origin || applied.incarnation !== this.#incarnation) return;

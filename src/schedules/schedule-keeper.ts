@@ -23,6 +23,8 @@ export interface ScheduleKeeperOptions {
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Pick<Machine, "schedules" | "access" | "behaviour" | "offsetMs">;
   readonly cronTimes: Pick<CronTimes, "around">;
+  /** See `DiskShares.roomOf`. */
+  readonly diskRoomOf?: (user: string) => number;
 }
 
 /** These bound the pause of one step, and of applying its command. A batch is never split. */
@@ -195,7 +197,8 @@ export class ScheduleKeeper {
 
   /** Deals with the first of a line. False if its user is over the rate. */
   #takeTurn(line: Line, nowMs: number): boolean {
-    const { schedules } = this.#options.machine();
+    const { machine, diskRoomOf } = this.#options;
+    const { schedules, access } = machine();
     const place = line.take();
     const due = place && schedules.byNumber(place.number);
     if (place === undefined || due === undefined) return true;
@@ -210,7 +213,8 @@ export class ScheduleKeeper {
       return false;
     }
     const { number, dueMs, topic } = due;
-    if (schedules.exceedsBudget(due)) this.#fullTopics.add(topic);
+    const hasShare = !access.hasSeveralUsers || due.bodyBytes <= (diskRoomOf?.(due.user) ?? due.bodyBytes);
+    if (!hasShare || schedules.exceedsBudget(due)) this.#fullTopics.add(topic);
     const times = this.#fullTopics.has(topic) ? null : this.#timesOf(due, nowMs);
     if (times === null) this.#retryLater(number, nowMs);
     // It steps back only once, or a schedule that is faster than its user's rate would never come first.

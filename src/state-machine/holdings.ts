@@ -3,6 +3,7 @@
  * derived from the other parts of the state, and decide no result of a command.
  */
 import { COSTS } from "./footprint.js";
+import { WrittenBytes } from "./written-bytes.js";
 
 /** The user "" stands for the clients without a login, and for what was stored without a user before behaviour 7. */
 export class Holding {
@@ -48,6 +49,7 @@ export interface MemoryParts
 const NOTHING: Readonly<Holding> = new Holding("");
 
 export class Holdings {
+  readonly written = new WrittenBytes();
   readonly #byUser = new Map<string, Holding>();
 
   /** See footprint.ts. */

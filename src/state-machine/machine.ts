@@ -228,7 +228,7 @@ export class Machine {
     return this.#state.memoryParts;
   }
 
-  get holdings(): Pick<Holdings, "of" | "all"> {
+  get holdings(): Pick<Holdings, "of" | "all" | "written"> {
     return this.#state.holdings;
   }
 

@@ -60,6 +60,7 @@ export class SimSpace {
       snapshotBytes: () => life.store.bytes(),
       sheddableBytes: () => (isCramped() && !hasServed && !life.isServing ? PLENTY : 0),
       freeBytes: () => PLENTY,
+      room: () => ({ spareBytes: PLENTY, sharedBytes: 0 }),
       leftBytes: () => (isTight || isFull() ? PLENTY : null),
       refuses: (command) => isFull() && needsRoom(command),
       start: async () => undefined,

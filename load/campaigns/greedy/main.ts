@@ -57,11 +57,10 @@ async function attempt(attempted: Try, cluster: Cluster, campaign: Campaign): Pr
   expectAllRunning();
   if (!scene.greedy.answers.has("ok"))
     throw new Error("the greedy user got nothing done, so nothing was tried");
-  if (attempted.free === undefined) await neighbour.untilServed("afterwards");
+  await neighbour.untilServed("afterwards");
   await cluster.close();
   const starts = await Promise.allSettled(cluster.nodes.map((node) => node.start(PATIENCE_MS)));
   for (const start of starts) if (start.status === "rejected") throw start.reason;
-  await attempted.free?.(scene);
   await neighbour.untilServed("after kill -9");
   const behind = await cluster.waitUntilEqual(PATIENCE_MS);
   expectAllRunning();

@@ -1,4 +1,4 @@
-/** A modest user beside the greedy one. Only a full disk may refuse its writes, and nothing its reads. */
+/** A modest user beside the greedy one. Nothing may refuse it. */
 import type { Cluster } from "../../lib/cluster.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import type { Report } from "../harness/campaign.js";
@@ -8,8 +8,6 @@ const PAUSE_MS = 200;
 /** Also on a busy machine. */
 export const PATIENCE_MS = 90_000;
 const ACKNOWLEDGED_WITHIN_MS = 30_000;
-/** MQTT's reason code for a full disk. */
-const QUOTA_EXCEEDED = 0x97;
 
 export class Neighbour {
   slowestMs = 0;
@@ -30,9 +28,7 @@ export class Neighbour {
       await delay(PAUSE_MS);
       // A try may kill a node. One that ends by itself is found afterwards.
       if (this.#cluster.running.length < length) continue;
-      // A member with a full disk pauses, and sends its clients away.
-      const isDiskFull = failures.some((failure) => /disk_full|disk is full/.test(failure));
-      for (const failure of isDiskFull ? [] : failures.filter((it) => !seen.has(it))) {
+      for (const failure of failures.filter((it) => !seen.has(it))) {
         seen.add(failure);
         report("wrong_answer", `the other user's ${failure}`);
       }
@@ -74,7 +70,9 @@ export class Neighbour {
     }
     client?.disconnect();
     const isOk = reasons.length === 2 && reasons.every((reason) => reason < 0x80);
-    const refusal = reasons.includes(QUOTA_EXCEEDED) ? "disk_full" : "no acknowledgement";
-    return { code: isOk ? "ok" : refusal, body: client === null ? "(not connected)" : reasons.join() };
+    return {
+      code: isOk ? "ok" : "no acknowledgement",
+      body: client === null ? "(not connected)" : reasons.join(),
+    };
   }
 }

@@ -2,7 +2,7 @@
 import { loginHeader } from "../../lib/accounts.js";
 import type { Cluster } from "../../lib/cluster.js";
 import { BATCH_BODY, JSON_BODY, type Pulled } from "../../lib/consumer-api.js";
-import { type Request, topicPath } from "../../lib/http-client.js";
+import type { Request } from "../../lib/http-client.js";
 import { noise } from "../../lib/noise.js";
 import { openSse } from "../../lib/sse-stream.js";
 import { delay, inParallel, waitUntil } from "../../lib/support.js";
@@ -22,8 +22,6 @@ export interface Try {
   /** The kinds of command that it causes. */
   readonly kinds: readonly string[];
   run(scene: Scene): Promise<void>;
-  /** For a try that may leave the disks full: it frees them after the restart. */
-  free?(scene: Scene): Promise<void>;
 }
 
 /** No user without the rights of an administrator can cause these, or decide their size. A test wants every other kind in `TRIES`. */
@@ -84,7 +82,7 @@ async function fillBeforeDue({ cluster, greedy, manage }: Scene): Promise<void> 
   await greedy.flood(70, () => publish("greedy/due", LARGE, `&at=${at}`), 4);
   while ((greedy.answers.get("disk_full") ?? 0) < 100 && Date.now() < dueMs && cluster.running.length > 0)
     await greedy.flood(12, () => publish("greedy/filler", LARGE), 4);
-  if (!greedy.answers.has("disk_full")) throw new Error("the disks were not full when the delays were due");
+  if (!greedy.answers.has("disk_full")) throw new Error("the user still had room when the delays were due");
   await delay(Math.max(0, dueMs - Date.now()) + 10_000);
 }
 
@@ -183,7 +181,6 @@ export const TRIES = {
   retained: {
     kinds: ["publish"],
     run: ({ greedy }) => greedy.flood(400, (nth) => publish(`greedy/${nth}`, LARGE, "&retain=true")),
-    free: ({ manage }) => inParallel(400, 8, (nth) => manage("DELETE", topicPath(`greedy/${nth}`))),
   },
   batches: {
     kinds: ["publish"],
@@ -229,7 +226,6 @@ export const TRIES = {
   "due-on-full-disk": {
     kinds: ["delay"],
     run: fillBeforeDue,
-    free: ({ manage }) => manage("DELETE", topicPath("greedy/filler")),
   },
   schedules: {
     kinds: ["recur"],
@@ -237,7 +233,6 @@ export const TRIES = {
       await greedy.flood(60, (nth) => publish("greedy/often", LARGE, `&every=1s&key=${nth}`), 4);
       await delay(20_000);
     },
-    free: ({ greedy }) => greedy.flood(60, (nth) => ["DELETE", `/delayed?topic=greedy/often&key=${nth}`]),
   },
   wills: { kinds: ["open-session", "close-session", "node-down"], run: leaveWills },
   subscriptions: { kinds: ["subscribe", "unsubscribe"], run: subscribeMuch },

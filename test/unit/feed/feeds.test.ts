@@ -73,6 +73,7 @@ function member(behaviour = EDGES_SINCE, value = new Uint8Array(1)) {
     barrier: async () => undefined,
     status: () => STATUS,
     refuses: () => "nothing",
+    spareBytes: () => 1e9,
     clock,
     logger: silentLogger,
     limits: LIMITS,

@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { Login } from "../../../src/access/model.js";
 import { type Command, immediateWrite } from "../../../src/commands/command.js";
 import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/limits/limits.js";
+import { DiskShares } from "../../../src/replica/disk-shares.js";
 import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.js";
 import { MemoryWatch } from "../../../src/replica/memory-watch.js";
 import { Replica } from "../../../src/replica/replica.js";
@@ -11,6 +12,7 @@ import { silentLogger } from "../../../src/runtime/logger.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { WrittenBytes } from "../../../src/state-machine/written-bytes.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
@@ -35,7 +37,14 @@ function node(behaviour = NEWEST_BEHAVIOUR, more: Partial<LocalBrokerOptions> = 
     peers: () => new Map(),
     logger: silentLogger,
   });
+  const room = { spareBytes: 1e12, sharedBytes: 30 * MIB, processes: 1, waitingBytes: 0 };
+  const diskShares = new DiskShares({
+    machine: () => machine,
+    room: () => room,
+    waitingBytes: () => room.waitingBytes,
+  });
   const broker = new LocalBroker({
+    diskShares,
     replica: { machine },
     submitter: { submit: (command, done) => done(driver.result(command)) },
     memory,
@@ -49,7 +58,7 @@ function node(behaviour = NEWEST_BEHAVIOUR, more: Partial<LocalBrokerOptions> = 
     broker.submit(command, (result) => results.push(result), login);
     return results.map((result) => (result.kind === "failed" ? result.code : result.kind)).join();
   }
-  return { driver, machine, submit };
+  return { driver, machine, submit, room };
 }
 
 const tinyDelays = (count: number, round: number): Command =>
@@ -145,11 +154,59 @@ it.each<[string, (n: number) => Command[], Login?]>([
 });
 
 it("a patch needs room on the disk for its result", () => {
-  const { submit } = node(NEWEST_BEHAVIOUR, { fitsDisk: (_, bytes) => bytes < 50_000 });
+  const { submit, room } = node();
   const patch = (topic: string) =>
     transactionOf([immediateWrite(publishOf(topic, '{"b":1}', {}, { retain: true }), null, MIB)]);
   submit(publishOf("large", JSON.stringify({ a: "x".repeat(60_000) }), {}, { retain: true }), PLAIN);
+  room.spareBytes = 200_000;
   expect([submit(patch("large"), PLAIN), submit(patch("small"), PLAIN)]).toEqual(["disk_full", "published"]);
+});
+
+describe("the last room on a disk", () => {
+  const large = publishOf("t/a", "", {}, { payload });
+  const small = publishOf("t/a", "21.5");
+
+  it("is left to the users that write little, also on the same topic", () => {
+    const { submit, room } = node();
+    room.spareBytes = 100 * MIB;
+    while (submit(large, GRANTED) === "published") room.spareBytes -= payload.length;
+    expect(room.spareBytes / MIB).toBeCloseTo(30, 0);
+    expect([large, small].map((command) => submit(command, PLAIN))).toEqual(["published", "published"]);
+    room.spareBytes -= MIB;
+    expect(submit(small, GRANTED)).toBe("disk_full");
+    room.spareBytes += 2 * MIB;
+    expect(submit(large, GRANTED)).toBe("published");
+  });
+
+  it("is not taken by one user's writes at all members at once", () => {
+    const { submit, room } = node();
+    Object.assign(room, { spareBytes: 90 * MIB, processes: 3, waitingBytes: 10 * MIB });
+    expect(submit(large, PLAIN)).toBe("overloaded");
+    room.waitingBytes = 9 * MIB;
+    expect(submit(large, PLAIN)).toBe("published");
+  });
+
+  it("is kept for a user's delayed messages before they are due", () => {
+    const { submit, room } = node();
+    Object.assign(room, { spareBytes: 2 * MIB, sharedBytes: 0 });
+    const answers = Array.from({ length: 30 }, (_, n) =>
+      submit({ ...delayOf("t/a", `${n}`), messages: large.messages }, PLAIN),
+    );
+    expect(answers.indexOf("disk_full")).toBe(18);
+    expect(submit(large, GRANTED)).toBe("published");
+  });
+
+  it("is shared by what each has written, however many users come and go", () => {
+    const written = new WrittenBytes();
+    written.add("large", 3e9);
+    written.add("middle", 1e9);
+    for (let n = 0; n < 100_000; n += 1) written.add(`token-${n}`, 1);
+    expect(["large", "middle", "token-0"].map((user) => Math.round(written.partOf(user, 100)))).toEqual([
+      75, 25, 0,
+    ]);
+    for (let n = 0; n < 40; n += 1) written.add("middle", 1e9);
+    expect(written.partOf("large", 100)).toBeLessThan(1);
+  });
 });
 
 describe("two delays with one key in a transaction", () => {

@@ -5,6 +5,7 @@ import { limits } from "../../../limits/limits.js";
 import { ROOM_SINCE } from "../../behaviour.js";
 import { BRIDGE_PUBLISHERS } from "../../consumers/consumer-view.js";
 import {
+  bodyBytes,
   type CommandResult,
   clientNumberOf,
   DISPLACED,
@@ -24,6 +25,9 @@ import { type Charged, chargedUser } from "./charged-user.js";
 import { checkPublish, lastRetained } from "./growth.js";
 import { refusalOfBudgets, refusalOfRoom } from "./room.js";
 import { createTopic } from "./topic-commands.js";
+
+/** About what a message takes on disk beside its body. */
+const RECORD_BYTES = 16;
 
 export type Publishing = PublishCommand & Charged & Pick<TopicWrite, "isOwed">;
 
@@ -144,6 +148,7 @@ function append(
   const firstOffset = topic.nextOffset;
   let position = firstPosition;
   let offset = firstOffset;
+  let bytes = 0;
   for (const message of messages) {
     const stored: StoredMessage = {
       position,
@@ -165,7 +170,9 @@ function append(
     state.consumers.offer(stored);
     position += 1;
     offset += 1;
+    bytes += RECORD_BYTES + bodyBytes(message);
   }
+  if (state.access.hasSeveralUsers) state.holdings.written.add(chargedUser(state, command), bytes);
   state.nextPosition = position;
   topic.nextOffset = offset;
   topic.newestPosition = position - 1;

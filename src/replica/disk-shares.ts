@@ -1,0 +1,76 @@
+/** Keeps the last room on a disk for the users that write little, so that one user cannot stop the writes of all. */
+import { COPIES } from "../../cluster/disk-pressure.js";
+import type { Command } from "../commands/command.js";
+import { needsRoom } from "../state-machine/disk-space.js";
+import { bodyBytes, type Failed } from "../state-machine/effects.js";
+import type { Machine } from "../state-machine/machine.js";
+import type { Needs } from "../state-machine/needs.js";
+
+export interface DiskRoom {
+  /** What is left before the member's disk is full. */
+  readonly spareBytes: number;
+  /** See `DiskBounds.shared`. */
+  readonly sharedBytes: number;
+  /** The members and edges, at each of which one user may submit at the same moment. */
+  readonly processes: number;
+}
+
+export interface DiskSharesOptions {
+  /** A getter because a snapshot replaces the machine. */
+  readonly machine: () => Pick<Machine, "access" | "holdings">;
+  /** `undefined` on an edge whose member does not say. */
+  readonly room: () => DiskRoom | undefined;
+  /** See `Submitter.waitingBytes`. */
+  readonly waitingBytes: (user: string | null) => number;
+}
+
+/** The margins of a disk allow for so much from each command in flight. */
+const SMALL_BYTES = 4096;
+
+const FULL: Failed = Object.freeze({ kind: "failed", code: "disk_full" });
+const BUSY: Failed = Object.freeze({ kind: "failed", code: "overloaded" });
+const SHARE_USED: Failed = Object.freeze({
+  ...FULL,
+  detail:
+    "the disk is nearly full, and the rest is for users that write less; delete topics, lower their retention, or give the nodes more disk",
+});
+
+export class DiskShares {
+  readonly #options: DiskSharesOptions;
+
+  constructor(options: DiskSharesOptions) {
+    this.#options = options;
+  }
+
+  /** A full disk itself refuses in the submitter, which knows no users and no effects. */
+  refusal(command: Command, needs: Needs, user: string): Failed | null {
+    const { machine, waitingBytes } = this.#options;
+    const isShared = machine().access.hasSeveralUsers;
+    const isJudged = isShared ? !needs.memory?.leavesNothing : needs.causedBytes > SMALL_BYTES;
+    if (!isJudged || !needsRoom(command)) return null;
+    const roomBytes = this.roomOf(user);
+    let bytes = needs.causedBytes;
+    for (const { messages } of needs.writes) for (const message of messages) bytes += bodyBytes(message);
+    if (bytes > roomBytes) return isShared && (this.room?.spareBytes ?? 0) > 0 ? SHARE_USED : FULL;
+    const waiting = waitingBytes(isShared ? user : null);
+    return waiting > SMALL_BYTES && waiting + bytes > roomBytes ? BUSY : null;
+  }
+
+  /** See `DiskSharesOptions.room`. */
+  get room(): DiskRoom | undefined {
+    return this.#options.room();
+  }
+
+  /** The bytes that the user's commands in flight at this process may have. */
+  roomOf(user: string): number {
+    const { room } = this;
+    if (room === undefined) return Number.POSITIVE_INFINITY;
+    const { spareBytes, sharedBytes, processes } = room;
+    const { access, holdings } = this.#options.machine();
+    if (!access.hasSeveralUsers) return spareBytes / COPIES;
+    const { memoryBytes, delayedBytes, willBytes } = holdings.of(user);
+    const leftToOthers = Math.min(sharedBytes, holdings.written.partOf(user, sharedBytes) + memoryBytes);
+    // Nothing can refuse one user's delayed messages and wills when they are due, so they take their room now.
+    return (spareBytes - leftToOthers - delayedBytes - willBytes) / (COPIES * processes);
+  }
+}
