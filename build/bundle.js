@@ -56,22 +56,26 @@ async function bundleLmdb(directory) {
 }
 
 /**
- * The hashing thread as one script without imports, which a node reads at its start and runs from memory. The copy in `stage` serves the
+ * Each thread's program as one script without imports, which a node reads at its start and runs from memory. The copy in `stage` serves the
  * unbundled modules.
  * @type {(stage: string, program: string) => Promise<string[]>}
  */
-async function bundleHashWorker(stage, program) {
-  const outfile = join(stage, "hash-worker.cjs");
+async function bundleThreads(stage, program) {
+  const entryPoints = {
+    "hash-worker": "src/security/hash-worker.js",
+    "chores-worker": "src/store/chores-worker.js",
+  };
   const { metafile } = await build({
     ...OPTIONS,
     absWorkingDir: stage,
-    entryPoints: ["src/security/hash-worker.js"],
-    outfile,
+    entryPoints,
+    outdir: ".",
+    outExtension: { ".js": ".cjs" },
     format: "cjs",
     // hash-wasm's ES module, from which unused algorithms can be left out.
     mainFields: ["module", "main"],
   });
-  cpSync(outfile, join(program, "dist", "hash-worker.cjs"));
+  for (const file of Object.keys(metafile.outputs)) cpSync(join(stage, file), join(program, "dist", file));
   return Object.keys(metafile.inputs).map((file) => resolve(stage, file));
 }
 
@@ -125,6 +129,6 @@ export async function bundle(stage, program) {
   writeText(join(program, "package.json"), JSON.stringify({ name, version, type: "module" }));
   cpSync(join(stage, "pages"), join(program, "dist", "pages"), { recursive: true });
   const ofLmdb = await bundleLmdb(join(program, "node_modules", "lmdb"));
-  const ofWorker = await bundleHashWorker(stage, program);
-  return [...ofLmdb, ...ofWorker, ...Object.keys(metafile.inputs).map((file) => resolve(stage, file))];
+  const ofThreads = await bundleThreads(stage, program);
+  return [...ofLmdb, ...ofThreads, ...Object.keys(metafile.inputs).map((file) => resolve(stage, file))];
 }

@@ -15,7 +15,9 @@ import type { ErrorCode } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
+import { threadProgram } from "../runtime/package.js";
 import { needsRoom } from "../state-machine/disk-space.js";
+import { ChoresThread } from "../store/chores-thread.js";
 import { diskSpace } from "../store/file-system.js";
 import type { MessageStore } from "../store/message-store.js";
 import { SegmentStore } from "../store/segment-store.js";
@@ -80,6 +82,11 @@ export async function createStorage(
     dir: directory.storeDir,
     segmentBytes: sized("messageSegmentBytes"),
     disk,
+    chores: new ChoresThread({
+      program: threadProgram("chores"),
+      onDied: ({ message: reason }) =>
+        logger.warn({ reason }, "the thread that packs and checks files has ended; its work is repeated"),
+    }).run,
   });
   const snapshots = new FileSnapshotStore({ dir: directory.snapshotDir, group, disk });
   return {

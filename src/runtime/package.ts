@@ -11,6 +11,11 @@ export function packageRoot(): string | null {
   }
 }
 
+/** A thread's script, which build/bundle.js makes. To be read at the start, because an upgrade may remove the files of a running node. */
+export function threadProgram(name: "hash" | "chores"): string {
+  return readFileSync(join(packageRoot() ?? "", "dist", `${name}-worker.cjs`), "utf8");
+}
+
 /** For example `0.1.0`; "unknown" without a package.json. */
 export function version(): string {
   const root = packageRoot();

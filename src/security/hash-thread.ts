@@ -1,6 +1,4 @@
 /** One thread for slow hashes, which runs only while it has work. Node's own pool is left to the Raft log. */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { Worker } from "node:worker_threads";
 import { asError } from "../../common/errors.js";
 import { RateLimitedLog } from "../../common/rate-limited-log.js";
@@ -8,7 +6,7 @@ import { JangadaError } from "../errors.js";
 import { loginLimits } from "../limits/limits.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
-import { packageRoot } from "../runtime/package.js";
+import { threadProgram } from "../runtime/package.js";
 import type { HashJob } from "./hash-worker.js";
 
 interface Caller {
@@ -17,8 +15,7 @@ interface Caller {
 }
 
 export class HashThread {
-  /** Read at the start, because an upgrade may remove the files of a running node. build/bundle.js makes it of hash-worker.ts. */
-  readonly #program = readFileSync(join(packageRoot() ?? "", "dist", "hash-worker.cjs"), "utf8");
+  readonly #program = threadProgram("hash");
   readonly #clock: Clock;
   readonly #log: RateLimitedLog;
   readonly #callers: Caller[] = [];

@@ -7,12 +7,13 @@
  * readers wait for the new one.
  */
 
-import { setImmediate, setTimeout } from "node:timers/promises";
+import { setImmediate } from "node:timers/promises";
 import type { Disk } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
+import { type Chores, choresInLine } from "./chores.js";
 import type {
   DamageListener,
   HeldBytes,
@@ -57,16 +58,19 @@ export interface SegmentStoreOptions {
   readonly recentBytesMax?: number;
   readonly packSizes?: PackSizes;
   readonly disk?: Disk;
-  /** How the readers of packed segments let other work go first. */
+  /** How long work in this thread lets other work go first. */
   readonly nextTurn?: () => Promise<void>;
-  /** Between two steps of packing. A commit or a read takes many turns of the event loop, and must not meet a step in each. */
-  readonly rest?: () => Promise<void>;
+  /** In line by default. */
+  readonly chores?: Chores;
 }
 
 /** Offsets in a segment are 32 bits on disk. */
 const SEGMENT_BYTES_MAX = 2 ** 31;
 /** The memory for reading packed segments in the order of positions. */
 const GROUPS_IN_CACHE = 4;
+
+/** Checking less takes no longer than starting a thread. */
+const CHORE_BYTES_MIN = 1024 * 1024;
 
 interface Opened {
   readonly catalog: SegmentCatalog;
@@ -104,7 +108,7 @@ export class SegmentStore implements MessageStore {
       packSizes: PACK_SIZES,
       disk: nodeDisk,
       nextTurn: () => setImmediate(),
-      rest: () => setTimeout(1),
+      chores: choresInLine(options.disk ?? nodeDisk),
       ...options,
     };
     this.#directory = `${options.dir}/${CURRENT}`;
@@ -126,7 +130,7 @@ export class SegmentStore implements MessageStore {
   }
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
-    const { disk, recentBytesMax, segmentBytes, packSizes, rest, dir } = this.#options;
+    const { disk, recentBytesMax, segmentBytes, packSizes, chores, dir } = this.#options;
     await this.#closeOpened();
     const suspects = new Suspects(this.#listener && (() => this.#listener?.onSuspect()));
     const catalog = new SegmentCatalog(this.#directory, disk, suspects, this.#options.nextTurn);
@@ -152,8 +156,17 @@ export class SegmentStore implements MessageStore {
         this.#removeFiles();
       };
       const parts = { catalog, table, recent, writer, packSizes };
-      const reclaimer = new Reclaimer({ ...parts, segmentBytes, rest, isHeld, remove }, kept);
-      const repairs = new SegmentRepairs({ ...parts, reclaimer, isHeld, alone: (work) => this.#alone(work) });
+      const reclaimer = new Reclaimer(
+        { ...parts, segmentBytes, isHeld, remove, copy: (job, pace) => chores("copy", job, pace) },
+        kept,
+      );
+      const repairs = new SegmentRepairs({
+        ...parts,
+        reclaimer,
+        isHeld,
+        alone: (work) => this.#alone(work),
+        scrubSealed: (files, pace) => chores("scrub", files, pace),
+      });
       this.#opened = {
         ...parts,
         reader,
@@ -348,7 +361,8 @@ export class SegmentStore implements MessageStore {
     try {
       // What stands in for a lost file has sound checksums, and would replace a peer's messages.
       this.#opened?.catalog.suspects.assertWhole(number);
-      await checkStoreFile(this.#options.disk, file);
+      const { disk, chores } = this.#options;
+      await (file.bytes - file.from < CHORE_BYTES_MIN ? checkStoreFile(disk, file) : chores("check", file));
     } catch (error) {
       const failure = diskError(error, `checking ${file.path}`);
       throw this.#opened?.catalog.suspects.note(number, error) ? messagesDamaged(failure) : failure;

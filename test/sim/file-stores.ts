@@ -58,7 +58,6 @@ export class FileMessages extends SegmentStore {
       segmentBytes,
       // So that a packed segment has several groups, and a group several pieces.
       packSizes: { groupBytesMax: segmentBytes / 4, pieceBytes: segmentBytes / 20 },
-      rest: () => mount.sleep(1),
       nextTurn: () => mount.sleep(1),
       recentBytesMax: sizes.recentBytesMax,
       disk: new MountedDisk(mount),

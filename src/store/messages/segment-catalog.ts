@@ -78,6 +78,9 @@ export function sealedSegment(
   };
 }
 
+/** What it takes to open a sealed segment. */
+type SealedName = Pick<SealedSegment, "kind" | "number">;
+
 /** With the index, if that is on disk. */
 export function diskBytes(segment: Segment): number {
   return segment.bytes + (segment.kind === "sealed" ? segment.indexBytes : 0);
@@ -185,7 +188,7 @@ export class SegmentCatalog {
   readonly #open = new Map<number, Promise<SegmentHandle>>();
   readonly #opening = new Set<Promise<SegmentHandle>>();
   /** Segments whose names may stand for other files, each with the end of its replacement. */
-  readonly #replaced = new WeakMap<SealedSegment, Promise<void>>();
+  readonly #replaced = new WeakMap<SealedName, Promise<void>>();
   /** Numbers of the segments that were read since the last `sweep`. */
   readonly #used = new Set<number>();
   readonly #pieces = new ReadCache<string, OpenPiece>(PIECE_CACHE_BYTES);
@@ -247,7 +250,7 @@ export class SegmentCatalog {
    * Opens the segment for `work`, which may read from it until it is done even if the segment is dropped meanwhile. Throws `JangadaError`
    * `not_ready` when the catalog was closed before it was open, and `SegmentReplaced`.
    */
-  async use<T>(segment: Segment, work: (handle: SegmentHandle) => Promise<T>): Promise<T> {
+  async use<T>(segment: ActiveSegment | SealedName, work: (handle: SegmentHandle) => Promise<T>): Promise<T> {
     try {
       return await this.#use(segment, work);
     } catch (error) {
@@ -256,7 +259,10 @@ export class SegmentCatalog {
     }
   }
 
-  async #use<T>(segment: Segment, work: (handle: SegmentHandle) => Promise<T>): Promise<T> {
+  async #use<T>(
+    segment: ActiveSegment | SealedName,
+    work: (handle: SegmentHandle) => Promise<T>,
+  ): Promise<T> {
     if (segment.kind === "active") return segment.handle.use(work);
     for (;;) {
       if (this.#replaced.has(segment)) {
@@ -332,7 +338,7 @@ export class SegmentCatalog {
     this.sealed = [];
   }
 
-  #openSealed(segment: SealedSegment): Promise<SegmentHandle> {
+  #openSealed(segment: SealedName): Promise<SegmentHandle> {
     const opened = this.#openFiles(segment.number);
     this.#opening.add(opened);
     void opened.catch(() => this.#open.delete(segment.number)).then(() => this.#opening.delete(opened));

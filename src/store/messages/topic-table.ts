@@ -72,6 +72,17 @@ export class TopicTable {
     return floors.subarray(0, at);
   }
 
+  /** Of all topics that exist, also those with a floor of 0; ids and floors alternate. */
+  allFloors(): Float64Array {
+    const floors = new Float64Array(2 * this.#states.size);
+    let at = 0;
+    for (const { ref, floor } of this.#states.values()) {
+      floors[at++] = ref.id;
+      floors[at++] = floor;
+    }
+    return floors;
+  }
+
   /** Grows whenever a floor moves or a topic goes. */
   get version(): number {
     return this.#version;

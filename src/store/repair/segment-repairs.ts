@@ -15,7 +15,6 @@ import { topicRangeOf } from "../messages/piece.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import { countMessages } from "../messages/recovery.js";
 import { type Place, Salvage } from "../messages/salvage.js";
-import { SealedIndex } from "../messages/sealed-index.js";
 import {
   diskBytes,
   type SealedSegment,
@@ -43,6 +42,7 @@ import { type Copy, removeCopy, writeCopy } from "../retention/copy.js";
 import { Packer, type PackSizes } from "../retention/packer.js";
 import type { Reclaimer } from "../retention/reclaimer.js";
 import { holeOf, Refill } from "./refill.js";
+import { isSoundSegment, type SegmentFiles, salvaging } from "./segment-check.js";
 
 /** A page of blocks covers about this much of a segment. */
 const PAGE_BYTES = 256 * 1024;
@@ -54,6 +54,8 @@ export interface RepairParts {
   readonly writer: SegmentWriter;
   readonly reclaimer: Reclaimer;
   readonly packSizes: PackSizes;
+  /** `isSoundSegment` as a chore, which gets no index that is only in memory. */
+  readonly scrubSealed: (files: SegmentFiles, pace: Pace) => Promise<boolean>;
   readonly isHeld: () => boolean;
   /** Runs `work` while no round of retention or rewriting does. */
   readonly alone: <T>(work: () => Promise<T>) => Promise<T>;
@@ -98,12 +100,15 @@ export class SegmentRepairs implements Repairs {
   }
 
   async scrub(pace: Pace): Promise<void> {
-    const { catalog, writer, reclaimer } = this.#parts;
+    const { catalog, writer, reclaimer, scrubSealed } = this.#parts;
     for (const { number } of this.#segments()) {
       // Looked up again, because a pass takes long and rewrites go on.
       const segment = this.#segment(number);
       if (segment === undefined || this.#damage.has(number)) continue;
-      if (!(await this.#isSoundSegment(segment, pace))) catalog.suspects.add(number);
+      const files = this.#filesOf(segment);
+      const check =
+        segment.kind === "sealed" ? scrubSealed(files, pace) : isSoundSegment(catalog.disk, files, pace);
+      if (!(await check)) catalog.suspects.add(number);
     }
     if (writer.isClosed) return;
     if (!(await this.#hasSoundTrims())) catalog.suspects.add(TRIMS);
@@ -204,43 +209,14 @@ export class SegmentRepairs implements Repairs {
     return active?.number === number ? active : sealed.find((segment) => segment.number === number);
   }
 
-  /** Opens the files by their names, because an open descriptor would hide that one is missing. */
-  async #salvaging<T>(
-    segment: Segment,
-    work: (salvage: Salvage, hasSoundEnds: boolean) => Promise<T>,
-    pace?: Pace,
-  ): Promise<T> {
-    const { catalog } = this.#parts;
-    const { number } = segment;
-    const sealed =
-      segment.kind === "sealed"
-        ? await unlessDamaged(SealedIndex.verified(catalog.disk, catalog.path(number, "idx"), pace))
-        : null;
-    try {
-      const index = segment.kind === "active" ? segment.index : sealed;
-      const file = await unlessDamaged(catalog.disk.open(catalog.path(number, "seg"), "read"));
-      try {
-        const salvage = new Salvage(file, segment, index);
-        const isTooLong = segment.kind === "sealed" && ((await file?.size()) ?? 0) > segment.bytes;
-        return await work(salvage, index !== null && !isTooLong && (await salvage.hasSoundEnds()));
-      } finally {
-        await file?.close();
-      }
-    } finally {
-      await sealed?.close();
-    }
+  #filesOf(segment: Segment): SegmentFiles {
+    const { number, bytes, basePosition, lastPosition } = segment;
+    const rest = segment.kind === "active" ? { index: segment.index } : { isPacked: segment.isPacked };
+    return { directory: this.#parts.catalog.directory, number, bytes, basePosition, lastPosition, ...rest };
   }
 
-  #isSoundSegment(segment: Segment, pace: Pace): Promise<boolean> {
-    const check = async (salvage: Salvage, hasSoundEnds: boolean): Promise<boolean> => {
-      if (!hasSoundEnds) return false;
-      for await (const { isSound, offset, end } of salvage.extents()) {
-        if (!isSound) return false;
-        await pace(end - offset);
-      }
-      return true;
-    };
-    return this.#salvaging(segment, check, pace);
+  #salvaging<T>(segment: Segment, work: (salvage: Salvage, hasSoundEnds: boolean) => Promise<T>): Promise<T> {
+    return salvaging(this.#parts.catalog.disk, this.#filesOf(segment), work);
   }
 
   async #hasSoundTrims(): Promise<boolean> {
@@ -335,7 +311,7 @@ export class SegmentRepairs implements Repairs {
     const { catalog, writer } = this.#parts;
     const { number } = segment;
     return writer.beside(async () => {
-      const copy = await writeCopy(this.#parts, { ...segment, isPacked }, (to) =>
+      const copy = await writeCopy(catalog, { ...segment, isPacked }, (to) =>
         this.#salvaging(segment, (from) => fill(from, to)),
       );
       if (copy === null) return null;

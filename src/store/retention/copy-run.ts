@@ -1,14 +1,15 @@
 /** Copies the live messages of neighbouring segments into one temporary segment: block by block as they are, or packed. */
-import { systemCode } from "../../../common/errors.js";
-import type { Pacing } from "../../../common/turn-counter.js";
+import type { Disk, Pace } from "../../../common/disk.js";
+import { asError } from "../../../common/errors.js";
+import { pacingOf } from "../../../common/turn-counter.js";
 import { decodeBlockEntry } from "../messages/block.js";
 import { openGroup, readBytes } from "../messages/block-reader.js";
-import type { SealedSegment, SegmentHandle } from "../messages/segment-catalog.js";
+import { type SealedSegment, SegmentCatalog, type SegmentHandle } from "../messages/segment-catalog.js";
+import type { SegmentHeader } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
+import { Suspects } from "../messages/suspects.js";
 import { type Copy, writeCopy } from "./copy.js";
-import { Packer, type SourceGroup } from "./packer.js";
-import type { RewriteParts } from "./rewrite.js";
-import type { Run } from "./rewrite-choice.js";
+import { Packer, type PackSizes, type SourceGroup } from "./packer.js";
 import { visitTopics } from "./segment-usage.js";
 
 /** Bytes read at a time. */
@@ -18,31 +19,50 @@ const HAS_DEAD = 2;
 
 type FloorOf = (topicId: number) => number;
 
-/** `null` when nothing is left of the run. */
-export function copyRun(
-  { catalog, writer, table, packSizes }: RewriteParts,
-  run: Run,
-  number: number,
-  pacing: Pacing,
-): Promise<SealedSegment | null> {
-  const floorOf: FloorOf = (id) => table.get(id)?.floor ?? Number.POSITIVE_INFINITY;
-  return writeCopy({ catalog, writer }, { ...run, number }, async (copy) => {
-    const packer = run.isPacked ? new Packer(copy, packSizes, pacing, floorOf) : null;
-    // A packer keeps no bytes that it is given. A new buffer for each step would cost a full garbage collection for each file.
+/** Packing calls its pace after so many bytes, which take half a millisecond. */
+const PACE_BYTES = 32 * 1024;
+
+type Source = Pick<SealedSegment, "kind" | "number" | "bytes">;
+
+export interface CopyJob extends SegmentHeader {
+  readonly directory: string;
+  readonly lastPosition: number;
+  readonly segments: readonly Source[];
+  /** Ids and floors alternate. The messages of any other topic are dead. */
+  readonly floors: Float64Array;
+  readonly packSizes: PackSizes;
+}
+
+export interface Copied extends Omit<SealedSegment, "marks"> {
+  readonly topicIds: Uint32Array;
+}
+
+/** `null` when nothing is left of the run. An error has the number of the `segment` that was being copied, if any. */
+export async function copyRun(disk: Disk, job: CopyJob, pace: Pace): Promise<Copied | null> {
+  const catalog = new SegmentCatalog(job.directory, disk, new Suspects(null), () => pace(0));
+  const floors = new Map<number, number>();
+  for (let at = 0; at < job.floors.length; at += 2) floors.set(job.floors[at] ?? 0, job.floors[at + 1] ?? 0);
+  const floorOf: FloorOf = (id) => floors.get(id) ?? Number.POSITIVE_INFINITY;
+  let topicIds = new Uint32Array();
+  const copied = await writeCopy(catalog, job, async (copy) => {
+    const pacing = pacingOf(PACE_BYTES, () => pace(PACE_BYTES));
+    const packer = job.isPacked ? new Packer(copy, job.packSizes, pacing, floorOf) : null;
+    // A packer keeps no bytes that it is given, so one buffer serves all steps.
     const room = packer === null ? undefined : Buffer.allocUnsafeSlow(STEP_BYTES);
-    for (const segment of run.segments) {
+    for (const segment of job.segments) {
       await catalog
         .use(segment, async (handle) => {
           for await (const group of liveGroups(handle, segment, floorOf, room))
             await (packer?.add(group) ?? copyLiveBlocks(group, copy, floorOf));
         })
         .catch((error: unknown) => {
-          if (systemCode(error) === "store_corrupt") segment.isDamaged = true;
-          throw error;
+          throw Object.assign(asError(error), { segment: segment.number });
         });
     }
     await packer?.finish();
-  });
+    topicIds = Uint32Array.from(copy.index.topicIds());
+  }).finally(() => catalog.close());
+  return copied && { ...copied, topicIds };
 }
 
 function copyLiveBlocks(
@@ -60,7 +80,7 @@ function copyLiveBlocks(
 /** Reads only the groups in which the index shows a live message. With `room`, the next group may overwrite the last. */
 async function* liveGroups(
   handle: SegmentHandle,
-  segment: SealedSegment,
+  segment: Source,
   floorOf: FloorOf,
   room: Buffer | undefined,
 ): AsyncGenerator<SourceGroup> {

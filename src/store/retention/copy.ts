@@ -6,7 +6,6 @@ import { type SealedSegment, type SegmentCatalog, sealedSegment } from "../messa
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, type SegmentHeader } from "../messages/segment-format.js";
 import { GrowingIndex } from "../messages/segment-index.js";
 import { indexBlock } from "../messages/segment-walk.js";
-import type { SegmentWriter } from "../messages/segment-writer.js";
 import { encodeSidecar } from "../messages/sidecar.js";
 
 /** Bytes gathered for one write. */
@@ -16,7 +15,7 @@ const SYNC_BYTES = 4 * WRITE_BYTES;
 
 /** Writes the temporary files of a segment durably. `null` when `fill` gives it no block. */
 export async function writeCopy(
-  { catalog, writer }: { readonly catalog: SegmentCatalog; readonly writer: SegmentWriter },
+  catalog: SegmentCatalog,
   header: SegmentHeader & { readonly lastPosition: number },
   fill: (copy: Copy) => Promise<void>,
 ): Promise<SealedSegment | null> {
@@ -40,7 +39,7 @@ export async function writeCopy(
   });
   if (index.groupCount === 0) return null;
   const facts = { number, basePosition, lastPosition, bytes };
-  const sidecar = await encodeSidecar(index, facts, writer.head);
+  const sidecar = await encodeSidecar(index, facts);
   await writing("idx", (file) => writeFully(file, [sidecar], 0));
   return sealedSegment(facts, bytes, sidecar.length, index);
 }

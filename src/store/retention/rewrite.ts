@@ -4,13 +4,13 @@
  * drops the segments that the copy covers.
  */
 
-import { asError, isDiskFull, unlessDamaged } from "../../../common/errors.js";
-import type { Pacing } from "../../../common/turn-counter.js";
+import type { Pace } from "../../../common/disk.js";
+import { asError, isDiskFull, systemCode, unlessDamaged } from "../../../common/errors.js";
 import type { RewriteOutcome, RewritePolicy } from "../message-store.js";
-import { diskBytes, type SealedSegment, storeClosed } from "../messages/segment-catalog.js";
+import { diskBytes, type SealedSegment, storeClosed, TopicMarks } from "../messages/segment-catalog.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
 import { removeCopy } from "./copy.js";
-import { copyRun } from "./copy-run.js";
+import type { Copied, CopyJob } from "./copy-run.js";
 import { isWorthPacking, type PackSizes } from "./packer.js";
 import type { Segments } from "./retention.js";
 import { chooseRuns, isSound, isWasteful, type Run } from "./rewrite-choice.js";
@@ -21,13 +21,6 @@ const SEAL_SHARE_MIN = 1 / 16;
 /** A round ends after this many runs, or when it has packed this much, so that retention gets its turn. */
 const RUNS_MAX = 16;
 const PACKED_BYTES_MAX = 128 * 1024 * 1024;
-/**
- * Packing handles this much in a turn of the event loop: half a millisecond, and up to four while it has to keep up with the
- * publishers. It handles each byte twice, and once more in a merge.
- */
-const TURN_BYTES_MIN = 32 * 1024;
-const TURN_BYTES_MAX = 256 * 1024;
-const HANDLED_PER_APPENDED = 3;
 /** While so much arrives from one round to the next, packing could not keep up, and waits. */
 const FLOOD_BYTES = 256 * 1024 * 1024;
 /** An index counts positions in 32 bits. */
@@ -39,7 +32,8 @@ export interface RewriteParts extends Segments {
   readonly writer: SegmentWriter;
   readonly segmentBytes: number;
   readonly packSizes: PackSizes;
-  readonly rest: () => Promise<void>;
+  /** `copyRun` as a chore. */
+  readonly copy: (job: CopyJob, pace: Pace) => Promise<Copied | null>;
   readonly isSparseKnown: () => boolean;
   /** Whether a snapshot or a backup reads the files by their names. */
   readonly isHeld: () => boolean;
@@ -127,28 +121,31 @@ export class RewriteRound implements RewriteOutcome {
     }
   }
 
-  #pacing(run: Run): Pacing {
-    const { writer, rest } = this.#parts;
-    const { isWanted } = this.#policy;
+  async #copy(run: Run, number: number): Promise<SealedSegment | null> {
+    const { catalog, writer, table, packSizes, copy } = this.#parts;
+    const { basePosition, lastPosition, isPacked } = run;
+    const segments = run.segments.map(({ kind, number, bytes }) => ({ kind, number, bytes }));
+    const floors = table.allFloors();
     // Retention waits for this round, so a run that only packs is given up when the publishers outrun it.
     const outrunAt = run.isWasteful
       ? Number.POSITIVE_INFINITY
       : writer.appendedBytes + Math.max(FLOOD_BYTES, 2 * run.totalBytes);
-    let [leftBytes, appendedBytes] = [TURN_BYTES_MIN, writer.appendedBytes];
-    return {
-      isDue(bytes) {
-        leftBytes -= bytes;
-        return leftBytes <= 0;
-      },
-      pause: async () => {
-        await rest();
-        if (this.isOvertaken || isWanted?.() === false || writer.appendedBytes > outrunAt)
-          throw new GivenUp();
-        const owedBytes = HANDLED_PER_APPENDED * (writer.appendedBytes - appendedBytes);
-        leftBytes = Math.min(TURN_BYTES_MAX, TURN_BYTES_MIN + owedBytes);
-        appendedBytes = writer.appendedBytes;
-      },
+    const pace = async (): Promise<void> => {
+      await catalog.pacing.pause();
+      if (this.isOvertaken || this.#policy.isWanted?.() === false || writer.appendedBytes > outrunAt)
+        throw new GivenUp();
     };
+    const header = { number, basePosition, lastPosition, isPacked };
+    const job = { ...header, directory: catalog.directory, segments, floors, packSizes };
+    const copied = await copy(job, pace).catch((error: Error & { segment?: number }) => {
+      const source = run.segments.find(({ number }) => number === error.segment);
+      if (source !== undefined) catalog.suspects.note(source.number, error);
+      if (source !== undefined && systemCode(error) === "store_corrupt") source.isDamaged = true;
+      throw error;
+    });
+    if (copied === null) return null;
+    const { topicIds, ...facts } = copied;
+    return { ...facts, marks: new TopicMarks(topicIds, topicIds.length) };
   }
 
   async #sealIfWasteful(isPressed: boolean): Promise<void> {
@@ -169,7 +166,7 @@ export class RewriteRound implements RewriteOutcome {
     const { catalog, writer } = this.#parts;
     const number = run.segments.at(-1)?.number ?? 0;
     const copy = await writer
-      .beside(() => copyRun(this.#parts, run, number, this.#pacing(run)))
+      .beside(() => this.#copy(run, number))
       .catch((error: unknown) => {
         if (error instanceof GivenUp || isDiskFull(error) || this.isOvertaken) return null;
         if (isSound(run)) throw error;

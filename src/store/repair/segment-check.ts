@@ -1,0 +1,51 @@
+/** Looks for damage in one segment. Its files are opened by their names, because an open descriptor would hide that one is missing. */
+import type { Disk, Pace } from "../../../common/disk.js";
+import { unlessDamaged } from "../../../common/errors.js";
+import { Salvage } from "../messages/salvage.js";
+import { SealedIndex } from "../messages/sealed-index.js";
+import { storeFileName } from "../messages/segment-format.js";
+import type { SegmentIndex } from "../messages/segment-index.js";
+import type { SealedFacts } from "../messages/sidecar.js";
+
+export interface SegmentFiles extends SealedFacts {
+  readonly directory: string;
+  /** Of the active segment, whose index is in no file yet. */
+  readonly index?: SegmentIndex;
+}
+
+export async function salvaging<T>(
+  disk: Disk,
+  segment: SegmentFiles,
+  work: (salvage: Salvage, hasSoundEnds: boolean) => Promise<T>,
+  pace?: Pace,
+): Promise<T> {
+  const pathOf = (kind: "seg" | "idx"): string =>
+    `${segment.directory}/${storeFileName(segment.number, kind)}`;
+  const isSealed = segment.index === undefined;
+  const sealed = isSealed ? await unlessDamaged(SealedIndex.verified(disk, pathOf("idx"), pace)) : null;
+  try {
+    const index = segment.index ?? sealed;
+    const file = await unlessDamaged(disk.open(pathOf("seg"), "read"));
+    try {
+      const salvage = new Salvage(file, segment, index);
+      const isTooLong = isSealed && ((await file?.size()) ?? 0) > segment.bytes;
+      return await work(salvage, index !== null && !isTooLong && (await salvage.hasSoundEnds()));
+    } finally {
+      await file?.close();
+    }
+  } finally {
+    await sealed?.close();
+  }
+}
+
+export function isSoundSegment(disk: Disk, segment: SegmentFiles, pace: Pace): Promise<boolean> {
+  const check = async (salvage: Salvage, hasSoundEnds: boolean): Promise<boolean> => {
+    if (!hasSoundEnds) return false;
+    for await (const { isSound, offset, end } of salvage.extents()) {
+      if (!isSound) return false;
+      await pace(end - offset);
+    }
+    return true;
+  };
+  return salvaging(disk, segment, check, pace);
+}

@@ -1,0 +1,96 @@
+/** The store's jobs in a real thread, on real files. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import { threadProgram } from "../../../src/runtime/package.js";
+import { ChoresThread } from "../../../src/store/chores-thread.js";
+import { SegmentStore } from "../../../src/store/segment-store.js";
+import { EMPTY_MARK, readAll, rewriteAll, show, topicOf } from "../contracts/message-store.stream.js";
+import { fleet } from "./packed-store.js";
+
+const { all } = fleet(200, 160);
+
+/** `before` runs in each thread ahead of its program. Without it the jobs run in line. */
+async function filled(before?: (dir: string) => string) {
+  const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
+  const deaths: string[] = [];
+  const program = `${before?.(dir)};${threadProgram("chores")}`;
+  const thread = new ChoresThread({ program, onDied: ({ message }) => deaths.push(message) });
+  const store = new SegmentStore({ dir, segmentBytes: 1_200_000, ...(before && { chores: thread.run }) });
+  onTestFinished(() => store.close().then(() => rmSync(dir, { recursive: true })));
+  store.tolerateDamage({ onSuspect: () => undefined, repaired: async () => undefined });
+  await store.open(EMPTY_MARK, topicOf);
+  store.append(all);
+  await store.sync();
+  const pathOf = (name: string) => join(dir, "messages", name);
+  const files = () =>
+    readdirSync(pathOf(""))
+      .sort()
+      .map((name) => `${name} ${readFileSync(pathOf(name)).toString("base64")}`);
+  const pack = (more = {}) => rewriteAll(store, () => undefined, { mayPack: true, ...more });
+  return { store, deaths, files, pack, first: pathOf("000000000001.seg") };
+}
+
+async function packedInLine(): Promise<string[]> {
+  const { pack, files, store } = await filled();
+  await pack();
+  expect(store.figures.packedBytes).toBeGreaterThan(0);
+  return files();
+}
+
+/** Ends the first thread that gets to this call of the file system. */
+const dyingAt = (call: number) => (dir: string) =>
+  `{
+  const fs = require("node:fs"), mark = ${JSON.stringify(join(dir, "died"))};
+  let calls = 0;
+  for (const name of ["open", "read", "write", "fdatasync", "close"]) {
+    const real = fs[name];
+    fs[name] = (...given) => {
+      real(...given);
+      if (++calls === ${call} && !fs.existsSync(mark)) fs.writeFileSync(mark, ""), process.exit(1);
+    };
+  }
+}`;
+
+it("packs the same bytes as in line, at whichever step its thread dies", async () => {
+  const expected = await packedInLine();
+  let call = 1;
+  for (let hasDied = true; hasDied; call += 1) {
+    const { pack, files, deaths } = await filled(dyingAt(call));
+    await pack();
+    expect(files()).toEqual(expected);
+    hasDied = deaths.length > 0;
+  }
+  expect(call).toBeGreaterThan(12);
+}, 120_000);
+
+it("packs in line where no thread can run", async () => {
+  const { pack, files, deaths } = await filled(() => "throw new Error('no room')");
+  await pack();
+  expect([files(), deaths]).toEqual([await packedInLine(), Array(3).fill("no room")]);
+});
+
+it("gives a job up when it is no longer wanted, and leaves no file behind", async () => {
+  const { pack, files, store } = await filled(() => "");
+  const before = files();
+  await pack({ isWanted: () => false });
+  expect(files()).toEqual(before);
+  await pack();
+  expect((await readAll(store)).messages.map(show)).toEqual(all.map(show));
+});
+
+it.each(["packing", "a scrub", "a snapshot's check"])("reports the damage that %s meets", async (job) => {
+  const { store, pack, first, deaths } = await filled(() => "");
+  const bytes = readFileSync(first);
+  bytes[900_000]! ^= 1;
+  writeFileSync(first, bytes);
+  const [file] = store.files(await store.sync());
+  const paced: number[] = [];
+  if (job === "packing") await pack();
+  else if (job === "a scrub") await store.repairs!.scrub(async (more) => void paced.push(more));
+  else await expect(store.check({ ...file!, from: 0 })).rejects.toMatchObject({ code: "not_ready" });
+  await store.repairs!.examine();
+  expect([store.repairs!.damaged.map(({ name }) => name), deaths]).toEqual([[file!.name], []]);
+  if (job === "a scrub") expect(paced[0]).toBeGreaterThan(500_000);
+});
