@@ -8,11 +8,12 @@ import { createServer, type Server } from "node:http";
 import { createRequire } from "node:module";
 import type { BrowserContext, Page } from "playwright-core";
 import { onTestFinished } from "vitest";
+import { PATIENCE_MS } from "../../support/until.js";
 
 export { DESK, launchBrowser, PHONE } from "../../../load/lib/browser.js";
 
 /** For `expect.poll` on a busy machine. */
-export const PATIENCE = { timeout: 20_000 } as const;
+export const PATIENCE = { timeout: PATIENCE_MS } as const;
 
 /** A new page that is closed when the test is over, and what it has said to the console, or thrown, since. */
 export async function newPage(
