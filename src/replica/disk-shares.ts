@@ -27,6 +27,9 @@ export interface DiskSharesOptions {
 /** The margins of a disk allow for so much from each command in flight. */
 const SMALL_BYTES = 4096;
 
+/** Each has a copy of the state, and the old one stays until the new one is complete. */
+const SNAPSHOTS = 2;
+
 const FULL: Failed = Object.freeze({ kind: "failed", code: "disk_full" });
 const BUSY: Failed = Object.freeze({ kind: "failed", code: "overloaded" });
 const SHARE_USED: Failed = Object.freeze({
@@ -70,7 +73,8 @@ export class DiskShares {
     if (!access.hasSeveralUsers) return spareBytes / COPIES;
     const { memoryBytes, delayedBytes, willBytes } = holdings.of(user);
     const leftToOthers = Math.min(sharedBytes, holdings.written.partOf(user, sharedBytes) + memoryBytes);
-    // Nothing can refuse one user's delayed messages and wills when they are due, so they take their room now.
-    return (spareBytes - leftToOthers - delayedBytes - willBytes) / (COPIES * processes);
+    // Nothing can refuse these to one user later, so they take their room now.
+    const owedBytes = SNAPSHOTS * memoryBytes + delayedBytes + willBytes;
+    return (spareBytes - leftToOthers - owedBytes) / (COPIES * processes);
   }
 }

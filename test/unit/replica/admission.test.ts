@@ -158,7 +158,7 @@ it("a patch needs room on the disk for its result", () => {
   const patch = (topic: string) =>
     transactionOf([immediateWrite(publishOf(topic, '{"b":1}', {}, { retain: true }), null, MIB)]);
   submit(publishOf("large", JSON.stringify({ a: "x".repeat(60_000) }), {}, { retain: true }), PLAIN);
-  room.spareBytes = 200_000;
+  room.spareBytes = 300_000;
   expect([submit(patch("large"), PLAIN), submit(patch("small"), PLAIN)]).toEqual(["disk_full", "published"]);
 });
 
@@ -186,13 +186,13 @@ describe("the last room on a disk", () => {
     expect(submit(large, PLAIN)).toBe("published");
   });
 
-  it("is kept for a user's delayed messages before they are due", () => {
+  it("is kept for a user's delayed messages before they are due, and for their copies in snapshots", () => {
     const { submit, room } = node();
     Object.assign(room, { spareBytes: 2 * MIB, sharedBytes: 0 });
     const answers = Array.from({ length: 30 }, (_, n) =>
       submit({ ...delayOf("t/a", `${n}`), messages: large.messages }, PLAIN),
     );
-    expect(answers.indexOf("disk_full")).toBe(18);
+    expect(answers.indexOf("disk_full")).toBe(6);
     expect(submit(large, GRANTED)).toBe("published");
   });
 
