@@ -133,7 +133,7 @@ export default defineConfig({
         exclude: [...APART, ...PAGES, ...SLOW_APART],
       }),
       project("slow-apart", { ...OWN, include: SLOW_APART }, false),
-      project("pages", { ...OWN, isolate: false, include: PAGES }),
+      project("pages", { ...OWN, isolate: false, maxConcurrency: 2, include: PAGES }),
       project("browser", {
         ...OFFLINE,
         ...timeouts(120),
@@ -150,9 +150,10 @@ export default defineConfig({
         maxConcurrency: 8,
         include: ["test/external/snippets/**/*.snippet.ts"],
       }),
+      // From a git address npm fetches all development tools and builds, which takes minutes beside other tests.
       project(
         "install",
-        { ...timeouts(240), maxWorkers: 2, include: ["test/external/install/**/*.test.ts"] },
+        { ...timeouts(600), maxWorkers: 2, include: ["test/external/install/**/*.test.ts"] },
         false,
       ),
       // Images are built and programs installed, so these run one after the other, and each takes minutes.

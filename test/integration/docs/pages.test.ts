@@ -1,7 +1,7 @@
 /** Every command of README and docs, run in the order of its page, or named here with what shows that it works. */
 import { existsSync, readdirSync } from "node:fs";
 import { EventSource } from "eventsource";
-import { afterEach, describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { begins, commandsIn, commandsSaid, type DocCommand } from "./doc-commands.js";
 import { translated } from "./pretend-network.js";
@@ -170,19 +170,17 @@ describe("every command", () => {
     expect(said.filter(({ text }) => !blocks.some((command) => begins(command.text, text)))).toEqual([]);
   });
 
-  let terminal: Terminal | undefined;
-  afterEach(() => terminal?.close());
-
-  it.each(CHAPTERS)(
+  // One after the other, they would outlast all other files of the suite.
+  it.concurrent.for(CHAPTERS)(
     "of $page, $sections, works",
-    async ({ page, sections, begins }) => {
-      terminal = await Terminal.open();
+    async ({ page, sections, begins }, { onTestFinished }) => {
+      const terminal = await Terminal.open();
+      onTestFinished(() => terminal.close());
       if (begins === "with one node") await terminal.type(["npx jangada serve"]);
       if (begins === "with three machines")
         await terminal.type(textsOf("docs/cluster.md", ["On several machines"]));
       await terminal.type(textsOf(page, sections));
     },
-    120_000,
   );
 
   const readme = readText("README.md");
@@ -193,7 +191,8 @@ describe("every command", () => {
   });
 
   it.each(starts)("after %s, the README's stream gets what its POST sends", async (start) => {
-    terminal = await Terminal.open();
+    const terminal = await Terminal.open();
+    onTestFinished(() => terminal.close());
     await terminal.type([start]);
     const path = /new EventSource\("(.+?)"\)/.exec(readme)?.[1];
     const source = new EventSource(`http://127.0.0.1:${terminal.ports.http}${path}`);
