@@ -82,6 +82,13 @@ it("a CONNECT that waited for a new leader takes over no connection of another n
   expect(step("a", waited)).toBe("opened");
 });
 
+it("a CONNECT that waited through a downtime takes over no connection from right after it", () => {
+  const seenMs = driver.timeMs;
+  expect(step("b", open("c", { arrivedMs: seenMs + 100 }))).toBe("opened");
+  const deadline = { ...within(5_000).deadline, hasOutlivedLeader: true } as const;
+  expect(step("a", open("c", { arrivedMs: seenMs + 50, seenMs }), { deadline })).toBe("not_ready");
+});
+
 it("while the log lags, a CONNECT takes over only a connection that its node knew of", () => {
   const seenMs = driver.timeMs;
   driver.timeMs += 900;

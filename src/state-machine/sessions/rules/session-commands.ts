@@ -1,7 +1,12 @@
 /** The commands of sessions: opening, closing, the takeover of a client id, and the progress that clients acknowledge. */
 import { type Login, OPEN_LOGIN } from "../../../access/model.js";
 import type { Envelope } from "../../../commands/command.js";
-import { ADMISSION_SINCE, INFLIGHT_TABLE_SINCE, REVOCATIONS_SINCE } from "../../behaviour.js";
+import {
+  ADMISSION_SINCE,
+  CORRECTIONS_SINCE,
+  INFLIGHT_TABLE_SINCE,
+  REVOCATIONS_SINCE,
+} from "../../behaviour.js";
 import { willKeyOf } from "../../delays/delays.js";
 import { publishOnce } from "../../delays/rules/delay-commands.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, isSameOwner, LATE } from "../../effects.js";
@@ -60,8 +65,8 @@ export function applyOpen(
   if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
   const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
   const isSameClock = isSameOwner(known?.owner ?? null, node.owner);
-  const sureMs = isSameClock ? arrivedMs : earliestArrivalMs(state, command, envelope);
-  if (knownSinceMs > sureMs + ARRIVAL_SLACK_MS) return OVERTAKEN;
+  const throughMs = isSameClock ? arrivedMs + ARRIVAL_SLACK_MS : takesThroughMs(state, command, envelope);
+  if (knownSinceMs > throughMs) return OVERTAKEN;
   if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
   const owesWill = (known?.will ?? null) !== null || state.delays.wills.has(willKeyOf(clientId));
   if (owesWill && effects.willBytes >= DUE_BYTES_PER_ENVELOPE_MAX && state.behaviour >= ADMISSION_SINCE)
@@ -91,13 +96,15 @@ export function applyOpen(
 }
 
 /**
- * A node's clock may be ahead of the others by as much as the log lags behind the true time, and by any amount if it was read under
- * another leader. The node's last entry is before the arrival by every clock.
+ * The latest arrival at another node that a CONNECT may take over. A node's clock may be ahead of the others by as much as the log lags
+ * behind the true time, and by any amount if it was read under another leader. The node's last entry is before the arrival by every
+ * clock. It gets no slack, because a downtime that the log's time has missed may follow right after it.
  */
-function earliestArrivalMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
+function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
   const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
   const aheadMs = deadline?.hasOutlivedLeader ? Number.POSITIVE_INFINITY : state.lagMs;
-  return Math.min(arrivedMs, Math.max(seenMs, arrivedMs - aheadMs));
+  const slackMs = state.behaviour >= CORRECTIONS_SINCE ? 0 : ARRIVAL_SLACK_MS;
+  return Math.max(Math.min(seenMs, arrivedMs) + slackMs, arrivedMs - aheadMs + ARRIVAL_SLACK_MS);
 }
 
 /** Or the "offline" of a client would follow the "online" of its next connection. The node has found room for the CONNECT. */
