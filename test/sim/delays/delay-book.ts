@@ -123,7 +123,9 @@ export class DelayBook {
   }
 
   /** From behaviour 7 on, no node's clock makes a delay more than about 100 ms longer. */
-  #dueMs(key: string, { delayMs, atMs }: DelayCommand): number {
+  #dueMs(key: string, { delayMs, atMs, schedule }: DelayCommand): number {
+    if (this.#behaviour >= 8 && schedule !== undefined && "cron" in schedule)
+      return Math.max(UNTIMED + 1, atMs - this.#offsetMs);
     const endsMs = this.#time.begins(`the delay of ${key}`, delayMs);
     return Math.max(
       endsMs,
@@ -229,7 +231,7 @@ export class DelayBook {
     const isCron = "cron" in schedule;
     // The simulator's expressions are steps of seconds.
     const periodMs = isCron ? 1_000 * Number.parseInt(schedule.cron.slice(2), 10) : schedule.everyMs;
-    // A first occurrence that had passed before its commit is due at that commit, between two steps.
+    // Before behaviour 8, a first occurrence that had passed before its commit is due at that commit, between two steps.
     const originMs = isCron ? -this.#offsetMs : dueMs;
     const followingMs = originMs + periodMs * (1 + Math.floor((this.#timeMs - originMs) / periodMs));
     world.check(

@@ -133,6 +133,18 @@ it.each([
   expect([at(driver, ms, second), dueOf(driver)]).toEqual([[], [dueMs]]);
 });
 
+it.each([
+  [7, 1_013],
+  [8, 1_000],
+])(
+  "at behaviour %i, a first time that passes before its commit is due at %i, and occurs",
+  (behaviour, dueMs) => {
+    const driver = started({ kind: "adopt-behaviour", behaviour });
+    expect([at(driver, 1_013, cron(1_000)), dueOf(driver)]).toEqual([[], [dueMs]]);
+    expect(at(driver, 1_020, recur(driver))).toHaveLength(1);
+  },
+);
+
 it("a slow registration with another start repeats no occurrence, also after a restart", () => {
   const driver = started(cron(1_000, 500));
   expect(at(driver, 1_000, recur(driver), cron(1_000, 500))).toHaveLength(1);

@@ -18,7 +18,7 @@ import { refusalOfRoom } from "../../topics/rules/room.js";
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
 import { decodeBody, encodeBody, loginIn } from "../delay-records.js";
 import { Repeating, type Waiting } from "../delays.js";
-import { continues, isLate, nextOnGrid } from "../schedule-times.js";
+import { continues, isLate, nextOnGrid, UNTIMED } from "../schedule-times.js";
 import { type ActedDelay, bodyOf, checkDelay, firstAnswerTo } from "./growth.js";
 
 /** Bounds the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
@@ -85,8 +85,11 @@ export function storeDelay(state: State, command: ActedDelay): Delayed {
 
 function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): number {
   const { offsetMs } = state.calendar;
-  if (schedule !== undefined && "everyMs" in schedule && delayMs === 0 && atMs > 0)
-    return nextOnGrid(atMs, schedule.everyMs, state.dateMs) - offsetMs;
+  if (schedule !== undefined && delayMs === 0 && atMs > 0) {
+    if ("everyMs" in schedule) return nextOnGrid(atMs, schedule.everyMs, state.dateMs) - offsetMs;
+    // A first time that has passed on the way to the commit stays, since the commit's time is none of the expression's.
+    if (state.behaviour >= LATE_OCCURRENCES_SINCE) return Math.max(UNTIMED + 1, atMs - offsetMs);
+  }
   const endsMs = state.timeMs + state.stretched(delayMs);
   // The node's clock may be far ahead of a cluster that has restarted with an earlier time.
   const isCorrection = delayMs > 0 && state.behaviour >= DEADLINES_SINCE;
