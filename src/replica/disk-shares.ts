@@ -30,6 +30,9 @@ const SMALL_BYTES = 4096;
 /** Each has a copy of the state, and the old one stays until the new one is complete. */
 const SNAPSHOTS = 2;
 
+/** A user at its share can still connect, to read and to clean up. It keeps this part of its margin, or its wills could fill the disk. */
+const CONNECTING_SHARE = 0.5;
+
 const FULL: Failed = Object.freeze({ kind: "failed", code: "disk_full" });
 const BUSY: Failed = Object.freeze({ kind: "failed", code: "overloaded" });
 const SHARE_USED: Failed = Object.freeze({
@@ -49,11 +52,14 @@ export class DiskShares {
   refusal(command: Command, needs: Needs, user: string): Failed | null {
     const { machine, waitingBytes } = this.#options;
     const isShared = machine().access.hasSeveralUsers;
-    const isJudged = isShared ? !needs.memory?.leavesNothing : needs.causedBytes > SMALL_BYTES;
-    if (!isJudged || !needsRoom(command)) return null;
-    const roomBytes = this.roomOf(user);
+    if (!(isShared || needs.causedBytes > SMALL_BYTES) || !needsRoom(command)) return null;
     let bytes = needs.causedBytes;
-    for (const { messages } of needs.writes) for (const message of messages) bytes += bodyBytes(message);
+    let isStoring = needs.memory?.kind === "lasting";
+    for (const { messages, isOwed } of needs.writes) {
+      isStoring ||= isOwed !== true;
+      for (const message of messages) bytes += bodyBytes(message);
+    }
+    const roomBytes = this.roomOf(user, isStoring ? 1 : CONNECTING_SHARE);
     if (bytes > roomBytes) return isShared && (this.room?.spareBytes ?? 0) > 0 ? SHARE_USED : FULL;
     const waiting = waitingBytes(isShared ? user : null);
     return waiting > SMALL_BYTES && waiting + bytes > roomBytes ? BUSY : null;
@@ -65,16 +71,16 @@ export class DiskShares {
   }
 
   /** The bytes that the user's commands in flight at this process may have. */
-  roomOf(user: string): number {
+  roomOf(user: string, marginShare = 1): number {
     const { room } = this;
     if (room === undefined) return Number.POSITIVE_INFINITY;
     const { spareBytes, sharedBytes, processes } = room;
     const { access, holdings } = this.#options.machine();
     if (!access.hasSeveralUsers) return spareBytes / COPIES;
-    const { memoryBytes, delayedBytes, willBytes } = holdings.of(user);
+    const { memoryBytes, retainedBytes, delayedBytes, willBytes } = holdings.of(user);
     const leftToOthers = Math.min(sharedBytes, holdings.written.partOf(user, sharedBytes) + memoryBytes);
-    // Nothing can refuse these to one user later, so they take their room now.
-    const owedBytes = SNAPSHOTS * memoryBytes + delayedBytes + willBytes;
-    return (spareBytes - leftToOthers - owedBytes) / (COPIES * processes);
+    // Nothing can refuse one user's part of a snapshot, or its messages that become due, so these take their room now.
+    const owedBytes = SNAPSHOTS * retainedBytes + (SNAPSHOTS + 1) * (delayedBytes + willBytes);
+    return (spareBytes - marginShare * (leftToOthers + owedBytes)) / (COPIES * processes);
   }
 }

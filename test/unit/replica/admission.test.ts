@@ -174,6 +174,16 @@ describe("the last room on a disk", () => {
     expect([large, small].map((command) => submit(command, PLAIN))).toEqual(["published", "published"]);
     room.spareBytes -= MIB;
     expect(submit(small, GRANTED)).toBe("disk_full");
+    const connect = open("reader", {
+      login: GRANTED,
+      cleanStart: true,
+      expirySeconds: 0,
+      will: willOf("t/a"),
+    });
+    expect(submit(connect)).not.toBe("disk_full");
+    room.spareBytes -= 15 * MIB;
+    expect(submit(connect)).toBe("disk_full");
+    room.spareBytes += 15 * MIB;
     room.spareBytes += 2 * MIB;
     expect(submit(large, GRANTED)).toBe("published");
   });
