@@ -63,9 +63,12 @@ export async function begin(stage: Stage): Promise<Feature> {
   await stage.ask(publishOf(FIRST, 0));
   const work = { "audit entries": 0, readings: 0 };
   let [volume, entries] = [0, 0];
+  // A refused entry is sent again unchanged: an attempt that was given up may yet be stored under its key, once there is room.
+  let refused: Request | null = null;
   stage.repeat(200, async () => {
     const topic = `retention/audit/${volume}`;
-    const request = publishOf(topic, entries);
+    const request = refused ?? publishOf(topic, entries);
+    refused = null;
     const answer = await stage.insist(request);
     if (!answer.body.includes("retention_full")) {
       jsonOf(request, answer);
@@ -78,7 +81,7 @@ export async function begin(stage: Stage): Promise<Feature> {
       await expectKept(stage, FIRST, 1, 1);
       await stage.remove(`/topics/${encodeURIComponent(topic)}`);
       [volume, entries] = [volume + 1, 0];
-    }
+    } else refused = request;
   });
   const fleet = [
     [POSITION, LAST, LAST],
