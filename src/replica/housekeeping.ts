@@ -58,6 +58,8 @@ export interface HousekeepingOptions {
 
 /** After this many checkpoint periods without an envelope, the timer runs once in as many: a disk may still fill. */
 const IDLE_PERIODS = 4;
+/** On a busy node a round mostly waits for its turns. A rest in proportion would let the disk fill, and full budgets refuse, for minutes. */
+const REST_MS_MAX = 30_000;
 
 export class Housekeeping {
   readonly #options: HousekeepingOptions;
@@ -172,7 +174,7 @@ export class Housekeeping {
       if (startMs < this.#retainNotBeforeMs) return;
       await asUpkeep("retention", this.#retain());
       const endMs = clock.monotonicMs();
-      this.#retainNotBeforeMs = endMs + REST_FACTOR * (endMs - startMs);
+      this.#retainNotBeforeMs = endMs + Math.min(REST_MS_MAX, REST_FACTOR * (endMs - startMs));
       await this.#rewrite(
         roomBytes?.() ?? Number.POSITIVE_INFINITY,
         isEager?.() ? 0 : rules.defaults.bytes + store.held.rule,

@@ -100,7 +100,7 @@ it("under traffic a checkpoint waits for enough log, enough records or its age, 
   expect(home.checkpoints).toBe(4);
 });
 
-it("retention has a round at the start and one every period; after a long one it rests ten times as long", async () => {
+it("retention has a round at the start and one every period; after a long one it rests ten times as long, up to half a minute", async () => {
   const home = new Home();
   await home.housekeeping.start();
   expect(home.rounds).toHaveLength(1);
@@ -116,6 +116,13 @@ it("retention has a round at the start and one every period; after a long one it
   expect(home.rounds).toHaveLength(5);
   await home.pass(10);
   expect(home.rounds).toHaveLength(6);
+  home.round = async () => {
+    home.clock.spend(15_000);
+    return { lostMessages: 0, lost: new Map() };
+  };
+  while (home.rounds.length === 6) await home.pass(1);
+  await home.pass(41);
+  expect(home.rounds).toHaveLength(8);
   await home.housekeeping.stop();
   expect(home.failures).toEqual([]);
 });
