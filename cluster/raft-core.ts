@@ -22,6 +22,8 @@
  * 9. The engine reads a lagging member's entries within a step, and sets no limit on their bytes in flight (log-sender.ts).
  * 10. The engine spreads entries as arguments: bound their number in a proposal (forwarded-proposals.ts) and in an append (engine.ts).
  * 11. The engine hands out committed entries by their bytes, whatever they cause: give back those that have to wait (ready-loop.ts).
+ * 12. Only a leader tells of commits. A learner with the longest log that has missed the commit of its promotion would neither stand
+ *    nor give its vote, so a request for a pre-vote carries its sender's commit index, and that entry's term as `rejectHint`.
  */
 
 import { assertInvariant } from "../common/errors.js";
@@ -238,6 +240,9 @@ export class RaftCore {
   receive(message: PeerMessage): void {
     this.#input(({ raft }) => {
       const { committed } = raft.raftLog;
+      const tellsOfCommit = message.kind === pb.MessageType.MsgPreVote && message.rejectHint > 0;
+      if (tellsOfCommit && raft.state === StateFollower)
+        raft.raftLog.maybeCommit(message.commit, message.rejectHint);
       this.step(message);
       // The answer to a commit notice only repeats an earlier one. If that was lost, the leader asks again after a heartbeat.
       const isNotice = message.kind === pb.MessageType.MsgApp && message.entries.length === 0;
@@ -296,6 +301,13 @@ export class RaftCore {
     assertInvariant(this.#pending === null, "a Ready was taken while another was pending");
     const ready = this.#engine.ready();
     this.#pending = ready;
+    const { raftLog } = this.#engine.raft;
+    for (const message of ready.messages) {
+      if (message.type !== pb.MessageType.MsgPreVote) continue;
+      // Engine rule 12.
+      message.commit = raftLog.committed;
+      [message.rejectHint] = raftLog.term(raftLog.committed);
+    }
     const hard = ready.hardState;
     return {
       hardState: hard.isEmptyHardState()

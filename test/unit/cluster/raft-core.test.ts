@@ -141,3 +141,17 @@ test("after a hang-up a campaign without a result is repeated as soon", async ()
   const preVotes = core.ready().messages.filter(({ kind, to }) => kind === 17 && to === "2");
   expect(preVotes).toHaveLength(2);
 });
+
+test("a request for a pre-vote tells a follower of a commit that it has missed, if it has that very entry", async () => {
+  const entries = [2, 3].map((index) => ({ term: 2, index, kind: EntryKind.Command, data: payload }));
+  const append = { ...HEARTBEAT, kind: 3, logTerm: 1, index: 1, entries };
+  const [told, missed] = [await follower(), await follower()];
+  told.receive({ ...append, commit: 2 });
+  missed.receive(append);
+  ticksUntilCampaign(told);
+  const request = { ...told.ready().messages.find(({ kind }) => kind === 17)!, from: "2", to: "1" };
+  missed.receive({ ...request, rejectHint: 3 });
+  expect(missed.status().commit).toBe(1);
+  missed.receive(request);
+  expect(missed.status().commit).toBe(2);
+});
