@@ -18,16 +18,31 @@ function rssMiB(pid: number): number {
   return Number(kib) / 1024;
 }
 
-function descriptors(pid: number): { readonly all: number; readonly sockets: number } {
+function descriptorsOf(pid: number): readonly string[] {
   const directory = `/proc/${pid}/fd`;
-  const targets = readdirSync(directory).map((name) => {
+  return readdirSync(directory).map((name) => {
     try {
       return readlinkSync(join(directory, name));
     } catch {
       return "";
     }
   });
-  return { all: targets.length, sockets: targets.filter((target) => target.startsWith("socket:")).length };
+}
+
+/**
+ * Faults move clients between the nodes, so their sockets are left out of what must not grow. The kernel is asked, not the node:
+ * a socket that the node keeps after its client has closed is no longer established, and counts as growth.
+ */
+function clientsOf({ http, mqtt }: ClusterNode, descriptors: readonly string[]): number {
+  const ESTABLISHED = "01";
+  return readFileSync("/proc/net/tcp", "utf8")
+    .split("\n")
+    .map((line) => line.trim().split(/\s+/))
+    .filter(([, local, , state, , , , , , inode]) => {
+      const port = Number.parseInt(local?.split(":")[1] ?? "", 16);
+      const isClient = state === ESTABLISHED && (port === http.port || port === mqtt.port);
+      return isClient && descriptors.includes(`socket:[${inode}]`);
+    }).length;
 }
 
 /** Numbers that GET /metrics gives: each set of labels is one. `null` when it does not answer in time. */
@@ -52,9 +67,16 @@ export function sampleAll(
   return cluster.running.flatMap((node): Sample[] => {
     try {
       const { pid } = node.child;
-      const { all, sockets } = descriptors(pid);
+      const open = descriptorsOf(pid);
+      const clients = clientsOf(node, open);
+      const sockets = open.filter((target) => target.startsWith("socket:")).length - clients;
       const disk = bytesUnder(node.place.dataDir) / MIB;
-      const values = { "rss, MiB": rssMiB(pid), descriptors: all, sockets, "disk, MiB": disk };
+      const values = {
+        "rss, MiB": rssMiB(pid),
+        descriptors: open.length - clients,
+        sockets,
+        "disk, MiB": disk,
+      };
       return [{ node: node.id, atSeconds, ageSeconds: ageOf(node), values }];
     } catch {
       // It ended meanwhile.
@@ -70,13 +92,14 @@ export async function sampleHeld(
   ageSeconds: number,
 ): Promise<Sample[]> {
   const memory = await askMemory(node);
+  const clients = memory === null ? 0 : clientsOf(node, descriptorsOf(node.child.pid));
   const series = memory === null ? null : await metricSeries(node);
   if (memory === null || series === null) return [];
   const values = {
     "live heap, MiB": memory.heapMiB,
     "buffers held, MiB": memory.buffersMiB,
     "outside of the heap, MiB": memory.outsideMiB,
-    "timers and handles": memory.resources,
+    "timers and handles": memory.resources - clients,
     "series of metrics": series,
     "state file, MiB": bytesUnder(join(node.place.dataDir, "groups", "0", "state")) / MIB,
   };
