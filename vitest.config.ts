@@ -11,7 +11,7 @@ const APART = [
   // Replaces the clock under the metrics, which a process sets up only once.
   "test/unit/node/rest.test.ts",
   // Reads the notes of upkeep in its thread, where the crashed nodes of other files leave work that never ends.
-  "test/unit/node/stall-reporter.test.ts",
+  "test/unit/node/stall-sensor.test.ts",
   // Measures the memory of its process.
   "test/unit/topic-names/topic-trie.test.ts",
   // Counts the sockets of its process.

@@ -5,7 +5,7 @@
  */
 
 import { asError, systemCode } from "../common/errors.js";
-import { asUpkeep } from "../common/upkeep-notes.js";
+import { asJob } from "../common/job-notes.js";
 import type { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId, SnapshotMeta } from "./base/types.js";
 import type { LogStore } from "./log/log-store.js";
@@ -141,7 +141,7 @@ export class SnapshotKeeper {
     if (this.#restRounds >= 0) return;
     this.#isRunning = true;
     this.#restRounds = 0;
-    this.#running = asUpkeep("snapshot", this.#take())
+    this.#running = asJob("snapshot", this.#take())
       .catch((error: unknown) => this.#failed(error))
       .finally(() => {
         this.#isRunning = false;

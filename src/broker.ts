@@ -36,8 +36,6 @@ export interface RetainedQuery {
   /** The last name of the page before. */
   readonly after: string | null;
   readonly limit: number;
-  /** Awaited now and then in a long search, so that other work goes on. */
-  readonly nextTurn: () => Promise<void>;
 }
 
 export interface RetainedPage {
@@ -320,11 +318,8 @@ export interface RetentionControl {
 export interface Management {
   /** Topics whose name starts with `prefix`, ordered by name, after the name `after`, `limit` at most. */
   topics(prefix: string, after: string | null, limit: number): readonly TopicView[];
-  /**
-   * All topics, ordered by name. The array never changes, and is the same one until a topic is created or deleted. `nextTurn` is
-   * awaited while many new topics are sorted.
-   */
-  topicsInOrder(nextTurn: () => Promise<void>): Promise<readonly ListedTopic[]>;
+  /** All topics, ordered by name. The array never changes, and is the same one until a topic is created or deleted. */
+  topicsInOrder(): Promise<readonly ListedTopic[]>;
   /** Sessions in the order of their numbers, after the number `after`, `limit` at most. */
   sessions(after: number, limit: number): readonly Session[];
   /** The delayed publishes that wait, of one topic or of all, in no particular order. They may be walked over several turns. */

@@ -33,6 +33,8 @@ const under =
 
 /** Where the outside world begins: the disk, the network and the directory are the far side of a port here. */
 const EXEMPT: readonly Exemption[] = [
+  { path: "common/job-notes.ts", reason: "it times work for the log alone" },
+  { path: "common/scheduler.ts", reason: "the port of long work, with its real version" },
   {
     path: "cluster/log/directory-lock.ts",
     reason: "holds a directory between processes, before anything runs",

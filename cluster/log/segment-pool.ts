@@ -9,7 +9,7 @@
 
 import { join } from "node:path";
 import { type Disk, unlessMissing, zeroFill } from "../../common/disk.js";
-import { asUpkeep } from "../../common/upkeep-notes.js";
+import { asJob } from "../../common/job-notes.js";
 import { roundUp } from "./record.js";
 import type { SpareFile } from "./segment-file.js";
 
@@ -79,7 +79,7 @@ export class SegmentPool {
     this.#rests = Math.max(0, this.#rests - 1);
     const extent = Math.min(this.#segmentBytes, first || this.#isTight() ? FIRST_EXTENT_BYTES : EXTENT_BYTES);
     const capacity = bytes <= extent ? extent : roundUp(Math.max(bytes, extent), PAGE_BYTES);
-    return { path: await asUpkeep("new log file", this.#fill(capacity, false)), capacity, recycled: false };
+    return { path: await asJob("new log file", this.#fill(capacity, false)), capacity, recycled: false };
   }
 
   /** Begins to prepare a spare when there is none. A failure is no harm: the next segment is then made on the spot. */
@@ -133,7 +133,7 @@ export class SegmentPool {
 
   async #prepare(): Promise<void> {
     try {
-      const filled = await asUpkeep("new log file", this.#fill(this.#segmentBytes, true));
+      const filled = await asJob("new log file", this.#fill(this.#segmentBytes, true));
       if (this.#stopped) return await this.#disk.unlink(filled);
       const path = this.#nextPath("free");
       await this.#disk.rename(filled, path);

@@ -126,12 +126,15 @@ async function messageFaults(dir: string, mark: StoreMark | null): Promise<strin
       const name = storeFileName(number, "seg");
       const path = join(dir, name);
       if (!existsSync(path)) throw corrupt(path, "the segment is missing");
-      await checkStoreFile(disk, {
-        name,
-        path,
-        from: 0,
-        bytes: Math.max(1, bytes ?? (await stat(path)).size),
-      });
+      await checkStoreFile(
+        { disk },
+        {
+          name,
+          path,
+          from: 0,
+          bytes: Math.max(1, bytes ?? (await stat(path)).size),
+        },
+      );
     };
     if (bytes === null) faults.push(...(await faultsOf(checkIndex, BY_ITSELF)));
     faults.push(...(await faultsOf(checkSegment, FROM_PEERS)));

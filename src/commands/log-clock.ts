@@ -6,7 +6,9 @@
  * A step forward cuts every running duration short. The time therefore steps over the cluster's downtime before the first entry is
  * dated. A lag that remains is written into the entries, and the state machine stretches new durations by what slewing will take.
  */
+
 import type { LogTime, TimeBounds } from "../../common/log-time.js";
+import type { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import { SLEW } from "./command.js";
 
@@ -93,6 +95,10 @@ export class LogClock implements Clock {
 
   soon(task: () => void): Cancel {
     return this.#options.clock.soon(task);
+  }
+
+  get scheduler(): Scheduler {
+    return this.#options.clock.scheduler;
   }
 
   /** False after a start, while this node knows only the time of an old entry. */

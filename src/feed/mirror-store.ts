@@ -1,5 +1,7 @@
 /** An edge's messages: the newest are in memory, and older ones are read from its member. */
+
 import type { CallParams } from "../../cluster/transport/transport.js";
+import { FairQueue } from "../../common/fair-queue.js";
 import { assertInvariant } from "../errors.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -33,7 +35,9 @@ const UNKNOWN: TopicStats = { messages: 0, bytes: 0, firstPosition: 0 };
 
 export class MirrorStore {
   readonly #options: MirrorStoreOptions;
-  readonly #turns = { read: new Turns(READS_AT_ONCE_MAX), past: new Turns(SEARCHES_AT_ONCE_MAX) };
+  readonly #calls = { read: new FairQueue(READS_AT_ONCE_MAX), past: new FairQueue(SEARCHES_AT_ONCE_MAX) };
+  /** The last failure of each kind of call. */
+  readonly #failures: Partial<Record<"read" | "past", { readonly error: unknown }>> = {};
   #inMemory: InMemory;
 
   constructor(options: MirrorStoreOptions) {
@@ -137,41 +141,20 @@ export class MirrorStore {
       topics: sent(query.topics),
       through: Math.min(query.through, this.lastPosition),
     };
-    return this.#turns[method].take(async () => {
+    const before = this.#failures[method];
+    return this.#calls[method].run("", async () => {
+      // A call fails only after long without a member. Those that waited fail with it, instead of waiting as long one after the other.
+      const failure = this.#failures[method];
+      if (failure !== before) throw failure?.error;
       // A search whose reader has left while it waited may end with any position.
       const isGivenUp = "isWanted" in query && query.isWanted?.() === false;
       return isGivenUp
         ? { params: { start: params.through }, bytes: new Uint8Array() }
-        : this.#options.ask(method, params);
+        : this.#options.ask(method, params).catch((error: unknown) => {
+            this.#failures[method] = { error };
+            throw error;
+          });
     });
-  }
-}
-
-/** Lets only so many calls run at once. */
-class Turns {
-  readonly #waiting = new Set<{ resolve(): void; reject(error: unknown): void }>();
-  #free: number;
-
-  constructor(most: number) {
-    this.#free = most;
-  }
-
-  /** A call fails only after long without a member. Those that wait fail with it, instead of waiting as long one after the other. */
-  async take(call: () => Promise<Answer>): Promise<Answer> {
-    if (this.#free > 0) this.#free -= 1;
-    else await new Promise<void>((resolve, reject) => void this.#waiting.add({ resolve, reject }));
-    try {
-      return await call();
-    } catch (error) {
-      for (const { reject } of this.#waiting) reject(error);
-      this.#waiting.clear();
-      throw error;
-    } finally {
-      const [next] = this.#waiting;
-      if (next === undefined) this.#free += 1;
-      else this.#waiting.delete(next);
-      next?.resolve();
-    }
   }
 }
 

@@ -277,8 +277,6 @@ const connectLimits = {
   tlsSilentMax: 32,
   /** The largest plain TLS record with its header (RFC 8446, 5.1). */
   tlsHelloBytesMax: 16 * KIB + 5,
-  /** After so long no further handshake begins in one turn of the event loop. */
-  tlsTurnMsMax: 5,
   /** The life of a session ticket and of its key, which could decrypt the recorded TLS 1.2 sessions of that time. */
   tlsSessionMs: 24 * 3_600_000,
   /** The interval at which the certificate's files are checked for changes. */
@@ -364,6 +362,8 @@ const readingLimits = {
   /** A topic broker's queue: flushed at once when it is this long. */
   flushBytesMax: 256 * KIB,
   flushMessagesMax: 4_096,
+  /** Subscribers that get a flush in one piece: a few milliseconds of writes. */
+  flushReadersMax: 512,
   /** The longest that a message waits for a fuller flush under load. */
   flushDelayMsMax: 50,
   /** Encoded batches kept for subscribers that are only a little behind, all brokers together. */

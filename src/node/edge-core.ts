@@ -117,7 +117,7 @@ export class EdgeCore implements Half {
     };
     await lifecycle.unlessFailed(admitted());
     if (lifecycle.phase === "starting") lifecycle.phase = "serving";
-    this.serving.stalls.start();
+    this.ports.stalls.start();
   }
 
   /** See `ClusterControl.readBarrier`. */

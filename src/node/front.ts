@@ -22,7 +22,7 @@ import { createMetrics, type EdgeMetrics } from "../runtime/metrics.js";
 import { openFilesMax, socketsWithin } from "../runtime/open-files.js";
 import { version } from "../runtime/package.js";
 import { systemRandom } from "../runtime/random.js";
-import { StallReporter } from "../runtime/stall-reporter.js";
+import { StallSensor } from "../runtime/stall-sensor.js";
 import { systemThreadMeter } from "../runtime/thread-times.js";
 import { createAuthenticator, type OwnAuthenticator } from "../security/authenticator.js";
 import type { Authenticator } from "../security/credentials.js";
@@ -137,7 +137,7 @@ export class Front {
     tls?.register(metrics);
     const sockets = socketBudget(config, logger);
     const clientEvents = new ClientEvents(systemClock, eventBytesWithin(givenMemory().heapBytes));
-    const stalls = new StallReporter({ clock: systemClock, logger, metrics });
+    const stalls = new StallSensor(systemClock, { meter: systemThreadMeter, logger, metrics });
     this.parts = { config, logger, metrics, lifecycle, sockets, clientEvents, stalls };
     this.tls = tls;
     this.#localSecret = localSecret;
@@ -215,15 +215,13 @@ export class Front {
   /** `beforeReady` runs when all addresses are known, and before /readyz succeeds. */
   async start(beforeReady?: () => Promise<void>): Promise<Omit<RunningNode, "peer" | "role" | "stop">> {
     const { mqtt, http } = this.wired;
-    const { config, lifecycle, stalls } = this.parts;
+    const { config, lifecycle } = this.parts;
     const announced = this.#serviceLogins?.announce();
     if (lifecycle.knowsLeader) await keptAlive(Promise.resolve(announced));
     this.addresses.mqtt = await mqtt.start();
     this.addresses.http = await this.listener.open();
     await beforeReady?.();
     await http.start();
-    stalls.start(systemThreadMeter());
-    this.onClose(() => stalls.stop());
     return {
       nodeId: config.nodeId,
       ...this.addresses,

@@ -86,7 +86,7 @@ export class Member {
     const cancelNotices = this.#tellOfWaiting();
     await lifecycle.unlessFailed(this.#untilCurrent()).finally(cancelNotices);
     if (lifecycle.phase === "starting") lifecycle.phase = "serving";
-    this.serving.stalls.start();
+    this.#ports.stalls.start();
     await this.upkeep.start();
   }
 
@@ -145,7 +145,7 @@ export class Member {
   }
 
   #createReplica(): Replica {
-    const { storage, limits, memory, nextTurn, lifecycle } = this.#ports;
+    const { storage, limits, memory, clock, lifecycle } = this.#ports;
     return new Replica({
       stateStore: storage.state,
       messageStore: storage.store,
@@ -164,7 +164,7 @@ export class Member {
       memory,
       diskLeftBytes: () => storage.space.leftBytes(),
       segmentBytes: limits.messageSegmentBytes,
-      slices: { records: limits.checkpointSliceRecords, pause: nextTurn },
+      slices: { records: limits.checkpointSliceRecords, pause: () => clock.scheduler.nextTurn("the log") },
       onStateDamaged: () => this.upkeep.repair.stateIsDamaged(),
       onBroken: lifecycle.fail,
     });
@@ -222,7 +222,7 @@ export class Member {
       onAppended: (seconds) => {
         metrics.logAppends.inc();
         metrics.logAppendSeconds.observe(seconds);
-        this.#ports.stalls?.appended(seconds);
+        this.#ports.stalls.appended(seconds);
       },
       onSnapshot: (index) => {
         metrics.snapshots.inc();

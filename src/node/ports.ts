@@ -3,7 +3,6 @@
  * of a real node. The simulator gives its own, and runs the same wiring on them.
  */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
 import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
 import type { ServeConfig } from "../config/config.js";
 import type { Dialer } from "../consumers/bridge/link.js";
@@ -28,7 +27,7 @@ import { givenMemory } from "../runtime/given-memory.js";
 import type { Logger } from "../runtime/logger.js";
 import type { Metrics } from "../runtime/metrics.js";
 import { type Random, systemRandom } from "../runtime/random.js";
-import type { StallReporter } from "../runtime/stall-reporter.js";
+import type { StallSensor } from "../runtime/stall-sensor.js";
 import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import type { MachineOptions } from "../state-machine/machine.js";
 import type { FanoutLimits } from "../topics/registry.js";
@@ -55,6 +54,8 @@ export interface ServingPorts {
   readonly metrics: Pick<Metrics, "publishSeconds" | "deliverySeconds" | "wallClockJumps">;
   readonly sender: PushSender;
   readonly dialer: Dialer;
+  /** Started when the node serves. */
+  readonly stalls: StallSensor;
   readonly lifecycle: Lifecycle;
 }
 
@@ -69,8 +70,6 @@ export interface MemberPorts extends PeerPorts {
   /** The newest behaviour that this build offers to the group. */
   readonly behaviour: number;
   readonly clock: Clock;
-  /** Resolves after the event loop has handled what is ready. */
-  readonly nextTurn: () => Promise<void>;
   readonly random: Random;
   readonly memory: GivenMemory;
   readonly metrics: Pick<
@@ -83,7 +82,7 @@ export interface MemberPorts extends PeerPorts {
     | "sessionMessagesLost"
   >;
   readonly lifecycle: Lifecycle;
-  readonly stalls?: Pick<StallReporter, "appended">;
+  readonly stalls: StallSensor;
   readonly crashPoint?: RaftNodeOptions["crashPoint"];
 }
 
@@ -119,7 +118,7 @@ export interface FrontParts {
   readonly metrics: Metrics;
   readonly sockets: SocketBudget;
   readonly clientEvents: ClientEvents;
-  readonly stalls: StallReporter;
+  readonly stalls: StallSensor;
   readonly lifecycle: Lifecycle;
 }
 
@@ -186,7 +185,6 @@ export function systemPorts(parts: NodeParts, storage: FileStorage): CorePorts {
     storage,
     network: (gate) => systemNetwork(config, gate, logger),
     incarnation: directory.incarnation,
-    nextTurn,
   };
 }
 

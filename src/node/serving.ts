@@ -19,7 +19,6 @@ import type { ReplicaOptions } from "../replica/replica.js";
 import { Submitter, type SubmitterOptions } from "../replica/submitter.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
 import { Requests } from "../requests/requests.js";
-import { StallWatch } from "../runtime/stall-watch.js";
 import { CORRECTIONS_SINCE, DEADLINES_SINCE } from "../state-machine/behaviour.js";
 import { isEdge, isSameOwner, nodeOf } from "../state-machine/effects.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
@@ -62,8 +61,6 @@ export interface Serving {
   readonly contact: ContactWatch;
   /** `nowMs` gives the log's time. */
   readonly clock: LogClock;
-  /** Started when the node serves. */
-  readonly stalls: StallWatch;
   readonly listener: StateListener;
   /** Fails the commands that are still pending, and ends the subscriptions. */
   readonly closingSteps: readonly (() => unknown)[];
@@ -107,7 +104,7 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     room: upstream.diskRoom,
     waitingBytes: (user) => submitter.waitingBytes(user),
   });
-  const parts = { brokers, submitter, memory, diskShares, clock, stalls: new StallWatch(ports.clock) };
+  const parts = { brokers, submitter, memory, diskShares, clock };
   const broker = createBroker(ports, upstream, { ...parts, sessions });
   const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
   const presences = new Presences({ broker, clock, logger, autoCreate: config.autoCreate });
@@ -133,12 +130,12 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
       () => requests.abandon("the node is stopping"),
       () => submitter.abandon("shutting_down"),
       () => brokers.stop(),
-      () => parts.stalls.stop(),
+      () => ports.stalls.stop(),
     ],
   };
 }
 
-type Parts = Pick<Serving, "brokers" | "submitter" | "memory" | "diskShares" | "clock" | "stalls"> & {
+type Parts = Pick<Serving, "brokers" | "submitter" | "memory" | "diskShares" | "clock"> & {
   readonly sessions: SessionEvents;
 };
 
@@ -164,13 +161,15 @@ function createLogClock(
 }
 
 function createBroker(
-  { config, limits, lifecycle, clock: wallClock }: ServingPorts,
+  { config, limits, lifecycle, stalls, clock: wallClock }: ServingPorts,
   { group, replica, store, liveness, status, retention }: Upstream,
   { clock, ...parts }: Parts,
 ): LocalBroker {
   let eventIds: EventIds | undefined;
   return new LocalBroker({
     ...parts,
+    stalls,
+    scheduler: clock.scheduler,
     replica,
     store,
     liveness,

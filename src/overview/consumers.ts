@@ -1,8 +1,9 @@
 /** How consumers are doing: their states, their rows in the overview, and their problems. All of it follows from the replicated state. Pure. */
+
 import { formatSpan } from "../../common/format.js";
 import { type Consumer, deadTopicOf, isBridge } from "../state-machine/consumers/consumer-view.js";
 import { type LagTable, NO_LAG } from "./lags.js";
-import { Leaders } from "./pacing.js";
+import { Leaders } from "./leaders.js";
 import { HOUR_MS, problem, SLOW, trendOf, whole } from "./problems.js";
 import type { CONSUMER_STATES, ConsumerRow, Lag, Problem } from "./report.js";
 

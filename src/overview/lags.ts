@@ -1,5 +1,6 @@
 /** The lag of connections, sessions, shares and consumers, with its trend. It is counted on request only. */
 
+import { systemScheduler } from "../../common/scheduler.js";
 import { ALL_RIGHTS } from "../access/rights.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Metrics } from "../runtime/metrics.js";
@@ -8,8 +9,9 @@ import type { Session, SessionSubscription } from "../state-machine/sessions/ses
 import { filterMatches } from "../topic-names/topic-name.js";
 import type { Filter } from "../topics/filter-set.js";
 import { type NodeLinks, roleOf } from "./inquiry.js";
+import { highest } from "./leaders.js";
 import { type Metered, rounded } from "./meters.js";
-import { highest, inTurns, rationed } from "./pacing.js";
+import { rationed } from "./rationed.js";
 import { clientKey, type Lag } from "./report.js";
 import { type Cursors, UnreadCounter, type UnreadSources } from "./unread.js";
 import { UnreadAtMember } from "./unread-at-member.js";
@@ -117,7 +119,7 @@ export class Lags {
       if (lag) lags.set(session.clientId, lag);
       else if (!table) readers.push(this.#readerOf(session));
     };
-    await inTurns(sessions, add, ({ subscriptions }) => 4 + subscriptions.length);
+    await systemScheduler.each(sessions, add);
     return this.#count(readers, lags);
   }
 
@@ -131,7 +133,7 @@ export class Lags {
     const { machine } = this.#sources;
     const sums = new Map<string, { lag: number; lagExact: boolean }>();
     const terms: Term[] = [];
-    await inTurns(consumers, (consumer) => {
+    await systemScheduler.each(consumers, (consumer) => {
       const own = termsOf(machine(), consumer);
       if (consumer.size + own.length > 0)
         sums.set(consumer.name, { lag: consumer.size, lagExact: consumer.bookmarks.size <= BOOKMARKS_MAX });
@@ -173,7 +175,7 @@ export class Lags {
   async #countConnections(): Promise<LagTable> {
     const { clients, machine, meters } = this.#sources;
     const readers: Reader[] = [];
-    await inTurns(clients(), (client) => {
+    await systemScheduler.each(clients(), (client) => {
       const backlog = client.backlog();
       if (backlog === null) return;
       const cursors = cursorsOf(backlog.subscriptions, backlog.cursor);

@@ -1,4 +1,6 @@
 /** Puts the overview together from the reports of all members, edges and workers. Without a request it only samples, once a step. */
+
+import { systemScheduler } from "../../common/scheduler.js";
 import type { NodeStatus } from "../broker.js";
 import type { MemoryUse } from "../limits/limits.js";
 import type { RuleKeeper } from "../replica/rule-keeper.js";
@@ -6,8 +8,8 @@ import { isEdge, nodeOf, nodeOfWorker } from "../state-machine/effects.js";
 import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
 import { type LagSources, Lags, NO_LAG } from "./lags.js";
+import { highest, Leaders } from "./leaders.js";
 import { type Metered, STEP_MS } from "./meters.js";
-import { highest, inTurns, Leaders } from "./pacing.js";
 import {
   type DiskUse,
   diskProblems,
@@ -170,7 +172,7 @@ export class Overview {
   measureTopics(figure: TopicFigure, visit: (name: string, value: number) => void): Promise<void> {
     const { machine, meters, store } = this.#sources;
     const isKept = figure === "messages" || figure === "bytes";
-    return inTurns(machine().allTopics(), ({ id, name }) =>
+    return systemScheduler.each(machine().allTopics(), ({ id, name }) =>
       visit(name, isKept ? store.stats(id)[figure] : (meters.topics.get(id)?.[figure] ?? 0)),
     );
   }
@@ -179,7 +181,7 @@ export class Overview {
     const { machine, meters } = this.#sources;
     type Row = { id: number; name: string; count: number };
     const leaders = new Leaders<Row>(ROWS, (one, other) => other.count - one.count);
-    await inTurns(meters.topics, ([id, { messagesIn: count }]) => {
+    await systemScheduler.each(meters.topics, ([id, { messagesIn: count }]) => {
       const name = machine().topicById(id)?.name;
       if (name !== undefined && mayRead(name)) leaders.offer({ id, name, count });
     });

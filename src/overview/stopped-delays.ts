@@ -1,8 +1,8 @@
 /** The schedules and delayed messages that will be dropped when they are due. Their due times advance as usual, so nothing else shows it. */
+import { systemScheduler } from "../../common/scheduler.js";
 import type { Clock } from "../runtime/clock.js";
 import { type DelayedView, STOP_REASONS, type StopReason } from "../state-machine/delays/delay-view.js";
 import type { Machine } from "../state-machine/machine.js";
-import { inTurns } from "./pacing.js";
 import { problem, whole } from "./problems.js";
 import type { Problem } from "./report.js";
 
@@ -34,7 +34,7 @@ const reasonOf = (machine: Machine, waiting: DelayedView): StopReason | null =>
 
 async function search(machine: Machine): Promise<readonly DelayedView[]> {
   const found: DelayedView[] = [];
-  await inTurns(machine.delayed(), (waiting) => {
+  await systemScheduler.each(machine.delayed(), (waiting) => {
     if (reasonOf(machine, waiting) !== null) found.push(waiting);
   });
   return found;
@@ -50,7 +50,7 @@ export class StoppedDelays {
 
   async problems(machine: Machine): Promise<Problem[]> {
     const groups = STOP_REASONS.map((reason) => ({ reason, count: 0, topics: new Set<string>() }));
-    await inTurns(await this.#candidates(machine), (waiting) => {
+    await systemScheduler.each(await this.#candidates(machine), (waiting) => {
       const now = reasonOf(machine, waiting);
       const group = groups.find(({ reason }) => reason === now);
       if (group === undefined) return;

@@ -3,7 +3,7 @@
  * memory. For any other, one read finds the offset of its first unread message, which holds until the cursor moves.
  * Very many topics are sampled, and reads end at a deadline; such a count is marked as an estimate.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { systemScheduler } from "../../common/scheduler.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { Topic } from "../state-machine/topics/topics.js";
@@ -11,7 +11,6 @@ import type { MessageStore, TopicSelection } from "../store/message-store.js";
 import { TopicTrie } from "../topic-names/topic-trie.js";
 import { FilterSet } from "../topics/filter-set.js";
 import type { Meters } from "./meters.js";
-import { inTurns } from "./pacing.js";
 
 export interface UnreadSources {
   /** A getter because a snapshot replaces the machine. */
@@ -55,9 +54,7 @@ const PICKS_MIN = 16;
 const PICKS_MAX = 1_024;
 /** After so many filters that are too wide for a search by name, one walk over all topics is cheaper. */
 const WIDE_FILTERS_MAX = 16;
-const SEARCH_STEPS = 20;
 const READING_MS = 500;
-const TURN_MS = 3;
 /** About 100 bytes each. */
 const OFFSETS_MAX = 250_000;
 
@@ -79,32 +76,25 @@ export class UnreadCounter {
     readers: readonly Reader[],
     counted: (reader: Reader, unread: Unread) => void,
   ): Promise<void> {
-    const { clock } = this.#sources;
-    let turnAtMs = clock.monotonicMs();
-    const breathe = async (): Promise<void> => {
-      if (clock.monotonicMs() - turnAtMs < TURN_MS) return;
-      await nextTurn();
-      turnAtMs = clock.monotonicMs();
-    };
     const cohorts = new Map<string, Cohort>();
     const plans: { reader: Reader; parts: readonly Part[] }[] = [];
     for (const reader of readers) {
       plans.push({ reader, parts: this.#join(cohorts, reader.cursors) });
-      await breathe();
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
     const topics = await this.#match(cohorts.values());
     for (const cohort of cohorts.values()) {
       await this.#sample(cohort, topics.get(cohort.filter) ?? []);
-      await breathe();
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
     // A wide reader must not use up the time for reads that would make many narrow ones exact.
     const isWide = ({ cohort }: Part): boolean => cohort.picks.length > PICKS_MIN;
     const narrow = plans.filter(({ parts }) => !parts.some(isWide));
     const wide = plans.filter(({ parts }) => parts.some(isWide));
-    const reading = { leftMs: READING_MS, breathe };
+    const reading = { leftMs: READING_MS };
     for (const { reader, parts } of [...narrow, ...wide]) {
       counted(reader, await this.#sum(parts, reading));
-      await breathe();
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
   }
 
@@ -141,15 +131,8 @@ export class UnreadCounter {
       wide.add(filter, topics);
       wideCount += 1;
     };
-    // A failed search has used up a turn.
-    let paid = 0;
-    await inTurns(cohorts, search, ({ filter }) => {
-      if (paid === Math.min(wideCount, WIDE_FILTERS_MAX))
-        return SEARCH_STEPS + (found.get(filter)?.length ?? 0);
-      paid += 1;
-      return Number.POSITIVE_INFINITY;
-    });
-    await inTurns(wideCount === 0 ? [] : machine.allTopics(), (topic) => {
+    await systemScheduler.each(cohorts, search);
+    await systemScheduler.each(wideCount === 0 ? [] : machine.allTopics(), (topic) => {
       if (topic.newestPosition > lowest) for (const topics of wide.match(topic.name)) topics.push(topic);
     });
     return found;
@@ -165,11 +148,11 @@ export class UnreadCounter {
       return;
     }
     const sizes: number[] = [];
-    await inTurns(unread, (topic) => sizes.push(this.#guess(topic, cohort.after)));
+    await systemScheduler.each(unread, (topic) => sizes.push(this.#guess(topic, cohort.after)));
     const stride = Math.max(1, sizes.reduce((sum, size) => sum + size, 0) / picksMax);
     const picks: Picked[] = [];
     let passed = stride / 2;
-    await inTurns(unread.entries(), ([index, topic]) => {
+    await systemScheduler.each(unread.entries(), ([index, topic]) => {
       const size = Math.min(stride, sizes[index] ?? 0);
       passed += size;
       if (passed < stride) return;
@@ -179,7 +162,7 @@ export class UnreadCounter {
     cohort.picks = picks;
   }
 
-  async #sum(parts: readonly Part[], reading: { leftMs: number; breathe(): Promise<void> }): Promise<Unread> {
+  async #sum(parts: readonly Part[], reading: { leftMs: number }): Promise<Unread> {
     const { clock, machine, meters } = this.#sources;
     const seen = new Set<Topic>();
     let [messages, inflow] = [0, 0];
@@ -196,7 +179,7 @@ export class UnreadCounter {
           // The overview must also answer while the store is damaged or being replaced.
           count = await this.#read(topic, after).catch(() => null);
           reading.leftMs -= clock.monotonicMs() - startMs;
-          await reading.breathe();
+          if (systemScheduler.isDue()) await systemScheduler.nextTurn();
         }
         isExact &&= count !== null;
         messages += weight * (count ?? this.#guess(topic, after));

@@ -3,7 +3,7 @@
  * readers. The rank of a message is the number of bytes that its user needs in order to keep it and all that it values more. Dropping
  * the highest ranks therefore cuts the largest users to one size. A message that several users need has the lowest of their ranks.
  */
-import { TurnCounter } from "../../common/turn-counter.js";
+import type { Scheduler } from "../../common/scheduler.js";
 
 /** One filter of a session, a share or a consumer. */
 export interface Need {
@@ -15,7 +15,6 @@ export interface Need {
 const UNNEEDED = Number.POSITIVE_INFINITY;
 /** Backlogs within about 1% of each other count as equal, so a user with a million cells needs no sort of them. */
 const CLASSES_PER_DOUBLING = 64;
-const CELLS_PER_TURN = 20_000;
 
 /** Each array has a row of spans for each filter; see `HeldTable`. */
 export class BacklogRanks {
@@ -53,15 +52,14 @@ export class BacklogRanks {
   }
 
   /** After the last reader of a user. Messages that many of its readers need through the same filter count once. */
-  async endUser(yieldTurn: () => Promise<void>): Promise<void> {
+  async endUser(scheduler: Scheduler): Promise<void> {
     const classOf = (cell: number): number =>
       Math.round(CLASSES_PER_DOUBLING * Math.log2(this.#depths[cell] ?? 1));
     const sums = new Map<number, number>();
-    const turns = new TurnCounter(CELLS_PER_TURN);
     for (const cell of this.#needed) {
       const size = classOf(cell);
       sums.set(size, (sums.get(size) ?? 0) + (this.#bytes[cell] ?? 0));
-      if (turns.isDue()) await yieldTurn();
+      if (scheduler.isDue()) await scheduler.nextTurn();
     }
     let total = 0;
     for (const [size, bytes] of [...sums].sort(([one], [other]) => one - other)) {
@@ -71,7 +69,7 @@ export class BacklogRanks {
     for (const cell of this.#needed) {
       this.#ranks[cell] = Math.min(this.#ranks[cell] ?? UNNEEDED, sums.get(classOf(cell)) ?? 0);
       this.#depths[cell] = UNNEEDED;
-      if (turns.isDue()) await yieldTurn();
+      if (scheduler.isDue()) await scheduler.nextTurn();
     }
     this.#needed = [];
   }

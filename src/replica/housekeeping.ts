@@ -1,8 +1,8 @@
 /** A replica's periodic work: checkpoints, and retention with its rewrites. Rounds of the same kind never overlap. */
 
 import { asError } from "../../common/errors.js";
+import { asJob } from "../../common/job-notes.js";
 import { RestingTimer } from "../../common/resting-timer.js";
-import { asUpkeep } from "../../common/upkeep-notes.js";
 import type { PostponedRemoval } from "../broker.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import { PACKING_SINCE, SPARSE_FILES_SINCE } from "../state-machine/behaviour.js";
@@ -172,7 +172,7 @@ export class Housekeeping {
     return this.#inTurn(async () => {
       const startMs = clock.monotonicMs();
       if (startMs < this.#retainNotBeforeMs) return;
-      await asUpkeep("retention", this.#retain());
+      await asJob("retention", this.#retain());
       const endMs = clock.monotonicMs();
       this.#retainNotBeforeMs = endMs + Math.min(REST_MS_MAX, REST_FACTOR * (endMs - startMs));
       await this.#rewrite(
@@ -192,7 +192,7 @@ export class Housekeeping {
       atCheckpoint: (work) => replica.atCheckpoint(work),
       onDamaged: (error) => onDamaged?.(error),
     });
-    return asUpkeep("rewrite", rewriting);
+    return asJob("rewrite", rewriting);
   }
 
   async #retain(isStart = false): Promise<void> {
@@ -223,8 +223,7 @@ export class Housekeeping {
   } {
     const { replica, clock } = this.#options;
     const { machine } = replica;
-    const yieldTurn = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
-    const needed = new SessionHolds(() => replica.machine, yieldTurn);
+    const needed = new SessionHolds(() => replica.machine, clock.scheduler);
     const holds = async (wouldGo: ReadonlyMap<number, number>): Promise<HoldAbove> => {
       await needed.gather(wouldGo);
       return (topicId) => needed.above(topicId);

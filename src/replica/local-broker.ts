@@ -1,5 +1,6 @@
 /** The edges' view of this node (src/broker.ts), put together from the machine, the store, the topic brokers and the proposer. */
 
+import type { Scheduler } from "../../common/scheduler.js";
 import type { Login } from "../access/model.js";
 import type { AccessRules } from "../access/rules.js";
 import type {
@@ -24,7 +25,7 @@ import {
 } from "../commands/command.js";
 import { assertInvariant, JangadaError, PAUSED } from "../errors.js";
 import { limits } from "../limits/limits.js";
-import type { StallWatch } from "../runtime/stall-watch.js";
+import type { StallSensor } from "../runtime/stall-sensor.js";
 import { REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
 import type { DelayedView } from "../state-machine/delays/delay-view.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
@@ -65,7 +66,8 @@ export interface LocalBrokerOptions {
     "admit" | "hasRoomFor" | "lackFor" | "takesClients" | "holdList" | "saturated" | "onceDrained"
   >;
   readonly diskShares?: Pick<DiskShares, "refusal">;
-  readonly stalls?: Pick<StallWatch, "unreadMs">;
+  readonly stalls?: Pick<StallSensor, "unreadMs">;
+  readonly scheduler: Scheduler;
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly liveness: Pick<NodeLiveness, "otherNode">;
   /** Throws while the stream has no identity yet; readiness keeps the edges away until then. */
@@ -160,11 +162,11 @@ export class LocalBroker implements Broker, Management {
     return this.#options.replica.machine.listTopics(prefix, after, limit).map((topic) => this.#view(topic));
   }
 
-  async topicsInOrder(nextTurn: () => Promise<void>): Promise<readonly ListedTopic[]> {
+  async topicsInOrder(): Promise<readonly ListedTopic[]> {
     for (;;) {
       const topics = this.#options.replica.machine.topicsInOrder(TOPICS_SORTED_PER_TURN);
       if (topics !== null) return topics;
-      await nextTurn();
+      await this.#options.scheduler.nextTurn();
     }
   }
 
@@ -184,7 +186,7 @@ export class LocalBroker implements Broker, Management {
 
   retainedPage(query: RetainedQuery): Promise<RetainedPage> {
     const { replica, historyBytesMax, nowMs } = this.#options;
-    return retainedPage(replica, query, historyBytesMax, nowMs());
+    return retainedPage(replica, query, historyBytesMax, nowMs(), this.#options.scheduler);
   }
 
   history(topic: TopicRef, after: number, limit: number, through = this.head): Promise<ReadPage> {

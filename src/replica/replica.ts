@@ -8,7 +8,7 @@ import { ClusterError } from "../../cluster/base/errors.js";
 import type { SnapshotFile, SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
 import { asError, isDamage, systemCode } from "../../common/errors.js";
-import { asUpkeep } from "../../common/upkeep-notes.js";
+import { asJob, beginPiece, notePiece } from "../../common/job-notes.js";
 import { decodeEnvelope } from "../commands/envelope/decode.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { canHold, type GivenMemory, limits } from "../limits/limits.js";
@@ -158,7 +158,9 @@ export class Replica implements StateMachine {
   /** Rethrows errors of the machine and of listeners; no checkpoint is written after one. */
   apply(entries: readonly CommittedEntry[]): void {
     try {
+      const startMs = beginPiece();
       this.#apply(entries);
+      notePiece("applying the log", startMs);
     } catch (error) {
       this.#broken ??= asError(error);
       throw error;
@@ -398,7 +400,7 @@ export class Replica implements StateMachine {
     if (this.#broken !== null) throw this.#broken;
     if (!this.#dirty) return;
     try {
-      await asUpkeep("checkpoint", this.#writeCheckpoint());
+      await asJob("checkpoint", this.#writeCheckpoint());
     } catch (error) {
       this.#broken = asError(error);
       this.#options.onBroken(this.#broken);

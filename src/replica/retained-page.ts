@@ -1,5 +1,5 @@
 /** A page of the retained messages that match some filters, in the order of their topics' names. */
-import { TurnCounter } from "../../common/turn-counter.js";
+import type { Scheduler } from "../../common/scheduler.js";
 import type { RetainedPage, RetainedQuery } from "../broker.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -11,12 +11,12 @@ const TOPICS_PER_STEP = 256;
 /** Looks only at the topics that begin as a filter does. `replica.machine` is another object after a snapshot. */
 export async function retainedPage(
   replica: { readonly machine: Machine },
-  { filters, after, limit, nextTurn }: RetainedQuery,
+  { filters, after, limit }: RetainedQuery,
   bytesMax: number,
   nowMs: number,
+  scheduler: Scheduler,
 ): Promise<RetainedPage> {
   const matches = matcherOf(filters);
-  const turns = new TurnCounter();
   const messages: StoredMessage[] = [];
   let bytes = 0;
   const names = filters.filters.map(({ filter }) => filter);
@@ -32,7 +32,7 @@ export async function retainedPage(
         bytes += bodyBytes(message);
       }
       last = step.at(TOPICS_PER_STEP - 1)?.name;
-      if (turns.isDue(1 + step.length)) await nextTurn();
+      if (scheduler.isDue()) await scheduler.nextTurn();
     }
   }
   return { messages, hasMore: false };

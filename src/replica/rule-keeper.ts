@@ -2,7 +2,6 @@
  * Joins the replicated retention rules to this member's store: it gives each round its limits, keeps the figures, answers operators,
  * and on the leader tells the machine how full the refusing budgets are.
  */
-import { TurnCounter } from "../../common/turn-counter.js";
 import type {
   PostponedRemovals,
   RetentionControl,
@@ -265,9 +264,8 @@ export class RuleKeeper implements RetentionControl {
   ): Promise<Matched & { messages: number }> {
     const { machine, clock, store } = this.#options;
     const matched = { messages: 0, ruled: 0, withOwn: 0, overridden: 0, exposed: 0, unruled: 0 };
-    const turns = new TurnCounter();
     for (const topic of machine().allTopics()) {
-      if (turns.isDue()) await new Promise<void>((resolve) => clock.soon(resolve));
+      if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
       if (!filterMatches(filter, topic.name)) continue;
       const [old, next] = [before(topic), after(topic)];
       if ((isSet ? next : old)?.filter !== filter) {

@@ -3,7 +3,7 @@
  * round, a few each turn. Subscriptions with QoS 0 hold nothing.
  */
 
-import { TurnCounter } from "../../common/turn-counter.js";
+import type { Scheduler } from "../../common/scheduler.js";
 import type { BacklogHold } from "../state-machine/holdings.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { RetainedPass, Session } from "../state-machine/sessions/session-view.js";
@@ -14,8 +14,7 @@ import { BacklogRanks, type Need } from "./backlog-ranks.js";
 
 type HoldSource = Pick<Machine, "sessions" | "sharedHolds" | "consumers" | "topicByName" | "topicById">;
 
-/** Subscriptions, sessions and shares looked at before other work gets a turn: about a millisecond. */
-const LOOKED_AT_PER_TURN = 2_000;
+const SESSIONS_PER_PAGE = 256;
 
 /** The session number that stands for a share or a consumer. */
 const SHARE = 0;
@@ -60,7 +59,7 @@ class Hold {
 /** For one round of retention. */
 export class SessionHolds {
   readonly #machine: () => HoldSource;
-  readonly #yieldTurn: () => Promise<void>;
+  readonly #scheduler: Scheduler;
   #wouldGo: ReadonlyMap<number, number> = new Map();
   /** The highest position that retention would remove. */
   #through = 0;
@@ -71,9 +70,9 @@ export class SessionHolds {
   readonly #aboves = new Map<number, number>();
 
   /** `machine` is a getter because a snapshot replaces the machine. */
-  constructor(machine: () => HoldSource, yieldTurn: () => Promise<void>) {
+  constructor(machine: () => HoldSource, scheduler: Scheduler) {
     this.#machine = machine;
-    this.#yieldTurn = yieldTurn;
+    this.#scheduler = scheduler;
   }
 
   /** Must be called once, first. `wouldGo` maps topics to the position up to which retention would remove messages. */
@@ -81,16 +80,12 @@ export class SessionHolds {
     this.#wouldGo = wouldGo;
     for (const position of wouldGo.values()) this.#through = Math.max(this.#through, position);
     if (wouldGo.size === 0) return;
-    for (let after = 0; ; await this.#yieldTurn()) {
-      const last = this.#addSessions(after);
-      if (last === after) break;
-      after = last;
-    }
-    const turns = new TurnCounter(LOOKED_AT_PER_TURN);
-    for (const { filter, position } of this.#otherHolds()) {
-      this.#add(SHARE, filter, position - 1);
-      if (turns.isDue()) await this.#yieldTurn();
-    }
+    await this.#eachSession((session) =>
+      eachFilter(session, (filter, above) => this.#add(session.number, filter, above)),
+    );
+    await this.#scheduler.each(this.#otherHolds(), ({ filter, position }) =>
+      this.#add(SHARE, filter, position - 1),
+    );
   }
 
   /** The position above which the topic's messages are needed; Infinity if retention would remove no needed message. */
@@ -121,7 +116,6 @@ export class SessionHolds {
 
   /** See `RetentionPolicy.rankHeld`, and backlog-ranks.ts. */
   async rank({ topicIds, ends, bytes }: HeldTable): Promise<Float64Array> {
-    const turns = new TurnCounter(LOOKED_AT_PER_TURN);
     const eachMatch = async (
       cells: Float64Array,
       visit: (hold: Hold, spans: Float64Array) => void,
@@ -129,7 +123,7 @@ export class SessionHolds {
       for (const [at, topicId] of topicIds.entries()) {
         for (const hold of this.#holdsOf(topicId)) {
           visit(hold, cells.subarray(at * ends.length, (at + 1) * ends.length));
-          if (turns.isDue()) await this.#yieldTurn();
+          if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
         }
       }
     };
@@ -143,9 +137,9 @@ export class SessionHolds {
       for (const reader of readers) {
         const needs = this.#needsOf(reader);
         backlogs.addReader(needs);
-        if (turns.isDue(1 + needs.length)) await this.#yieldTurn();
+        if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       }
-      await backlogs.endUser(this.#yieldTurn);
+      await backlogs.endUser(this.#scheduler);
     }
     const ranks = new Float64Array(bytes.length).fill(Number.POSITIVE_INFINITY);
     await eachMatch(ranks, ({ row }, spans) => backlogs.lowerTo(row, spans));
@@ -159,15 +153,7 @@ export class SessionHolds {
       if (readers === undefined) byUser.set(user, [reader]);
       else readers.push(reader);
     };
-    for (let after = 0; ; await this.#yieldTurn()) {
-      const page = this.#machine().sessions(after, LOOKED_AT_PER_TURN);
-      for (const session of page) {
-        after = session.number;
-        if (session.isKept && lowestCursor(session) < this.#through) add(session.login.user, session);
-      }
-      if (page.length < LOOKED_AT_PER_TURN) break;
-    }
-    const turns = new TurnCounter(LOOKED_AT_PER_TURN);
+    await this.#eachSession((session) => session.isKept && add(session.login.user, session));
     // The holds of one reader come together.
     let holds: BacklogHold[] = [];
     for (const hold of this.#otherHolds()) {
@@ -176,7 +162,7 @@ export class SessionHolds {
         holds = [hold];
         add(hold.user, holds);
       }
-      if (turns.isDue()) await this.#yieldTurn();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
     }
     return byUser.values();
   }
@@ -200,23 +186,13 @@ export class SessionHolds {
     yield* this.#machine().consumers.holds();
   }
 
-  /** Adds the sessions after a number, as many as there is time for in a turn; returns the number of the last. */
-  #addSessions(after: number): number {
-    let last = after;
-    let looked = 0;
-    for (const session of this.#machine().sessions(after, LOOKED_AT_PER_TURN)) {
-      last = session.number;
-      looked += 1 + this.#addSession(session);
-      if (looked >= LOOKED_AT_PER_TURN) break;
+  /** Visits the sessions whose cursors are below a message that would go. */
+  async #eachSession(visit: (session: Session) => unknown): Promise<void> {
+    for (let after: number | undefined = 0; after !== undefined; ) {
+      const page: readonly Session[] = this.#machine().sessions(after, SESSIONS_PER_PAGE);
+      await this.#scheduler.each(page, (session) => lowestCursor(session) < this.#through && visit(session));
+      after = page.at(-1)?.number;
     }
-    return last;
-  }
-
-  /** Returns how many subscriptions were looked at. */
-  #addSession(session: Session): number {
-    if (lowestCursor(session) >= this.#through) return 0;
-    eachFilter(session, (filter, above) => this.#add(session.number, filter, above));
-    return session.subscriptions.length;
   }
 
   #add(session: number, filter: string, above: number): void {

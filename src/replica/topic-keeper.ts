@@ -2,7 +2,6 @@
  * Ends auto-created topics that have been empty for a while. The leader proposes the topics without stored messages;
  * the machine checks that nothing else of them is left (state-machine/topics/rules/topic-commands.ts).
  */
-import { TurnCounter } from "../../common/turn-counter.js";
 import type { Command, EmptyTopic } from "../commands/command.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -28,8 +27,6 @@ interface Waiting extends EmptyTopic {
   readonly sinceMs: number;
 }
 
-/** Topics looked at before other work gets a turn: about a millisecond. */
-const LOOKED_AT_PER_TURN = 2_000;
 /** Topics in one command, few enough that applying it does not delay publishes. */
 const ENDED_AT_ONCE_MAX = 1_000;
 
@@ -75,10 +72,9 @@ export class TopicKeeper {
     const nowMs = clock.monotonicMs();
     const waiting = new Map<number, Waiting>();
     const due: EmptyTopic[] = [];
-    const turns = new TurnCounter(LOOKED_AT_PER_TURN);
     if (this.#isLeading) {
       for (const topic of machine().allTopics()) {
-        if (turns.isDue()) await new Promise<void>((resolve) => clock.soon(resolve));
+        if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
         const { id, newestPosition } = topic;
         if (store.stats(id).messages > 0 || !machine().mayEnd(topic)) continue;
         const known = this.#waiting.get(id);

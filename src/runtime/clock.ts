@@ -4,6 +4,7 @@
  */
 
 import { uptime } from "node:os";
+import { type Scheduler, systemScheduler } from "../../common/scheduler.js";
 
 /** Stops a timer; harmless when it has fired. */
 export type Cancel = () => void;
@@ -19,6 +20,8 @@ export interface Clock {
   every(periodMs: number, task: () => void): Cancel;
   /** Runs `task` once, after the input and output that are ready now have been handled. */
   soon(task: () => void): Cancel;
+  /** For all long work that runs by this clock. */
+  readonly scheduler: Scheduler;
 }
 
 /** The last reading of the uptime, and its monotonic time. */
@@ -48,6 +51,7 @@ export function keepAlive(): Cancel {
 }
 
 export const systemClock: Clock = {
+  scheduler: systemScheduler,
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),
   after(delayMs, task) {

@@ -1,12 +1,12 @@
 /**
  * Port and prom-client implementation of the numbers in GET /metrics. A name is `jangada_` + subject + unit, with `_total` for counters.
  */
+
 import { readdir, stat } from "node:fs/promises";
-import { performance } from "node:perf_hooks";
 import { Counter, collectDefaultMetrics, Gauge, Registry } from "prom-client";
-import { systemClock, TIMER_MS_MAX } from "./clock.js";
+import { systemScheduler } from "../../common/scheduler.js";
+import { TIMER_MS_MAX } from "./clock.js";
 import { Latencies } from "./latencies.js";
-import { DELAY_FIGURES, LoopDelay } from "./loop-delay.js";
 
 /** One bound counter. */
 export interface Count {
@@ -67,6 +67,8 @@ export interface Metrics {
   gauges(name: string, help: string, label: string, read: () => Labelled | Promise<Labelled>): void;
   /** Adds a counter with one label whose totals the caller keeps, read at each scrape. A lower value counts as a reset. */
   totals(name: string, help: string, label: string, read: () => Labelled): void;
+  /** Adds the gauges of the event loop's delay. */
+  loopDelays(take: () => Delays): void;
   /** A counter's value for each set of labels; or a histogram's cumulative buckets, then its sum and count. */
   values(name: string): Promise<readonly number[]>;
   /** The exposition text and its content type. With `isWanted`, the other metrics are not even read. */
@@ -75,6 +77,12 @@ export interface Metrics {
   ): Promise<{ readonly text: string; readonly contentType: string }>;
 }
 
+const DELAY_FIGURES = ["min", "max", "mean", "stddev", "p50", "p90", "p99"] as const;
+const delayName = (figure: string): string => `nodejs_eventloop_lag_${figure}_seconds`;
+
+/** Of the event loop, in seconds. */
+export type Delays = Readonly<Record<(typeof DELAY_FIGURES)[number], number>>;
+
 let ofProcess: Registry | undefined;
 
 /** Made once: prom-client starts a timer and an observer of the garbage collector for them, and cannot stop either. */
@@ -82,23 +90,22 @@ function processMetrics(): Registry {
   if (ofProcess === undefined) {
     ofProcess = new Registry();
     collectDefaultMetrics({ register: ofProcess, eventLoopMonitoringPrecision: TIMER_MS_MAX });
-    replaceLoopDelay(ofProcess);
+    // Its gauges of the delay would wake the process a hundred times a second.
+    for (const figure of DELAY_FIGURES) ofProcess.removeSingleMetric(delayName(figure));
     replaceOpenDescriptors(ofProcess);
   }
   return ofProcess;
 }
 
-/** prom-client's own gauges of the delay would wake the process a hundred times a second. Each scrape begins a new sample. */
-function replaceLoopDelay(registry: Registry): void {
-  const delay = new LoopDelay(systemClock, () => performance.eventLoopUtilization().active);
+/** Each scrape begins a new sample. */
+function addLoopDelays(registry: Registry, take: () => Delays): void {
   const collect = (): void => {
-    const delays = delay.take();
+    const delays = take();
     for (const { figure, gauge } of gauges) gauge.set(delays[figure]);
   };
   const gauges = DELAY_FIGURES.map((figure, at) => {
-    const name = `nodejs_eventloop_lag_${figure}_seconds`;
+    const name = delayName(figure);
     const help = `The event loop's delay while it was busy, since the last scrape: ${figure}`;
-    registry.removeSingleMetric(name);
     // A scrape collects the gauges in order, and the first one sets them all.
     return { figure, gauge: new Gauge({ name, help, registers: [registry], ...(at === 0 && { collect }) }) };
   });
@@ -184,6 +191,7 @@ export function createMetrics(): Metrics {
       "How often this node's wall clock was set, by more than a second",
     ),
     ...readers,
+    loopDelays: (take) => addLoopDelays(registry, take),
     ...outputsOf(registry, timings),
   };
 }
@@ -206,18 +214,11 @@ function outputsOf(registry: Registry, timings: readonly Latencies[]): Pick<Metr
   };
 }
 
-/** After so long a scrape lets the clients have a turn. */
-const TURN_MS = 2;
-
 /** Several gauges look at every client, and together they would stall the node. */
 async function readInTurns(registry: Registry, metrics: readonly { name: string }[]): Promise<string[]> {
   const texts: Promise<string>[] = [];
-  let begunMs = systemClock.monotonicMs();
   for (const { name } of metrics) {
-    if (systemClock.monotonicMs() - begunMs >= TURN_MS) {
-      await new Promise<void>((resolve) => systemClock.soon(resolve));
-      begunMs = systemClock.monotonicMs();
-    }
+    if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     const text = registry.getSingleMetricAsString(name);
     // A failure must not count as unhandled while the others are being read.
     text.catch(() => undefined);

@@ -3,9 +3,9 @@ import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import { JangadaError } from "../errors.js";
 import { loginLimits } from "../limits/limits.js";
 import type { Clock } from "../runtime/clock.js";
-import { FairQueue, tooManyLogins } from "./fair-queue.js";
 import { Guesses, sourceOf } from "./guesses.js";
 import type { HashThread } from "./hash-thread.js";
+import { LoginQueue, tooManyLogins } from "./login-queue.js";
 import {
   chosenHash,
   costMsOf,
@@ -36,7 +36,7 @@ export class PasswordChecker {
   readonly #thread: Pick<HashThread, "digest">;
   readonly #clock: Clock;
   readonly #guesses: Guesses;
-  readonly #queue = new FairQueue(AHEAD_MS);
+  readonly #queue = new LoginQueue(AHEAD_MS);
   /** Clients cannot compute a fingerprint without it, so the time that comparing two takes tells them nothing. */
   readonly #pepper = randomBytes(16).toString("hex");
   /** By user. */

@@ -10,10 +10,10 @@ import { loginLimits } from "../limits/limits.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
 import type { Metrics } from "../runtime/metrics.js";
-import { FairQueue } from "./fair-queue.js";
 import { sourceOf } from "./guesses.js";
 import { checkIssuer, type IssuerSettings } from "./issuers.js";
 import { Jwks } from "./jwks.js";
+import { LoginQueue } from "./login-queue.js";
 import { Recent } from "./recent.js";
 import { type Bearer, badToken, bearerOf, checkAudience, whyNoGroups } from "./token-claims.js";
 import { type TokenKey, usableKeys } from "./token-keys.js";
@@ -63,7 +63,7 @@ export class TokenChecker {
   readonly #rules: () => AccessRules;
   readonly #clock: Clock;
   readonly #log: RateLimitedLog;
-  readonly #queue = new FairQueue(SIGNATURES_AT_ONCE);
+  readonly #queue = new LoginQueue(SIGNATURES_AT_ONCE);
   readonly #signers = new Map<string, Signer>();
   /** By the token's SHA-256. */
   readonly #verified = new Recent<Verified>();

@@ -2,10 +2,12 @@
  * Runs a store's jobs in a thread that lives only while it has work. Packing fills a heap with buffers, and in the heap of the clients
  * each full collection that follows would mark all of those too.
  */
+
 import { Worker } from "node:worker_threads";
 import type { Pace } from "../../common/disk.js";
 import { asError, FatalError } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
+import { systemScheduler } from "../../common/scheduler.js";
 import { type ChoreKind, type Chores, choresInLine, type Job, type Result } from "./chores.js";
 import type { Failure, Order, Report } from "./chores-worker.js";
 
@@ -44,7 +46,7 @@ export class ChoresThread {
       const result = await this.#attempt({ id: ++this.#lastId, kind, job }, pace);
       if (result !== DIED) return result as Result<Kind>;
     }
-    return choresInLine(nodeDisk)(kind, job, pace);
+    return choresInLine({ disk: nodeDisk, scheduler: systemScheduler })(kind, job, pace);
   };
 
   async #attempt(order: Order, pace: Pace | undefined): Promise<unknown> {

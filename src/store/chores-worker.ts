@@ -1,8 +1,10 @@
 /** The program of the chores' thread. Its jobs take turns, so that a short one does not wait for the packing of a file. */
+
 import { getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
 import { asError, FatalError } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
+import { systemScheduler } from "../../common/scheduler.js";
 import { type ChoreKind, choresInLine, type Job } from "./chores.js";
 
 export type Order =
@@ -26,7 +28,7 @@ const STEP_BYTES = 512 * 1024;
 /** On a core that is never idle, this leaves the chores a quarter of it: retention waits for them. */
 const NICENESS = 5;
 
-const run = choresInLine(nodeDisk);
+const run = choresInLine({ disk: nodeDisk, scheduler: systemScheduler });
 const paused = new Map<number, (goesOn: boolean) => void>();
 const tell = (report: Report): void => parentPort?.postMessage(report);
 

@@ -2,8 +2,10 @@
  * Port: the long jobs on a store's files. A job gets plain values and names of files, and gives temporary files or a small answer, so
  * it can run in another thread (chores-thread.ts), and can be repeated. The store alone decides, and puts files in their place.
  */
-import type { Disk, Pace } from "../../common/disk.js";
+
+import type { Pace } from "../../common/disk.js";
 import { checkStoreFile } from "./messages/file-check.js";
+import type { StorePorts } from "./messages/segment-catalog.js";
 import { isSoundSegment } from "./repair/segment-check.js";
 import { copyRun } from "./retention/copy-run.js";
 
@@ -21,8 +23,9 @@ export type Chores = <Kind extends ChoreKind>(
 ) => Promise<Result<Kind>>;
 
 /** Runs the jobs in the caller's thread. */
-export function choresInLine(disk: Disk): Chores {
-  const jobs: { [Kind in ChoreKind]: (disk: Disk, job: Job<Kind>, pace: Pace) => Promise<Result<Kind>> } =
-    JOBS;
-  return (kind, job, pace = async () => undefined) => jobs[kind](disk, job, pace);
+export function choresInLine(ports: StorePorts): Chores {
+  const jobs: {
+    [Kind in ChoreKind]: (ports: StorePorts, job: Job<Kind>, pace: Pace) => Promise<Result<Kind>>;
+  } = JOBS;
+  return (kind, job, pace = async () => undefined) => jobs[kind](ports, job, pace);
 }

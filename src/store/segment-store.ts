@@ -7,9 +7,9 @@
  * readers wait for the new one.
  */
 
-import { setImmediate } from "node:timers/promises";
 import type { Disk } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
+import { type Scheduler, systemScheduler } from "../../common/scheduler.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
@@ -58,8 +58,7 @@ export interface SegmentStoreOptions {
   readonly recentBytesMax?: number;
   readonly packSizes?: PackSizes;
   readonly disk?: Disk;
-  /** How long work in this thread lets other work go first. */
-  readonly nextTurn?: () => Promise<void>;
+  readonly scheduler?: Scheduler;
   /** In line by default. */
   readonly chores?: Chores;
 }
@@ -102,13 +101,14 @@ export class SegmentStore implements MessageStore {
   #listener: DamageListener | null = null;
 
   constructor(options: SegmentStoreOptions) {
+    const { disk = nodeDisk, scheduler = systemScheduler } = options;
     this.#options = {
       segmentBytes: limits.messageSegmentBytes,
       recentBytesMax: limits.recentMessageBytesMax,
       packSizes: PACK_SIZES,
-      disk: nodeDisk,
-      nextTurn: () => setImmediate(),
-      chores: choresInLine(options.disk ?? nodeDisk),
+      disk,
+      scheduler,
+      chores: choresInLine({ disk, scheduler }),
       ...options,
     };
     this.#directory = `${options.dir}/${CURRENT}`;
@@ -133,7 +133,7 @@ export class SegmentStore implements MessageStore {
     const { disk, recentBytesMax, segmentBytes, packSizes, chores, dir } = this.#options;
     await this.#closeOpened();
     const suspects = new Suspects(this.#listener && (() => this.#listener?.onSuspect()));
-    const catalog = new SegmentCatalog(this.#directory, disk, suspects, this.#options.nextTurn);
+    const catalog = new SegmentCatalog(this.#directory, disk, suspects, this.#options.scheduler);
     try {
       await settleReplacement(disk, dir, mark);
       await disk.makeDirectory(this.#directory);
@@ -148,7 +148,7 @@ export class SegmentStore implements MessageStore {
       await recovery.count(table);
       const recent = new RecentMessages(recentBytesMax, mark.position);
       const writer = new SegmentWriter({ catalog, table, recent, segmentBytes, mark });
-      const scan = new PackedScan(table, GROUPS_IN_CACHE * packSizes.groupBytesMax, catalog.pacing);
+      const scan = new PackedScan(table, GROUPS_IN_CACHE * packSizes.groupBytesMax, catalog.scheduler);
       const reader = new SegmentReader(catalog, table, recent, scan);
       const isHeld = (): boolean => this.#holds > 0;
       const remove = (paths: readonly string[]): void => {
@@ -362,7 +362,9 @@ export class SegmentStore implements MessageStore {
       // What stands in for a lost file has sound checksums, and would replace a peer's messages.
       this.#opened?.catalog.suspects.assertWhole(number);
       const { disk, chores } = this.#options;
-      await (file.bytes - file.from < CHORE_BYTES_MIN ? checkStoreFile(disk, file) : chores("check", file));
+      await (file.bytes - file.from < CHORE_BYTES_MIN
+        ? checkStoreFile({ disk }, file)
+        : chores("check", file));
     } catch (error) {
       const failure = diskError(error, `checking ${file.path}`);
       throw this.#opened?.catalog.suspects.note(number, error) ? messagesDamaged(failure) : failure;

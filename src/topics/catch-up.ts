@@ -4,9 +4,10 @@
  */
 
 import type { Clock } from "../runtime/clock.js";
+import { FlushTimer } from "./flush-timer.js";
 import { type Page, PageReader, type PageSource } from "./page-reader.js";
 import { RecentBatches } from "./recent-batches.js";
-import { type Flusher, FlushScheduler, type TopicBroker } from "./topic-broker.js";
+import type { Flusher, TopicBroker } from "./topic-broker.js";
 import type { PresentTopics } from "./topic-selection.js";
 
 /** A subscriber that is behind. */
@@ -14,9 +15,6 @@ export interface Straggler {
   /** Takes a few steps. "more": needs another turn; "full": waits for a free read; "done": will call `wake` itself. */
   pump(): "more" | "full" | "done";
 }
-
-/** Length of one turn of catching up, and so the longest that it delays publishers. */
-const CATCH_UP_MS_PER_TURN = 1;
 
 /** While messages are published, catching up takes a quarter of the time at most. */
 const REST_FACTOR = 3;
@@ -46,11 +44,13 @@ export class CatchUp implements PageSource {
   readonly limits: CatchUpOptions["limits"];
   readonly budget: RecentBatches;
   /** Separate from the flusher's, so that live subscribers never wait for replays. */
-  readonly scheduler: FlushScheduler;
+  readonly timer: FlushTimer;
   readonly #clock: Clock;
   readonly #runnable = new Set<Straggler>();
   /** Subscribers that could go on if fewer reads were in flight. */
   readonly #blocked = new Set<Straggler>();
+  /** A turn waits for the scheduler. */
+  #isQueued = false;
   #readsInFlight = 0;
   #bytesInFlight = 0;
 
@@ -60,17 +60,24 @@ export class CatchUp implements PageSource {
     this.limits = limits;
     this.#clock = clock;
     this.budget = new RecentBatches(limits.recentBatchBytesMax * PAGES_SHARE);
-    this.scheduler = new FlushScheduler({
+    this.timer = new FlushTimer({
       clock,
       delayMsMax: limits.flushDelayMsMax,
       restFactor: REST_FACTOR,
-      turn: () => flusher.run(() => this.turn()),
+      turn: () => {
+        if (this.#isQueued) return;
+        this.#isQueued = true;
+        clock.scheduler.run(() => {
+          this.#isQueued = false;
+          flusher.run(() => this.turn());
+        }, "catching up");
+      },
     });
   }
 
   wake(straggler: Straggler): void {
     this.#runnable.add(straggler);
-    this.scheduler.request();
+    this.timer.request();
   }
 
   remove(straggler: Straggler): void {
@@ -110,18 +117,17 @@ export class CatchUp implements PageSource {
       this.#blocked.delete(first);
       this.#runnable.add(first);
     }
-    this.scheduler.request();
+    this.timer.request();
   }
 
   /** Serves subscribers round-robin until the turn's time is up. */
   turn(): void {
-    const endMs = this.#clock.monotonicMs() + CATCH_UP_MS_PER_TURN;
-    const isOver = (): boolean => this.#clock.monotonicMs() >= endMs;
+    const isOver = (): boolean => this.#clock.scheduler.isDue();
     const wanting: Straggler[] = [];
     this.#serve(this.#runnable, isOver, wanting);
     if (this.canRead) this.#serve(this.#blocked, () => !this.canRead || isOver(), wanting);
     for (const straggler of wanting) this.#runnable.add(straggler);
-    if (this.#runnable.size > 0 || (this.canRead && this.#blocked.size > 0)) this.scheduler.request();
+    if (this.#runnable.size > 0 || (this.canRead && this.#blocked.size > 0)) this.timer.request();
   }
 
   #serve(queue: Set<Straggler>, isOver: () => boolean, wanting: Straggler[]): void {

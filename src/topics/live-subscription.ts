@@ -273,7 +273,7 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     const resumes = this.#resumes;
     const taken = this.#guard(() => this.#sink.deliver(part));
     if (taken === undefined || !this.#isOpen()) return false;
-    if (this.#sink.writesLater) this.#fanout.flusher.scheduler.wroteLater();
+    if (this.#sink.writesLater) this.#fanout.flusher.timer.wroteLater();
     if (taken > this.#cursor) this.#cursor = Math.min(taken, part.through);
     const isThrough = taken >= part.through && this.#guard(() => this.#sink.isWritable()) === true;
     if (!isThrough) this.#isStalled = this.#resumes === resumes;

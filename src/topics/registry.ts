@@ -112,8 +112,8 @@ export class TopicBrokers {
     this.onPublish?.(messages);
     if (!this.#flusher.advance(first.position, last.position)) return;
     if (this.#byKey.size === 0) return;
-    this.#flusher.scheduler.published();
-    this.#catchUp.scheduler.published();
+    this.#flusher.timer.published();
+    this.#catchUp.timer.published();
     const nowMs = this.#flusher.options.clock.monotonicMs();
     let topicId = -1;
     let brokers = NONE;
@@ -182,9 +182,9 @@ export class TopicBrokers {
     return selectTopics(filters, topics, matches) ?? testedTopics(filters, topics.directory, matches);
   }
 
-  /** Flushes all queues and runs one turn of catching up, without waiting for the scheduler. */
+  /** Flushes all queues and runs one turn of catching up, without waiting for the timer. */
   flushNow(): void {
-    if (this.#flusher.isActive) this.#flusher.scheduler.request();
+    if (this.#flusher.isActive) this.#flusher.timer.request();
     else {
       this.#flusher.now(() => {
         this.#flusher.flushAll();
@@ -213,7 +213,7 @@ export class TopicBrokers {
   /** Ends every subscription without calling its sink. */
   stop(): void {
     this.#flusher.stop();
-    this.#catchUp.scheduler.stop();
+    this.#catchUp.timer.stop();
     for (const broker of [...this.#byKey.values()]) {
       for (const subscription of [...broker.members]) subscription.close();
     }

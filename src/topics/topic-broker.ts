@@ -1,14 +1,16 @@
 /**
  * From queue to batch. A `TopicBroker` queues the messages of one filter set; the `Flusher` has it flush at once, or at the
- * pace of a `FlushScheduler` where that saves writes. A flush turns the queue into one batch, hands it to every live
+ * pace of a `FlushTimer` where that saves writes. A flush turns the queue into one batch, hands it to every live
  * subscription and keeps it for subscribers that are behind. The ranges of successive batches touch.
  */
 
+import { beginPiece, notePiece } from "../../common/job-notes.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Timing } from "../runtime/metrics.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import { SmallSet } from "../topic-names/small-set.js";
 import type { FilterSet } from "./filter-set.js";
+import { FlushTimer } from "./flush-timer.js";
 import type { PageReader } from "./page-reader.js";
 import { KeptBatches, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
@@ -48,6 +50,8 @@ export class TopicBroker {
   #isPaced = false;
   /** During a flush, the position before its first message. */
   #flushingAbove: number | null = null;
+  /** The rest of a flush that has stopped between two subscribers. */
+  #paused: Iterator<void> | null = null;
 
   constructor(filters: FilterSet, flusher: Flusher) {
     this.filters = filters;
@@ -99,8 +103,7 @@ export class TopicBroker {
       this.#isPaced = isForMany && nowMs - this.#sinceMs < flusher.options.limits.flushDelayMsMax;
       this.#sinceMs = nowMs;
       this.#queue = [message];
-      if (this.#isPaced) flusher.flushPaced(this);
-      else flusher.flushPromptly(this);
+      this.#askForFlush();
     } else {
       this.#queue.push(message);
       if (this.#isPaced && !isForMany) flusher.flushPromptly(this);
@@ -110,24 +113,28 @@ export class TopicBroker {
     if (this.#isPaced && !wasFull && this.#isFull) flusher.flushFull(this);
   }
 
-  /** Delivers the queue to the live subscribers. A reentrant call does nothing. */
+  get isPaused(): boolean {
+    return this.#paused !== null;
+  }
+
+  /** Delivers all that is left to the live subscribers. A reentrant call does nothing. */
   flush(): void {
-    const first = this.#queue[0];
-    if (first === undefined || this.#flushingAbove !== null) return;
-    const queue = this.#queue;
-    const { clock, limits, metrics } = this.#flusher.options;
-    const isLarge = this.#queueBytes > 2 * limits.flushBytesMax || queue.length > 2 * limits.flushMessagesMax;
-    const wasLive = this.live.size > 0;
-    const queuedSinceMs = this.#sinceMs;
-    this.#queue = NOTHING;
-    this.#queueBytes = 0;
-    this.#flushingAbove = first.position - 1;
-    if (isLarge) this.#handOverInParts(queue);
-    else this.#handOver(queue, this.#flusher.publishedThrough);
-    this.#flushingAbove = null;
-    const nowMs = clock.monotonicMs();
-    if (this.#queue.length === 0) this.#sinceMs = nowMs;
-    if (wasLive) metrics.deliverySeconds.observe((nowMs - queuedSinceMs) / 1000);
+    if (this.isPaused) this.flushSome(Number.POSITIVE_INFINITY);
+    this.flushSome(Number.POSITIVE_INFINITY);
+  }
+
+  /** Begins a flush or goes on with a paused one, and pauses after `readersMax` subscribers. Returns how many it has served. */
+  flushSome(readersMax: number): number {
+    const wasPaused = this.isPaused;
+    if (!wasPaused && (this.#queue.length === 0 || this.#flushingAbove !== null)) return 0;
+    const steps = this.#paused ?? this.#deliver();
+    this.#paused = null;
+    let readers = 0;
+    while (readers < readersMax && steps.next().done !== true) readers += 1;
+    if (readers === readersMax) this.#paused = steps;
+    // The turn that the new messages asked for may have gone to this flush.
+    else if (wasPaused && this.#queue.length > 0) this.#askForFlush();
+    return readers;
   }
 
   /** Messages up to `position` came with a snapshot, past the queue: subscribers read them from the store. */
@@ -155,26 +162,41 @@ export class TopicBroker {
     return this.#queueBytes > limits.flushBytesMax || this.#queue.length > limits.flushMessagesMax;
   }
 
-  /** One log entry may hold more than a batch should. */
-  #handOverInParts(queue: readonly StoredMessage[]): void {
-    const { options, publishedThrough } = this.#flusher;
-    const { flushBytesMax, flushMessagesMax } = options.limits;
-    let from = 0;
-    let bytes = 0;
-    for (const [index, message] of queue.entries()) {
-      bytes += bodyBytes(message);
-      if (index === from || (bytes <= flushBytesMax && index - from < flushMessagesMax)) continue;
-      this.#handOver(queue.slice(from, index), message.position - 1);
-      from = index;
-      bytes = bodyBytes(message);
-    }
-    this.#handOver(queue.slice(from), publishedThrough);
+  #askForFlush(): void {
+    if (this.#isPaced) this.#flusher.flushPaced(this);
+    else this.#flusher.flushPromptly(this);
   }
 
-  #handOver(messages: readonly StoredMessage[], through: number): void {
+  /** Yields after each subscriber. */
+  *#deliver(): Generator<void> {
+    const queue = this.#queue;
+    const { options, publishedThrough } = this.#flusher;
+    const { flushBytesMax, flushMessagesMax } = options.limits;
+    // One log entry may hold more than a batch should.
+    const isLarge = this.#queueBytes > 2 * flushBytesMax || queue.length > 2 * flushMessagesMax;
+    const wasLive = this.live.size > 0;
+    const queuedSinceMs = this.#sinceMs;
+    this.#queue = NOTHING;
+    this.#queueBytes = 0;
+    this.#flushingAbove = (queue[0]?.position ?? 0) - 1;
+    let [from, bytes] = [0, 0];
+    for (const [index, message] of isLarge ? queue.entries() : []) {
+      bytes += bodyBytes(message);
+      if (index === from || (bytes <= flushBytesMax && index - from < flushMessagesMax)) continue;
+      yield* this.#handOver(queue.slice(from, index), message.position - 1);
+      [from, bytes] = [index, bodyBytes(message)];
+    }
+    yield* this.#handOver(from === 0 ? queue : queue.slice(from), publishedThrough);
+    this.#flushingAbove = null;
+    const nowMs = options.clock.monotonicMs();
+    if (this.#queue.length === 0) this.#sinceMs = nowMs;
+    if (wasLive) options.metrics.deliverySeconds.observe((nowMs - queuedSinceMs) / 1000);
+  }
+
+  *#handOver(messages: readonly StoredMessage[], through: number): Generator<void> {
     const batch = new DeliveryBatch(this.filters, messages, this.#flushedThrough, through);
     this.#flushedThrough = through;
-    for (const subscription of this.live) subscription.take(batch);
+    for (const subscription of this.live) yield subscription.take(batch);
     const { size } = this.members;
     if (size > FEW_READERS || size > this.live.size) this.kept.add(batch, 0, this.#flusher.recent);
   }
@@ -186,7 +208,10 @@ const REST_FACTOR = 7;
 export interface FlusherOptions {
   readonly clock: Clock;
   readonly limits: Readonly<
-    Record<"flushBytesMax" | "flushMessagesMax" | "flushDelayMsMax" | "recentBatchBytesMax", number>
+    Record<
+      "flushBytesMax" | "flushMessagesMax" | "flushReadersMax" | "flushDelayMsMax" | "recentBatchBytesMax",
+      number
+    >
   >;
   readonly metrics: { readonly deliverySeconds: Timing };
   /** Position of the newest message in the store. */
@@ -201,7 +226,7 @@ export interface FlusherOptions {
 export class Flusher {
   readonly options: FlusherOptions;
   readonly recent: RecentBatches;
-  readonly scheduler: FlushScheduler;
+  readonly timer: FlushTimer;
   /** Every match up to here was queued or skipped. Equals the head, except during `onSkipped`. */
   publishedThrough = 0;
   /** A turn is running, so a call may come from within a sink. */
@@ -211,17 +236,20 @@ export class Flusher {
   readonly #paced: TopicBroker[] = [];
   readonly #full: TopicBroker[] = [];
   readonly #prompt: TopicBroker[] = [];
+  /** These wait for the scheduler. */
+  readonly #unfinished = new Set<TopicBroker[]>();
   #cancelPrompt: Cancel | null = null;
 
   constructor(options: FlusherOptions) {
     const { clock, limits } = options;
     this.options = options;
     this.recent = new RecentBatches(limits.recentBatchBytesMax);
-    this.scheduler = new FlushScheduler({
+    this.timer = new FlushTimer({
       clock,
       delayMsMax: limits.flushDelayMsMax,
       restFactor: REST_FACTOR,
-      turn: () => this.run(() => flushEach(this.#paced)),
+      turn: () => this.run(() => this.#flushInPieces(this.#paced.splice(0))),
+      // In one piece: publishers have to wait for it, or the queues would grow without bound.
       urgentTurn: () => this.run(() => flushEach(this.#full)),
     });
   }
@@ -243,16 +271,16 @@ export class Flusher {
     return this.#head;
   }
 
-  /** Flushes the broker after the scheduler's rest. */
+  /** Flushes the broker after the timer's rest. */
   flushPaced(broker: TopicBroker): void {
     this.#paced.push(broker);
-    this.scheduler.request();
+    this.timer.request();
   }
 
   /** Flushes a broker whose queue is full: without a rest, but the time counts towards the next one. */
   flushFull(broker: TopicBroker): void {
     this.#full.push(broker);
-    this.scheduler.requestUrgent();
+    this.timer.requestUrgent();
   }
 
   /** Flushes the broker at the end of this turn of the event loop. */
@@ -262,23 +290,25 @@ export class Flusher {
   }
 
   flushAll(): void {
+    for (const brokers of this.#unfinished) flushEach(brokers);
     flushEach(this.#prompt);
     flushEach(this.#paced);
   }
 
   stop(): void {
-    this.scheduler.stop();
+    this.timer.stop();
     this.#cancelPrompt?.();
   }
 
   /** Runs a task that calls sinks at once: within the current turn, or as an extra one. */
   now(task: () => void): void {
     if (this.isActive) task();
-    else this.scheduler.measured(() => this.run(task));
+    else this.timer.measured(() => this.run(task));
   }
 
   /** Runs one turn of flushing or catching up. */
   run(task: () => void): void {
+    const startMs = beginPiece();
     this.presentHead();
     this.isActive = true;
     try {
@@ -288,121 +318,34 @@ export class Flusher {
     } finally {
       this.isActive = false;
       this.options.onTurnEnded();
+      notePiece("delivery", startMs);
     }
   }
 
   readonly #promptTurn = (): void => {
     this.#cancelPrompt = null;
-    this.run(() => flushEach(this.#prompt));
+    this.run(() => this.#flushInPieces(this.#prompt.splice(0)));
   };
+
+  #flushInPieces(brokers: TopicBroker[]): void {
+    const { clock, limits } = this.options;
+    let [left, done] = [limits.flushReadersMax, 0];
+    for (const broker of brokers) {
+      left -= broker.flushSome(left);
+      if (broker.isPaused) break;
+      done += 1;
+    }
+    if (done === brokers.length) return;
+    const rest = brokers.slice(done);
+    this.#unfinished.add(rest);
+    clock.scheduler.later(() => {
+      this.#unfinished.delete(rest);
+      this.now(() => this.#flushInPieces(rest));
+    }, "delivery");
+  }
 }
 
 /** Empties the list first, because a sink may cause a broker to be listed again. */
 function flushEach(brokers: TopicBroker[]): void {
   for (const broker of brokers.splice(0)) broker.flush();
-}
-
-/** Shorter waits get no timer, because timers have a resolution of one millisecond. */
-const SOON_BELOW_MS = 0.25;
-
-/** A bound on the time of a write that Node sends later. Other work may run between a turn and its writes, and must not count without limit. */
-const LATER_WRITE_MS_MAX = 0.1;
-
-export interface FlushSchedulerOptions {
-  readonly clock: Clock;
-  readonly delayMsMax: number;
-  /** After a turn of `t` ms the next waits this many times `t`: with 7 the turns take an eighth of the time. */
-  readonly restFactor: number;
-  readonly turn: () => void;
-  /** Runs for `requestUrgent`; defaults to `turn`. */
-  readonly urgentTurn?: () => void;
-}
-
-/** Paces turns: at once while the node is idle, later and fuller under load, so that publishers keep most of the processor. */
-export class FlushScheduler {
-  readonly #options: FlushSchedulerOptions;
-  #cancelTurn: Cancel | null = null;
-  #cancelUrgent: Cancel | null = null;
-  #notBeforeMs = 0;
-  /** A message was published since the last turn began, so publishers need processor time. */
-  #publishersBusy = false;
-  #isStopped = false;
-  #laterWrites = 0;
-
-  constructor(options: FlushSchedulerOptions) {
-    this.#options = options;
-  }
-
-  published(): void {
-    this.#publishersBusy = true;
-  }
-
-  /** A sink has taken bytes that Node sends only after this turn. */
-  wroteLater(): void {
-    this.#laterWrites += 1;
-  }
-
-  /** Schedules a turn, unless one is scheduled already. */
-  request(): void {
-    if (this.#cancelTurn !== null || this.#isStopped) return;
-    const { clock } = this.#options;
-    const waitMs = this.#notBeforeMs - clock.monotonicMs();
-    const run = (): void => {
-      this.#cancelTurn = null;
-      const busy = this.#publishersBusy;
-      this.#publishersBusy = false;
-      this.#measure(this.#options.turn, busy);
-    };
-    this.#cancelTurn = waitMs < SOON_BELOW_MS ? clock.soon(run) : clock.after(Math.ceil(waitMs), run);
-  }
-
-  /** Schedules the urgent turn without a rest, regardless of the load. */
-  requestUrgent(): void {
-    if (this.#isStopped) return;
-    this.#cancelUrgent ??= this.#options.clock.soon(() => {
-      this.#cancelUrgent = null;
-      this.#measure(this.#options.urgentTurn ?? this.#options.turn, true);
-    });
-  }
-
-  /** Runs fan-out outside the turns and counts its time. */
-  measured(task: () => void): void {
-    this.#measure(task, true);
-  }
-
-  stop(): void {
-    this.#cancelTurn?.();
-    this.#cancelUrgent?.();
-    this.#isStopped = true;
-  }
-
-  #measure(task: () => void, busy: boolean): void {
-    const { clock } = this.#options;
-    const startMs = clock.monotonicMs();
-    this.#laterWrites = 0;
-    task();
-    if (!busy) return;
-    const endMs = clock.monotonicMs();
-    this.#restFor(endMs - startMs);
-    const laterMsMax = this.#laterWrites * LATER_WRITE_MS_MAX;
-    if (laterMsMax === 0) return;
-    // An older request keeps its time, or urgent turns could put it off for ever.
-    const mayPutOff = this.#cancelTurn === null;
-    clock.soon(() => {
-      this.#restFor(Math.min(laterMsMax, clock.monotonicMs() - endMs));
-      if (!mayPutOff || this.#cancelTurn === null) return;
-      this.#cancelTurn();
-      this.#cancelTurn = null;
-      this.request();
-    });
-  }
-
-  #restFor(spentMs: number): void {
-    const { clock, delayMsMax, restFactor } = this.#options;
-    const nowMs = clock.monotonicMs();
-    this.#notBeforeMs = Math.min(
-      nowMs + delayMsMax,
-      Math.max(this.#notBeforeMs, nowMs) + restFactor * spentMs,
-    );
-  }
 }

@@ -1,6 +1,8 @@
 /** The stores of production as a life of a node opens them, on its simulated disk. */
+
 import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
 import { SegmentLog } from "../../cluster/log/segment-log.js";
+import { Scheduler } from "../../common/scheduler.js";
 import type {
   RetentionOutcome,
   RetentionPolicy,
@@ -58,7 +60,7 @@ export class FileMessages extends SegmentStore {
       segmentBytes,
       // So that a packed segment has several groups, and a group several pieces.
       packSizes: { groupBytesMax: segmentBytes / 4, pieceBytes: segmentBytes / 20 },
-      nextTurn: () => mount.sleep(1),
+      scheduler: new Scheduler({ monotonicMs: () => 0, soon: (task) => mount.sleep(1).then(task) }),
       recentBytesMax: sizes.recentBytesMax,
       disk: new MountedDisk(mount),
     });

@@ -130,6 +130,7 @@ function fanoutOf(chance: Chance): FanoutLimits {
   return {
     flushBytesMax: chance.pick([100, 1_000, 100_000]),
     flushMessagesMax: chance.pick([3, 50]),
+    flushReadersMax: chance.pick([1, 3, 512]),
     flushDelayMsMax: 50,
     recentBatchBytesMax: chance.pick([2_000, 200_000]),
     catchUpPageBytesMax: chance.pick([60, 2_000]),

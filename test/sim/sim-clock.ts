@@ -1,5 +1,6 @@
 /** The clock of one life of a node: timers are events of the world, and end with the life. */
 
+import { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../../src/runtime/clock.js";
 import type { Chance } from "./chance.js";
 import type { Scope } from "./event-queue.js";
@@ -15,6 +16,11 @@ export function wrongClock(luck: Chance): number {
 }
 
 export class SimClock implements Clock {
+  /** A turn takes time, so that entries are applied within most checkpoints. */
+  readonly scheduler: Scheduler = new Scheduler({
+    monotonicMs: () => this.monotonicMs(),
+    soon: (task) => this.after(1, task),
+  });
   readonly #world: World;
   readonly #scope: Scope;
   readonly #wallOffsetMs: () => number;

@@ -1,10 +1,12 @@
 /** The ports of one life's core (src/node/ports.ts): virtual time, seeded randomness, a simulated disk and network, and small limits. */
+
 import { JangadaError } from "../../src/errors.js";
 import { Lifecycle } from "../../src/node/lifecycle.js";
 import type { PeerGate, PeerNetwork } from "../../src/node/peers.js";
 import type { CorePorts, ServingPorts } from "../../src/node/ports.js";
 import type { Storage, StorageSpace } from "../../src/replica/storage.js";
 import type { Logger } from "../../src/runtime/logger.js";
+import { StallSensor } from "../../src/runtime/stall-sensor.js";
 import { PLENTY, type Profile } from "./profile.js";
 import type { Host } from "./setting.js";
 import { addressOf } from "./sim-network.js";
@@ -20,12 +22,13 @@ type Process = Pick<Host, "id" | "setting" | "scope" | "clock" | "explains">;
 
 export function simServingPorts(
   host: Process,
-): Pick<CorePorts, "limits" | "clock" | "uptimeMs" | "memory" | "logger" | "lifecycle"> &
+): Pick<CorePorts, "limits" | "clock" | "uptimeMs" | "memory" | "logger" | "lifecycle" | "stalls"> &
   Pick<ServingPorts, "metrics"> {
   const { clock, setting } = host;
   return {
     limits: limitsOf(setting.profile),
     clock,
+    stalls: new StallSensor(clock),
     uptimeMs: () => clock.monotonicMs(),
     memory: { heapBytes: PLENTY, totalBytes: 2 * PLENTY },
     logger: loggerOf(host),
@@ -39,8 +42,7 @@ export function simPorts(
   space: StorageSpace,
   outward: Pick<CorePorts, "sender" | "dialer">,
 ): CorePorts {
-  const { clock, setting } = host;
-  const { world } = setting;
+  const { world } = host.setting;
   const serving = simServingPorts(host);
   return {
     ...serving,
@@ -51,8 +53,6 @@ export function simPorts(
     incarnation: host.incarnation,
     behaviour: host.behaviour,
     ...outward,
-    // A turn takes time, so that entries are applied within most checkpoints.
-    nextTurn: () => clock.sleep(1),
     random: host.random,
     metrics: {
       ...serving.metrics,

@@ -64,6 +64,7 @@ export abstract class ArrayBroker extends LocalBroker {
       submit: () => undefined,
     });
     super({
+      scheduler: clock.scheduler,
       retention: () => rules,
       replica: { machine, accessEvents },
       store,

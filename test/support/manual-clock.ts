@@ -1,4 +1,5 @@
 /** The twin of the system's clock: time stands still until a test moves it, and what is due runs in order, one by one. */
+import { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../../src/runtime/clock.js";
 
 interface Task {
@@ -7,6 +8,7 @@ interface Task {
 }
 
 export class ManualClock implements Clock {
+  readonly scheduler: Scheduler = new Scheduler(this);
   #nowMs: number;
   #monotonicMs = 0;
   #timers: Task[] = [];

@@ -17,7 +17,9 @@ const COMMON = [
   "common/rate-limited-log.ts",
   "common/resting-timer.ts",
   "common/search.ts",
-  "common/turn-counter.ts",
+  "common/fair-queue.ts",
+  "common/job-notes.ts",
+  "common/scheduler.ts",
   "src/errors.ts",
   "src/limits/",
 ];

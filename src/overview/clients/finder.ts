@@ -1,17 +1,19 @@
 /** Finds clients in the whole cluster: merges what the nodes know with the replicated sessions. */
+
+import { systemScheduler } from "../../../common/scheduler.js";
 import { SESSION_NEVER_EXPIRES, type Will } from "../../commands/command.js";
 import type { Clock } from "../../runtime/clock.js";
 import { nodeOf } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import { Inquiry, type NodeLinks } from "../inquiry.js";
 import { type Lags, type LagTable, NO_LAG } from "../lags.js";
-import { inTurns, Leaders, rationed } from "../pacing.js";
+import { Leaders } from "../leaders.js";
+import { rationed } from "../rationed.js";
 import { addedRates, type ClientName, clientKey } from "../report.js";
 import { inFlightOf, standingFilters } from "../sessions.js";
 import { adviceOn, diagnose } from "./advice.js";
 import { hostOf } from "./events.js";
 import {
-  CLIENT_STEPS,
   hasText,
   isInState,
   OwnClients,
@@ -174,7 +176,7 @@ export class ClientFinder {
       };
       if (isInState(search, row)) leaders.offer(row);
     };
-    await inTurns(sessions(), offer, () => CLIENT_STEPS);
+    await systemScheduler.each(sessions(), offer);
     return leaders.sorted();
   }
 }

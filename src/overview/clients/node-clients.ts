@@ -1,10 +1,12 @@
 /** The connections of this node with its workers, for GET /clients, and the way to one connection anywhere, for ending it. */
+
 import * as z from "zod";
+import { systemScheduler } from "../../../common/scheduler.js";
 import { isEdge } from "../../state-machine/effects.js";
 import { Inquiry, type NodeLinks, workersOf } from "../inquiry.js";
 import { type Lags, NO_LAG } from "../lags.js";
+import { Leaders } from "../leaders.js";
 import type { Meters } from "../meters.js";
-import { inTurns, Leaders } from "../pacing.js";
 import { addedRates, type ClientName, clientKey, clientName, lag, rates } from "../report.js";
 import type { OwnClient } from "./own-clients.js";
 import { ORDERS } from "./shapes.js";
@@ -91,8 +93,10 @@ export class NodeClients {
   ): Promise<void> {
     const sums = new Map<string, number>();
     for (const { keys: all, values } of await answersOf(this.#figures, asked, processes))
-      await inTurns(all.entries(), ([at, key]) => sums.set(key, (sums.get(key) ?? 0) + (values[at] ?? 0)));
-    await inTurns(sums, ([key, value]) => visit(key, value));
+      await systemScheduler.each(all.entries(), ([at, key]) =>
+        sums.set(key, (sums.get(key) ?? 0) + (values[at] ?? 0)),
+      );
+    await systemScheduler.each(sums, ([key, value]) => visit(key, value));
   }
 
   /** In the order of `asked`, without the clients that have left. */
@@ -125,7 +129,7 @@ export class NodeClients {
 
   async #ownKeys({ after, limit, withPublishers }: KeysAfter): Promise<string[]> {
     const first = new Leaders<string>(limit, (one, other) => Number(one > other) - Number(one < other));
-    await inTurns(this.#own(withPublishers), (client) => {
+    await systemScheduler.each(this.#own(withPublishers), (client) => {
       const key = clientKey(client);
       if (key > after) first.offer(key);
     });
@@ -137,7 +141,7 @@ export class NodeClients {
     // Hundredths of a rate: the counts of two workers do not cover the same time.
     const scale = 100 / this.#sources.meters.seconds;
     const found: Columns = { keys: [], values: [] };
-    await inTurns(this.#own(true), (client) => {
+    await systemScheduler.each(this.#own(true), (client) => {
       const key = clientKey(client);
       found.keys.push(key);
       found.values.push(
@@ -153,7 +157,7 @@ export class NodeClients {
     const { seconds } = meters;
     const wanted = new Set(asked);
     const rows: Connection[] = [];
-    await inTurns(this.#own(true), (client) => {
+    await systemScheduler.each(this.#own(true), (client) => {
       const key = clientKey(client);
       if (!wanted.has(key)) return;
       const { connectedAtMs: connectedAt, subscriptions = [], ...view } = client.view();

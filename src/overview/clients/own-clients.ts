@@ -1,9 +1,11 @@
 /** This node's answers to questions about clients: from its connections and its events. */
+
+import { systemScheduler } from "../../../common/scheduler.js";
 import { nodeOf } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import { type Lags, type LagTable, NO_LAG } from "../lags.js";
+import { Leaders } from "../leaders.js";
 import type { Metered, Meters } from "../meters.js";
-import { inTurns, Leaders } from "../pacing.js";
 import { type ClientName, clientKey } from "../report.js";
 import { isRefusal, tellingEvent } from "./advice.js";
 import type { ClientEvents, Trail } from "./events.js";
@@ -39,8 +41,6 @@ export interface OwnSources {
 
 export const ROW_FILTERS_MAX = 5;
 export const PAGE_FILTERS_MAX = 1_000;
-/** What a look at one client costs, in the steps of `inTurns`. */
-export const CLIENT_STEPS = 4;
 
 /** Enough of a row to choose and order it. */
 export type Ranked = Pick<NodeRow, "id" | "state" | "since" | "rates" | "lag" | "event">;
@@ -110,8 +110,8 @@ export class OwnClients {
     };
     // Both lists are taken at once, or a client that arrives meanwhile would be shown as gone.
     const [clients, trails] = [this.#connected(), events.all()];
-    await inTurns(clients, offerClient, () => CLIENT_STEPS);
-    await inTurns(trails, offerTrail, () => CLIENT_STEPS);
+    await systemScheduler.each(clients, offerClient);
+    await systemScheduler.each(trails, offerTrail);
     return leaders.sorted().map(({ row }) => row());
   }
 

@@ -2,13 +2,14 @@
  * One byte stream, a socket or a WebSocket: passes its packets to a `PacketHandler`, batches the replies, pauses reading and closes. Knows no
  * topic and no session.
  */
+
 import type { Duplex } from "node:stream";
+import { beginPiece, notePiece } from "../../../common/job-notes.js";
 import { FatalError } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import type { EdgeMetrics } from "../../runtime/metrics.js";
-import type { TurnBudget } from "../../runtime/turn-budget.js";
 import { connectionLost, type Departure, STOPPING } from "../connection-log.js";
 import type { Channel } from "../listen/channel.js";
 import { type FrameHandler, Framer } from "./packets/framer.js";
@@ -79,8 +80,6 @@ export interface ConnectionContext {
   readonly metrics: Pick<EdgeMetrics, "refused">;
   readonly traffic: Traffic;
   readonly flusher: ReplyFlusher;
-  /** Spreads the ends of connections over turns: thousands in one would keep a leader from its heartbeats. */
-  readonly departures: TurnBudget;
 }
 
 export interface ConnectionOptions {
@@ -125,8 +124,8 @@ export class Connection {
     this.#framer = new Framer(this.#handler);
     stream.on("data", (chunk: Buffer) => this.#read(chunk));
     stream.on("drain", () => this.#drained());
-    // A reset is an ordinary end; "close" follows.
-    const end = (): void => context.departures.run(() => this.#endInput());
+    // A reset is an ordinary end; "close" follows. Thousands of ends in one turn would keep a leader from its heartbeats.
+    const end = (): void => context.clock.scheduler.run(() => this.#endInput());
     stream.on("error", end).on("end", end).on("close", end);
   }
 
@@ -288,6 +287,7 @@ export class Connection {
   /** Handles the packets of a chunk, or with `null` the packets that a hold kept back. */
   #handle(chunk: Buffer | null): void {
     const frames = this.#framer.frames;
+    const startMs = beginPiece();
     this.#isReading = true;
     try {
       if (chunk === null) this.#framer.resume();
@@ -300,6 +300,7 @@ export class Connection {
     }
     this.#isReading = false;
     this.#writeReplies();
+    notePiece("MQTT packets", startMs);
   }
 
   #addReply(bytes: Buffer): void {

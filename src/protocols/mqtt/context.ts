@@ -19,7 +19,7 @@ import type { DeliveryContext } from "./delivery/context.js";
 import type { TopicCache } from "./packets/topic-cache.js";
 import type { PendingFilters } from "./pending-filters.js";
 import type { RefusedConnects } from "./refusal-notices.js";
-import type { SearchLanes } from "./search-lanes.js";
+import type { Searches } from "./searches.js";
 import type { LostOpens, SessionCloser } from "./session-closer.js";
 import type { SysBoard } from "./sys/sys-board.js";
 
@@ -62,7 +62,7 @@ export interface EdgeContext extends MqttEdgeOptions, Omit<ConnectionContext, "m
   readonly topics: TopicCache;
   readonly madeKeys: MadeKeys;
   readonly pendingFilters: PendingFilters;
-  readonly searchLanes: SearchLanes;
+  readonly searches: Searches;
   readonly delivery: DeliveryContext;
   readonly closer: SessionCloser;
   readonly lostOpens: LostOpens;

@@ -7,7 +7,7 @@ import type { Login } from "../../access/model.js";
 import { limits } from "../../limits/limits.js";
 import type { PresenceRequest } from "../../presence/presences.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
-import { tooManyLogins } from "../../security/fair-queue.js";
+import { tooManyLogins } from "../../security/login-queue.js";
 import { ACCESS_SINCE, DEADLINES_SINCE } from "../../state-machine/behaviour.js";
 import type { CommandResult, Opened } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";

@@ -66,7 +66,7 @@ export class PastRequest {
         return !connection.isOpen;
       },
     };
-    this.after = await context.searchLanes.run(access.login.user, past.last, () =>
+    this.after = await context.searches.run(access.login.user, past.last, () =>
       startOfPast(context, caller, new FilterSet(filters), past),
     );
   }

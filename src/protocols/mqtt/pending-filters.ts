@@ -39,12 +39,14 @@ export class PendingFilters {
   #schedule(): void {
     if (this.#isScheduled || this.#waiting.size === 0) return;
     this.#isScheduled = true;
-    this.#clock.soon(() => {
+    const { scheduler } = this.#clock;
+    scheduler.later(() => {
       this.#isScheduled = false;
       for (const handle of this.#waiting) {
         if (this.#count >= limits.pendingFiltersMax) return;
         this.#waiting.delete(handle);
         handle();
+        if (scheduler.isDue()) return this.#schedule();
       }
     });
   }

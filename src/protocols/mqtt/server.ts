@@ -1,4 +1,5 @@
 /** The MQTT edge: accepts sockets and attached streams, and routes the group's session events to their clients. */
+
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
@@ -6,7 +7,6 @@ import type { SessionListener } from "../../broker.js";
 import { joinPeer } from "../../config/peer-address.js";
 import { ERROR_CODES } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
-import { TurnBudget } from "../../runtime/turn-budget.js";
 import { ConnectionLog } from "../connection-log.js";
 import type { ConnectedClient, Edge } from "../edge.js";
 import { type Admissions, createAdmissions } from "../listen/admission.js";
@@ -21,7 +21,7 @@ import { Handshake, PendingConnects } from "./handshake.js";
 import { TopicCache } from "./packets/topic-cache.js";
 import { PendingFilters } from "./pending-filters.js";
 import { RefusedConnects } from "./refusal-notices.js";
-import { SearchLanes } from "./search-lanes.js";
+import { Searches } from "./searches.js";
 import { LostOpens, SessionCloser } from "./session-closer.js";
 import { SysBoard } from "./sys/sys-board.js";
 import { sysSourceOf } from "./sys/sys-source.js";
@@ -67,7 +67,6 @@ class MqttServer implements MqttEdge, SessionListener {
     const clients = new ClientRegistry();
     const traffic = new Traffic();
     const closer = new SessionCloser(broker, clock);
-    const turnBudget = new TurnBudget(clock);
     const source = sysSourceOf({
       version: sys.version,
       links: sys.links,
@@ -85,22 +84,19 @@ class MqttServer implements MqttEdge, SessionListener {
         intervalMs: sys.intervalMs,
         ...source,
         clock,
-        turnBudget,
       }),
       clients,
       topics: new TopicCache(),
       pendingFilters: new PendingFilters(clock),
-      searchLanes: new SearchLanes(),
+      searches: new Searches(),
       madeKeys: new MadeKeys(options.random),
       flusher: new ReplyFlusher(),
-      departures: new TurnBudget(clock),
       delivery: createDeliveryContext({
         usage: options.gate.usage,
         broker,
         metrics,
         logger,
         clock,
-        turnBudget,
         packetIds: options.packetIds,
       }),
       closer,

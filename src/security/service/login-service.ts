@@ -3,9 +3,9 @@ import { createHmac, randomBytes } from "node:crypto";
 import { loginLimits } from "../../limits/limits.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Metrics } from "../../runtime/metrics.js";
-import { FairQueue, tooManyLogins } from "../fair-queue.js";
 import { Guesses, sourceOf } from "../guesses.js";
 import type { LoginQuestion } from "../login-question.js";
+import { LoginQueue, tooManyLogins } from "../login-queue.js";
 import { Recent } from "../recent.js";
 import type { Accepted } from "./answer.js";
 import { Asker, type AskerOptions, type ServiceTrouble } from "./asker.js";
@@ -51,7 +51,7 @@ export class LoginService implements Verdicts {
   readonly #options: LoginServiceOptions;
   readonly #clock: Clock;
   readonly #asker: Asker;
-  readonly #queue: FairQueue;
+  readonly #queue: LoginQueue;
   readonly #cache: Recent<Cached>;
   readonly #pending = new Map<string, Promise<Accepted | null>>();
   readonly #pepper = randomBytes(32);
@@ -66,7 +66,7 @@ export class LoginService implements Verdicts {
     this.#options = options;
     this.#clock = clock;
     this.#asker = new Asker(options);
-    this.#queue = new FairQueue(openMax, Math.max(1, Math.floor(SOURCE_SHARE * openMax)));
+    this.#queue = new LoginQueue(openMax, Math.max(1, Math.floor(SOURCE_SHARE * openMax)));
     this.#cache = new Recent(cacheBytesMax, bytesOf);
     this.#passwords = new Guesses(clock);
     const { tokenGuessesMax: max, tokenGuessPeriodMs: periodMs } = loginLimits;

@@ -1,7 +1,7 @@
 /** A worker's questions about logins to its node's own process. A refusal travels as a value, with its code. */
 import { type ErrorCode, JangadaError } from "../../errors.js";
-import { FairQueue } from "../fair-queue.js";
 import { sourceOf } from "../guesses.js";
+import { LoginQueue } from "../login-queue.js";
 
 export type Answered<Verdict> =
   | { readonly verdict: Verdict }
@@ -13,7 +13,7 @@ const QUESTIONS_MAX = 4_096;
 export class NodeQuestions<Question extends { readonly address: string }, Verdict> {
   readonly #ask: (question: Question) => Promise<Answered<Verdict>>;
   /** One source leaves some places to the others. */
-  readonly #queue = new FairQueue(QUESTIONS_MAX, 0.75 * QUESTIONS_MAX);
+  readonly #queue = new LoginQueue(QUESTIONS_MAX, 0.75 * QUESTIONS_MAX);
 
   constructor(ask: (question: Question) => Promise<Answered<Verdict>>) {
     this.#ask = ask;

@@ -40,11 +40,8 @@ export type Decode = (
   wanted?: number,
 ) => void;
 
-/** Pieces that are inflated in one turn of the event loop. */
+/** Pieces that are read together. */
 const PIECES_AT_ONCE = 8;
-/** Looking up a block, and making an object of a message, take as long as stepping over so many messages. */
-const BLOCK_STEPS = 64;
-export const UNPACK_STEPS = 8;
 
 /** Reads blocks (in order of offset), checks them and hands each to `visit`. */
 export async function readBlocks(
@@ -69,24 +66,22 @@ async function readPackedBlocks(
     const some = blocks.slice(first, first + PIECES_AT_ONCE);
     const pieces = await Promise.all(some.map((block) => readPiece(handle, block)));
     for (const [place, block] of some.entries()) {
-      let steps = BLOCK_STEPS;
       visit((topic, after, through, take, wanted = block.messages) => {
         const cursor = new PieceCursor(pieces[place] as OpenPiece);
-        steps += cursor.seek(block.topicId);
+        cursor.seek(block.topicId);
         const [above, last] = [
           Math.max(after, block.firstPosition - 1),
           Math.min(through, block.lastPosition),
         ];
-        for (let [taken, position] = [0, 0]; taken < wanted && position < last; steps += 1) {
+        for (let [taken, position] = [0, 0]; taken < wanted && position < last; ) {
           if (!cursor.next() || cursor.topicId !== block.topicId) throw doesNotCheck(handle, block);
           position = cursor.position;
           if (position <= above || position > last) continue;
           take(unpack(cursor, topic));
           taken += 1;
-          steps += UNPACK_STEPS;
         }
       }, block);
-      if (handle.pieces?.pacing.isDue(steps)) await handle.pieces.pacing.pause();
+      if (handle.pieces?.scheduler.isDue()) await handle.pieces.scheduler.nextTurn();
     }
   }
 }

@@ -17,7 +17,10 @@ export interface CheckedFile {
 }
 
 /** Rejects with `FatalError` `store_corrupt` or a system error. */
-export async function checkStoreFile(disk: Disk, { name, path, from, bytes }: CheckedFile): Promise<void> {
+export async function checkStoreFile(
+  { disk }: { readonly disk: Disk },
+  { name, path, from, bytes }: CheckedFile,
+): Promise<void> {
   const parsed = parseStoreFileName(name);
   if (parsed === null || from >= bytes) return;
   if (parsed.kind === "trims") decodeTrims(await readWhole(disk, path), path);

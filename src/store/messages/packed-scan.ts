@@ -2,10 +2,10 @@
  * Reads packed segments in the order of positions. That takes every piece of a group, so a range of the group is inflated and sorted
  * once, and kept for the next pages. Readers at many places get shorter ranges, so that they do not push each other's out.
  */
+import type { Scheduler } from "../../../common/scheduler.js";
 import { lowerBound } from "../../../common/search.js";
-import type { Pacing } from "../../../common/turn-counter.js";
 import { decodeBlockEntry } from "./block.js";
-import { openGroup, readBytes, UNPACK_STEPS } from "./block-reader.js";
+import { openGroup, readBytes } from "./block-reader.js";
 import { contentBytesOf, MESSAGE_PIECE, openPiece, PieceCursor, unpack } from "./piece.js";
 import { ReadCache } from "./read-cache.js";
 import type { Reading } from "./recent-reader.js";
@@ -16,8 +16,6 @@ import type { TopicTable } from "./topic-table.js";
 
 /** Bounds the number of ranges, which are searched one by one. */
 const RANGES_MAX = 256;
-/** Inflating so many bytes takes as long as stepping over a message. */
-const BYTES_PER_STEP = 10;
 
 interface Range {
   readonly segment: Segment;
@@ -33,14 +31,14 @@ export class PackedScan {
   readonly cache: ReadCache<Range, Range>;
   readonly #table: TopicTable;
   readonly #bytesMax: number;
-  readonly #pacing: Pacing;
+  readonly #scheduler: Scheduler;
   /** Ranges are inflated one at a time, because each has a whole group in memory meanwhile. */
   #queue: Promise<unknown> = Promise.resolve();
   /** The groups for which readers wait. */
   readonly #awaited = new Set<string>();
 
-  constructor(table: TopicTable, bytesMax: number, pacing: Pacing) {
-    this.#pacing = pacing;
+  constructor(table: TopicTable, bytesMax: number, scheduler: Scheduler) {
+    this.#scheduler = scheduler;
     this.#table = table;
     this.#bytesMax = bytesMax;
     this.cache = new ReadCache(bytesMax);
@@ -62,7 +60,7 @@ export class PackedScan {
       i < rows.length;
       i += 1
     ) {
-      if (this.#pacing.isDue(UNPACK_STEPS)) await this.#pacing.pause();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       const row = rows[i] ?? 0;
       const [topicId, position] = [records.topicId(row), records.position(row)];
       if (position > through) return through;
@@ -121,15 +119,14 @@ export class PackedScan {
       const cursor = new PieceCursor(openPiece(from, piece.offset));
       while (cursor.next())
         if (cursor.position > after && cursor.position <= through) records.addPacked(cursor);
-      if (this.#pacing.isDue(cursor.bytes.length / BYTES_PER_STEP + piece.messages))
-        await this.#pacing.pause();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
     }
     const range = {
       segment,
       after,
       through,
       records,
-      rows: await records.byPosition(this.#pacing),
+      rows: await records.byPosition(this.#scheduler),
       isFinished: false,
     };
     const finished = this.cache.keys().filter(({ isFinished }) => isFinished);

@@ -3,8 +3,7 @@
  * page of the ordinary reader, so a window without these topics costs a look at the indexes. A window grows while it finds little and
  * is halved when it overflows: the number of reads follows the logarithm of the distance.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { TurnCounter } from "../../../common/turn-counter.js";
+import { FairQueue } from "../../../common/fair-queue.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
 import type { PastQuery, ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
 import type { RecentMessages } from "./recent-messages.js";
@@ -17,8 +16,6 @@ const PAGE_MESSAGES_MAX = 2_000;
 const PAGE_BYTES_MAX = 1024 * 1024;
 /** Reads at once, over all searches: a crowd of new streams must not hold a page each. */
 const READS_MAX = 16;
-/** Topics and positions looked at before other work gets a turn: a millisecond or two. */
-const LOOKS_PER_TURN = 20_000;
 
 interface Parts {
   readonly catalog: SegmentCatalog;
@@ -29,9 +26,7 @@ interface Parts {
 
 export class PastSearch {
   readonly #parts: Parts;
-  #reads = 0;
-  /** In order of arrival. */
-  readonly #queue = new Set<() => void>();
+  readonly #reads = new FairQueue(READS_MAX);
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -43,7 +38,7 @@ export class PastSearch {
     const { last, sinceMs } = query;
     const through = Math.min(query.through, recent.lastPosition);
     if (last === 0) return through;
-    const older = sinceMs > 0 ? await this.#inTurn(() => positionBefore(catalog, recent, sinceMs)) : 0;
+    const older = sinceMs > 0 ? await this.#reads.run("", () => positionBefore(catalog, recent, sinceMs)) : 0;
     if (!Number.isFinite(last) || older >= through) return Math.min(older, through);
     return this.#goBack(query, older, through);
   }
@@ -55,14 +50,13 @@ export class PastSearch {
   ): Promise<number> {
     const { table, reader, catalog } = this.#parts;
     const { unlisted } = catalog.suspects;
-    const turns = new TurnCounter(LOOKS_PER_TURN);
     let window = new Window(last);
     let states = "ids" in topics ? table.above(topics.ids, lowest) : null;
     let [start, upper, missing, expired] = [through, through, last, 0];
     while (missing > 0 && isWanted?.() !== false) {
       // A predicate is tried on the newest messages first, until it is cheaper to try it on every topic.
       if (states === null && "accepts" in topics && through - upper + window.width > table.size)
-        states = await table.accepted(topics.accepts, lowest);
+        states = await table.accepted(catalog.scheduler, topics.accepts, lowest);
       const newest = states === null ? upper : newestUpTo(states, upper);
       // The width that a stretch without messages led to says nothing about the messages before it.
       if (newest < upper) [upper, window] = [newest, new Window(missing)];
@@ -75,7 +69,7 @@ export class PastSearch {
         messagesMax: Math.min(PAGE_MESSAGES_MAX, 2 * (missing + expired)),
         bytesMax: PAGE_BYTES_MAX,
       };
-      const page = reader.readRecent(query) ?? (await this.#inTurn(() => reader.read(query)));
+      const page = reader.readRecent(query) ?? (await this.#reads.run("", () => reader.read(query)));
       window.adapt(query, page);
       if (page.next === upper) {
         const kept = page.messages.filter((message) => isUnexpired(message, nowMs));
@@ -87,24 +81,11 @@ export class PastSearch {
         if (states !== null && missing > 0)
           window.widenTo(Math.min(missing, PAGE_MESSAGES_MAX / 2) * meanDistance(states, upper));
       }
-      if (missing > 0 && turns.isDue((states?.length ?? 0) + query.through - after)) await nextTurn();
+      if (missing > 0 && catalog.scheduler.isDue()) await catalog.scheduler.nextTurn();
     }
     // The search has skipped what the table did not know of.
     catalog.suspects.assertListed(missing > 0 ? lowest : start, through, unlisted);
     return start;
-  }
-
-  async #inTurn<T>(read: () => Promise<T>): Promise<T> {
-    if (this.#reads < READS_MAX) this.#reads += 1;
-    else await new Promise<void>((enter) => this.#queue.add(enter));
-    try {
-      return await read();
-    } finally {
-      const [next] = this.#queue;
-      if (next === undefined) this.#reads -= 1;
-      else this.#queue.delete(next);
-      next?.();
-    }
   }
 }
 

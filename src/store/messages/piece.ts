@@ -154,22 +154,19 @@ export class PieceCursor implements PackedMessage {
     this.#heads = new RecordReader(this.bytes, HEADS_AT, this.end);
   }
 
-  /** Moves a new cursor past the lower topics, and gives the number of messages that it had to step over. */
-  seek(topicId: number): number {
+  /** Moves a new cursor past the lower topics. */
+  seek(topicId: number): void {
     const [piece, heads] = [this.#piece, this.#heads];
     if (piece.sought !== undefined && piece.sought.topicId < topicId)
       ({ topicId: this.topicId, headsAt: heads.at, end: this.end } = piece.sought);
-    let steps = 0;
     while (heads.at < heads.end) {
       const headsAt = heads.at;
       const isReached = this.topicId + heads.varint() >= topicId;
       heads.at = headsAt;
       if (isReached) break;
-      do steps += 1;
       while (this.next() && this.left > 0);
     }
     piece.sought = { topicId: this.topicId, headsAt: heads.at, end: this.end };
-    return steps;
   }
 
   next(): boolean {

@@ -1,5 +1,5 @@
 /** The messages of a packed group in memory, to be put in another order. They are columns outside the heap, and no objects. */
-import type { Pacing } from "../../../common/turn-counter.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { roomOf } from "./block.js";
 import { type PackedMessage, writeRecord } from "./piece.js";
@@ -85,10 +85,10 @@ export class RecordTable {
   }
 
   /** The rows by position, each position once: a repair may get a message from two sources. */
-  async byPosition(pacing: Pacing): Promise<Uint32Array> {
+  async byPosition(scheduler: Scheduler): Promise<Uint32Array> {
     const all = new Uint32Array(this.count);
     for (let row = 0; row < all.length; row += 1) all[row] = row;
-    const rows = await this.#sorted(all, 1, this.#highestPosition - this.#basePosition, pacing);
+    const rows = await this.#sorted(all, 1, this.#highestPosition - this.#basePosition, scheduler);
     let [count, previous] = [0, 0];
     for (let i = 0; i < rows.length; i += 1) {
       const row = rows[i] ?? 0;
@@ -99,17 +99,17 @@ export class RecordTable {
   }
 
   /** Rows of one topic keep their order. `rows` is overwritten. */
-  byTopic(rows: Uint32Array, pacing: Pacing): Promise<Uint32Array> {
-    return this.#sorted(rows, 0, this.#highestTopicId, pacing);
+  byTopic(rows: Uint32Array, scheduler: Scheduler): Promise<Uint32Array> {
+    return this.#sorted(rows, 0, this.#highestTopicId, scheduler);
   }
 
   /** A radix sort, because a sort by comparisons would hold the event loop for tens of milliseconds. */
-  async #sorted(rows: Uint32Array, word: 0 | 1, highest: number, pacing: Pacing): Promise<Uint32Array> {
+  async #sorted(rows: Uint32Array, word: 0 | 1, highest: number, scheduler: Scheduler): Promise<Uint32Array> {
     let [from, to]: [Uint32Array, Uint32Array] = [rows, new Uint32Array(rows.length)];
     for (let shift = 0; 2 ** shift <= highest; shift += DIGIT_BITS) {
       sortByDigit(this.#words.subarray(word), shift, from, to);
       [from, to] = [to, from];
-      if (pacing.isDue(rows.length)) await pacing.pause();
+      if (scheduler.isDue()) await scheduler.nextTurn();
     }
     return from;
   }

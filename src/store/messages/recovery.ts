@@ -269,7 +269,11 @@ export class Recovery {
       throw corrupt(path, "the segment is cut short");
     // The segment may come from a peer's snapshot and not be synced yet.
     await file.sync();
-    const sidecar = await encodeSidecar(index, { number, bytes, basePosition, lastPosition });
+    const sidecar = await encodeSidecar(
+      index,
+      { number, bytes, basePosition, lastPosition },
+      this.#catalog.scheduler,
+    );
     await writeAside(this.#disk, this.#catalog.directory, storeFileName(number, "idx"), sidecar);
     return sealedSegment({ number, basePosition, lastPosition }, bytes, sidecar.length, index);
   }
@@ -326,8 +330,8 @@ export class Recovery {
     return this.#openedDamaged(number, async (file, basePosition) => {
       if (lastPosition < basePosition) throw error;
       const facts = { number, basePosition, lastPosition, bytes: await file.size() };
-      const index = await new Salvage(file, facts, null).index();
-      const sidecar = await encodeSidecar(index, facts);
+      const index = await new Salvage(this.#catalog.scheduler, file, facts, null).index();
+      const sidecar = await encodeSidecar(index, facts, this.#catalog.scheduler);
       await writeAside(this.#disk, this.#catalog.directory, storeFileName(number, "idx"), sidecar);
       await file.close();
       return sealedSegment(facts, facts.bytes, sidecar.length, index);
@@ -340,7 +344,12 @@ export class Recovery {
     await this.#openedDamaged(number, async (file, basePosition) => {
       this.#checkOrder(number, basePosition);
       if (lastPosition < basePosition) throw error;
-      const index = await new Salvage(file, { number, basePosition, lastPosition, bytes }, null).index();
+      const index = await new Salvage(
+        this.#catalog.scheduler,
+        file,
+        { number, basePosition, lastPosition, bytes },
+        null,
+      ).index();
       if ((await file.size()) > bytes) await file.truncate(bytes);
       const active = newActiveSegment(number, basePosition, this.#catalog.path(number, "seg"), file, index);
       this.#catalog.active = { ...active, lastPosition, bytes };

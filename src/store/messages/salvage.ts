@@ -3,10 +3,9 @@
  * are missing. Without one, the lengths in the file lead past the damage, and the missing messages have `UNKNOWN_TOPIC`.
  */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { type DiskFile, readFully } from "../../../common/disk.js";
 import { isUnreadable } from "../../../common/errors.js";
-import { TurnCounter } from "../../../common/turn-counter.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 import { UNKNOWN_TOPIC } from "../repairs.js";
 import {
   BLOCK_HEADER_BYTES,
@@ -19,7 +18,7 @@ import {
   scratch,
 } from "./block.js";
 import { hasBlock } from "./block-reader.js";
-import { isPiece, MESSAGE_PIECE, TIME_PIECE } from "./piece.js";
+import { isPiece, TIME_PIECE } from "./piece.js";
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "./segment-format.js";
 import { GrowingIndex, type SegmentIndex } from "./segment-index.js";
 import { indexBlock } from "./segment-walk.js";
@@ -31,9 +30,6 @@ const READ_BYTES = 256 * 1024;
 const SECTOR_BYTES = 4_096;
 /** The rows of an index are loaded for this much of its segment at a time. */
 const LISTED_BYTES = 4 * 1024 * 1024;
-
-/** Inflating them takes a few milliseconds. */
-const PIECES_PER_TURN = 32;
 
 /** The first byte of a group, and the position before its first message. */
 export interface Place {
@@ -56,6 +52,7 @@ export interface Extent extends Place {
 }
 
 export class Salvage {
+  readonly #scheduler: Scheduler;
   readonly #file: DiskFile | null;
   readonly #facts: SealedFacts;
   readonly #index: SegmentIndex | null;
@@ -63,7 +60,8 @@ export class Salvage {
   #listed = { offset: 0, end: 0, byGroup: new Map<number, BlockEntry[]>() };
 
   /** `file` is `null` if it is missing. An active segment is read as far as it is written now. */
-  constructor(file: DiskFile | null, facts: SealedFacts, index: SegmentIndex | null) {
+  constructor(scheduler: Scheduler, file: DiskFile | null, facts: SealedFacts, index: SegmentIndex | null) {
+    this.#scheduler = scheduler;
     this.#file = file;
     this.#facts = { ...facts };
     this.#index = index;
@@ -101,7 +99,6 @@ export class Salvage {
   /** An index that lists the missing blocks too, so that no reader passes them unawares. */
   async index(onDamaged?: (extent: Extent) => void): Promise<GrowingIndex> {
     const index = new GrowingIndex();
-    const turns = new TurnCounter(PIECES_PER_TURN);
     for await (const extent of this.extents()) {
       const { offset, after, through, blocks, missing } = extent;
       const entries = [...blocks, ...missing.map((entry) => ({ entry, bytes: null }))];
@@ -110,7 +107,7 @@ export class Salvage {
       for (const { entry, bytes } of entries.sort((a, b) => a.entry.offset - b.entry.offset)) {
         if (bytes === null) index.addBlock(entry);
         else indexBlock(scratch(bytes), 0, entry.offset, index);
-        if (entry.topicId === MESSAGE_PIECE && turns.isDue()) await nextTurn();
+        if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       }
       if (!extent.isSound) onDamaged?.(extent);
     }
@@ -141,11 +138,10 @@ export class Salvage {
   async #rowsOf(index: SegmentIndex, group: number, offset: number, end: number): Promise<BlockEntry[]> {
     if (offset < this.#listed.offset || end >= this.#listed.end) {
       const listed = { offset, end: end + LISTED_BYTES, byGroup: new Map<number, BlockEntry[]>() };
-      const turns = new TurnCounter();
       await index.preload();
       for (const topicId of index.topicIds()) {
         const entries = await index.blocks(topicId, index.groupFirst(group) - 1, Number.POSITIVE_INFINITY);
-        if (turns.isDue(1 + entries.length)) await nextTurn();
+        if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
         for (const entry of entries.filter((it) => it.offset >= offset && it.offset < listed.end)) {
           const own = index.groupAt(entry.firstPosition);
           const rows = listed.byGroup.get(own) ?? [];

@@ -4,8 +4,8 @@
  */
 
 import type { Disk, DiskFile } from "../../../common/disk.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 import { lowerBound } from "../../../common/search.js";
-import { type Pacing, pacingOf } from "../../../common/turn-counter.js";
 import { JangadaError } from "../../errors.js";
 import { UNKNOWN_TOPIC } from "../repairs.js";
 import type { OpenPiece } from "./piece.js";
@@ -16,6 +16,11 @@ import { corrupt, storeFileName } from "./segment-format.js";
 import type { GrowingIndex, SegmentIndex } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";
 import type { Suspects } from "./suspects.js";
+
+export interface StorePorts {
+  readonly disk: Disk;
+  readonly scheduler: Scheduler;
+}
 
 /** A segment that gets no more messages. */
 export interface SealedSegment {
@@ -99,12 +104,10 @@ const OPEN_SEGMENTS_MAX = 48;
 const OPEN_INDEX_BYTES_MAX = 32 * 1024 * 1024;
 /** For the next page, and the next topic of a pass. In a larger cache the pieces grow old, and cause full collections of the heap. */
 const PIECE_CACHE_BYTES = 1024 * 1024;
-/** A step passes one packed message. These take about a millisecond. */
-const STEPS_PER_TURN = 20_000;
 
 /** A packed segment's part of the store's cache of inflated pieces, by their offsets. */
 export interface PieceCache {
-  readonly pacing: Pacing;
+  readonly scheduler: Scheduler;
   get(offset: number): OpenPiece | undefined;
   set(offset: number, piece: OpenPiece): void;
 }
@@ -173,12 +176,11 @@ export class SegmentHandle {
   }
 }
 
-export class SegmentCatalog {
+export class SegmentCatalog implements StorePorts {
   readonly directory: string;
   readonly disk: Disk;
   readonly suspects: Suspects;
-  /** Shared by all reads of packed segments. One that the caches serve waits for no disk, so a loop of them would never yield. */
-  readonly pacing: Pacing;
+  readonly scheduler: Scheduler;
   /** Grows whenever a segment is dropped. */
   version = 0;
   /** Oldest first. */
@@ -196,8 +198,8 @@ export class SegmentCatalog {
   #openIndexBytes = 0;
   #isClosed = false;
 
-  constructor(directory: string, disk: Disk, suspects: Suspects, nextTurn: () => Promise<void>) {
-    this.pacing = pacingOf(STEPS_PER_TURN, nextTurn);
+  constructor(directory: string, disk: Disk, suspects: Suspects, scheduler: Scheduler) {
+    this.scheduler = scheduler;
     this.suspects = suspects;
     this.directory = directory;
     this.disk = disk;
@@ -357,7 +359,7 @@ export class SegmentCatalog {
     const opening = this.#openings++;
     const close = (): Promise<unknown> => Promise.all([file.close(), index.close()]);
     const handle = new SegmentHandle(path, file, index, index.bytes, close, {
-      pacing: this.pacing,
+      scheduler: this.scheduler,
       get: (offset) => this.#pieces.get(`${opening} ${offset}`),
       set: (offset, piece) =>
         this.#pieces.set(`${opening} ${offset}`, piece, piece.content.buffer.byteLength),

@@ -89,7 +89,7 @@ export class SegmentReader {
     for (let leg = Math.max(LEG_MIN, this.#table.size); "accepts" in topics; leg *= 2) {
       next = await this.#take(reading, next, Math.min(through, next + leg));
       if (next >= through || page.full) break;
-      const waiting = await this.#table.accepted(topics.accepts, next, LISTED_MAX);
+      const waiting = await this.#table.accepted(this.#catalog.scheduler, topics.accepts, next, LISTED_MAX);
       if (waiting.length === LISTED_MAX) continue;
       reading = { ...reading, waiting };
       next = this.#inMemory.skip(waiting, next, through);

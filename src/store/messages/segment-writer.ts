@@ -87,9 +87,6 @@ export class SegmentWriter {
     return this.#writtenThrough;
   }
 
-  /** The position of the newest message that was appended. */
-  readonly head = (): number => this.#recent.lastPosition;
-
   /** Bytes appended and not yet written. */
   get unwrittenBytes(): number {
     return this.#unwrittenBytes;
@@ -150,7 +147,7 @@ export class SegmentWriter {
     const active = this.#catalog.active;
     if (active === null) return;
     await active.handle.file.sync();
-    const index = await encodeSidecar(active.index, active, this.head);
+    const index = await encodeSidecar(active.index, active, this.#catalog.scheduler);
     await writeAside(this.#catalog.disk, this.#catalog.directory, storeFileName(active.number, "idx"), index);
     this.#catalog.sealed.push(sealedSegment(active, active.bytes, index.length, active.index));
     this.#catalog.active = null;

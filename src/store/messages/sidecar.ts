@@ -15,8 +15,8 @@
  *     page    end, counted from the first page | crc
  */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { crc32 } from "node:zlib";
+import type { Scheduler } from "../../../common/scheduler.js";
 import { type BlockEntry, ROW_BYTES, scratch } from "./block.js";
 import { encodePage, ROWS_PER_PAGE } from "./packed-rows.js";
 import type { GrowingIndex, TopicSummary } from "./segment-index.js";
@@ -28,12 +28,6 @@ export const PAGE_BYTES = 8;
 const MAGIC = 0x5849_474a; // "JGIX"
 const PLAIN_VERSION = 1;
 const PACKED_VERSION = 2;
-/** Rows written before other work gets a turn: about a millisecond, because a message needs several turns to be delivered. */
-const ROWS_PER_TURN = 1_000;
-const PACKED_ROWS_PER_TURN = 250;
-/** New messages wait in memory while a segment is sealed, so a turn grows with those that came in the last one, up to tenfold. */
-const ROWS_PER_ARRIVAL = 8;
-const TURN_GROWTH_MAX = 10;
 
 export interface SidecarHeader {
   readonly number: number;
@@ -136,18 +130,16 @@ export interface SealedFacts {
   readonly isPacked?: boolean;
 }
 
-/** Encodes the index of a finished segment, over several turns of the event loop. `head` gives the store's newest position. */
+/** Encodes the index of a finished segment. */
 export async function encodeSidecar(
   index: GrowingIndex,
   facts: SealedFacts,
-  head: () => number = () => 0,
+  scheduler: Scheduler,
 ): Promise<Buffer> {
   const { topicCount: topics, groupCount: groups, blockCount: blocks, isPacked } = index;
   const { basePosition } = facts;
   const rowsAt = rowsOffset({ topics, groups, blocks, isPacked });
   const { bytes, view } = scratch(Buffer.alloc(rowsAt + (isPacked ? 0 : blocks * ROW_BYTES)));
-  const rowsMin = isPacked ? PACKED_ROWS_PER_TURN : ROWS_PER_TURN;
-  let pauseAtRow = rowsMin;
   const pages: Buffer[] = [];
   const page: BlockEntry[] = [];
   let [at, row] = [SIDECAR_HEADER_BYTES, 0];
@@ -159,10 +151,7 @@ export async function encodeSidecar(
       if (!isPacked) writeRow(view, rowsAt + row * ROW_BYTES, block, basePosition);
       else if (page.push(block) === ROWS_PER_PAGE) pages.push(encodePage(page.splice(0)));
       row += 1;
-      if (row < pauseAtRow) continue;
-      const before = head();
-      await nextTurn();
-      pauseAtRow += Math.min(TURN_GROWTH_MAX * rowsMin, rowsMin + ROWS_PER_ARRIVAL * (head() - before));
+      if (scheduler.isDue()) await scheduler.nextTurn();
     }
     at += TOPIC_BYTES;
   }

@@ -2,8 +2,7 @@
  * Each topic's counts, range of positions and floor. Messages at or below the floor are trimmed: they are no longer read, and a
  * reader that starts below it is told of a gap.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { TurnCounter } from "../../../common/turn-counter.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 import type { TopicRef } from "../../state-machine/effects.js";
 import type { TopicSelection } from "../message-store.js";
 import { type Account, ORDINARY } from "./account.js";
@@ -25,9 +24,6 @@ export interface TopicState {
   /** As of the last round of retention. */
   account: Account;
 }
-
-/** Topics matched against filters before other work gets a turn: a millisecond or two. */
-const TOPICS_PER_TURN = 5_000;
 
 export class TopicTable {
   readonly #states = new Map<number, TopicState>();
@@ -112,15 +108,15 @@ export class TopicTable {
 
   /** The accepted topics with messages above `after`, found over several turns. Stops once there are `foundMax`. */
   async accepted(
+    scheduler: Scheduler,
     accepts: (topicId: number) => boolean,
     after: number,
     foundMax = Number.POSITIVE_INFINITY,
   ): Promise<TopicState[]> {
-    const turns = new TurnCounter(TOPICS_PER_TURN);
     const found: TopicState[] = [];
     for (const state of this.#states.values()) {
       if (hasAbove(state, after) && accepts(state.ref.id) && found.push(state) >= foundMax) break;
-      if (turns.isDue()) await nextTurn();
+      if (scheduler.isDue()) await scheduler.nextTurn();
     }
     return found;
   }

@@ -3,8 +3,7 @@
  * into files and blocks differently, so a copy is put together message by message, and is complete when the count is right.
  */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { TurnCounter } from "../../../common/turn-counter.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import {
   BLOCK_HEADER_BYTES,
@@ -44,13 +43,20 @@ export function holeOf({ topicId, firstPosition, lastPosition, messages }: Block
 
 /** Serves one attempt at one file. */
 export class Refill {
+  readonly #scheduler: Scheduler;
   readonly #table: TopicTable;
   readonly #recent: RecentMessages;
   readonly #sources: readonly BlockSource[];
   /** Not asked again, because each question would wait for its deadline. */
   readonly #silent = new Set<BlockSource>();
 
-  constructor(table: TopicTable, recent: RecentMessages, sources: readonly BlockSource[]) {
+  constructor(
+    scheduler: Scheduler,
+    table: TopicTable,
+    recent: RecentMessages,
+    sources: readonly BlockSource[],
+  ) {
+    this.#scheduler = scheduler;
     this.#table = table;
     this.#recent = recent;
     this.#sources = sources;
@@ -69,7 +75,7 @@ export class Refill {
     let width = isListed ? Number.POSITIVE_INFINITY : MESSAGES_AT_ONCE;
     for (let { after } = extent; after < extent.through; ) {
       const found = new Found(after, Math.min(extent.through, after + width), holes);
-      for (const { bytes } of extent.blocks) await found.addBlocks(bytes);
+      for (const { bytes } of extent.blocks) await found.addBlocks(bytes, this.#scheduler);
       yield await this.#complete(found);
       after = found.through;
       // A rewritten file may have billions of positions without a message.
@@ -118,7 +124,7 @@ export class Refill {
         for (let { after } = found; after < found.through && !this.#silent.has(source); ) {
           const page = await source({ after, through: found.through, topicIds: found.topicIds });
           if (!(page.next > after)) throw new Error("the page does not go on");
-          await found.addBlocks(page.bytes);
+          await found.addBlocks(page.bytes, this.#scheduler);
           isDamaged ||= page.isDamaged;
           after = page.next;
           // Without an index the extent may be a whole file, so each page becomes a group.
@@ -140,7 +146,6 @@ class Found {
   /** The topics that lack messages; `null` if they are unknown, and every position needs a message. */
   readonly topicIds: readonly number[] | null;
   readonly #topics: ReadonlySet<number> | null;
-  readonly #turns = new TurnCounter(MESSAGES_AT_ONCE);
   readonly #wanted: readonly Hole[];
   readonly #messages = new Map<number, StoredMessage>();
 
@@ -154,7 +159,7 @@ class Found {
   }
 
   /** Throws for a block that does not check. */
-  async addBlocks({ buffer, byteOffset, length }: Uint8Array): Promise<void> {
+  async addBlocks({ buffer, byteOffset, length }: Uint8Array, scheduler: Scheduler): Promise<void> {
     const from = scratch(Buffer.from(buffer, byteOffset, length));
     for (let at = 0; at < length; ) {
       if (!isSoundBlock(from, at, length)) throw new Error("a block does not check");
@@ -165,7 +170,7 @@ class Found {
         );
       } else if (entry.topicId === MESSAGE_PIECE) {
         this.#addPiece(new PieceCursor(openPiece(from, at)));
-        if (this.#turns.isDue(entry.messages)) await nextTurn();
+        if (scheduler.isDue()) await scheduler.nextTurn();
       }
       at += entry.length;
     }

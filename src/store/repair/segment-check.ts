@@ -1,8 +1,10 @@
 /** Looks for damage in one segment. Its files are opened by their names, because an open descriptor would hide that one is missing. */
-import type { Disk, Pace } from "../../../common/disk.js";
+
+import type { Pace } from "../../../common/disk.js";
 import { unlessDamaged } from "../../../common/errors.js";
 import { Salvage } from "../messages/salvage.js";
 import { SealedIndex } from "../messages/sealed-index.js";
+import type { StorePorts } from "../messages/segment-catalog.js";
 import { storeFileName } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
 import type { SealedFacts } from "../messages/sidecar.js";
@@ -14,7 +16,7 @@ export interface SegmentFiles extends SealedFacts {
 }
 
 export async function salvaging<T>(
-  disk: Disk,
+  { disk, scheduler }: StorePorts,
   segment: SegmentFiles,
   work: (salvage: Salvage, hasSoundEnds: boolean) => Promise<T>,
   pace?: Pace,
@@ -27,7 +29,7 @@ export async function salvaging<T>(
     const index = segment.index ?? sealed;
     const file = await unlessDamaged(disk.open(pathOf("seg"), "read"));
     try {
-      const salvage = new Salvage(file, segment, index);
+      const salvage = new Salvage(scheduler, file, segment, index);
       const isTooLong = isSealed && ((await file?.size()) ?? 0) > segment.bytes;
       return await work(salvage, index !== null && !isTooLong && (await salvage.hasSoundEnds()));
     } finally {
@@ -38,7 +40,7 @@ export async function salvaging<T>(
   }
 }
 
-export function isSoundSegment(disk: Disk, segment: SegmentFiles, pace: Pace): Promise<boolean> {
+export function isSoundSegment(ports: StorePorts, segment: SegmentFiles, pace: Pace): Promise<boolean> {
   const check = async (salvage: Salvage, hasSoundEnds: boolean): Promise<boolean> => {
     if (!hasSoundEnds) return false;
     for await (const { isSound, offset, end } of salvage.extents()) {
@@ -47,5 +49,5 @@ export function isSoundSegment(disk: Disk, segment: SegmentFiles, pace: Pace): P
     }
     return true;
   };
-  return salvaging(disk, segment, check, pace);
+  return salvaging(ports, segment, check, pace);
 }

@@ -6,7 +6,6 @@
 import { type Pace, readWhole } from "../../../common/disk.js";
 import { isDamage, unlessDamaged } from "../../../common/errors.js";
 import { firstIndex } from "../../../common/search.js";
-import { pacingOf } from "../../../common/turn-counter.js";
 import { JangadaError } from "../../errors.js";
 import { scratch } from "../messages/block.js";
 import { checkStoreFile } from "../messages/file-check.js";
@@ -107,7 +106,7 @@ export class SegmentRepairs implements Repairs {
       if (segment === undefined || this.#damage.has(number)) continue;
       const files = this.#filesOf(segment);
       const check =
-        segment.kind === "sealed" ? scrubSealed(files, pace) : isSoundSegment(catalog.disk, files, pace);
+        segment.kind === "sealed" ? scrubSealed(files, pace) : isSoundSegment(catalog, files, pace);
       if (!(await check)) catalog.suspects.add(number);
     }
     if (writer.isClosed) return;
@@ -143,7 +142,7 @@ export class SegmentRepairs implements Repairs {
     const number = parsed?.number ?? TRIMS;
     const [segment, damage] = [this.#segment(number), this.#damage.get(number)];
     if (segment?.kind !== "sealed" || damage === undefined) return { kind: "busy" };
-    const refill = new Refill(table, recent, policy.sources);
+    const refill = new Refill(this.#parts.catalog.scheduler, table, recent, policy.sources);
     const shortfall = await this.#shortfall(segment, damage, refill, policy);
     if (shortfall !== null) return { kind: shortfall };
     if (diskBytes(segment) > policy.roomBytes) return { kind: "no-room" };
@@ -188,7 +187,9 @@ export class SegmentRepairs implements Repairs {
       const from = { offset: index.groupOffset(group), after: index.groupFirst(group) - 1 };
       const found: Buffer[] = [];
       let [next, isDamaged] = [after, false];
-      for await (const extent of new Salvage(file, segment, index).extents(from)) {
+      for await (const extent of new Salvage(this.#parts.catalog.scheduler, file, segment, index).extents(
+        from,
+      )) {
         for (const { bytes } of extent.blocks) if (isWanted(bytes)) found.push(bytes);
         isDamaged ||= !extent.isSound;
         next = Math.min(through, extent.through);
@@ -216,7 +217,7 @@ export class SegmentRepairs implements Repairs {
   }
 
   #salvaging<T>(segment: Segment, work: (salvage: Salvage, hasSoundEnds: boolean) => Promise<T>): Promise<T> {
-    return salvaging(this.#parts.catalog.disk, this.#filesOf(segment), work);
+    return salvaging(this.#parts.catalog, this.#filesOf(segment), work);
   }
 
   async #hasSoundTrims(): Promise<boolean> {
@@ -226,7 +227,7 @@ export class SegmentRepairs implements Repairs {
   }
 
   #check(number: number, kind: StoreFileKind, path: string, bytes: number): Promise<void> {
-    return checkStoreFile(this.#parts.catalog.disk, {
+    return checkStoreFile(this.#parts.catalog, {
       name: storeFileName(number, kind),
       path,
       from: 0,
@@ -280,7 +281,8 @@ export class SegmentRepairs implements Repairs {
       if (segment.kind === "sealed") {
         // A crash between the renames of a repair leaves an index that checks, but is that of the damaged file.
         const stored = await unlessDamaged(readWhole(catalog.disk, catalog.path(number, "idx")));
-        if (!stored?.equals(await encodeSidecar(index, segment))) return damage("idx");
+        if (!stored?.equals(await encodeSidecar(index, segment, this.#parts.catalog.scheduler)))
+          return damage("idx");
       }
       const isListed = segment.kind === "sealed" || !catalog.suspects.miscounted.has(number);
       return hasSoundEnds && isListed ? null : damage("seg");
@@ -333,9 +335,8 @@ export class SegmentRepairs implements Repairs {
     }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList; isPacked: boolean },
   ): Promise<void> {
     const { writer, catalog, packSizes } = this.#parts;
-    const pacing = pacingOf(PAGE_BYTES, catalog.pacing.pause);
     // Dead messages stay: while a segment is damaged, the table may not know all of its topics.
-    const packer = isPacked ? new Packer(copy, packSizes, pacing, () => 0) : null;
+    const packer = isPacked ? new Packer(copy, packSizes, catalog.scheduler, () => 0) : null;
     const add = (after: number, bodies: readonly Buffer[], isWhole = false): Promise<void> => {
       if (writer.isClosed) throw storeClosed();
       if (packer === null) return copy.addGroup(after + 1, bodies);

@@ -1,6 +1,5 @@
 /** Finds the positions up to which rules that exceed their budgets lose their oldest messages. */
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { TurnCounter } from "../../../common/turn-counter.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { type Account, accountOf, isBudgeted, ordinaryRoom } from "../messages/account.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
@@ -18,7 +17,6 @@ interface Planned {
   readonly usages: ReadonlyMap<Segment, Usage>;
 }
 
-const ADDITIONS_PER_TURN = 200_000;
 /** A search first looks a little further than it would have to under even traffic. */
 const SPARE_FACTOR = 1.25;
 const SHARE_MIN = 1 / 1024;
@@ -33,7 +31,7 @@ export async function cutsOfBudgets(planned: Planned): Promise<Map<Account, numb
     for (const [account, excess] of excesses) {
       const bytes = accounts.get(account) ?? 0;
       if (bytes <= excess) excesses.set(account, excess - bytes);
-      else within.set(account, new Search(segment, excess, bytes));
+      else within.set(account, new Search(planned.catalog.scheduler, segment, excess, bytes));
     }
     if (within.size === 0) continue;
     for (const [account, cut] of await cutsWithin(planned, segment, within)) {
@@ -68,19 +66,18 @@ async function cutsWithin(
 ): Promise<Map<Account, number>> {
   const { catalog, table, plan } = planned;
   const cuts = new Map<Account, number>();
-  const turns = new TurnCounter();
   const wants = (id: number): boolean => {
     const state = table.get(id);
     return state !== undefined && plan.firstOf(state) <= (searches.get(state.account)?.through ?? -1);
   };
   const reading = catalog.use(segment, async (handle) => {
     for (const id of handle.index.topicIds()) {
-      if (turns.isDue()) await nextTurn();
+      if (catalog.scheduler.isDue()) await catalog.scheduler.nextTurn();
       const state = table.get(id);
       if (state !== undefined) searches.get(state.account)?.beginsBy(plan.firstOf(state));
     }
     while (searches.size > 0) {
-      await visitTopics(handle.index, wants, async (id, blocks) => {
+      await visitTopics(catalog.scheduler, handle.index, wants, async (id, blocks) => {
         const state = table.get(id);
         if (state === undefined) return;
         const floor = plan.floorOf(state);
@@ -104,16 +101,17 @@ async function cutsWithin(
 
 /** Collects an account's oldest messages in a segment. */
 class Search {
+  readonly #scheduler: Scheduler;
   readonly #segment: Segment;
   readonly #excessBytes: number;
-  readonly #turns = new TurnCounter();
   /** It looks at this share of the positions from `#first` on. */
   #share: number;
   #first: number;
   #positions: number[] = [];
   #bytes: number[] = [];
 
-  constructor(segment: Segment, excessBytes: number, bytes: number) {
+  constructor(scheduler: Scheduler, segment: Segment, excessBytes: number, bytes: number) {
+    this.#scheduler = scheduler;
     this.#segment = segment;
     this.#excessBytes = excessBytes;
     this.#share = Math.max(SHARE_MIN, (SPARE_FACTOR * excessBytes) / bytes);
@@ -148,7 +146,7 @@ class Search {
       else
         for (const { position, payload } of messages)
           note(position, diskBytesOfPart(block, { messages: 1, bytes: payload.length }));
-      if (this.#turns.isDue(block.messages)) await nextTurn();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
     }
   }
 
@@ -160,12 +158,11 @@ class Search {
       [this.#positions, this.#bytes] = [[], []];
       return null;
     }
-    const turns = new TurnCounter(ADDITIONS_PER_TURN);
     while (low < high) {
       const middle = low + Math.ceil((high - low) / 2);
       if (this.#bytesThrough(middle) <= this.#excessBytes) low = middle;
       else high = middle - 1;
-      if (turns.isDue(this.#bytes.length)) await nextTurn();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
     }
     return low;
   }

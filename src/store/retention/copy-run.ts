@@ -1,10 +1,16 @@
 /** Copies the live messages of neighbouring segments into one temporary segment: block by block as they are, or packed. */
-import type { Disk, Pace } from "../../../common/disk.js";
+
+import type { Pace } from "../../../common/disk.js";
 import { asError } from "../../../common/errors.js";
-import { pacingOf } from "../../../common/turn-counter.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 import { decodeBlockEntry } from "../messages/block.js";
 import { openGroup, readBytes } from "../messages/block-reader.js";
-import { type SealedSegment, SegmentCatalog, type SegmentHandle } from "../messages/segment-catalog.js";
+import {
+  type SealedSegment,
+  SegmentCatalog,
+  type SegmentHandle,
+  type StorePorts,
+} from "../messages/segment-catalog.js";
 import type { SegmentHeader } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
 import { Suspects } from "../messages/suspects.js";
@@ -18,9 +24,6 @@ const HAS_LIVE = 1;
 const HAS_DEAD = 2;
 
 type FloorOf = (topicId: number) => number;
-
-/** Packing calls its pace after so many bytes, which take half a millisecond. */
-const PACE_BYTES = 32 * 1024;
 
 type Source = Pick<SealedSegment, "kind" | "number" | "bytes">;
 
@@ -38,22 +41,27 @@ export interface Copied extends Omit<SealedSegment, "marks"> {
 }
 
 /** `null` when nothing is left of the run. An error has the number of the `segment` that was being copied, if any. */
-export async function copyRun(disk: Disk, job: CopyJob, pace: Pace): Promise<Copied | null> {
-  const catalog = new SegmentCatalog(job.directory, disk, new Suspects(null), () => pace(0));
+export async function copyRun(
+  { disk, scheduler }: StorePorts,
+  job: CopyJob,
+  pace: Pace,
+): Promise<Copied | null> {
+  const catalog = new SegmentCatalog(job.directory, disk, new Suspects(null), scheduler);
   const floors = new Map<number, number>();
   for (let at = 0; at < job.floors.length; at += 2) floors.set(job.floors[at] ?? 0, job.floors[at + 1] ?? 0);
   const floorOf: FloorOf = (id) => floors.get(id) ?? Number.POSITIVE_INFINITY;
   let topicIds = new Uint32Array();
   const copied = await writeCopy(catalog, job, async (copy) => {
-    const pacing = pacingOf(PACE_BYTES, () => pace(PACE_BYTES));
-    const packer = job.isPacked ? new Packer(copy, job.packSizes, pacing, floorOf) : null;
+    const packer = job.isPacked ? new Packer(copy, job.packSizes, scheduler, floorOf) : null;
     // A packer keeps no bytes that it is given, so one buffer serves all steps.
     const room = packer === null ? undefined : Buffer.allocUnsafeSlow(STEP_BYTES);
     for (const segment of job.segments) {
       await catalog
         .use(segment, async (handle) => {
-          for await (const group of liveGroups(handle, segment, floorOf, room))
+          for await (const group of liveGroups(scheduler, handle, segment, floorOf, room)) {
             await (packer?.add(group) ?? copyLiveBlocks(group, copy, floorOf));
+            await pace(group.from.bytes.length);
+          }
         })
         .catch((error: unknown) => {
           throw Object.assign(asError(error), { segment: segment.number });
@@ -79,13 +87,14 @@ function copyLiveBlocks(
 
 /** Reads only the groups in which the index shows a live message. With `room`, the next group may overwrite the last. */
 async function* liveGroups(
+  scheduler: Scheduler,
   handle: SegmentHandle,
   segment: Source,
   floorOf: FloorOf,
   room: Buffer | undefined,
 ): AsyncGenerator<SourceGroup> {
   const { index } = handle;
-  const kinds = await groupKinds(index, floorOf);
+  const kinds = await groupKinds(scheduler, index, floorOf);
   const wanted = kinds.map((kind) => kind & HAS_LIVE);
   const offsetOf = (group: number): number =>
     group < wanted.length ? index.groupOffset(group) : segment.bytes;
@@ -105,16 +114,17 @@ async function* liveGroups(
 }
 
 /** For each group, whether it has live and dead messages. A segment without dead ones needs no look at its rows. */
-async function groupKinds(index: SegmentIndex, floorOf: FloorOf): Promise<Uint8Array> {
+async function groupKinds(scheduler: Scheduler, index: SegmentIndex, floorOf: FloorOf): Promise<Uint8Array> {
   const kinds = new Uint8Array(index.groupCount);
   let hasDead = false;
   const look = (id: number): boolean => {
     hasDead ||= floorOf(id) >= (index.summary(id)?.firstPosition ?? 0);
     return false;
   };
-  await visitTopics(index, look, () => undefined);
+  await visitTopics(scheduler, index, look, () => undefined);
   if (!hasDead) return kinds.fill(HAS_LIVE);
   await visitTopics(
+    scheduler,
     index,
     // Only a packed group is ever copied whole, so dead blocks of others need not be found.
     (id) => index.isPacked || floorOf(id) < (index.summary(id)?.lastPosition ?? 0),

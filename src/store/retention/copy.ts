@@ -39,7 +39,7 @@ export async function writeCopy(
   });
   if (index.groupCount === 0) return null;
   const facts = { number, basePosition, lastPosition, bytes };
-  const sidecar = await encodeSidecar(index, facts);
+  const sidecar = await encodeSidecar(index, facts, catalog.scheduler);
   await writing("idx", (file) => writeFully(file, [sidecar], 0));
   return sealedSegment(facts, bytes, sidecar.length, index);
 }

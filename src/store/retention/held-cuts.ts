@@ -1,6 +1,4 @@
 /** Chooses the held messages that go when sessions, shares and consumers together hold too much. */
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { TurnCounter } from "../../../common/turn-counter.js";
 import type { HeldTable, RetentionPolicy } from "../message-store.js";
 import { diskBytesOf } from "../messages/block.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
@@ -41,13 +39,12 @@ export async function cutsOfHeld(
     return Math.round(freed);
   };
   // Bisection finds the last cell that has to go, and unlike a sort it can pause.
-  const turns = new TurnCounter(CELLS_MAX / 4);
   let [low, high] = [0, (RANK_MAX + 1) * spans];
   while (low < high) {
     const middle = low + Math.ceil((high - low) / 2);
     if (freedFrom(middle) >= excess.excessBytes) low = middle;
     else high = middle - 1;
-    if (turns.isDue(bytes.length)) await nextTurn();
+    if (catalog.scheduler.isDue()) await catalog.scheduler.nextTurn();
   }
   const cuts = new Map<number, number>();
   for (const [row, topicId] of topicIds.entries()) {
@@ -55,7 +52,7 @@ export async function cutsOfHeld(
       (_, span) => bytes[row * spans + span] !== 0 && orderOf(row * spans + span) >= low,
     );
     if (cut !== undefined) cuts.set(topicId, cut);
-    if (turns.isDue(spans)) await nextTurn();
+    if (catalog.scheduler.isDue()) await catalog.scheduler.nextTurn();
   }
   return cuts;
 }
@@ -78,6 +75,7 @@ async function measure(
     for (const part of segments.slice(span * perSpan, (span + 1) * perSpan)) {
       const reading = catalog.use(part.segment, ({ index }) =>
         visitTopics(
+          catalog.scheduler,
           index,
           (id) => rows.has(id),
           (id, blocks) => {

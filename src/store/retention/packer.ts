@@ -1,5 +1,5 @@
 /** Gathers the messages of many groups, and writes them to a copy as one packed group (piece.ts). */
-import type { Pacing } from "../../../common/turn-counter.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import {
   BLOCK_HEADER_BYTES,
@@ -77,17 +77,17 @@ export async function isWorthPacking(segment: SealedSegment, handle: SegmentHand
 export class Packer {
   readonly #copy: Copy;
   readonly #sizes: PackSizes;
-  readonly #pacing: Pacing;
+  readonly #scheduler: Scheduler;
   readonly #floorOf: (topicId: number) => number;
   readonly #records: RecordTable;
   #topicIds = new Set<number>();
   #content = Buffer.alloc(0);
 
-  /** Messages up to their topic's floor are left out. The steps of `pacing` are bytes. */
-  constructor(copy: Copy, sizes: PackSizes, pacing: Pacing, floorOf: (topicId: number) => number) {
+  /** Messages up to their topic's floor are left out. */
+  constructor(copy: Copy, sizes: PackSizes, scheduler: Scheduler, floorOf: (topicId: number) => number) {
     this.#copy = copy;
     this.#sizes = sizes;
-    this.#pacing = pacing;
+    this.#scheduler = scheduler;
     this.#floorOf = floorOf;
     this.#records = new RecordTable(copy.basePosition, 0, 0);
   }
@@ -101,10 +101,8 @@ export class Packer {
     if (group.isWhole && packedBytes >= bytesMin) return this.#keep(group);
     if (this.#gatheredBytes + packedBytes > groupBytesMax) await this.finish();
     for (const at of blocks) {
-      const before = this.#gatheredBytes;
       this.#gather(from, at);
-      const bytes = Math.max(this.#gatheredBytes - before, packedBytesOf(from, at));
-      if (this.#pacing.isDue(bytes)) await this.#pacing.pause();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
     }
     const isDense = this.#records.recordBytes * TOPICS_PER_PIECE >= this.#topicIds.size * pieceBytes;
     if (isDense && this.#gatheredBytes >= bytesMin) await this.finish();
@@ -112,20 +110,20 @@ export class Packer {
 
   /** Writes the gathered messages as a group. */
   async finish(): Promise<void> {
-    const [records, pacing] = [this.#records, this.#pacing];
+    const [records, scheduler] = [this.#records, this.#scheduler];
     if (records.count === 0) return;
-    const byPosition = await records.byPosition(pacing);
+    const byPosition = await records.byPosition(scheduler);
     this.#copy.endGroup(records.position(byPosition[0] ?? 0) - 1);
     await this.#copy.flush();
     for (let at = 0; at < byPosition.length; ) {
       at = this.#addTimes(byPosition, at);
-      if (pacing.isDue(this.#sizes.pieceBytes)) await pacing.pause();
+      if (scheduler.isDue()) await scheduler.nextTurn();
     }
-    for (let rows = await records.byTopic(byPosition, pacing); rows.length > 0; ) {
+    for (let rows = await records.byTopic(byPosition, scheduler); rows.length > 0; ) {
       const count = this.#rowsOfPiece(rows);
-      const bytes = this.#addPiece(rows.subarray(0, count));
+      this.#addPiece(rows.subarray(0, count));
       rows = rows.subarray(count);
-      if (pacing.isDue(bytes + count * TABLE_ROW_BYTES)) await pacing.pause();
+      if (scheduler.isDue()) await scheduler.nextTurn();
     }
     records.clear();
     this.#topicIds = new Set();
@@ -142,7 +140,7 @@ export class Packer {
     await this.#copy.flush();
     for (const at of blocks) {
       this.#copy.add(Buffer.from(from.bytes.subarray(at, at + from.view.getUint32(at, true))));
-      if (this.#pacing.isDue(contentBytesOf(from, at))) await this.#pacing.pause();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
     }
   }
 
@@ -206,8 +204,7 @@ export class Packer {
     return rows.length;
   }
 
-  /** Gives the bytes of its content. */
-  #addPiece(rows: Uint32Array): number {
+  #addPiece(rows: Uint32Array): void {
     const records = this.#records;
     let [firstPosition, firstTimestampMs] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
     let [lastPosition, newestTimestampMs, roomBytes] = [0, 0, HEADS_AT];
@@ -249,7 +246,6 @@ export class Packer {
     };
     const piece = encodePiece(head, content, [records.topicId(rows[0] ?? 0), topicId]);
     this.#copy.add(piece, { position: firstPosition, timestampMs: firstTimestampMs, content });
-    return at;
   }
 
   /** A block has one topic, contiguous offsets and no step back in time. */

@@ -3,8 +3,7 @@
  * takes back the part that sessions and shares need. No message may be written while either runs.
  */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { TurnCounter } from "../../../common/turn-counter.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 import type { RetentionRule } from "../../commands/command.js";
 import { levelFor } from "../../limits/limits.js";
 import type {
@@ -49,13 +48,14 @@ export class RetentionRound implements RetentionOutcome {
   readonly rules = new Map<string, RuleFigures>();
   readonly #segments: Segments;
   readonly #policy: RetentionPolicy;
-  readonly #turns = new TurnCounter();
+  readonly #scheduler: Scheduler;
   /** By topic id, the part of the proposal that the topic's own limits remove. */
   #due: ReadonlyMap<number, { readonly messages: number; readonly bytes: number }> = new Map();
 
   constructor(segments: Segments, policy: RetentionPolicy) {
     this.#segments = segments;
     this.#policy = policy;
+    this.#scheduler = segments.catalog.scheduler;
     this.plan = new TrimPlan(segments.catalog, segments.usage);
   }
 
@@ -73,7 +73,7 @@ export class RetentionRound implements RetentionOutcome {
     const { ruleNow } = this.#policy;
     if (ruleNow === undefined) return;
     for (const [id, { state }] of this.plan.trims) {
-      if (this.#turns.isDue()) await nextTurn();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       if (ruleNow(id) === state.account.rule) continue;
       this.plan.trims.delete(id);
       this.lost.delete(id);
@@ -149,7 +149,7 @@ export class RetentionRound implements RetentionOutcome {
     let hasRules = false;
     let changedFrom = Number.POSITIVE_INFINITY;
     for (const state of [...table.states()]) {
-      if (this.#turns.isDue()) await nextTurn();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       const limits = this.#policy.topic(state.ref.id);
       if (limits === null) {
         forget(state.ref.id);
@@ -207,7 +207,7 @@ export class RetentionRound implements RetentionOutcome {
     const cutOf = ({ account }: TopicState): number => cuts.get(account) ?? 0;
     const oldest: TopicState[] = [];
     for (const state of this.#segments.table.states()) {
-      if (this.#turns.isDue()) await nextTurn();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       if (state.messages > 0 && state.firstPosition <= cutOf(state)) oldest.push(state);
     }
     await this.plan.advance(oldest, ({ lastPosition }, { state }) => lastPosition <= cutOf(state));
@@ -225,7 +225,7 @@ export class RetentionRound implements RetentionOutcome {
     for (const [{ rule }, bytes] of bytesByAccount((await this.plan.usages()).values()))
       if (rule !== undefined) figuresOf(rule).diskBytes += Math.round(bytes);
     for (const state of this.#segments.table.states()) {
-      if (this.#turns.isDue()) await nextTurn();
+      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       if (state.account.rule === undefined) continue;
       const figures = figuresOf(state.account.rule);
       const trim = this.plan.trims.get(state.ref.id);
@@ -256,6 +256,7 @@ export class RetentionRound implements RetentionOutcome {
     for (const segment of segments) {
       const reading = catalog.use(segment, ({ index }) =>
         visitTopics(
+          catalog.scheduler,
           index,
           (id) => needsRows(index, id),
           (id, blocks) => {
@@ -310,7 +311,7 @@ export class RetentionRound implements RetentionOutcome {
     if (witness !== null && isVisible(witness.topicId, witness.lastPosition)) return true;
     return catalog.use(segment, async ({ index }) => {
       for (const topicId of index.topicIds()) {
-        if (this.#turns.isDue()) await nextTurn();
+        if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
         const lastPosition = index.summary(topicId)?.lastPosition ?? 0;
         if (!isVisible(topicId, lastPosition)) continue;
         if (segment.kind === "sealed") segment.witness = { topicId, lastPosition };

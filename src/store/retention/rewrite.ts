@@ -131,7 +131,6 @@ export class RewriteRound implements RewriteOutcome {
       ? Number.POSITIVE_INFINITY
       : writer.appendedBytes + Math.max(FLOOD_BYTES, 2 * run.totalBytes);
     const pace = async (): Promise<void> => {
-      await catalog.pacing.pause();
       if (this.isOvertaken || this.#policy.isWanted?.() === false || writer.appendedBytes > outrunAt)
         throw new GivenUp();
     };

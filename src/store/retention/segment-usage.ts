@@ -1,7 +1,6 @@
 /** Divides a segment's bytes into live and dead ones. A result is kept until a topic in the segment changes. */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { TurnCounter } from "../../../common/turn-counter.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 import type { HeldBytes } from "../message-store.js";
 import { type Account, isBudgeted, ORDINARY, TIERS, type Tier, tierOf } from "../messages/account.js";
 import { type BlockEntry, diskBytesOf, GROUP_HEADER_BYTES, ROW_BYTES } from "../messages/block.js";
@@ -21,8 +20,6 @@ import type { TopicState, TopicTable } from "../messages/topic-table.js";
 
 /** With this many topics to look into, a segment's rows are read at once instead of topic by topic. */
 export const PRELOAD_TOPICS_MIN = 64;
-/** Rows and blocks may come from a cache, so reading them gives other work no turn by itself. */
-export const TOPICS_READ_PER_TURN = 200;
 /** About what a message takes in a block beside its payload. */
 const RECORD_WEIGHT = 8;
 
@@ -78,21 +75,20 @@ function tiersOf(accounts: ReadonlyMap<Account, number>, live: number): Spared {
 
 /** Calls `visit` with all blocks of each topic that `wants` selects. */
 export async function visitTopics(
+  scheduler: Scheduler,
   index: SegmentIndex,
   wants: (topicId: number) => boolean,
   visit: (topicId: number, blocks: readonly BlockEntry[]) => Promise<void> | void,
 ): Promise<void> {
-  const turns = new TurnCounter();
   let visited = 0;
   try {
     for (const id of index.topicIds()) {
-      if (turns.isDue()) await nextTurn();
+      if (scheduler.isDue()) await scheduler.nextTurn();
       if (!wants(id)) continue;
       visited += 1;
       if (visited === PRELOAD_TOPICS_MIN) await index.preload();
       const blocks = await index.blocks(id, 0, Number.POSITIVE_INFINITY);
       await visit(id, blocks);
-      if (turns.isDue(blocks.length) || visited % TOPICS_READ_PER_TURN === 0) await nextTurn();
     }
   } finally {
     index.unload();
@@ -231,7 +227,7 @@ export class SegmentUsage {
         const floor = floorOf(state);
         return floor > segment.basePosition && floor >= (index.summary(id)?.firstPosition ?? 0);
       };
-      await visitTopics(index, wants, async (id, all) => {
+      await visitTopics(this.#catalog.scheduler, index, wants, async (id, all) => {
         const state = this.#table.get(id);
         const floor = state === undefined ? lastPosition : floorOf(state);
         // The active segment may have grown meanwhile.
@@ -280,12 +276,10 @@ export class SegmentUsage {
   }
 
   async #mostCommon(index: SegmentIndex): Promise<Account> {
-    const turns = new TurnCounter();
     const topics = new Map<Account, number>();
-    for (const id of index.topicIds()) {
-      if (turns.isDue()) await nextTurn();
-      addTo(topics, this.#table.get(id)?.account ?? ORDINARY, 1);
-    }
+    await this.#catalog.scheduler.each(index.topicIds(), (id) =>
+      addTo(topics, this.#table.get(id)?.account ?? ORDINARY, 1),
+    );
     return [...topics].reduce((most, next) => (next[1] > most[1] ? next : most), [ORDINARY, 0])[0];
   }
 
@@ -308,7 +302,7 @@ export class SegmentUsage {
       else return floorOf(state) < lastPosition;
       return false;
     };
-    await visitTopics(index, isCut, async (id, blocks) => {
+    await visitTopics(this.#catalog.scheduler, index, isCut, async (id, blocks) => {
       const state = this.#table.get(id);
       if (state !== undefined)
         add(state, await this.#bytesAbove(segment, handle, blocks, state, floorOf(state)));

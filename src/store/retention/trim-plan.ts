@@ -1,7 +1,5 @@
 /** New floors for topics. A plan changes nothing until the store applies it. */
 
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { TurnCounter } from "../../../common/turn-counter.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import { messagesAbove, partAbove } from "../messages/block-reader.js";
@@ -12,7 +10,7 @@ import {
   type SegmentHandle,
 } from "../messages/segment-catalog.js";
 import type { TopicState } from "../messages/topic-table.js";
-import { PRELOAD_TOPICS_MIN, type SegmentUsage, TOPICS_READ_PER_TURN, type Usage } from "./segment-usage.js";
+import { PRELOAD_TOPICS_MIN, type SegmentUsage, type Usage } from "./segment-usage.js";
 
 /** The planned trim of one topic. */
 export interface TopicTrim {
@@ -49,7 +47,6 @@ export class TrimPlan {
   readonly #usage: SegmentUsage;
   /** By number, the segments that lose messages, with their usage if it was measured since. */
   readonly #touched = new Map<number, Usage | null>();
-  readonly #turns = new TurnCounter();
   #inferred = 0;
 
   constructor(catalog: SegmentCatalog, usage: SegmentUsage) {
@@ -91,10 +88,11 @@ export class TrimPlan {
    * `last` or a budget, and in a packed segment, the block that stays is read, and `goes` is asked message by message.
    */
   async advance(states: Iterable<TopicState>, goes: Goes): Promise<void> {
+    const { scheduler } = this.#catalog;
     const pending = new Set<TopicTrim>();
     let oldest = Number.POSITIVE_INFINITY;
     for (const state of states) {
-      if (this.#turns.isDue()) await nextTurn();
+      if (scheduler.isDue()) await scheduler.nextTurn();
       const { floor, messages, bytes } = this.trims.get(state.ref.id) ?? {
         floor: state.floor,
         messages: 0,
@@ -108,7 +106,7 @@ export class TrimPlan {
     for (const segment of this.#catalog.between(oldest, Number.POSITIVE_INFINITY)) {
       const here: TopicTrim[] = [];
       for (const trim of pending) {
-        if (this.#turns.isDue()) await nextTurn();
+        if (scheduler.isDue()) await scheduler.nextTurn();
         if (trim.floor >= trim.state.lastPosition) pending.delete(trim);
         else if (mayHaveAbove(segment, trim)) here.push(trim);
       }
@@ -116,9 +114,8 @@ export class TrimPlan {
       let done = 0;
       const reading = this.#catalog.use(segment, async (handle) => {
         if (here.length >= PRELOAD_TOPICS_MIN) await handle.index.preload();
-        const turns = new TurnCounter(TOPICS_READ_PER_TURN);
         for (const trim of here) {
-          if (turns.isDue()) await nextTurn();
+          if (scheduler.isDue()) await scheduler.nextTurn();
           const { floor } = trim;
           if (await this.#takeBlocks(segment, handle, trim, goes)) pending.delete(trim);
           if (trim.floor > floor) this.#touched.set(segment.number, null);

@@ -24,14 +24,14 @@
  *
  * Two processes must not share the directory; the node's data directory is locked before this is opened.
  */
+
 import { access, mkdir, open as openFile } from "node:fs/promises";
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import { open, type RangeOptions, type RootDatabase, type Transaction } from "lmdb";
 import { asError } from "../../../common/errors.js";
 import { nodeDisk } from "../../../common/node-disk.js";
+import { systemScheduler } from "../../../common/scheduler.js";
 import { assertInvariant, FatalError, JangadaError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
 import { isFull } from "../file-system.js";
 import { corrupt } from "../messages/segment-format.js";
 import { checkLmdbFile } from "./lmdb-file.js";
@@ -125,7 +125,7 @@ export class LmdbStateStore implements StateStore {
       const batch = new StateBatch(sum, (key) => environment.get(key, { transaction }));
       for (const change of changes) {
         batch.add(change);
-        if (batch.endsSlice()) await nextTurn();
+        if (systemScheduler.isDue()) await systemScheduler.nextTurn();
       }
       await environment.batch(() => batch.writeTo(environment));
       return sum;
@@ -191,7 +191,7 @@ export class LmdbStateStore implements StateStore {
     const sum = new StateSum();
     let range: RangeOptions | null = { start: FIRST_KEY, transaction };
     while (range !== null) {
-      while (this.#replacing !== null) await this.#replacing.catch(() => nextTurn());
+      while (this.#replacing !== null) await this.#replacing.catch(() => systemScheduler.nextTurn());
       if (this.#environment !== environment) throw new JangadaError("shutting_down");
       const chunk: readonly Checked[] = firstChunk(this.#entries(environment, range));
       const last = chunk.at(-1);
@@ -199,7 +199,7 @@ export class LmdbStateStore implements StateStore {
       if (last === undefined) this.#compare(sum, this.#keptSum(environment, { transaction }));
       range = last === undefined ? null : { start: Buffer.from(last.key), exclusiveStart: true, transaction };
       if (chunk.length > 0) yield chunk;
-      await nextTurn();
+      await systemScheduler.nextTurn();
     }
   }
 
@@ -342,8 +342,6 @@ const CRC_BYTES = 4;
 
 /** Many values share a buffer, because lmdb-js looks up the address of each buffer that it meets. */
 const BUFFER_BYTES = 64 * 1024;
-/** Copying this many bytes takes about as long as preparing a small record. */
-const BYTES_OF_A_RECORD = 4096;
 
 const KEY_BUFFER = Buffer.alloc(512);
 /** By length. A view for each record would take as much heap as the rest of its change. */
@@ -370,7 +368,6 @@ class StateBatch {
   readonly #changes = new Map<string, Uint8Array | null>();
   #buffer = Buffer.allocUnsafeSlow(0);
   #used = 0;
-  #work = 0;
 
   /** `sum` is that of the entries before the transaction, and follows the changes. */
   constructor(sum: StateSum, storedBefore: (key: Uint8Array) => Uint8Array | undefined) {
@@ -387,14 +384,6 @@ class StateBatch {
     const crcBefore = before === undefined || before === null ? null : storedCrc(before);
     if (crcBefore !== null) this.#sum.remove(crcBefore);
     this.#changes.set(key, value && this.#stored(keyBytes, value));
-    this.#work += 1 + (value?.length ?? 0) / BYTES_OF_A_RECORD;
-  }
-
-  /** True each time that the changes added are enough work for one turn. */
-  endsSlice(): boolean {
-    if (this.#work < limits.checkpointSliceRecords) return false;
-    this.#work = 0;
-    return true;
   }
 
   /** To be called within `transactionSync`, or within `batch`, whose own promise stands for those of its parts. */

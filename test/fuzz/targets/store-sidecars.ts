@@ -2,7 +2,9 @@
  * What stands beside message segments: the index of a sealed one, and the list of what retention took away. Damaged or made up, checksums and
  * all: an index is missing, says `store_corrupt` or gives rows within its bounds; a list is refused or is the same when it is written again.
  */
+
 import { crc32 } from "node:zlib";
+import { systemScheduler } from "../../../common/scheduler.js";
 import { FatalError } from "../../../src/errors.js";
 import { ROW_BYTES } from "../../../src/store/messages/block.js";
 import { SealedIndex } from "../../../src/store/messages/sealed-index.js";
@@ -114,7 +116,11 @@ async function indexOf(blocks: number, topics: number): Promise<Buffer> {
     const positions = { firstPosition: 1 + 2 * i, lastPosition: 2 + 2 * i };
     index.addBlock({ topicId, ...place, ...positions, newestTimestampMs: 1e12 + i });
   }
-  return encodeSidecar(index, { number: 1, bytes: 4_000, basePosition: 0, lastPosition: 2 * blocks });
+  return encodeSidecar(
+    index,
+    { number: 1, bytes: 4_000, basePosition: 0, lastPosition: 2 * blocks },
+    systemScheduler,
+  );
 }
 
 async function seeds(): Promise<Buffer[]> {

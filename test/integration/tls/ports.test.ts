@@ -72,7 +72,7 @@ test("handshakes take a bounded part of each turn without a pause, and the edges
   for (let turns = 1; turns <= 10; turns += 1) {
     clock.turn();
     await nextTurn();
-    expect(begun).toHaveLength(turns * limits.tlsTurnMsMax);
+    expect(begun).toHaveLength(turns);
   }
   expect(begun[1]).toBe("HTTP");
 });

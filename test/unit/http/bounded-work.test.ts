@@ -9,7 +9,7 @@ import { limits } from "../../../src/limits/limits.js";
 import { AnswerText } from "../../../src/protocols/http/answer-text.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { bodyOf } from "../../../src/protocols/http/request/json-body.js";
-import { Turns } from "../../../src/protocols/http/turns.js";
+import { RequestQueue } from "../../../src/protocols/http/request-queue.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const response = (): ServerResponse => new ServerResponse(new IncomingMessage(new Socket()));
@@ -20,14 +20,14 @@ function parsed(json: unknown, schema: z.ZodType, spareBytes = 2 ** 30): unknown
 }
 
 it("users take turns, so a flood does not keep another user waiting", async () => {
-  const turns = new Turns(new ManualClock(), 1);
+  const turns = new RequestQueue(new ManualClock(), 1);
   let order = "";
   await Promise.all([..."aaaabb"].map((user) => turns.run(user, response(), async () => (order += user))));
   expect(order).toBe("aababa");
 });
 
 it("long work of one user leaves turns to the others", async () => {
-  const turns = new Turns(new ManualClock(), 3, { ofOneUser: 2 });
+  const turns = new RequestQueue(new ManualClock(), 3, { ofOneUser: 2 });
   const ends: (() => void)[] = [];
   for (const user of "aaaa")
     void turns.run(user, response(), () => new Promise<void>((end) => ends.push(end)));
@@ -38,7 +38,7 @@ it("long work of one user leaves turns to the others", async () => {
 
 it("no work is done for a client that has left or waited too long, and a failure frees its turn", async () => {
   const clock = new ManualClock();
-  const turns = new Turns(clock, 1);
+  const turns = new RequestQueue(clock, 1);
   let fail = (_error: Error): void => undefined;
   const first = turns.run("a", response(), () => new Promise((_resolve, reject) => (fail = reject)));
   const leaving = response();

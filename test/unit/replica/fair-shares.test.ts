@@ -1,5 +1,7 @@
 /** Which user a node refuses near a common limit, and whose held messages it drops first. */
+
 import { describe, expect, it } from "vitest";
+import { systemScheduler } from "../../../common/scheduler.js";
 import type { Command } from "../../../src/commands/command.js";
 import { chargedBytesOf } from "../../../src/limits/limits.js";
 import { MemoryWatch } from "../../../src/replica/memory-watch.js";
@@ -170,10 +172,7 @@ describe("held messages", () => {
     driver.apply(...readers.map(([user, filter], n) => consumerOf(`c${n}`, { user, filters: [filter] })));
     driver.apply(...[...names, ...names].map((name) => publish(name)));
     const topicIds = names.map((name) => driver.machine.topicByName(name)!.id);
-    const holds = new SessionHolds(
-      () => driver.machine,
-      async () => undefined,
-    );
+    const holds = new SessionHolds(() => driver.machine, systemScheduler);
     await holds.gather(new Map(topicIds.map((id) => [id, driver.machine.head])));
     const ends = [names.length, 2 * names.length];
     return [...(await holds.rank({ topicIds, ends, bytes: Float64Array.from(Object.values(bytes).flat()) }))];

@@ -1,6 +1,7 @@
 /** What edges read through the broker's front, over a real machine and a real store that keeps nothing in memory, or everything. */
 
 import { afterEach, describe, expect, it } from "vitest";
+import { systemScheduler } from "../../../common/scheduler.js";
 import { AccessEvents } from "../../../src/replica/edge-events.js";
 import { LocalBroker } from "../../../src/replica/local-broker.js";
 import { topicsOf } from "../../../src/replica/topic-directory.js";
@@ -34,6 +35,7 @@ class Home {
     });
     const { driver, store } = this;
     this.broker = new LocalBroker({
+      scheduler: systemScheduler,
       replica: {
         accessEvents: new AccessEvents(),
         get machine() {

@@ -1,5 +1,7 @@
 /** What sessions and shares hold back, told by a real machine. */
+
 import { describe, expect, it } from "vitest";
+import { Scheduler, systemScheduler } from "../../../common/scheduler.js";
 import type { Command, SubscriptionOptions } from "../../../src/commands/command.js";
 import { SessionHolds } from "../../../src/replica/session-holds.js";
 import { PAST_SINCE } from "../../../src/state-machine/behaviour.js";
@@ -39,12 +41,7 @@ class Story {
 
   /** What is held when of these topics everything would go up to these positions. */
   async holds(wouldGo: Record<string, number>): Promise<SessionHolds> {
-    const holds = new SessionHolds(
-      () => this.driver.machine,
-      async () => {
-        this.yields += 1;
-      },
-    );
+    const holds = new SessionHolds(() => this.driver.machine, systemScheduler);
     await holds.gather(this.byId(wouldGo));
     return holds;
   }
@@ -187,13 +184,19 @@ it("goes through many sessions in turns, with the present machine after each", a
     story.offline(`c${i}`, ...Array.from({ length: 10 }, (_, at) => ({ filter: `t/${i}/${at}` })));
   }
   story.publish("t/499/9");
+  let nowMs = 0;
   const holds = new SessionHolds(
     () => story.driver.machine,
-    async () => {
-      story.yields += 1;
-      story.driver.checkpoint();
-      story.driver.restart();
-    },
+    new Scheduler({
+      monotonicMs: () => (nowMs += 0.01),
+      soon: (task) =>
+        setImmediate(() => {
+          story.yields += 1;
+          story.driver.checkpoint();
+          story.driver.restart();
+          task();
+        }),
+    }),
   );
   await holds.gather(story.byId({ "t/499/9": 1 }));
   expect(story.yields).toBeGreaterThanOrEqual(2);

@@ -1,5 +1,7 @@
 /** The proposer: batches while one is in flight, answers in order, refuses what is too much. */
+
 import { beforeEach, describe, expect, test } from "vitest";
+import { Scheduler } from "../../../common/scheduler.js";
 import type { Command } from "../../../src/commands/command.js";
 import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
 import type { ErrorCode } from "../../../src/errors.js";
@@ -10,6 +12,7 @@ import { publishOf } from "../commands/arbitrary-command.js";
 
 /** Tasks wait until the script lets them run. */
 class ScriptedClock implements Clock {
+  readonly scheduler: Scheduler = new Scheduler(this);
   tasks: (() => void)[] = [];
   nowMs = (): number => 1_000;
   monotonicMs = (): number => 0;

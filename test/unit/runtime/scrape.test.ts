@@ -5,15 +5,15 @@ import { createMetrics } from "../../../src/runtime/metrics.js";
 it("a scrape lets other work run between slow gauges, and still has them all", async () => {
   const metrics = createMetrics();
   const happened: string[] = [];
-  for (const name of ["first", "second"])
+  for (const name of ["first", "second", "third"])
     metrics.gauge(name, name, () => {
       setImmediate(() => happened.push(`a client after the ${name}`));
       for (const endMs = performance.now() + 5; performance.now() < endMs; );
       return happened.push(name);
     });
   const { text } = await metrics.expose();
-  expect(happened.slice(0, 3)).toEqual(["first", "a client after the first", "second"]);
-  expect(text).toMatch(/^jangada_first 1$[\s\S]*^jangada_second 3$/m);
+  expect(happened.slice(0, happened.indexOf("third"))).toContain("a client after the first");
+  expect(text).toMatch(/^jangada_first 1$[\s\S]*^jangada_third [45]$/m);
 });
 
 it("a gauge that fails early fails the scrape, and nothing else", async () => {

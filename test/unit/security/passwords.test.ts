@@ -4,10 +4,10 @@ import { LOCAL_LOGIN } from "../../../src/access/model.js";
 import { loginLimits } from "../../../src/limits/limits.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
 import { writeCookie } from "../../../src/security/cookies.js";
-import { FairQueue } from "../../../src/security/fair-queue.js";
 import { sourceOf } from "../../../src/security/guesses.js";
 import { HashThread } from "../../../src/security/hash-thread.js";
 import { newLocalSecret } from "../../../src/security/local-secret.js";
+import { LoginQueue } from "../../../src/security/login-queue.js";
 import { PasswordChecker } from "../../../src/security/password-checker.js";
 import { generatePassword, isPasswordHash, parseHash } from "../../../src/security/passwords.js";
 import { Recent } from "../../../src/security/recent.js";
@@ -119,7 +119,7 @@ describe("many logins", () => {
   });
 
   it("from one source leave room and turns to another", async () => {
-    const queue = new FairQueue(1);
+    const queue = new LoginQueue(1);
     let order = "";
     const run = (source: string) =>
       queue.run(source, 1, loginLimits.waitingBytesMax / 8, async () => {

@@ -16,6 +16,7 @@ import { ManualClock } from "../../support/manual-clock.js";
 export const ROOMY: FanoutLimits = {
   flushBytesMax: 1_000_000,
   flushMessagesMax: 10_000,
+  flushReadersMax: 512,
   flushDelayMsMax: 50,
   recentBatchBytesMax: 10_000_000,
   catchUpPageBytesMax: 100_000,

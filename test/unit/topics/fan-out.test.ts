@@ -69,6 +69,34 @@ describe("live", () => {
     ]);
   });
 
+  test.each([
+    ["one filter", () => "a"],
+    ["a filter each", (nth: number) => `t/${nth}`],
+  ])(
+    "a crowd with %s is served over several turns, in order and without holding up others",
+    (_, filterOf) => {
+      const bench = new Bench({ flushReadersMax: 4 });
+      const all = Array.from({ length: 20 }, (_, nth) => subscribe(bench, filterOf(nth)));
+      const topics = [...new Set(all.map((_, nth) => filterOf(nth)))];
+      const other = subscribe(bench, "other").sink;
+      for (const { sink } of all) sink.within = () => bench.clock.spend(1);
+      const served = (): number => all.filter(({ sink }) => sink.log.length > 0).length;
+      bench.publish(topics);
+      bench.clock.turn();
+      expect(served()).toBe(4);
+      expect(all[19]!.subscription.cursor).toBe(topics.length - 1);
+      bench.publish(["other"]);
+      bench.clock.turn();
+      expect([served(), other.log.length]).toEqual([8, 1]);
+      bench.publish(topics);
+      for (let turn = 0; turn < 20; turn += 1) bench.clock.advance(50);
+      const first = (nth: number): number => 1 + (nth % topics.length);
+      expect(all.map(({ sink }) => sink.log.flat())).toEqual(
+        all.map((_, nth) => [first(nth), first(nth) + topics.length + 1]),
+      );
+    },
+  );
+
   test("an entry larger than a batch comes in several", () => {
     const bench = new Bench({ flushMessagesMax: 4 });
     const { sink, subscription } = subscribe(bench, "a");

@@ -19,6 +19,7 @@ const SETS = [["a/1"], ["a/2"], ["#"], ["a/+"], ["a/1", "b/+"], ["c"], ["+/1"], 
 const TIGHT = {
   flushBytesMax: 60,
   flushMessagesMax: 8,
+  flushReadersMax: 1,
   recentBatchBytesMax: 9_000,
   catchUpPageBytesMax: 40,
   catchUpPageMessagesMax: 4,

@@ -7,7 +7,7 @@ import type { Broker } from "../../../broker.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { Clock } from "../../../runtime/clock.js";
-import { Turns } from "../turns.js";
+import { RequestQueue } from "../request-queue.js";
 
 /** Messages a second. Below this, readers take no turns. */
 const QUIET_RATE = 50;
@@ -20,13 +20,13 @@ const SMALL_PAGE_WAIT_MS = 1_000;
 export class PastReads {
   readonly #broker: Pick<Broker, "head">;
   readonly #clock: Clock;
-  readonly #turns: Turns;
+  readonly #turns: RequestQueue;
   #sample: { readonly head: number; readonly atMs: number; readonly rate: number } | null = null;
 
   constructor(broker: Pick<Broker, "head">, clock: Clock, atOnce: number) {
     this.#broker = broker;
     this.#clock = clock;
-    this.#turns = new Turns(clock, atOnce, { restShare: 0 });
+    this.#turns = new RequestQueue(clock, atOnce, { restShare: 0 });
   }
 
   /** `limit` is the most messages that `read` asks for. Rejects if the client has left, or a large page gets no turn in time. */

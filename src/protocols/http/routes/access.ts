@@ -1,8 +1,8 @@
 /** /access: all rules as one document, and grants, limits and issuers one by one. */
 
 import type { IncomingMessage } from "node:http";
-import { setImmediate as nextTurn } from "node:timers/promises";
 import * as z from "zod";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import { placeholderWarnings } from "../../../access/filters.js";
 import type { AccessChange, AccessGrant } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
@@ -50,11 +50,11 @@ export async function commit(
 ): Promise<{ readonly closed: boolean }> {
   const { audit, broker } = context;
   // Each step takes tenths of a second for a large document, and heartbeats have to get through in between.
-  await nextTurn();
+  await systemScheduler.nextTurn();
   assertValid(changes);
   if (changes.length === 0) return { closed: false };
   audit.note(request, changes.map(wordsOf));
-  await nextTurn();
+  await systemScheduler.nextTurn();
   const wasClosed = broker.access.isClosed;
   await managed(context, request, { kind: "change-access", changes: [...missingKey(context), ...changes] });
   return { closed: !wasClosed && broker.access.isClosed };
@@ -122,7 +122,7 @@ const documentRoutes: readonly Route[] = [
     },
     errors: WRITE_ERRORS,
     async handle({ query: { dryRun }, body, request }, context) {
-      await nextTurn();
+      await systemScheduler.nextTurn();
       const changes = changesTo(context.broker.access, body);
       if (dryRun) assertValid(changes);
       const { closed } = await commit(context, request, dryRun ? [] : changes);
@@ -164,7 +164,7 @@ const documentRoutes: readonly Route[] = [
     async handle({ query, body: { dryRun, ...files }, request }, context) {
       const { broker } = context;
       const isDryRun = query.dryRun || dryRun;
-      await nextTurn();
+      await systemScheduler.nextTurn();
       const [[grant], [issuer]] = [broker.access.grants(), broker.access.issuers()];
       const { changes, differences, differenceCount } = importOfMosquitto(files, {
         hasGrants: (grant ?? issuer) !== undefined,

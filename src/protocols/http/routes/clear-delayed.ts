@@ -1,11 +1,10 @@
 /** DELETE /delayed/all. Messages go by ordinary commands in small steps, so other commands pass between them. */
+
 import type { IncomingMessage } from "node:http";
-import { setImmediate as nextTurn } from "node:timers/promises";
 import * as z from "zod";
-import { TurnCounter } from "../../../../common/turn-counter.js";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import { ANONYMOUS, type Login } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
-import { inTurns } from "../../../overview/pacing.js";
 import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
 import { filterMatches, isTopicFilter, isWildcard } from "../../../topic-names/topic-name.js";
 import { assertMet, refusal } from "../access/requirement.js";
@@ -90,7 +89,7 @@ export const clearDelayedRoute: Route = route({
     const isChosen = (waiting: DelayedView): boolean => has(waiting) && rights.mayWrite(waiting.topic);
     const found = new Sum();
     let newest = 0;
-    await inTurns(broker.delayed(topic), (waiting) => {
+    await systemScheduler.each(broker.delayed(topic), (waiting) => {
       if (!isChosen(waiting)) return;
       found.add(waiting);
       newest = Math.max(newest, waiting.number);
@@ -143,10 +142,9 @@ async function cancelAll(
     });
     step.length = 0;
   };
-  const turns = new TurnCounter();
   for (const waiting of context.broker.delayed(topic)) {
     if (has(waiting) && step.push(waiting) === CANCELLED_PER_STEP) await submitStep();
-    else if (turns.isDue()) await nextTurn();
+    else if (systemScheduler.isDue()) await systemScheduler.nextTurn();
   }
   await submitStep();
 }

@@ -1,9 +1,10 @@
 /** /delayed: the delayed messages that wait. */
 
 import * as z from "zod";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Login } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
-import { inTurns, Leaders } from "../../../overview/pacing.js";
+import { Leaders } from "../../../overview/leaders.js";
 import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.js";
 import { isTopicName } from "../../../topic-names/topic-name.js";
 import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
@@ -66,7 +67,7 @@ async function firstAfter(
 ): Promise<readonly Found[]> {
   const rights = gate.rightsOf(login);
   const first = new Leaders<Found>(limit, byDueTime);
-  await inTurns(broker.delayed(selection.topic), (waiting) => {
+  await systemScheduler.each(broker.delayed(selection.topic), (waiting) => {
     const { number, dueMs, topic } = waiting;
     if (byDueTime(waiting, after) <= 0 || !selection.has(waiting)) return;
     if (rights.mayWrite(topic) || rights.mayRead(topic)) first.offer({ number, dueMs, waiting });

@@ -1,7 +1,8 @@
 /** DELETE /topics?prefix=. Topics go by ordinary commands in small steps, so other commands pass between them. */
 
-import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
+import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Login } from "../../../access/model.js";
 import type { Management, TopicView } from "../../../broker.js";
 import { JangadaError } from "../../../errors.js";
@@ -10,7 +11,7 @@ import { type HttpContext, submitted } from "../context.js";
 import { flag } from "../request/query.js";
 import { count, type Route, route, WRITE_ERRORS } from "./route.js";
 
-const LISTED_PER_TURN = 5_000;
+const LISTED_PER_STEP = 1_000;
 const DELETED_PER_STEP = 500;
 /** A checkpoint writes all deletions since the last in one turn; this keeps them to a few thousand. */
 const STEP_PAUSE_MS = 40;
@@ -79,10 +80,10 @@ export const deleteTopicsRoute: Route = route({
 async function topicsWith(broker: Management, prefix: string): Promise<readonly TopicView[]> {
   const topics: TopicView[] = [];
   for (;;) {
-    const page = broker.topics(prefix, topics.at(-1)?.name ?? null, LISTED_PER_TURN);
+    const page = broker.topics(prefix, topics.at(-1)?.name ?? null, LISTED_PER_STEP);
     topics.push(...page);
-    if (page.length < LISTED_PER_TURN) return topics;
-    await nextTurn();
+    if (page.length < LISTED_PER_STEP) return topics;
+    await systemScheduler.nextTurn();
   }
 }
 

@@ -1,6 +1,5 @@
 /** Routes that read the stored or the retained messages of filters, in pages and within the reader's rights. */
 import type { IncomingMessage } from "node:http";
-import { setImmediate as nextTurn } from "node:timers/promises";
 import * as z from "zod";
 import { limits } from "../../../limits/limits.js";
 import { isStoredName } from "../../../topic-names/topic-name.js";
@@ -91,7 +90,7 @@ async function retained(
   // Taken before the read, so that a stream from this position has every change that the page lacks.
   const position = positionHeader(context);
   const { messages, hasMore } = await withinRights(context, request, filters, (readable) =>
-    broker.retainedPage({ filters: readable, after, limit: query.limit, nextTurn }),
+    broker.retainedPage({ filters: readable, after, limit: query.limit }),
   );
   const last = hasMore ? messages.at(-1) : undefined;
   const local = query.consistency === "local" ? "&consistency=local" : "";

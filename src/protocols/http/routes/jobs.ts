@@ -1,6 +1,7 @@
 /** /consumers/NAME/...: lists the jobs that have failed, and redrives or discards them. */
-import { setImmediate as nextTurn } from "node:timers/promises";
+
 import * as z from "zod";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import {
   deadPage,
   type FailedJob,
@@ -51,7 +52,7 @@ function searchOf({ broker, consumers }: HttpContext, { params: { name }, reply 
     broker,
     consumer,
     async nextTurn() {
-      await nextTurn();
+      await systemScheduler.nextTurn();
       if (reply.raw.destroyed) throw new JangadaError("overloaded", "the client left during the search");
     },
   };

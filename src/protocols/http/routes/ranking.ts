@@ -2,9 +2,11 @@
  * Pages of a list that is sorted by a changing figure, highest first. The figures of the first page are kept for the later
  * ones, so that no row repeats or is skipped. A cursor that outlives them, or comes from another node, goes on by new figures.
  */
+
 import { randomUUID } from "node:crypto";
 import * as z from "zod";
-import { inTurns, Leaders } from "../../../overview/pacing.js";
+import { systemScheduler } from "../../../../common/scheduler.js";
+import { Leaders } from "../../../overview/leaders.js";
 import type { Clock } from "../../../runtime/clock.js";
 import { type AskedPage, keyOfCursor, type Page, pageOf } from "../request/query.js";
 
@@ -59,7 +61,7 @@ export class Ranking {
     const last = { key, value: Number(value) };
     const figures = this.#kept.get(tag) ?? (await figuresOf(measure));
     const leaders = new Leaders(limit + 1, inOrder);
-    await inTurns(figures.keys.keys(), (at) => {
+    await systemScheduler.each(figures.keys.keys(), (at) => {
       const place = { key: figures.keys[at] ?? "", value: figures.values[at] ?? 0 };
       if (inOrder(last, place) < 0 && shown(place.key)) leaders.offer(place);
     });

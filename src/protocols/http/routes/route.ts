@@ -23,9 +23,11 @@
  * A route's memory is bounded without its doing: its body is measured before it is parsed, reads and large bodies take turns, and
  * a large answer is written outside the heap.
  */
+
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
+import { asJob, beginPiece, notePiece } from "../../../../common/job-notes.js";
 import type { ErrorCode } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { assertMet, type Requirement } from "../access/requirement.js";
@@ -37,11 +39,11 @@ import type { PastReads } from "../past/past-reads.js";
 import { bodyOf, type EntryLimit, isLarge } from "../request/json-body.js";
 import { type Fields, queryOf, type ValuesOf } from "../request/query.js";
 import { paramsOf } from "../request/topic-path.js";
+import type { RequestQueue } from "../request-queue.js";
 import type { StreamFormats } from "../stream/stream-formats.js";
 import type { EventStreams } from "../stream/streams.js";
 import type { LastValues } from "../tree/last-values.js";
 import type { Selections } from "../tree/selections.js";
-import type { Turns } from "../turns.js";
 import type { Ranking } from "./ranking.js";
 
 /** The edge's context, and the state that routes keep between requests. */
@@ -53,12 +55,12 @@ export interface RouteContext extends HttpContext {
   readonly tree: { readonly selections: Selections; readonly values: LastValues };
   readonly backups: { running: number };
   /** Each route has its own, unless its `atOnce` is unlimited. */
-  readonly turns: Turns | null;
+  readonly turns: RequestQueue | null;
   /** Large bodies are worked on one at a time. Acknowledgements must not wait behind an import until their leases end. */
-  readonly largeBodies: Readonly<Record<"ofAdmins" | "ofOthers", Turns>>;
+  readonly largeBodies: Readonly<Record<"ofAdmins" | "ofOthers", RequestQueue>>;
   readonly pastReads: PastReads;
   /** A series holds its points in memory for as long as it reads. */
-  readonly seriesTurns: Turns;
+  readonly seriesTurns: RequestQueue;
   /** The text of /openapi.json. */
   readonly openApi: () => string;
 }
@@ -176,7 +178,7 @@ export const JSON_ANSWER_TYPE = "application/json; charset=utf-8";
 async function inTurn(
   context: RouteContext,
   reply: FastifyReply,
-  all: readonly Turns[],
+  all: readonly RequestQueue[],
   work: () => Promise<unknown>,
 ): Promise<unknown> {
   const [turns, ...others] = all;
@@ -199,6 +201,7 @@ export function route<
   ...operation
 }: Declaration<Params, Query, Body, Sent>): Route {
   const { method, path, requires, params, query, body } = operation;
+  const job = `${method} ${path}`;
   return {
     atOnce: method === "GET" && requires !== "nothing" ? limits.httpReadsAtOnce : UNLIMITED,
     ...operation,
@@ -215,8 +218,11 @@ export function route<
       const { gate, guard, spareHeapBytes } = context;
       const largeBodies = context.largeBodies[requires === "admin" ? "ofAdmins" : "ofOthers"];
       const work = (): unknown => {
+        const startMs = beginPiece();
         const parsed = body && bodyOf(request, body, { entries: bodyEntries?.(), spareHeapBytes });
-        return handle({ body: parsed, ...call } as Call<Params, Query, z.output<Body>>, context);
+        const result = handle({ body: parsed, ...call } as Call<Params, Query, z.output<Body>>, context);
+        notePiece(job, startMs);
+        return result;
       };
       const turns = [context.turns, isLarge(request.body) ? largeBodies : null].filter((it) => it !== null);
       if (turns.length === 0) return work();
@@ -227,7 +233,7 @@ export function route<
         // The right may have ended during the wait. The guard checks the other requirements after the handler.
         if (requires === "admin" && !gate.isOpen)
           await guard.admit(request.raw, (login) => assertMet(gate, login, requires));
-        const result = await work();
+        const result = await asJob(job, Promise.resolve(work()));
         if (!(answer.body instanceof z.ZodType)) return result;
         reply.type(JSON_ANSWER_TYPE);
         return new AnswerText().addJson(result).whole();

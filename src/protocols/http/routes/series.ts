@@ -1,7 +1,7 @@
 /** The route that sums up a topic's numbers by steps of time, so that a chart needs one small answer. */
-import { setImmediate as nextTurn } from "node:timers/promises";
+
 import * as z from "zod";
-import { TurnCounter } from "../../../../common/turn-counter.js";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { type Past, SINCE_RULE, startOfPast, timeMsOf } from "../../past-rules.js";
@@ -41,8 +41,6 @@ import { topicNamed } from "./topics.js";
 const CSV_TYPE = "text/csv";
 const CSV_HEAD = "time,count,min,max,mean,last";
 const SKIPPED_HEADER = "Jangada-Skipped";
-/** Parsing so much takes about a millisecond. */
-const BYTES_PER_TURN = 64 * 1024;
 
 const skippedSchema = count.describe("Messages of the range that have no number in the field.");
 
@@ -126,7 +124,6 @@ async function sumUp(
       start: past === null ? 0 : await startOfPast(context, reply.raw, filters, past, through),
     };
   });
-  const turns = new TurnCounter(BYTES_PER_TURN);
   let [after, skipped] = [start, 0];
   let lastSkipped: Uint8Array | undefined;
   const addPage = async (): Promise<void> => {
@@ -135,14 +132,13 @@ async function sumUp(
       const value = numberAt(payload, path);
       if (value === null) [skipped, lastSkipped] = [skipped + 1, payload];
       else points.add(broker.calendar.dateOf(timestampMs), value);
-      if (turns.isDue(payload.length)) await nextTurn();
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn(user);
     }
     after = page.next;
   };
   while (after < Math.min(through, source.newest)) {
     await inTurn(() => answers.make(reply.raw, source.pageBytes, addPage));
-    // A page from memory has not waited for anything.
-    await nextTurn();
+    if (systemScheduler.isDue()) await systemScheduler.nextTurn(user);
   }
   reply.header(POSITION_HEADER, broker.eventId(through));
   const found: Series = { stepMs: points.stepMs, points: points.list(), skipped };

@@ -1,9 +1,10 @@
 /** /sessions: the MQTT sessions of the whole group, connected or not. */
+
 import * as z from "zod";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import { SESSION_NEVER_EXPIRES } from "../../../commands/command.js";
 import { JangadaError } from "../../../errors.js";
 import { type LagTable, NO_LAG } from "../../../overview/lags.js";
-import { inTurns } from "../../../overview/pacing.js";
 import { inFlightOf, isStanding } from "../../../overview/sessions.js";
 import { nodeOf } from "../../../state-machine/effects.js";
 import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
@@ -93,7 +94,7 @@ async function pageByLag(context: RouteContext, query: ValuesOf<typeof listQuery
   const { rows, next } = await rankings.sessions.page(query, async (visit) => {
     const all = await overview.lags.ofAllSessions();
     const sessions = broker.sessions(0, Number.POSITIVE_INFINITY);
-    await inTurns(sessions, ({ clientId }) => visit(clientId, all.get(clientId)?.lag ?? 0));
+    await systemScheduler.each(sessions, ({ clientId }) => visit(clientId, all.get(clientId)?.lag ?? 0));
   });
   return { rows: rows.flatMap((clientId) => broker.sessionOf(clientId) ?? []), next };
 }

@@ -23,6 +23,7 @@ import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import { assertNoStrayTicket } from "../request/ticket-address.js";
 import { pathOf, topicSpellings, withIdInPath, withTopicInPath } from "../request/topic-path.js";
 import { UNKNOWN_PARAMETERS_HEADER, unknownHeader } from "../request/unknown-parameters.js";
+import { RequestQueue } from "../request-queue.js";
 import { accessRoutes } from "../routes/access.js";
 import { backupRoute } from "../routes/backup.js";
 import { clientSearchRoutes } from "../routes/client-search.js";
@@ -58,7 +59,6 @@ import { retainedRoutes } from "../transactions/retained.js";
 import { transactionRoute } from "../transactions/transactions.js";
 import { LastValues } from "../tree/last-values.js";
 import { Selections } from "../tree/selections.js";
-import { Turns } from "../turns.js";
 import { isPassedOn, passOn } from "./passing-on.js";
 import { webSocketRoute } from "./websocket.js";
 
@@ -340,10 +340,10 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
     tree: { selections: new Selections(edge.broker, clock), values: new LastValues(edge.broker) },
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
-    largeBodies: { ofAdmins: new Turns(clock, 1), ofOthers: new Turns(clock, 1) },
+    largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },
     // The time of an edge's page is mostly the way to its member and back.
     pastReads: new PastReads(broker, clock, edge.member?.isWorker === false ? limits.httpReadsAtOnce : 1),
-    seriesTurns: new Turns(clock, 3 * limits.httpReadsAtOnce, {
+    seriesTurns: new RequestQueue(clock, 3 * limits.httpReadsAtOnce, {
       restShare: 0,
       ofOneUser: limits.httpReadsAtOnce,
     }),
@@ -355,7 +355,7 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
     const { atOnce = UNLIMITED, assertRights } = route;
     const context: RouteContext = {
       ...shared,
-      turns: atOnce === UNLIMITED ? null : new Turns(clock, atOnce),
+      turns: atOnce === UNLIMITED ? null : new RequestQueue(clock, atOnce),
     };
     app.route({
       method: route.method,

@@ -3,12 +3,13 @@
  * The shortcut sees each chunk before Node's parser. While every chunk is one whole POST, the parser stands between two requests, and either
  * side can serve the next. The first other chunk gives the connection to the parser for good.
  */
+
 import { createServer, STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import { limits } from "../../../limits/limits.js";
-import { type Clock, systemClock } from "../../../runtime/clock.js";
-import { TurnBudget } from "../../../runtime/turn-budget.js";
+import type { Clock } from "../../../runtime/clock.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 
 export interface WholePost {
@@ -98,8 +99,6 @@ export class Shortcuts {
   readonly #options: ShortcutOptions;
   /** Connections with a publish that was taken and is not answered yet. */
   readonly #answering = new Set<Socket>();
-  /** Thousands of streams that end at once would otherwise hold up heartbeats for a second. */
-  readonly #departures = new TurnBudget(systemClock, CLOSING_MS);
   #date = { second: 0, line: "" };
 
   constructor(options: ShortcutOptions) {
@@ -127,9 +126,7 @@ export class Shortcuts {
       parse(chunk);
     };
     socket.on("data", read).off("data", parse);
-    endAfterPause(socket, this.#departures, () =>
-      socket.listeners("data").some((one) => one === read || one === parse),
-    );
+    endAfterPause(socket, () => socket.listeners("data").some((one) => one === read || one === parse));
   }
 
   #take(request: RequestHead, body: Buffer): boolean {
@@ -163,16 +160,18 @@ export class Shortcuts {
  * Node's server pauses a client that leaves its answers unread, and drops these answers when the input ends. A socket with a listener for
  * `data` reports that end even during the pause, so the report waits. After an upgrade (`isHttp` is false) the server must not hear of it.
  */
-function endAfterPause(socket: Socket, departures: TurnBudget, isHttp: () => boolean): void {
+function endAfterPause(socket: Socket, isHttp: () => boolean): void {
   const tellServer = socket.listeners("end").at(-1) as () => void;
   const ended = (): void => {
     if (socket.destroyed || !isHttp()) return;
+    systemScheduler.charge(CLOSING_MS);
     if (socket.isPaused()) socket.once("resume", () => setImmediate(ended));
     // A request behind an answer that is still being written has not begun, and Node pauses only for large answers.
     else if (socket.writable && socket.writableLength > 0) socket.write("", () => setImmediate(ended));
     else tellServer();
   };
-  socket.off("end", tellServer).on("end", () => departures.run(ended));
+  // Thousands of streams that end at once would otherwise hold up heartbeats for a second.
+  socket.off("end", tellServer).on("end", () => systemScheduler.run(ended));
 }
 
 type Send = (socket: Socket, head: string, body: string, isLast: boolean) => void;

@@ -3,8 +3,10 @@
  * response; batches go straight to the wire, as bytes that all streams of the format share. Once the wire buffers its
  * limit (plus one batch) the stream is not writable, and it resumes from its cursor after the wire has drained.
  */
+
 import type { ServerResponse } from "node:http";
 import type { Writable } from "node:stream";
+import type { Scheduler } from "../../../../common/scheduler.js";
 import type { Login } from "../../../access/model.js";
 import { limits } from "../../../limits/limits.js";
 import type { Backlog } from "../../../overview/lags.js";
@@ -20,9 +22,7 @@ import type { Outlet } from "./outlet.js";
 import type { Removal } from "./removal.js";
 import type { End, StreamFormat } from "./stream-formats.js";
 
-/** Retained messages in one page, and pages in one turn of the event loop. */
 const RETAINED_PAGE_MESSAGES = 256;
-const RETAINED_PAGES_PER_TURN = 16;
 
 /** Calls of `heartbeat` per `limits.sseCommentPeriodMs`. A comment comes early by at most one such interval. */
 export const HEARTBEATS_PER_PERIOD = 5;
@@ -46,8 +46,7 @@ export interface StreamOptions {
   readonly connectedAtMs: number;
   readonly metrics: EdgeMetrics;
   readonly meters: Meters;
-  /** Runs a task in a later turn of the event loop. */
-  readonly soon: (task: () => void) => void;
+  readonly scheduler: Scheduler;
   readonly eventId: (position: number) => string;
   /** Called when either side has ended the stream, possibly more than once. */
   readonly closed: (stream: EventStream) => void;
@@ -264,10 +263,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   /** Sends retained messages as fast as the client reads, then the start id. Live messages wait behind the cursor. */
   #sendRetained(): void {
-    const { filters, format, retained, soon, startId } = this.#options;
+    const { filters, format, retained, scheduler, startId } = this.#options;
     for (let page = 0; !retained.isEmpty && !this.#over && this.#hasRoom(); page += 1) {
-      if (page === RETAINED_PAGES_PER_TURN) {
-        soon(this.#drained);
+      if (page > 0 && scheduler.isDue()) {
+        scheduler.later(this.#drained);
         return;
       }
       const encoded = format.retained(retained.next(RETAINED_PAGE_MESSAGES, filters));

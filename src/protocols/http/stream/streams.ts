@@ -110,7 +110,7 @@ export class EventStreams {
       removal: plan.end === null ? null : (position) => removalOf(broker, filters, position),
       lostId: plan.lostId,
       connectedAtMs: clock.nowMs(),
-      soon: (task) => void clock.soon(task),
+      scheduler: clock.scheduler,
       metrics,
       meters,
       eventId: (position) => broker.eventId(position),

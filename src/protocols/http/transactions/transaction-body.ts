@@ -1,8 +1,8 @@
 /** The body of POST /transactions, and the parts of a command that it stands for. */
 
 import type { IncomingMessage } from "node:http";
-import { setImmediate as nextTurn } from "node:timers/promises";
 import * as z from "zod";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import {
   immediateWrite,
   type PublishCommand,
@@ -124,8 +124,7 @@ async function each<Item extends object, Part>(
   if (items && items.length > limits.transactionPartsMax) throw tooManyParts();
   const parts: Part[] = [];
   for (const [nth, item] of (items ?? []).entries()) {
-    // Finding the first time of a cron expression can take a millisecond.
-    if ("cron" in item) await nextTurn();
+    if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     try {
       parts.push(read(item, nth));
     } catch (error) {

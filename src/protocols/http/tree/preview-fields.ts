@@ -1,9 +1,9 @@
 /** The fields of a JSON payload that its preview shows, with those that change first. */
-import { setImmediate as nextTurn } from "node:timers/promises";
+
 import * as z from "zod";
 import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
 import { fieldsOf } from "../../../../common/fields.js";
-import { TurnCounter } from "../../../../common/turn-counter.js";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import type { TopicView } from "../../../broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { asBuffer } from "../message/envelope.js";
@@ -16,8 +16,6 @@ const VALUE_START = /^.{0,40}/su;
 const EARLIER_MESSAGES = 8;
 /** With a payload each, they take a few megabytes at most. */
 const TOPICS_MAX = 1_000;
-/** A millisecond or two of parsing. */
-const CHARACTERS_PER_TURN = 16_384;
 
 export const previewFieldsSchema = z
   .array(
@@ -53,7 +51,6 @@ function shortened(value: string): string {
 
 export class PreviewFields {
   readonly #readEarlier: ReadEarlier;
-  readonly #turns = new TurnCounter(CHARACTERS_PER_TURN);
   /** By the topic's id. */
   readonly #seen = new Map<
     number,
@@ -93,7 +90,7 @@ export class PreviewFields {
   }
 
   async #parse(text: string): Promise<Fields> {
-    if (this.#turns.isDue(text.length)) await nextTurn();
+    if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     return fieldsOf(text, 4 * PAYLOAD_BYTES_MAX) ?? new Map();
   }
 }

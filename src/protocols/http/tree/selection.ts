@@ -2,15 +2,12 @@
  * Topics in name order, read as a tree. The topics beneath a branch are neighbours in that order, so two binary searches count
  * them, and the tree needs no memory or upkeep of its own.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import { firstIndex, firstIndexFrom } from "../../../../common/search.js";
-import { TurnCounter } from "../../../../common/turn-counter.js";
 import type { ListedTopic } from "../../../broker.js";
 
-/** Looks at a name before other work gets a turn: a millisecond or two. */
-export const NAMES_PER_TURN = 5_000;
-/** Adding a number is cheaper than looking at a name. */
-const SUMS_PER_TURN = 50_000;
+/** Adding one number costs less than asking the scheduler. */
+const SUMS_PER_STEP = 5_000;
 /** The children of a smaller branch are found again for each request. */
 const KEPT_CHILDREN_MIN = 1_000;
 
@@ -42,8 +39,6 @@ export function throughLevel(name: string, from: number): string {
 export class Selection {
   readonly topics: readonly ListedTopic[];
   readonly #children = new Map<string, readonly number[]>();
-  readonly #turns = new TurnCounter(NAMES_PER_TURN);
-  readonly #sumTurns = new TurnCounter(SUMS_PER_TURN);
   #steps: number;
 
   /** `steps` is the number of names that were looked at to select the topics. */
@@ -78,7 +73,7 @@ export class Selection {
       const stem = name.slice(0, child.length + 1);
       at =
         child === name ? at + 1 : firstIndexFrom(this.topics, at + 1, (next) => !next.name.startsWith(stem));
-      if (this.#turns.isDue()) await nextTurn();
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
     if (children.length >= KEPT_CHILDREN_MIN && !this.#children.has(prefix)) {
       this.#children.set(prefix, children);
@@ -128,10 +123,10 @@ export class Selection {
   /** The messages that were ever published to the entry and beneath it. Summing them here keeps a publish free of counting. */
   async published({ topic, beneath }: Entry): Promise<number> {
     let sum = topic?.nextOffset ?? 0;
-    for (let from = beneath.start; from < beneath.end; from += SUMS_PER_TURN) {
-      const to = Math.min(beneath.end, from + SUMS_PER_TURN);
+    for (let from = beneath.start; from < beneath.end; from += SUMS_PER_STEP) {
+      const to = Math.min(beneath.end, from + SUMS_PER_STEP);
       sum += sumOfOffsets(this.topics, from, to);
-      if (this.#sumTurns.isDue(to - from)) await nextTurn();
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
     return sum;
   }

@@ -1,11 +1,10 @@
 /** Selects the topics that a reader may read and searches for. A selection that took much work is kept for the next request. */
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { TurnCounter } from "../../../../common/turn-counter.js";
+import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Rights } from "../../../access/rights.js";
 import type { ListedTopic, Management } from "../../../broker.js";
 import type { Cancel, Clock } from "../../../runtime/clock.js";
 import { filterMatches, isTopicFilter, isWildcard, stemsOf } from "../../../topic-names/topic-name.js";
-import { NAMES_PER_TURN, rangeOf, Selection } from "./selection.js";
+import { rangeOf, Selection } from "./selection.js";
 
 const KEPT_MAX = 8;
 /** After this time without a request all are forgotten, since they keep deleted topics in memory. */
@@ -14,8 +13,6 @@ const KEPT_MS = 15_000;
 const CHEAP_STEPS = 10_000;
 /** More work may be reused for a millisecond for so many steps: 200,000 names for 4 s, which is about 1% of a core. */
 const STEPS_PER_STALE_MS = 50;
-/** Trying so many grants takes as long as one step. */
-const GRANTS_PER_STEP = 8;
 
 interface Kept {
   readonly all: readonly ListedTopic[];
@@ -40,8 +37,6 @@ function matcherOf(search: string): (name: string) => boolean {
 async function select(all: readonly ListedTopic[], rights: Rights, search: string): Promise<Selection> {
   if (rights.isAdmin && search === "") return new Selection(all);
   const matches = matcherOf(search);
-  const turns = new TurnCounter(NAMES_PER_TURN);
-  const cost = 1 + Math.floor(rights.read.length / GRANTS_PER_STEP);
   const topics: ListedTopic[] = [];
   let steps = 0;
   // A device that may read its own topics does not pay for those of the fleet.
@@ -50,7 +45,7 @@ async function select(all: readonly ListedTopic[], rights: Rights, search: strin
     for (let at = start; at < end; at += 1) {
       const topic = all[at] as ListedTopic;
       if (matches(topic.name) && rights.mayRead(topic.name)) topics.push(topic);
-      if (turns.isDue(cost)) await nextTurn();
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
     steps += end - start;
   }
@@ -75,7 +70,7 @@ export class Selections {
     let kept = this.#kept.get(key);
     if (kept === undefined || !(mayBeStale && this.#isRecent(kept))) {
       const madeAtMs = this.#clock.monotonicMs();
-      const all = await this.#broker.topicsInOrder(nextTurn);
+      const all = await this.#broker.topicsInOrder();
       if (kept?.all !== all) kept = { all, madeAtMs, selection: await select(all, rights, search) };
     }
     this.#keep(key, kept);

@@ -4,7 +4,6 @@ import type { Broker } from "../../../broker.js";
 import type { Clock } from "../../../runtime/clock.js";
 import type { Logger } from "../../../runtime/logger.js";
 import type { EdgeMetrics } from "../../../runtime/metrics.js";
-import type { TurnBudget } from "../../../runtime/turn-budget.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { PACKET_IDS } from "./packet-id.js";
 import { ProgressGatherer } from "./progress-gatherer.js";
@@ -18,8 +17,6 @@ export interface DeliveryContextOptions {
   readonly metrics: Pick<EdgeMetrics, "messagesOut" | "bytesOut" | "dropped">;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** Limits the time that scans of retained messages take in one turn. */
-  readonly turnBudget: TurnBudget;
   /** How many packet identifiers there are. A simulation has few, so that they collide. */
   readonly packetIds?: number | undefined;
 }
@@ -68,7 +65,7 @@ export interface DeliveryOptions {
   readonly outlet: Outlet;
   readonly meter?: { sent(messages: number, bytes: number): void };
   /** Has the present rights of the client. */
-  readonly access: { readonly rights: Rights };
+  readonly access: { readonly rights: Rights; readonly login?: { readonly user: string } };
   readonly level: 4 | 5;
   readonly session: ClientSession;
   readonly clientId: string;

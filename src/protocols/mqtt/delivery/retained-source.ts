@@ -49,10 +49,8 @@ interface Pass {
   cursor: number;
 }
 
-/** Messages looked up in one turn of the event loop. */
-const LOOKED_UP_PER_TURN = 1_024;
-/** Trying so many filters on a message takes as long as looking it up. */
-const FILTERS_PER_LOOK_UP = 256;
+/** A device's few retained messages do not wait behind long work. */
+const STEPS_MIN = 8;
 
 /** Pending passes of a session that is not kept; further ones are merged into the newest. */
 const PASSES_MAX = 64;
@@ -189,11 +187,11 @@ export class RetainedSource {
 
   /** Offers messages until one has to wait. A pass above the head `asOfMax` sends only messages of the in-flight table. */
   pump(asOfMax: number): void {
-    const cost = 1 + Math.floor(this.#live.filters.filters.length / FILTERS_PER_LOOK_UP);
-    for (let left = LOOKED_UP_PER_TURN; !this.#isScheduled && this.#sender.outbox.isWritable; left -= cost) {
+    const { scheduler } = this.#options.context.clock;
+    for (let steps = 0; !this.#isScheduled && this.#sender.outbox.isWritable; steps += 1) {
       const pass = this.#passes[0];
       if (pass === undefined || (pass.past !== null && this.#live.cursor < pass.asOf)) return;
-      if (left <= 0) this.#goOnLater();
+      if (steps > STEPS_MIN && scheduler.isDue()) this.#goOnLater();
       else if (pass.plan === null) this.#makePlan(pass);
       else if (!this.#step(pass, pass.plan, asOfMax)) return;
     }
@@ -352,7 +350,7 @@ export class RetainedSource {
   #makePlan(pass: Pass): void {
     this.#isScheduled = true;
     let isAtOnce = true;
-    this.#options.context.turnBudget.run(() => {
+    this.#options.context.clock.scheduler.run(() => {
       this.#isScheduled = false;
       if (!this.#sender.outbox.isOpen) return;
       const plan = this.#planOf(pass);
@@ -365,7 +363,7 @@ export class RetainedSource {
       }
       pass.plan = plan;
       if (!isAtOnce) this.#delivery.pump();
-    });
+    }, this.#options.access.login?.user);
     isAtOnce = false;
   }
 
@@ -389,14 +387,11 @@ export class RetainedSource {
   }
 
   #goOnLater(): void {
-    const { clock, turnBudget } = this.#options.context;
     this.#isScheduled = true;
-    clock.soon(() =>
-      turnBudget.run(() => {
-        this.#isScheduled = false;
-        this.#delivery.pump();
-      }),
-    );
+    this.#options.context.clock.scheduler.later(() => {
+      this.#isScheduled = false;
+      this.#delivery.pump();
+    }, this.#options.access.login?.user);
   }
 }
 

@@ -4,7 +4,6 @@
  */
 import { NO_PROPERTIES, type SubscriptionOptions } from "../../../commands/command.js";
 import type { Cancel, Clock } from "../../../runtime/clock.js";
-import type { TurnBudget } from "../../../runtime/turn-budget.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 
@@ -24,7 +23,6 @@ export interface SysBoardOptions {
   /** A promise if another process has to be asked. It does not reject. */
   readonly topics: () => SysTopics | Promise<SysTopics>;
   readonly clock: Clock;
-  readonly turnBudget: TurnBudget;
 }
 
 /** A shared subscription never gets `$SYS` messages, because they are not in the replicated stream. */
@@ -126,7 +124,7 @@ export class SysBoard {
 
   #tell(changed: readonly StoredMessage[]): void {
     for (const watcher of this.#watchers.keys()) {
-      this.#options.turnBudget.run(() => {
+      this.#options.clock.scheduler.run(() => {
         const filters = this.#watchers.get(watcher);
         if (filters !== undefined) watcher.announce(changed, filters, false);
       });

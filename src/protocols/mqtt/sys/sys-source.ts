@@ -5,7 +5,7 @@
 
 import type { Management } from "../../../broker.js";
 import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../../../overview/inquiry.js";
-import { rationed } from "../../../overview/pacing.js";
+import { rationed } from "../../../overview/rationed.js";
 import { sysQuestions as questions } from "../../../overview/report.js";
 import { WorkerTally } from "../../../overview/worker-tally.js";
 import type { SysBoardOptions, SysTopics } from "./sys-board.js";

@@ -2,7 +2,6 @@
 import { beforeEach, describe, expect, it, test } from "vitest";
 import type { SubscriptionOptions } from "../../../../src/commands/command.js";
 import { isSysFilter, SysBoard, type SysWatcher } from "../../../../src/protocols/mqtt/sys/sys-board.js";
-import { TurnBudget } from "../../../../src/runtime/turn-budget.js";
 import { ManualClock } from "../../../support/manual-clock.js";
 
 const INTERVAL_MS = 10_000;
@@ -31,7 +30,6 @@ function boardOf(intervalMs: number): SysBoard {
       return Object.entries(texts);
     },
     clock,
-    turnBudget: new TurnBudget(clock),
   });
   made.start();
   return made;

@@ -10,7 +10,6 @@ import {
 } from "../../../../../src/protocols/mqtt/delivery/context.js";
 import { Delivery } from "../../../../../src/protocols/mqtt/delivery/delivery.js";
 import { silentLogger } from "../../../../../src/runtime/logger.js";
-import { TurnBudget } from "../../../../../src/runtime/turn-budget.js";
 import type { Session } from "../../../../../src/state-machine/sessions/session-view.js";
 import { CountingMetrics } from "../../../../integration/mqtt/support/edge.js";
 import type { TestNode } from "./node.js";
@@ -67,13 +66,12 @@ export class TestEdge {
   constructor(node: TestNode, packetIds?: number) {
     this.node = node;
     const { clock } = node.state;
-    const turnBudget = new TurnBudget(clock);
     this.context = createDeliveryContext({
       broker: node,
       metrics: this.metrics,
       logger: silentLogger,
       clock,
-      turnBudget,
+
       packetIds,
     });
   }

@@ -1,9 +1,9 @@
 /** The causes that stalls get, on a manual clock, and then of real stalls. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import { asUpkeep } from "../../../common/upkeep-notes.js";
+import { asJob, notePiece } from "../../../common/job-notes.js";
 import { systemClock } from "../../../src/runtime/clock.js";
 import { createMetrics } from "../../../src/runtime/metrics.js";
-import { StallReporter } from "../../../src/runtime/stall-reporter.js";
+import { StallSensor } from "../../../src/runtime/stall-sensor.js";
 import { systemThreadMeter } from "../../../src/runtime/thread-times.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
@@ -15,12 +15,7 @@ function script() {
   const spent = { runningMs: 0, waitingMs: 0, collectingMs: 0 };
   const load = { share: 1 };
   let active = { atMs: 0, ms: 0 };
-  const reporter = new StallReporter({
-    clock,
-    metrics,
-    logger: { info: (facts) => lines.push({ ...facts }) },
-  });
-  reporter.start({
+  const meter = {
     activeMs() {
       active = {
         atMs: clock.monotonicMs(),
@@ -31,7 +26,10 @@ function script() {
     times: () => ({ runningMs: spent.runningMs, waitingMs: spent.waitingMs }),
     collectingMs: () => spent.collectingMs,
     close: () => undefined,
-  });
+  };
+  const logger = { info: (facts: object) => lines.push({ ...facts }) };
+  const sensor = new StallSensor(clock, { meter: () => meter, metrics, logger });
+  sensor.start();
   clock.advance(1_000);
   const stall = (ms: number, parts: Partial<typeof spent> = {}): void => {
     for (const name of Object.keys(spent) as (keyof typeof spent)[]) spent[name] += parts[name] ?? 0;
@@ -39,7 +37,7 @@ function script() {
     clock.advance(0);
     clock.turn();
   };
-  return { clock, metrics, lines, load, reporter, stall };
+  return { clock, metrics, lines, load, sensor, stall };
 }
 
 it.each([
@@ -60,34 +58,74 @@ it.each([
 });
 
 it("names the upkeep that overlapped a stall, and none that had ended", async () => {
-  const { clock, lines, reporter, stall } = script();
-  await asUpkeep("snapshot", Promise.resolve());
+  const { clock, lines, sensor, stall } = script();
+  await asJob("snapshot", Promise.resolve());
   clock.advance(100);
   let end = (): void => undefined;
-  const long = asUpkeep("rewrite", new Promise<void>((resolve) => (end = resolve)));
+  const long = asJob("rewrite", new Promise<void>((resolve) => (end = resolve)));
   clock.advance(100);
-  await asUpkeep("checkpoint", Promise.reject(new Error("full"))).catch(() => undefined);
+  await asJob("checkpoint", Promise.reject(new Error("full"))).catch(() => undefined);
   stall(200);
   end();
   await long;
   clock.advance(1_000);
-  await asUpkeep("new log file", Promise.resolve());
+  await asJob("new log file", Promise.resolve());
   clock.advance(100);
-  reporter.appended(0.15);
+  sensor.appended(0.15);
   expect(lines.map(({ during }) => during)).toEqual([["rewrite", "checkpoint"], ["new log file"]]);
 });
 
+it("names the job whose one piece of work was most of a stall", () => {
+  const { lines, stall } = script();
+  notePiece("delivery", performance.now() - 20);
+  notePiece("MQTT packets", performance.now() - 250);
+  stall(300, { runningMs: 300 });
+  notePiece("delivery", performance.now() - 20);
+  stall(30_000, { runningMs: 30_000 });
+  expect(lines.map(({ job }) => job)).toEqual(["MQTT packets", undefined]);
+});
+
+it("gives each delay to one scrape, and that of an idle loop only as the maximum", async () => {
+  const { clock, metrics, load, stall } = script();
+  const delays = async () => {
+    const { text } = await metrics.expose();
+    const figure = (name: string) =>
+      Number(new RegExp(`^nodejs_eventloop_lag_${name}_seconds (.*)`, "m").exec(text)![1]);
+    return ["p50", "p99", "max"].map((name) => figure(name).toFixed(2));
+  };
+  clock.advance(200);
+  stall(60);
+  expect(await delays()).toEqual(["0.00", "0.06", "0.06"]);
+  load.share = 0;
+  clock.advance(2_000);
+  expect(await delays()).toEqual(["0.00", "0.00", "0.00"]);
+  stall(2_500);
+  expect(await delays()).toEqual(["0.00", "0.00", "2.50"]);
+});
+
+it("tells for a second after a long stall how long a request may have lain unread", () => {
+  const { clock, sensor, stall } = script();
+  stall(900);
+  expect(sensor.unreadMs()).toBe(0);
+  clock.spend(5_020);
+  expect(sensor.unreadMs()).toBe(5_000);
+  clock.advance(900);
+  expect(sensor.unreadMs()).toBe(5_900);
+  clock.advance(200);
+  expect(sensor.unreadMs()).toBe(0);
+});
+
 it("blames the disk for a slow write only if the event loop went on meanwhile", () => {
-  const { clock, lines, reporter, stall } = script();
-  reporter.appended(0.099);
+  const { clock, lines, sensor, stall } = script();
+  sensor.appended(0.099);
   stall(300);
-  reporter.appended(0.305);
+  sensor.appended(0.305);
   clock.advance(1_000);
   clock.spend(300);
-  reporter.appended(0.305);
+  sensor.appended(0.305);
   stall(300);
   clock.advance(1_000);
-  reporter.appended(0.25);
+  sensor.appended(0.25);
   expect(lines.map(({ cause }) => cause)).toEqual(["suspended", "suspended", "disk"]);
 });
 
@@ -100,12 +138,12 @@ it("logs 20 stalls a minute, and counts all", async () => {
 });
 
 it("looks once a second at rest, and not at all after its stop", () => {
-  const { clock, load, reporter } = script();
+  const { clock, load, sensor } = script();
   expect(clock.nextTimerMs).toBe(20);
   load.share = 0.01;
   clock.advance(500);
   expect(clock.nextTimerMs).toBe(1_000);
-  reporter.stop();
+  sensor.stop();
   expect(clock.nextTimerMs).toBeNull();
 });
 
@@ -113,10 +151,10 @@ describe("in this thread", () => {
   it("a sleep uses no processor, and a loop does", async () => {
     const lines: { ms: number; runningMs: number }[] = [];
     const logger = { info: (facts: object) => lines.push(facts as (typeof lines)[number]) };
-    const reporter = new StallReporter({ clock: systemClock, metrics: createMetrics(), logger });
     const meter = systemThreadMeter();
-    reporter.start(meter);
-    onTestFinished(() => reporter.stop());
+    const sensor = new StallSensor(systemClock, { meter: () => meter, metrics: createMetrics(), logger });
+    sensor.start();
+    onTestFinished(() => sensor.stop());
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_300);
     await until(() => lines.length > 0);
     expect(lines[0]!.runningMs).toBeLessThan(200);

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
-import { SearchLanes } from "../../../src/protocols/mqtt/search-lanes.js";
+import { Searches } from "../../../src/protocols/mqtt/searches.js";
 
 it("a long search waits only for its user's long ones, also if they fail", async () => {
-  const lanes = new SearchLanes();
+  const lanes = new Searches();
   const begun = new Map<string, (error: Error) => void>();
   const run = (user: string, last: number): Promise<number> =>
     lanes.run(user, last, () => new Promise((_, fail) => begun.set(`${user} ${last}`, fail)));
@@ -12,5 +12,6 @@ it("a long search waits only for its user's long ones, also if they fail", async
   expect([...begun.keys()]).toEqual(["a 1000", "a Infinity", "a 1", "a 2", "a 3", "b 1000"]);
   begun.get("a 1000")!(new Error("EIO"));
   await expect(first).rejects.toThrow("EIO");
+  await new Promise(setImmediate);
   expect([...begun.keys()].slice(6)).toEqual(["a 2000"]);
 });

@@ -1,9 +1,9 @@
 /** The flush policy by script: what waits how long. */
 import { describe, expect, test } from "vitest";
-import { FlushScheduler } from "../../../src/topics/topic-broker.js";
+import { FlushTimer } from "../../../src/topics/flush-timer.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-/** A scheduler whose turns take `costMs` each; `turns` says when they ended. */
+/** A timer whose turns take `costMs` each; `turns` says when they ended. */
 function script(costMs: number) {
   const clock = new ManualClock();
   const turns: number[] = [];
@@ -12,7 +12,7 @@ function script(costMs: number) {
     clock.spend(costMs);
     into.push(clock.monotonicMs());
   };
-  const scheduler = new FlushScheduler({
+  const timer = new FlushTimer({
     clock,
     delayMsMax: 50,
     restFactor: 7,
@@ -20,10 +20,10 @@ function script(costMs: number) {
     urgentTurn: spend(urgent),
   });
   const publish = (): void => {
-    scheduler.published();
-    scheduler.request();
+    timer.published();
+    timer.request();
   };
-  return { clock, scheduler, turns, urgent, publish };
+  return { clock, timer, turns, urgent, publish };
 }
 
 describe("when turns come", () => {
@@ -75,22 +75,22 @@ describe("when turns come", () => {
   });
 
   test("without publishers there is nobody to wait for", () => {
-    const { clock, scheduler, turns } = script(9);
-    scheduler.request();
+    const { clock, timer, turns } = script(9);
+    timer.request();
     clock.turn();
-    scheduler.request();
+    timer.request();
     expect(clock.hasSoon).toBe(true);
     clock.turn();
     expect(turns).toEqual([9, 18]);
   });
 
   test("urgent: at the end of the present turn whatever the load, and its time is counted", () => {
-    const { clock, publish, scheduler, turns, urgent } = script(2);
+    const { clock, publish, timer, turns, urgent } = script(2);
     publish();
     clock.turn();
     publish();
-    scheduler.requestUrgent();
-    scheduler.requestUrgent();
+    timer.requestUrgent();
+    timer.requestUrgent();
     clock.turn();
     expect(urgent).toEqual([4]);
     // The turn that was set for 16 ms stays there: urgent ones must not put off everybody else for ever.
@@ -103,17 +103,17 @@ describe("when turns come", () => {
   });
 
   test("debts never add up to more than the longest wait", () => {
-    const { clock, scheduler } = script(0);
-    for (let i = 0; i < 10; i += 1) scheduler.measured(() => clock.spend(20));
-    scheduler.request();
+    const { clock, timer } = script(0);
+    for (let i = 0; i < 10; i += 1) timer.measured(() => clock.spend(20));
+    timer.request();
     expect(clock.nextTimerMs).toBe(50);
   });
 
   test("stopped: nothing comes any more", () => {
-    const { clock, publish, scheduler, turns, urgent } = script(1);
+    const { clock, publish, timer, turns, urgent } = script(1);
     publish();
-    scheduler.requestUrgent();
-    scheduler.stop();
+    timer.requestUrgent();
+    timer.stop();
     clock.advance(100);
     expect([turns, urgent]).toEqual([[], []]);
   });
@@ -124,18 +124,18 @@ describe("writes that Node sends after the turn", () => {
     const clock = new ManualClock();
     const turns: number[] = [];
     const write = (): void => {
-      for (let n = 0; n < writes; n += 1) scheduler.wroteLater();
+      for (let n = 0; n < writes; n += 1) timer.wroteLater();
     };
     const turn = (): void => {
       turns.push(clock.monotonicMs());
       write();
     };
-    const scheduler = new FlushScheduler({ clock, delayMsMax: 50, restFactor: 7, turn, urgentTurn: write });
+    const timer = new FlushTimer({ clock, delayMsMax: 50, restFactor: 7, turn, urgentTurn: write });
     const publish = (): void => {
-      scheduler.published();
-      scheduler.request();
+      timer.published();
+      timer.request();
     };
-    return { clock, scheduler, turns, publish };
+    return { clock, timer, turns, publish };
   }
 
   test.each([
@@ -157,14 +157,14 @@ describe("writes that Node sends after the turn", () => {
   );
 
   test("those of urgent turns do not put off a turn that waits", () => {
-    const { clock, scheduler, publish, turns } = later(1_000);
+    const { clock, timer, publish, turns } = later(1_000);
     publish();
     clock.turn();
     clock.spend(4);
     publish();
     clock.turn();
     for (let round = 0; round < 10; round += 1) {
-      scheduler.requestUrgent();
+      timer.requestUrgent();
       clock.turn();
       clock.spend(4);
       clock.turn();

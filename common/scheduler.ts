@@ -1,0 +1,117 @@
+/**
+ * Shares a thread between its clients and all long work. That work has one budget in each turn of the event loop, and waits for it in
+ * one queue. A long loop says `if (scheduler.isDue()) await scheduler.nextTurn()` at each step.
+ */
+import { Lanes } from "./fair-queue.js";
+
+/** A message needs about five turns to be stored and delivered, and long work may delay each. */
+const BUDGET_MS_MIN = 1;
+/** In a flood the turns are long. The budget grows with them, or checkpoints and retention would fall behind for good. */
+const BUDGET_SHARE = 0.25;
+const BUDGET_MS_MAX = 10;
+/** The budget on a clock that stands still during work, as the simulator's does. */
+const STEPS_MAX = 2_000;
+
+export interface SchedulerClock {
+  monotonicMs(): number;
+  soon(task: () => void): unknown;
+}
+
+interface Waiting {
+  readonly run: () => void;
+  /** It only resolves a promise, and the work begins after that. */
+  readonly isAsync: boolean;
+}
+
+export class Scheduler {
+  readonly #clock: SchedulerClock;
+  readonly #waiting = new Lanes<Waiting>();
+  /** When this turn's budget began to run; `null` until long work asks for it. */
+  #startMs: number | null = null;
+  #budgetMs = BUDGET_MS_MIN;
+  #steps = 0;
+  /** The time of the last step. */
+  #steppedMs = 0;
+
+  constructor(clock: SchedulerClock) {
+    this.#clock = clock;
+  }
+
+  /** Whether this turn's budget is spent. It costs one reading of the clock. */
+  isDue(): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    const spentMs = nowMs - (this.#startMs ?? this.#begin(nowMs, BUDGET_MS_MIN));
+    return spentMs >= this.#budgetMs || (spentMs === 0 && ++this.#steps > STEPS_MAX);
+  }
+
+  /** Resolves when the clients have been served, and the work that waited before has had its turn. */
+  nextTurn(user = ""): Promise<void> {
+    return new Promise((run) => this.#add(user, { run, isAsync: true }));
+  }
+
+  /** Runs `task` at once if there is time and nothing waits, and else as `later` does. */
+  run(task: () => void, user = ""): void {
+    if (this.#waiting.size === 0 && !this.isDue()) task();
+    else this.later(task, user);
+  }
+
+  /** Runs `task` when it would get a `nextTurn`. */
+  later(task: () => void, user = ""): void {
+    this.#add(user, { run: task, isAsync: false });
+  }
+
+  /** Counts time for work that a task has only set off. */
+  charge(ms: number): void {
+    this.#budgetMs -= ms;
+  }
+
+  async each<Item>(items: Iterable<Item>, visit: (item: Item) => unknown): Promise<void> {
+    for (const item of items) {
+      visit(item);
+      if (this.isDue()) await this.nextTurn();
+    }
+  }
+
+  #add(user: string, waiting: Waiting): void {
+    this.#waiting.add(user, waiting);
+    if (this.#startMs === null) this.#begin(this.#clock.monotonicMs(), BUDGET_MS_MIN);
+  }
+
+  #begin(nowMs: number, budgetMs: number): number {
+    this.#startMs = this.#steppedMs = nowMs;
+    this.#budgetMs = budgetMs;
+    this.#steps = 0;
+    this.#clock.soon(this.#turn);
+    return nowMs;
+  }
+
+  readonly #turn = (): void => {
+    this.#startMs = null;
+    if (this.#waiting.size === 0) return;
+    const nowMs = this.#clock.monotonicMs();
+    const shareMs = BUDGET_SHARE * (nowMs - this.#steppedMs);
+    this.#begin(nowMs, Math.min(BUDGET_MS_MAX, Math.max(BUDGET_MS_MIN, shareMs)));
+    this.#serve(this.#waiting.size);
+  };
+
+  /** Work that comes back within a turn finds `left` used up, so a loop that always yields lets the clients in. */
+  #serve(left: number): void {
+    for (; left > 0; left -= 1) {
+      const next = this.#waiting.take();
+      next?.run();
+      // A tick that is asked for in a microtask comes after all of them, and so after the work's piece.
+      if (next?.isAsync) {
+        queueMicrotask(() => process.nextTick(() => this.#serve(this.isDue() ? 0 : left - 1)));
+        return;
+      }
+      if (this.isDue()) break;
+    }
+    this.#steppedMs = this.#clock.monotonicMs();
+  }
+}
+
+/** Of this thread. */
+export const systemScheduler: Scheduler = new Scheduler({
+  monotonicMs: () => performance.now(),
+  soon: (task) => setImmediate(task),
+});

@@ -1,0 +1,32 @@
+/** The first few of very many items. */
+
+/** Keeps the first `count` of the offered items, without sorting all of them. */
+export class Leaders<Item> {
+  readonly #count: number;
+  readonly #order: (one: Item, other: Item) => number;
+  #items: Item[] = [];
+  #last: Item | undefined;
+
+  constructor(count: number, order: (one: Item, other: Item) => number) {
+    this.#count = count;
+    this.#order = order;
+  }
+
+  offer(item: Item): void {
+    if (this.#last !== undefined && this.#order(item, this.#last) >= 0) return;
+    if (this.#items.push(item) < 2 * this.#count) return;
+    this.#items = this.sorted();
+    this.#last = this.#items.at(-1);
+  }
+
+  sorted(): Item[] {
+    return this.#items.sort(this.#order).slice(0, this.#count);
+  }
+}
+
+/** The items with the highest figures above 0, highest first. */
+export function highest<Item>(items: Iterable<Item>, count: number, figure: (item: Item) => number): Item[] {
+  const leaders = new Leaders<Item>(count, (one, other) => figure(other) - figure(one));
+  for (const item of items) if (figure(item) > 0) leaders.offer(item);
+  return leaders.sorted();
+}

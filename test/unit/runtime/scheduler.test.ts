@@ -1,0 +1,108 @@
+/** Long work in turns, and queues that are fair among users. */
+import { setImmediate as settled } from "node:timers/promises";
+import { expect, it } from "vitest";
+import { FairQueue } from "../../../common/fair-queue.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+function create() {
+  const clock = new ManualClock();
+  const { scheduler } = clock;
+  const done: string[] = [];
+  const work = (name: string, costMs: number): void => {
+    clock.spend(costMs);
+    done.push(name);
+  };
+  return {
+    clock,
+    scheduler,
+    done,
+    run: (name: string, costMs: number, user?: string) => scheduler.run(() => work(name, costMs), user),
+    async loop(user: string, steps: number, costMs: number) {
+      for (let step = 0; step < steps; step += 1) {
+        if (scheduler.isDue()) await scheduler.nextTurn(user);
+        work(user, costMs);
+      }
+    },
+    /** What long work does in one turn, in which the clients have taken `busyMs`. */
+    async turn(busyMs = 0) {
+      done.length = 0;
+      clock.spend(busyMs);
+      clock.turn();
+      await settled();
+      return done.join("");
+    },
+  };
+}
+
+it("runs what fits into a turn at once, and the rest in order", async () => {
+  const { done, run, turn, clock } = create();
+  for (const name of "abcde") run(name, 0.5);
+  expect(done).toEqual(["a", "b"]);
+  expect([await turn(), await turn(), await turn()]).toEqual(["cd", "e", ""]);
+  expect(clock.hasSoon).toBe(false);
+});
+
+it("lets no latecomer of the same user pass, but another user", async () => {
+  const { run, turn } = create();
+  run("-", 1);
+  for (const name of "abc") run(name, 0.25, "greedy");
+  run("X", 0.25, "other");
+  expect(await turn()).toBe("aXbc");
+});
+
+it("gives any number of loops one budget, and their users take turns", async () => {
+  const { loop, turn } = create();
+  for (const user of "aaaaaaaab") void loop(user, 100, 0.5);
+  expect([await turn(), await turn(), await turn(), await turn()]).toEqual(["aa", "bb", "aa", "bb"]);
+});
+
+it("resumes as many short jobs as fit", async () => {
+  const { run, loop, turn } = create();
+  run("-", 1);
+  for (const user of "abcdef") void loop(user, 1, 0.25);
+  expect([await turn(), await turn()]).toEqual(["abcd", "ef"]);
+});
+
+it("keeps a fifth of a flooded thread for long work, and at most 10 ms of a turn", async () => {
+  const { loop, turn } = create();
+  void loop("a", 100, 1);
+  const lengths = [];
+  for (const busyMs of [2, 20, 500]) lengths.push((await turn(busyMs)).length);
+  expect(lengths).toEqual([1, 5, 10]);
+});
+
+it("lets the clients in after each step of a loop that always yields", async () => {
+  const { scheduler, done, turn } = create();
+  void (async () => {
+    for (const name of "abc") await scheduler.nextTurn().then(() => done.push(name));
+  })();
+  expect([await turn(), await turn()]).toEqual(["a", "b"]);
+});
+
+it("counts work that a task only sets off", () => {
+  const { scheduler, done } = create();
+  for (let nth = 0; nth < 12; nth += 1) scheduler.run(() => scheduler.charge(done.push("") && 0.25));
+  expect(done).toHaveLength(4);
+});
+
+it("counts steps on a clock that stands still", async () => {
+  const { loop, turn } = create();
+  void loop("a", 10_000, 0);
+  expect((await turn()).length).toBeLessThan(2_100);
+});
+
+it("a queue bounds all users and each, passes over what was withdrawn, and outlives a failure", async () => {
+  const queue = new FairQueue(3, 2);
+  const ends = new Map<string, (error: Error) => void>();
+  const task = (name: string) => () => new Promise((_, fail) => ends.set(name, fail));
+  const first = queue.run("a", task("a1"));
+  void queue.run("a", task("a2"));
+  const withdraw = queue.add("a", task("a3"));
+  for (const name of ["a4", "b1", "b2"]) void queue.run(name.charAt(0), task(name));
+  expect([[...ends.keys()], queue.waiting]).toEqual([["a1", "a2", "b1"], 3]);
+  withdraw();
+  ends.get("a1")!(new Error("EIO"));
+  await expect(first).rejects.toThrow("EIO");
+  await settled();
+  expect([[...ends.keys()].slice(3), queue.waiting]).toEqual([["a4"], 1]);
+});
