@@ -99,12 +99,23 @@ function search(cron: string, timezone: string, afterMs: number): number {
   let next: Date | null;
   try {
     const place = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
-    next = new Cron(cron, { ...OPTIONS, ...place }).nextRun(new Date(afterMs));
+    const times = new Cron(cron, { ...OPTIONS, ...place });
+    next = everOccurs(cron) ? times.nextRun(new Date(afterMs)) : null;
   } catch (error) {
     throw invalid(`cron is ${CRON_RULE} (${String(error).replace(/^.*CronPattern: /, "")})`);
   }
   if (next === null) throw invalid(`cron ${cron} never occurs: check its day and its month`);
   return next.getTime();
+}
+
+/** The library would search 400 years, which takes 80 ms. These 28 have every kind of year. */
+function everOccurs(cron: string): boolean {
+  if (cron.startsWith("@") || cron.endsWith(" * *")) return true;
+  const days = `0 0 0 ${cron.split(" ").slice(-3).join(" ")} 2001-2028`;
+  return (
+    new Cron(days, { ...OPTIONS, mode: "7-part", utcOffset: 0 }).nextRun(new Date(Date.UTC(2000, 11))) !==
+    null
+  );
 }
 
 /**
