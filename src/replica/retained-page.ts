@@ -4,7 +4,6 @@ import type { RetainedPage, RetainedQuery } from "../broker.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import { stemsOf } from "../topic-names/topic-name.js";
-import { matcherOf } from "../topics/topic-selection.js";
 
 const TOPICS_PER_STEP = 256;
 
@@ -16,7 +15,6 @@ export async function retainedPage(
   nowMs: number,
   scheduler: Scheduler,
 ): Promise<RetainedPage> {
-  const matches = matcherOf(filters);
   const messages: StoredMessage[] = [];
   let bytes = 0;
   const names = filters.filters.map(({ filter }) => filter);
@@ -25,7 +23,7 @@ export async function retainedPage(
       const { machine } = replica;
       const step = machine.listTopics(stem, last, TOPICS_PER_STEP);
       for (const { name } of step) {
-        const message = matches(name) ? machine.retained(name, nowMs) : undefined;
+        const message = filters.matches(name) ? machine.retained(name, nowMs) : undefined;
         if (message === undefined) continue;
         if (messages.length === limit || bytes >= bytesMax) return { messages, hasMore: true };
         messages.push(message);

@@ -2,8 +2,11 @@
  * The filters of one subscriber as a value: two subscribers with the same filters and options have equal keys and share one topic
  * broker, and so every encoded byte.
  */
+
+import { firstIndex } from "../../common/search.js";
 import { limits } from "../limits/limits.js";
 import { filterMatches, isWildcard } from "../topic-names/topic-name.js";
+import { TopicTrie } from "../topic-names/topic-trie.js";
 
 /** One filter with its options. Edges that know no QoS use 0 and leave the rest out. */
 export interface Filter {
@@ -38,6 +41,9 @@ export interface Match {
 /** The cache of matches by topic is cleared at this size. */
 const MATCHES_KEPT_MAX = 1_024;
 
+/** From this many filters on, a search is faster than trying each. */
+const SEARCHED_MIN = 16;
+
 /** Digits of a 28-bit subscription identifier (MQTT 5.0, 3.8.2.1.2) in base 36. */
 const ID_DIGITS = 6;
 
@@ -62,6 +68,8 @@ export class FilterSet {
   readonly #isUniformlyNoLocal: boolean;
   /** Cache by topic, with a leading NUL for the subscriber's own messages. Created lazily: most sets never need it. */
   #byTopic: Map<string, Match | null> | null = null;
+  /** The places in `asked` of the filters that are not found by their names. Created lazily. */
+  #wide: TopicTrie<number> | null = null;
 
   /**
    * Takes valid filters; of a repeated filter the last counts (MQTT-3.8.4-3). An empty set matches nothing. `excluding`
@@ -87,7 +95,26 @@ export class FilterSet {
 
   /** Whether any filter matches the topic, ignoring No Local. */
   matches(topic: string): boolean {
+    if (this.filters.length >= SEARCHED_MIN) return this.#matching(topic).length > 0;
     return this.filters.some(({ filter }) => filterMatches(filter, topic));
+  }
+
+  /** In the order of `asked`. */
+  #matching(topic: string): Filter[] {
+    const { asked } = this;
+    if (this.filters.length < SEARCHED_MIN)
+      return asked.filter(({ filter, within = [filter] }) =>
+        within.some((part) => filterMatches(part, topic)),
+      );
+    if (this.#wide === null) {
+      this.#wide = new TopicTrie();
+      for (const [at, { filter, within }] of asked.entries())
+        for (const part of within ?? (isWildcard(filter) ? [filter] : [])) this.#wide.add(part, at);
+    }
+    const places = this.#wide.match(topic);
+    const named = firstIndex(asked, ({ filter }) => filter >= topic);
+    if (asked[named]?.filter === topic && asked[named].within === undefined) places.add(named);
+    return [...places].sort((a, b) => a - b).flatMap((at) => asked[at] ?? []);
   }
 
   /** How a message to `topic` of `publisher` (0 for none) goes to the subscriber; `null` when nothing matches. */
@@ -97,12 +124,7 @@ export class FilterSet {
     this.#byTopic ??= new Map();
     let match = this.#byTopic.get(key);
     if (match === undefined) {
-      match = combined(
-        this.asked.filter(
-          ({ filter, noLocal, within = [filter] }) =>
-            !(isOwn && noLocal === true) && within.some((part) => filterMatches(part, topic)),
-        ),
-      );
+      match = combined(this.#matching(topic).filter(({ noLocal }) => !(isOwn && noLocal === true)));
       if (this.#byTopic.size === MATCHES_KEPT_MAX) this.#byTopic.clear();
       this.#byTopic.set(key, match);
     }

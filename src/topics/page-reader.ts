@@ -5,7 +5,7 @@ import type { MessageStore, ReadPage, ReadQuery, TopicSelection } from "../store
 import type { FilterSet } from "./filter-set.js";
 import type { KeptBatches, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
-import { matcherOf, type PresentTopics, selectTopics } from "./topic-selection.js";
+import { type PresentTopics, selectTopics } from "./topic-selection.js";
 
 /** The store, and the bounds that the readers of all brokers share. */
 export interface PageSource {
@@ -38,7 +38,6 @@ export class PageReader {
   readonly #filters: FilterSet;
   readonly #kept: KeptBatches;
   /** Created lazily: most selections list their topics by id. */
-  #matcher: ((name: string) => boolean) | null = null;
   /** Reads in flight by the cursor they start from. */
   readonly #reads = new Map<number, Set<PageWaiter>>();
   #selection: TopicSelection | null = null;
@@ -96,10 +95,7 @@ export class PageReader {
     const known = this.#selection;
     // A predicate also covers topics that were created since.
     if (known !== null && ("accepts" in known || this.#selectedAt === topics.arrivals)) return known;
-    this.#selection = selectTopics(this.#filters, topics, (name) => {
-      this.#matcher ??= matcherOf(this.#filters);
-      return this.#matcher(name);
-    });
+    this.#selection = selectTopics(this.#filters, topics);
     this.#selectedAt = topics.arrivals;
     return this.#selection;
   }

@@ -3,7 +3,7 @@
  * distinct filter set that has a subscriber. From here a message goes to topic-broker.ts (queue, batch),
  * live-subscription.ts (cursor) and the edge's sink. Nothing in this folder is durable.
  */
-import { limits } from "../limits/limits.js";
+import { limits, memoryBounds } from "../limits/limits.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Timing } from "../runtime/metrics.js";
 import type { Effect, StoredMessage, TopicRef } from "../state-machine/effects.js";
@@ -15,13 +15,7 @@ import type { FilterSet } from "./filter-set.js";
 import { type Fanout, LiveSubscription, Slices } from "./live-subscription.js";
 import type { SubscribeRequest, Subscription } from "./subscriber.js";
 import { FEW_READERS, Flusher, type FlusherOptions, TopicBroker } from "./topic-broker.js";
-import {
-  matcherOf,
-  PresentTopics,
-  selectTopics,
-  type TopicDirectory,
-  testedTopics,
-} from "./topic-selection.js";
+import { PresentTopics, selectTopics, type TopicDirectory, testedTopics } from "./topic-selection.js";
 
 /** Described in limits.ts. */
 export type FanoutLimits = FlusherOptions["limits"] & CatchUpOptions["limits"];
@@ -68,7 +62,13 @@ export class TopicBrokers {
   readonly #byTopic = new Map<string, readonly TopicBroker[]>();
 
   constructor(options: TopicBrokersOptions) {
-    const common = { ...options, limits: options.limits ?? limits };
+    const common = {
+      ...options,
+      limits: options.limits ?? {
+        ...limits,
+        recentBatchBytesMax: memoryBounds(Number.POSITIVE_INFINITY).recentBatchBytes,
+      },
+    };
     const slices = new Slices();
     this.#topics = new PresentTopics(options.topics);
     this.#flusher = new Flusher({
@@ -178,8 +178,7 @@ export class TopicBrokers {
   /** The topics that the filters match now, for a query of the store. */
   selection(filters: FilterSet): TopicSelection {
     const topics = this.#topics;
-    const matches = matcherOf(filters);
-    return selectTopics(filters, topics, matches) ?? testedTopics(filters, topics.directory, matches);
+    return selectTopics(filters, topics) ?? testedTopics(filters, topics.directory);
   }
 
   /** Flushes all queues and runs one turn of catching up, without waiting for the timer. */

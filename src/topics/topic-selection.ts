@@ -2,7 +2,6 @@
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { TopicSelection } from "../store/message-store.js";
 import { isWildcard } from "../topic-names/topic-name.js";
-import { TopicTrie } from "../topic-names/topic-trie.js";
 import type { FilterSet } from "./filter-set.js";
 import type { Kept } from "./recent-batches.js";
 import { TopicOrder } from "./topic-order.js";
@@ -23,11 +22,7 @@ const LOOKS_MAX = 4_096;
  * The topics that the filters match: a list of ids, valid until a topic is created, or a predicate if they are too
  * many. `null` while the names are still being sorted.
  */
-export function selectTopics(
-  filters: FilterSet,
-  topics: PresentTopics,
-  matches: (name: string) => boolean,
-): TopicSelection | null {
+export function selectTopics(filters: FilterSet, topics: PresentTopics): TopicSelection | null {
   const { directory } = topics;
   const ids = new Set<number>();
   const add = (name: string): void => {
@@ -41,36 +36,21 @@ export function selectTopics(
     }
     const names = topics.inOrder()?.matching(filter, LOOKS_MAX - ids.size);
     if (names === undefined) return null;
-    if (names === null) return testedTopics(filters, directory, matches);
+    if (names === null) return testedTopics(filters, directory);
     for (const name of names) add(name);
   }
   return { ids: [...ids] };
 }
 
 /** A selection that tests each topic that the store meets. */
-export function testedTopics(
-  { filters }: FilterSet,
-  directory: Pick<TopicDirectory, "byId">,
-  matches: (name: string) => boolean,
-): TopicSelection {
+export function testedTopics(filters: FilterSet, directory: Pick<TopicDirectory, "byId">): TopicSelection {
   return {
-    filters: filters.map(({ filter }) => filter),
+    filters: filters.filters.map(({ filter }) => filter),
     accepts: (id) => {
       const topic = directory.byId(id);
-      return topic !== undefined && matches(topic.name);
+      return topic !== undefined && filters.matches(topic.name);
     },
   };
-}
-
-/** From this many filters on, a trie is faster than testing each. */
-const FILTERS_FOR_A_TREE = 16;
-
-/** Equivalent to `filters.matches`, but fast for many filters and many names. */
-export function matcherOf(filters: FilterSet): (name: string) => boolean {
-  if (filters.filters.length < FILTERS_FOR_A_TREE) return (name) => filters.matches(name);
-  const tree = new TopicTrie<true>();
-  for (const { filter } of filters.filters) tree.add(filter, true);
-  return (name) => tree.match(name).size > 0;
 }
 
 /** Names put in order before other work gets a turn: a few milliseconds. */

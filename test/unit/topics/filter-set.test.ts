@@ -1,5 +1,8 @@
 /** Filter sets as values, by table. */
+
+import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { filterMatches } from "../../../src/topic-names/topic-name.js";
 import { type Filter, FilterSet } from "../../../src/topics/filter-set.js";
 
 type Pair = readonly [filter: string, qos: 0 | 1 | 2, more?: Partial<Filter>];
@@ -132,4 +135,29 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4), to message
     const uniform = set(["a/+", 1], ["b/+", 1]);
     expect(uniform.knownMatchOf("neither", 0)).toEqual(uniform.matchFor("a/x"));
   });
+});
+
+test("a large set finds the same filters as trying each does, in their order", () => {
+  const joined = (levels: string[]) =>
+    fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((it) => it.join("/"));
+  const filter = fc
+    .tuple(joined(["a", "b", "$c", "+"]), fc.constantFrom("", "", "/#"))
+    .map((it) => it.join(""));
+  const one = fc.record({
+    filter,
+    within: fc.option(fc.array(filter, { maxLength: 2 }), { nil: undefined, freq: 2 }),
+  });
+  fc.assert(
+    fc.property(fc.array(one, { minLength: 30, maxLength: 60 }), joined(["a", "b", "$c"]), (all, topic) => {
+      const large = new FilterSet(all.map((it, at) => ({ ...it, qos: 0, subscriptionId: at + 1 })));
+      const ids = large.asked
+        .filter(({ filter, within = [filter] }) => within.some((part) => filterMatches(part, topic)))
+        .map(({ subscriptionId }) => subscriptionId);
+      expect([large.matches(topic), large.matchFor(topic)?.subscriptionIds ?? []]).toEqual([
+        ids.length > 0,
+        ids,
+      ]);
+    }),
+    { seed: 1, numRuns: 300 },
+  );
 });

@@ -9,7 +9,7 @@
 import { firstIndex } from "../../../../common/search.js";
 import type { SubscriptionOptions } from "../../../commands/command.js";
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../errors.js";
-import { passBytesOf } from "../../../limits/limits.js";
+import { limits, passBytesOf } from "../../../limits/limits.js";
 import { clientNumberOf, type StoredMessage } from "../../../state-machine/effects.js";
 import type { RetainedPass } from "../../../state-machine/sessions/session-view.js";
 import { isWildcard } from "../../../topic-names/topic-name.js";
@@ -49,8 +49,8 @@ interface Pass {
   cursor: number;
 }
 
-/** A device's few retained messages do not wait behind long work. */
-const STEPS_MIN = 8;
+/** So many retained messages, which fill a client's window, do not wait behind long work. */
+const STEPS_MIN = limits.inflightMax;
 
 /** Pending passes of a session that is not kept; further ones are merged into the newest. */
 const PASSES_MAX = 64;
@@ -350,7 +350,7 @@ export class RetainedSource {
   #makePlan(pass: Pass): void {
     this.#isScheduled = true;
     let isAtOnce = true;
-    this.#options.context.clock.scheduler.run(() => {
+    const make = (): void => {
       this.#isScheduled = false;
       if (!this.#sender.outbox.isOpen) return;
       const plan = this.#planOf(pass);
@@ -363,7 +363,9 @@ export class RetainedSource {
       }
       pass.plan = plan;
       if (!isAtOnce) this.#delivery.pump();
-    }, this.#options.access.login?.user);
+    };
+    if (pass.filters.exactTopic !== null) make();
+    else this.#options.context.clock.scheduler.run(make, this.#options.access.login?.user);
     isAtOnce = false;
   }
 

@@ -96,6 +96,10 @@ class SubscriptionChange {
   readonly #head: number;
   readonly #pastAfter: number | undefined;
   readonly #records: StoredSubscription[];
+  /** They leave `#records` together at the end: one by one, a gateway's UNSUBSCRIBE would take seconds. */
+  readonly #dropped = new Set<StoredSubscription>();
+  /** No record before this one is unowed. */
+  #unowedFrom = 0;
   readonly #standing = new Map<string, StoredSubscription>();
   readonly #stoodBefore: number;
   /** Ended subscriptions with QoS 0. No delivery is owed for them, so they can be dropped. */
@@ -153,7 +157,7 @@ class SubscriptionChange {
     this.#standing.delete(keyOf(filter, share));
     if (share !== "") {
       this.#state.shares.leave(this.#session, filter, share);
-      this.#records.splice(this.#records.indexOf(present), 1);
+      this.#dropped.add(present);
       this.#isChanged = true;
     } else this.#end(present);
     return true;
@@ -196,7 +200,7 @@ class SubscriptionChange {
     sessions.countSubscriptions(this.#standing.size - this.#stoodBefore);
     sessions.setSubscriptions(
       session,
-      this.#records.filter(({ until }) => until > live.through),
+      this.#records.filter((it) => it.until > live.through && !this.#dropped.has(it)),
     );
     sessions.touch(session, CHANGED_SESSION);
   }
@@ -236,8 +240,12 @@ class SubscriptionChange {
     return true;
   }
 
+  get #size(): number {
+    return this.#records.length - this.#dropped.size;
+  }
+
   get #hasPlace(): boolean {
-    return this.#records.length - this.#unowed < this.#recordsMax;
+    return this.#size - this.#unowed < this.#recordsMax;
   }
 
   #isFull(): boolean {
@@ -248,7 +256,7 @@ class SubscriptionChange {
 
   #add(options: SubscriptionOptions, source: number): void {
     const { filter, share } = options;
-    if (this.#records.length >= this.#recordsMax) this.#forgetUnowed();
+    if (this.#size >= this.#recordsMax) this.#forgetUnowed();
     const record = new StoredSubscription(filter, termsOf(options, source), this.#head);
     this.#records.push(record);
     this.#standing.set(keyOf(filter, share), record);
@@ -268,19 +276,22 @@ class SubscriptionChange {
 
   #end(present: StoredSubscription): void {
     this.#isChanged = true;
-    if (present.since >= this.#head) this.#records.splice(this.#records.indexOf(present), 1);
+    if (present.since >= this.#head) this.#dropped.add(present);
     else {
       present.end = this.#head;
-      if (present.qos === 0) this.#unowed += 1;
+      if (present.qos === 0) [this.#unowed, this.#unowedFrom] = [this.#unowed + 1, 0];
     }
   }
 
   /** Drops the oldest ended subscription with QoS 0. */
   #forgetUnowed(): void {
-    const oldest = this.#records.findIndex(({ stands, qos }) => !stands && qos === 0);
-    if (oldest === -1) return;
-    this.#records.splice(oldest, 1);
-    this.#unowed -= 1;
+    for (; this.#unowedFrom < this.#records.length; this.#unowedFrom += 1) {
+      const record = this.#records[this.#unowedFrom];
+      if (record === undefined || record.stands || record.qos !== 0 || this.#dropped.has(record)) continue;
+      this.#dropped.add(record);
+      this.#unowed -= 1;
+      return;
+    }
   }
 
   #share(options: SubscriptionOptions, present: StoredSubscription | undefined): void {
