@@ -26,10 +26,11 @@ const SLOW = [
   "test/integration/bad-input/slow-strangers.test.ts",
   "test/integration/clients/{failures,requests,tabs,transactions}.test.ts",
   "test/integration/cluster/{alone,moved,mqtt-past,open-job,sessions}.test.ts",
+  "test/integration/cluster/faults.test.ts",
   "test/integration/consumers/retention.test.ts",
   "test/integration/docs/failed-jobs.test.ts",
   "test/integration/embed/{broker,guest}.test.ts",
-  "test/integration/embed/fastify-{brokers,page}.test.ts",
+  "test/integration/embed/fastify-{brokers,page,streams}.test.ts",
   "test/integration/http/access/{management,tickets}.test.ts",
   "test/integration/http/{both-paths,content-encoding,starting,unread-answers,websocket-fuzz}.test.ts",
   "test/integration/memory.test.ts",
@@ -37,7 +38,7 @@ const SLOW = [
   "test/integration/overview/**/*.test.ts",
   "test/integration/sse/slow-readers.test.ts",
   "test/integration/webhooks/processes.test.ts",
-  "test/sim/delays/schedules.test.ts",
+  "test/sim/delays/{full-disks,schedules}.test.ts",
   "test/sim/{callers,edges,modes,presence,retention-rules,shrink,sim,sim-of-many,transactions,users,work}.test.ts",
   "test/unit/clients/update-pace.test.ts",
   "test/unit/cluster/log/{disk,snapshot}-faults.test.ts",
@@ -49,7 +50,7 @@ const SLOW = [
   "test/unit/mqtt/packets/fuzz.test.ts",
   "test/unit/replica/{reply-topics,retention-rules}.test.ts",
   "test/unit/state-machine/{session,shared}-properties.test.ts",
-  "test/unit/store/{lmdb-state-store,packing-faults,repair,segment-store.crash,segment-store.fuzz,two-crashes}.test.ts",
+  "test/unit/store/{chores-thread,lmdb-state-store,packing-faults,repair,segment-store.crash,segment-store.fuzz,two-crashes}.test.ts",
   "test/unit/topics/shared-work.test.ts",
 ];
 /** Slow files that measure the memory or the sockets of their process, or replace its clock. */
@@ -83,8 +84,13 @@ type Options = NonNullable<TestProjectInlineConfiguration["test"]>;
 /** Of a machine with two cores: many tests wait for timers or browsers. */
 const WORKERS = 3;
 
-/** These tests dial only servers of their own, and each of the many processes that they start would spend 50 ms on reading authorities. */
-const OFFLINE = { env: { NODE_EXTRA_CA_CERTS: "" } };
+/**
+ * These tests dial only servers of their own, and each of the many processes that they start would spend 50 ms on reading authorities. With
+ * these options, a node does not start Node a second time to get them.
+ */
+const OFFLINE = {
+  env: { NODE_EXTRA_CA_CERTS: "", NODE_OPTIONS: "--max-semi-space-size=16 --v8-pool-size=1" },
+};
 /** The time-out is several times `PATIENCE_MS`, so that a wait that fails can name its condition. */
 const OWN: Options = { ...OFFLINE, setupFiles: ["test/support/setup.ts"], ...timeouts(180) };
 

@@ -91,7 +91,7 @@ export class Group {
   }
 
   async serve(options: Omit<ServerOptions, "dataDir">, node = 0): Promise<Server> {
-    const server = await startServer({ ...options, isAsInstalled: true, dataDir: this.directory(node) });
+    const server = await startServer({ ...options, dataDir: this.directory(node) });
     this.children.push(server.child);
     return server;
   }

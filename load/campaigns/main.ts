@@ -37,6 +37,7 @@ await launch("campaign", {
   requests: here("requests", "10,000 requests to a Paho responder while leaders die; needs paho-mqtt"),
   crowd: here("crowd", "thousands of clients that arrive and return at once"),
   memory: here("memory", "nodes whose memory fills"),
+  flood: here("flood", "ten million readings at a node with 256 MiB; needs root on Linux"),
   "full-disk": here("full-disk", "nodes whose disks fill; needs root on Linux"),
   greedy: here(
     "greedy",

@@ -34,8 +34,6 @@ export interface ServerOptions {
   readonly cpu?: number | undefined;
   /** Options of Node itself, `--cpu-prof` for example. */
   readonly nodeArgs?: readonly string[];
-  /** Without `NODE_ARGS`, as the command `jangada` of the package starts. */
-  readonly isAsInstalled?: boolean;
   /** More flags of `jangada serve`. */
   readonly flags?: readonly string[];
   readonly readyTimeoutMs?: number;
@@ -100,15 +98,11 @@ export function startEdge(
   return startServer({ ...options, dataDir: null, flags: [...edgeFlags(members), ...(options.flags ?? [])] });
 }
 
-/** As `npm start`, the image and the systemd unit have them. */
-export const NODE_ARGS = ["--v8-pool-size=1"];
-
 /** Starts it and waits for nothing: for a node that is expected to refuse, or to wait for others. */
 export async function spawnServer(options: ServerOptions): Promise<Child> {
   const [program, ...args] = [
     ...(options.launcher ?? []),
     process.execPath,
-    ...(options.isAsInstalled ? [] : NODE_ARGS),
     ...(options.nodeArgs ?? []),
     options.program ?? builtFile("jangada.js"),
     "serve",

@@ -2,7 +2,6 @@
 import { createWriteStream, type WriteStream } from "node:fs";
 import { Child } from "../lib/children.js";
 import { builtFile } from "../lib/paths.js";
-import { NODE_ARGS } from "../lib/server.js";
 import type { Deed } from "./keys.js";
 import { HOST, type PlannedNode } from "./plan.js";
 import { type NodeStatus, type ProcessState, warningIn } from "./screen.js";
@@ -119,7 +118,7 @@ export class Member {
     if (this.isAlive) return;
     this.#process = "starting";
     this.#lastWarning = "";
-    const args = [...NODE_ARGS, builtFile("jangada.js"), "serve", ...this.plan.flags];
+    const args = [builtFile("jangada.js"), "serve", ...this.plan.flags];
     const child = await Child.start(process.execPath, args, { ownGroup: true });
     this.#child = child;
     child.onLine((line) => {

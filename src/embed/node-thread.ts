@@ -1,10 +1,12 @@
 /** The host's end of the thread in which a node runs: starts it, takes its messages, and makes sure that it ends. */
+
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { systemCode } from "../../common/errors.js";
-import { limits } from "../limits/limits.js";
+import { limits, memoryBounds } from "../limits/limits.js";
+import { SEMI_SPACES } from "../runtime/given-memory.js";
 import type { LogLine } from "../runtime/logger.js";
 import { BrokerError, type BrokerLogger, type Role } from "./broker.js";
 import { LoginAnswerer } from "./logins.js";
@@ -51,7 +53,10 @@ export class NodeThread {
     };
     // Without the host's flags, so that its loaders, instruments and debugger do not run in the node or in its worker processes.
     const { NODE_OPTIONS: _flags, ...env } = process.env;
-    const resourceLimits = { maxOldGenerationSizeMb: Math.floor(memory.heapBytes / MIB) };
+    const resourceLimits = {
+      maxOldGenerationSizeMb: Math.floor(memory.heapBytes / MIB),
+      maxYoungGenerationSizeMb: (SEMI_SPACES * memoryBounds(memory.totalBytes).semiSpaceBytes) / MIB,
+    };
     const worker = new Worker(script, { name: "jangada", workerData, execArgv: [], env, resourceLimits });
     this.#worker = worker;
     const logins = authenticate && new LoginAnswerer(authenticate, (message) => this.#tell(message));

@@ -3,12 +3,11 @@ import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { withHome } from "../config/paths.js";
 import { formatBytes, parseBytes } from "../config/units.js";
-import type { GivenMemory } from "../limits/limits.js";
+import { type GivenMemory, MEMORY_BYTES_MIN } from "../limits/limits.js";
 import { containerBytes, HEAP_SHARE } from "../runtime/given-memory.js";
 import { BrokerError, type BrokerOptions } from "./broker.js";
 
 const MIB = 1024 * 1024;
-const MEMORY_BYTES_MIN = 128 * MIB;
 const DEFAULT_MEMORY_BYTES = 1024 * MIB;
 /** The node reads these again later, when the host may have changed its working directory. */
 const PATHS = /^(dataDir|tlsCert|tlsKey|\w+Ca|\w+File)$/;

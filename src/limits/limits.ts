@@ -366,16 +366,11 @@ const readingLimits = {
   flushReadersMax: 512,
   /** The longest that a message waits for a fuller flush under load. */
   flushDelayMsMax: 50,
-  /** Encoded batches kept for subscribers that are only a little behind, all brokers together. */
-  recentBatchBytesMax: 32 * MIB,
   /** Bytes that may wait in one subscriber's socket before it counts as slow and reads from the store instead. */
   subscriberBufferBytesMax: 256 * KIB,
   /** One page of a catching-up subscriber. */
   catchUpPageBytesMax: 256 * KIB,
   catchUpPageMessagesMax: 2_000,
-
-  /** Messages kept in memory behind the head, so that readers near it never touch the disk. */
-  recentMessageBytesMax: 16 * MIB,
 };
 
 export const limits = Object.freeze({
@@ -486,10 +481,6 @@ assertInvariant(
 assertInvariant(
   limits.batchBytesMax < limits.submitBytesMax,
   "a batch must fit into what may wait for commit",
-);
-assertInvariant(
-  limits.flushBytesMax <= limits.recentBatchBytesMax,
-  "a flush must fit into the recent batches",
 );
 assertInvariant(limits.inflightMax < limits.unsettledMax, "a window must fit into what may be unsettled");
 assertInvariant(

@@ -28,6 +28,35 @@ export interface MemoryUse {
   readonly advice?: string;
 }
 
+/** In less, a flood and the packing that follows it get the node killed. */
+export const MEMORY_BYTES_MIN = 128 * MIB;
+
+export type MemoryBounds = ReturnType<typeof memoryBounds>;
+
+/** The caches and buffers beside the heap. Each is a part of the memory, up to the size that it has with 2 GiB. */
+export function memoryBounds(totalBytes: number) {
+  const part = (mibMax: number, divisor: number): number =>
+    MIB * Math.max(1, Math.min(mibMax, Math.floor(totalBytes / divisor / MIB)));
+  return {
+    /** V8's own limit is half of the memory, but 256 MiB at least. This one still leaves the state its `TOTAL_SHARE`. */
+    oldSpaceBytes: MIB * Math.ceil((0.57 * totalBytes) / MIB),
+    /** V8's young generation is three of these, in the serving thread and in that of the chores. */
+    semiSpaceBytes: part(16, 128),
+    /** The newest entries of the log, for members and edges that are a little behind. */
+    logCacheBytes: part(8, 64),
+    /** The newest messages, so that readers near the head never touch the disk. */
+    recentMessageBytes: part(16, 64),
+    /** Encoded batches for subscribers that are a little behind. Pages from the store get a quarter more. */
+    recentBatchBytes: part(32, 64),
+    /** A ceiling for the default of that setting. The index of the newest file is in memory, and takes up to 40% of its size. */
+    messageSegmentBytes: part(64, 16),
+    /** The indexes of open files, and half as much again for what readers have unpacked. */
+    readCacheBytes: part(32, 64),
+    /** The messages that are packed together. */
+    packGroupBytes: part(12, 64),
+  };
+}
+
 /** A busy node without state, with its caches and queues full: in the heap, and as a process. */
 const BASE_HEAP_BYTES = 64 * MIB;
 const BASE_TOTAL_BYTES = 128 * MIB;
@@ -89,8 +118,8 @@ interface Filters {
 /** `CLIENT_COSTS` allow for filters of this length, and for so many wildcards of a client. */
 const USUAL_FILTER_LENGTH = 48;
 const USUAL_WILDCARDS = 16;
-/** A character is in the filter and in the set's key, with up to two bytes. A wildcard may need a branch of the trie. */
-const FILTER_COSTS = Object.freeze({ character: 4, wildcard: 300, part: 150 });
+/** A character is in the filter and in the set's key, with up to two bytes. A wildcard may need a branch in two tries. */
+const FILTER_COSTS = Object.freeze({ character: 4, wildcard: 500, part: 150 });
 
 /** What a subscriber's filters take beyond `CLIENT_COSTS`: long ones, many wildcards, and the parts of narrowed ones. */
 export function extraBytesOf({ asked, filters, key }: Filters): number {

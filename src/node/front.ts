@@ -1,4 +1,5 @@
 /** Wires what a member, an edge and a worker have in common: ports, TLS, logins, MQTT and HTTP. Nothing is decided here. */
+
 import type { Broker } from "../broker.js";
 import type { ServeConfig } from "../config/config.js";
 import { isLoopback } from "../config/hosts.js";
@@ -16,8 +17,9 @@ import { createMqttEdge, type MqttEdge } from "../protocols/mqtt/server.js";
 import { SocketBudget } from "../protocols/socket-budget.js";
 import { checkDestination, systemAddresses } from "../protocols/webhook/addresses.js";
 import { type Clock, keepAlive, systemClock } from "../runtime/clock.js";
-import { givenMemory } from "../runtime/given-memory.js";
+import { containerBytes, givenMemory } from "../runtime/given-memory.js";
 import type { Logger } from "../runtime/logger.js";
+import { guardMemory } from "../runtime/memory-guard.js";
 import { createMetrics, type EdgeMetrics } from "../runtime/metrics.js";
 import { openFilesMax, socketsWithin } from "../runtime/open-files.js";
 import { version } from "../runtime/package.js";
@@ -139,6 +141,7 @@ export class Front {
     const clientEvents = new ClientEvents(systemClock, eventBytesWithin(givenMemory().heapBytes));
     const stalls = new StallSensor(systemClock, { meter: systemThreadMeter, logger, metrics });
     this.parts = { config, logger, metrics, lifecycle, sockets, clientEvents, stalls };
+    this.onClose(guardMemory(systemClock, containerBytes()));
     this.tls = tls;
     this.#localSecret = localSecret;
     this.#sharing = sharing;

@@ -1,6 +1,11 @@
 /** What the command line and a host program both do to start a node. */
+
 import type { ServeConfig } from "../config/config.js";
 import { readClusterSecret } from "../config/secret-file.js";
+import { formatBytes } from "../config/units.js";
+import { FatalError } from "../errors.js";
+import { MEMORY_BYTES_MIN } from "../limits/limits.js";
+import { containerBytes } from "../runtime/given-memory.js";
 import type { Logger } from "../runtime/logger.js";
 import { loadLmdb } from "../store/state/lmdb-binary.js";
 import type { RunningNode, StartOptions } from "./node.js";
@@ -17,6 +22,11 @@ export function warnOfChoices(config: ServeConfig, log: Logger, warnings: readon
 
 /** The node's modules are loaded only here, when the caller already listens for a stop. Rejects as `startNode` does. */
 export async function loadAndStart(config: ServeConfig, options: StartOptions): Promise<RunningNode> {
+  if (containerBytes() < MEMORY_BYTES_MIN)
+    throw new FatalError(
+      "memory_too_small",
+      `a node needs ${formatBytes(MEMORY_BYTES_MIN)} of memory, and has ${Math.floor(containerBytes() / 2 ** 20)} MiB: raise the limit of its container or service`,
+    );
   loadLmdb();
   // Loaded in parts: opening all modules at once can exceed a small descriptor limit.
   await import("../runtime/metrics.js");

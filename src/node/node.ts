@@ -17,7 +17,7 @@ import { isCertified } from "../security/certificate-files.js";
 import { LocalSecretFile } from "../security/local-secret.js";
 import { EDGES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import { nodeOfWorker } from "../state-machine/effects.js";
-import { workerCount } from "../workers/sizing.js";
+import { ownBounds, workerCount } from "../workers/sizing.js";
 import { Workers, type WorkersNode } from "../workers/workers.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
 import { startEdge } from "./edge-node.js";
@@ -197,7 +197,7 @@ async function listenThenStartCore(
   // Already now, because a command may be waiting for the node to become ready.
   await local.write(http, http.replace(/\d+$/, String(mqttPort)));
   try {
-    const storage = await createStorage(parts, GROUP);
+    const storage = await createStorage(parts, GROUP, ownBounds(parts.config));
     const core = createCore(systemPorts(parts, storage));
     core.member.edges.isStarting = true;
     await keptAlive(startCore(core).then(() => firstBehaviour(core)));

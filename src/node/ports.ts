@@ -31,7 +31,7 @@ import type { StallSensor } from "../runtime/stall-sensor.js";
 import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import type { MachineOptions } from "../state-machine/machine.js";
 import type { FanoutLimits } from "../topics/registry.js";
-import { ownMemory } from "../workers/sizing.js";
+import { ownBounds, ownMemory } from "../workers/sizing.js";
 import type { Lifecycle } from "./lifecycle.js";
 import { type PeerPorts, systemNetwork } from "./peers.js";
 
@@ -136,14 +136,15 @@ const TICK_MS = 50;
 const EDGE_GONE_BEATS = 10;
 
 /** Times are in proportion to the election timeout, which an operator raises for a slow network. */
-export function feedLimits({ electionTimeoutMs }: Pick<ServeConfig, "electionTimeoutMs">): FeedLimits {
+export function feedLimits(config: Pick<ServeConfig, "electionTimeoutMs" | "workers">): FeedLimits {
+  const { electionTimeoutMs } = config;
   return {
     beatMs: Math.max(electionTimeoutMs, limits.electionTimeoutMs) / 2,
     memberSilenceBeats: 6,
     edgeSilenceBeats: 10,
     queueBytesMax: limits.feedQueueBytesMax,
     patienceMs: Math.max(limits.submitPatienceMs, 5 * electionTimeoutMs),
-    recentBytesMax: limits.recentMessageBytesMax,
+    recentBytesMax: ownBounds(config).recentMessageBytes,
   };
 }
 
@@ -156,7 +157,7 @@ export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config"
       ...limits,
       feed,
       submit: { ...limits, submitPatienceMs: feed.patienceMs },
-      fanout: limits,
+      fanout: { ...limits, recentBatchBytesMax: ownBounds(config).recentBatchBytes },
       stopPatienceMs: STOP_PATIENCE_MS,
       stopDeadlineMs: limits.shutdownMs - CLOSING_MS,
     },

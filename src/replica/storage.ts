@@ -12,6 +12,7 @@ import { nodeDisk } from "../../common/node-disk.js";
 import type { DiskNotice } from "../broker.js";
 import type { Command } from "../commands/command.js";
 import type { ErrorCode } from "../errors.js";
+import type { MemoryBounds } from "../limits/limits.js";
 import { limits } from "../limits/limits.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
@@ -20,6 +21,7 @@ import { needsRoom } from "../state-machine/disk-space.js";
 import { ChoresThread } from "../store/chores-thread.js";
 import { diskSpace } from "../store/file-system.js";
 import type { MessageStore } from "../store/message-store.js";
+import { PACK_SIZES } from "../store/retention/packer.js";
 import { SegmentStore } from "../store/segment-store.js";
 import { LmdbStateStore } from "../store/state/lmdb-state-store.js";
 import type { StateStore } from "../store/state/state-store.js";
@@ -69,6 +71,7 @@ export interface FileStorage extends Storage {
 export async function createStorage(
   { config, directory, logger }: StorageParts,
   group: number,
+  memory: MemoryBounds,
 ): Promise<FileStorage> {
   const path = directory.root;
   for (const warning of directory.warnings) logger.warn({ path }, warning);
@@ -76,11 +79,18 @@ export async function createStorage(
   const watch = new DiskWatch({ path, logger, measure: diskSpace, reserve });
   await watch.look();
   const disk = coveredDisk(nodeDisk, reserve, (bytes) => watch.wrote(bytes));
+  const ceilings = {
+    ...watch.bounds,
+    messageSegmentBytes: Math.min(watch.bounds.messageSegmentBytes, memory.messageSegmentBytes),
+  };
   const sized = (size: Size): number =>
-    config[size] === limits[size] ? Math.min(limits[size], watch.bounds[size]) : config[size];
+    config[size] === limits[size] ? Math.min(limits[size], ceilings[size]) : config[size];
   const store = new SegmentStore({
     dir: directory.storeDir,
     segmentBytes: sized("messageSegmentBytes"),
+    recentBytesMax: memory.recentMessageBytes,
+    cacheBytesMax: memory.readCacheBytes,
+    packSizes: { ...PACK_SIZES, groupBytesMax: memory.packGroupBytes },
     disk,
     chores: new ChoresThread({
       program: threadProgram("chores"),
@@ -99,6 +109,7 @@ export async function createStorage(
       group,
       segmentBytes: sized("logSegmentBytes"),
       durability: config.durability,
+      cacheBytesMax: memory.logCacheBytes,
       disk,
       isTight: () => watch.leftBytes !== null,
     }),

@@ -4,7 +4,7 @@ import { getHeapStatistics } from "node:v8";
 
 const MIB = 1024 * 1024;
 /** V8's young generation is three times `--max-semi-space-size`. */
-const SEMI_SPACES = 3;
+export const SEMI_SPACES = 3;
 
 /** The heap's part of the memory of a worker or a thread. The rest is for buffers, TLS and Node itself. */
 export const HEAP_SHARE = 0.75;

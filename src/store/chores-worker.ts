@@ -5,6 +5,9 @@ import { parentPort } from "node:worker_threads";
 import { asError, FatalError } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { systemScheduler } from "../../common/scheduler.js";
+import { systemClock } from "../runtime/clock.js";
+import { containerBytes } from "../runtime/given-memory.js";
+import { guardMemory } from "../runtime/memory-guard.js";
 import { type ChoreKind, choresInLine, type Job } from "./chores.js";
 
 export type Order =
@@ -45,7 +48,12 @@ async function work(id: number, kind: ChoreKind, job: Job<ChoreKind>): Promise<v
       if (stepBytes >= STEP_BYTES) await endStep();
     });
     await endStep();
-    tell({ id, result });
+    // The arrays of a result are moved, not copied.
+    const arrays = Object.values(result ?? {}).filter((value) => ArrayBuffer.isView(value));
+    parentPort?.postMessage(
+      { id, result } satisfies Report,
+      arrays.map(({ buffer }) => buffer as ArrayBuffer),
+    );
   } catch (thrown) {
     const error = asError(thrown);
     tell({ id, failure: { ...error, message: error.message, isFatal: error instanceof FatalError } });
@@ -60,6 +68,7 @@ try {
 } catch {
   // A sandbox may forbid the call, and the jobs do not depend on it.
 }
+guardMemory(systemClock, containerBytes());
 parentPort?.on("message", (order: Order) => {
   if ("job" in order) void work(order.id, order.kind, order.job);
   else paused.get(order.id)?.(order.goesOn);

@@ -1,15 +1,16 @@
 /**
- * Port: the long jobs on a store's files. A job gets plain values and names of files, and gives temporary files or a small answer, so
+ * Port: the long jobs on a store's files. A job gets plain values and names of files, and gives temporary files or an answer, so
  * it can run in another thread (chores-thread.ts), and can be repeated. The store alone decides, and puts files in their place.
  */
 
 import type { Pace } from "../../common/disk.js";
 import { checkStoreFile } from "./messages/file-check.js";
+import { unpackRange } from "./messages/packed-scan.js";
 import type { StorePorts } from "./messages/segment-catalog.js";
 import { isSoundSegment } from "./repair/segment-check.js";
 import { copyRun } from "./retention/copy-run.js";
 
-const JOBS = { copy: copyRun, check: checkStoreFile, scrub: isSoundSegment };
+const JOBS = { copy: copyRun, check: checkStoreFile, scrub: isSoundSegment, unpack: unpackRange };
 
 export type ChoreKind = keyof typeof JOBS;
 export type Job<Kind extends ChoreKind> = Parameters<(typeof JOBS)[Kind]>[1];

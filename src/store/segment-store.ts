@@ -11,7 +11,7 @@ import type { Disk } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { type Scheduler, systemScheduler } from "../../common/scheduler.js";
 import { assertInvariant, FatalError } from "../errors.js";
-import { limits } from "../limits/limits.js";
+import { limits, memoryBounds } from "../limits/limits.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import { type Chores, choresInLine } from "./chores.js";
 import type {
@@ -35,7 +35,7 @@ import type {
 import { messagesDamaged } from "./message-store.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
 import { holesIn, withGaps } from "./messages/holes.js";
-import { PackedScan } from "./messages/packed-scan.js";
+import { PackedScan, unpackRange } from "./messages/packed-scan.js";
 import { PastSearch } from "./messages/past-search.js";
 import { RecentMessages } from "./messages/recent-messages.js";
 import { Recovery } from "./messages/recovery.js";
@@ -56,6 +56,8 @@ export interface SegmentStoreOptions {
   readonly dir: string;
   readonly segmentBytes?: number;
   readonly recentBytesMax?: number;
+  /** See `MemoryBounds.readCacheBytes`. */
+  readonly cacheBytesMax?: number;
   readonly packSizes?: PackSizes;
   readonly disk?: Disk;
   readonly scheduler?: Scheduler;
@@ -68,7 +70,7 @@ const SEGMENT_BYTES_MAX = 2 ** 31;
 /** The memory for reading packed segments in the order of positions. */
 const GROUPS_IN_CACHE = 4;
 
-/** Checking less takes no longer than starting a thread. */
+/** Checking or unpacking less takes no longer than starting a thread. */
 const CHORE_BYTES_MIN = 1024 * 1024;
 
 interface Opened {
@@ -102,9 +104,11 @@ export class SegmentStore implements MessageStore {
 
   constructor(options: SegmentStoreOptions) {
     const { disk = nodeDisk, scheduler = systemScheduler } = options;
+    const bounds = memoryBounds(Number.POSITIVE_INFINITY);
     this.#options = {
       segmentBytes: limits.messageSegmentBytes,
-      recentBytesMax: limits.recentMessageBytesMax,
+      recentBytesMax: bounds.recentMessageBytes,
+      cacheBytesMax: bounds.readCacheBytes,
       packSizes: PACK_SIZES,
       disk,
       scheduler,
@@ -130,10 +134,16 @@ export class SegmentStore implements MessageStore {
   }
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
-    const { disk, recentBytesMax, segmentBytes, packSizes, chores, dir } = this.#options;
+    const { disk, recentBytesMax, segmentBytes, packSizes, chores, dir, cacheBytesMax } = this.#options;
     await this.#closeOpened();
     const suspects = new Suspects(this.#listener && (() => this.#listener?.onSuspect()));
-    const catalog = new SegmentCatalog(this.#directory, disk, suspects, this.#options.scheduler);
+    const catalog = new SegmentCatalog(
+      this.#directory,
+      disk,
+      suspects,
+      this.#options.scheduler,
+      cacheBytesMax,
+    );
     try {
       await settleReplacement(disk, dir, mark);
       await disk.makeDirectory(this.#directory);
@@ -148,7 +158,10 @@ export class SegmentStore implements MessageStore {
       await recovery.count(table);
       const recent = new RecentMessages(recentBytesMax, mark.position);
       const writer = new SegmentWriter({ catalog, table, recent, segmentBytes, mark });
-      const scan = new PackedScan(table, GROUPS_IN_CACHE * packSizes.groupBytesMax, catalog.scheduler);
+      const scanBytes = Math.min(1.5 * cacheBytesMax, GROUPS_IN_CACHE * packSizes.groupBytesMax);
+      const scan = new PackedScan(table, scanBytes, catalog.scheduler, (job) =>
+        job.bytes < CHORE_BYTES_MIN ? unpackRange(catalog, job) : chores("unpack", job),
+      );
       const reader = new SegmentReader(catalog, table, recent, scan);
       const isHeld = (): boolean => this.#holds > 0;
       const remove = (paths: readonly string[]): void => {
@@ -272,6 +285,7 @@ export class SegmentStore implements MessageStore {
     // These rounds are the store's only sense of time.
     this.#opened?.catalog.sweep();
     this.#opened?.scan.cache.sweep();
+    this.#opened?.recent.sweep(this.#opened.writer.writtenThrough);
     return this.#round((reclaimer) => reclaimer.retain(policy));
   }
 

@@ -1,6 +1,6 @@
 /** How many workers a node has, and with which memory and flags they run. */
 import type { ServeConfig } from "../config/config.js";
-import type { GivenMemory } from "../limits/limits.js";
+import { type GivenMemory, type MemoryBounds, memoryBounds } from "../limits/limits.js";
 import { usableCores } from "../runtime/cores.js";
 import { givenMemory, HEAP_SHARE } from "../runtime/given-memory.js";
 
@@ -36,6 +36,10 @@ export function workerConfig(config: ServeConfig): ServeConfig {
 export function ownMemory(config: Pick<ServeConfig, "workers">): GivenMemory {
   const { heapBytes, totalBytes } = givenMemory();
   return { heapBytes, totalBytes: Math.floor(totalBytes / (workerCount(config) + 1)) };
+}
+
+export function ownBounds(config: Pick<ServeConfig, "workers">): MemoryBounds {
+  return memoryBounds(ownMemory(config).totalBytes);
 }
 
 /** Node's flags, without those that would make a worker run other code or take the port of the node's debugger. */

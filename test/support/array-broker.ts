@@ -39,7 +39,10 @@ export abstract class ArrayBroker extends LocalBroker {
   ready: Readiness = { ready: true };
   readonly #accessEvents: AccessEvents;
 
-  constructor({ machine, store, clock }: Parts, fanout: FanoutLimits = limits) {
+  constructor(
+    { machine, store, clock }: Parts,
+    fanout: FanoutLimits = { ...limits, recentBatchBytesMax: 2 ** 25 },
+  ) {
     const accessEvents = new AccessEvents();
     const ids = new EventIds(0, { streamTag: "test", formerTags: [] });
     const brokers = new TopicBrokers({

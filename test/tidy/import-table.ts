@@ -95,7 +95,7 @@ export const IMPORT_TABLE: readonly Row[] = [
   { files: "common/node-disk.ts", may: ["common/", "node:"] },
   { files: "src/errors.ts", may: ["common/errors.ts"] },
   { files: "src/limits/", may: ["src/errors.ts"] },
-  { files: "src/runtime/", may: ["common/", "node:", "npm:pino", "npm:prom-client"] },
+  { files: "src/runtime/", may: ["common/", "src/limits/", "node:", "npm:pino", "npm:prom-client"] },
   {
     files: "src/config/",
     may: [
@@ -150,6 +150,8 @@ export const IMPORT_TABLE: readonly Row[] = [
     files: "src/store/",
     may: [...COMMON, "src/commands/command.ts", "src/state-machine/", "common/", "node:"],
   },
+  // The program of a thread, which has no wiring around it.
+  { files: "src/store/chores-worker.ts", may: ["src/store/", "common/", RUNTIME, "node:"] },
   {
     files: "src/store/state/lmdb-state-store.ts",
     may: ["src/store/", ...COMMON, "common/", "src/state-machine/", "node:", "npm:lmdb"],

@@ -50,7 +50,6 @@ async function withNode(
     dataDir,
     program,
     flags: KEEP_ALL,
-    isAsInstalled: true,
     readyTimeoutMs: 120_000,
   });
   try {

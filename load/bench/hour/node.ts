@@ -38,7 +38,6 @@ export async function startNode(program: string, plan: Plan, logFile: string): P
     program,
     dataDir,
     flags: flagsOf(plan),
-    isAsInstalled: true,
     nodeArgs: ["--import", builtFile("load/bench/hour/collections.js")],
     onLine: (line) => {
       appendFileSync(logFile, `${line}\n`);

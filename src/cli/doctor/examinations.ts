@@ -28,7 +28,7 @@ export const warning = (text: string): Finding => ({ verdict: "warning", text })
 export const bad = (text: string): Finding => ({ verdict: "bad", text });
 
 const MIB = 1024 * 1024;
-const MEMORY_BYTES_MIN = 512 * MIB;
+const FLEET_MEMORY_BYTES = 512 * MIB;
 /** As package.json says. */
 const NODE_MIN = [20, 15] as const;
 
@@ -58,7 +58,7 @@ export function memoryFinding(given: GivenMemory): Finding {
     return warning(
       `${text}; the node may be killed for lack of memory before it collects garbage: lower --max-old-space-size to half the memory`,
     );
-  return totalBytes < MEMORY_BYTES_MIN
+  return totalBytes < FLEET_MEMORY_BYTES
     ? warning(`${text}; a node with some thousand clients takes more`)
     : good(text);
 }

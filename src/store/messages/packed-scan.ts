@@ -4,13 +4,13 @@
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import { lowerBound } from "../../../common/search.js";
-import { decodeBlockEntry } from "./block.js";
+import { decodeBlockEntry, scratch } from "./block.js";
 import { openGroup, readBytes } from "./block-reader.js";
 import { contentBytesOf, MESSAGE_PIECE, openPiece, PieceCursor, unpack } from "./piece.js";
 import { ReadCache } from "./read-cache.js";
 import type { Reading } from "./recent-reader.js";
-import { RecordTable, TABLE_ROW_BYTES } from "./record-table.js";
-import type { Segment, SegmentHandle } from "./segment-catalog.js";
+import { type RecordColumns, RecordTable, TABLE_ROW_BYTES } from "./record-table.js";
+import type { Segment, SegmentHandle, StorePorts } from "./segment-catalog.js";
 import { corrupt } from "./segment-format.js";
 import type { TopicTable } from "./topic-table.js";
 
@@ -27,17 +27,51 @@ interface Range {
   isFinished: boolean;
 }
 
+export interface UnpackJob {
+  /** A checked group, and where in it the wanted pieces begin. */
+  readonly group: Uint8Array;
+  readonly offsets: readonly number[];
+  readonly after: number;
+  readonly through: number;
+  /** Estimates for the result. */
+  readonly messages: number;
+  readonly bytes: number;
+}
+
+/** With its rows in the order of positions. */
+export type Unpacked = RecordColumns & { readonly rows: Uint32Array };
+
+export async function unpackRange({ scheduler }: StorePorts, job: UnpackJob): Promise<Unpacked> {
+  const { group, after, through } = job;
+  const from = scratch(Buffer.from(group.buffer, group.byteOffset, group.length));
+  const records = new RecordTable(after, job.messages, job.bytes);
+  await scheduler.each(job.offsets, (offset) => {
+    const cursor = new PieceCursor(openPiece(from, offset));
+    while (cursor.next())
+      if (cursor.position > after && cursor.position <= through) records.addPacked(cursor);
+  });
+  return { ...records.columns, rows: await records.byPosition(scheduler) };
+}
+
 export class PackedScan {
   readonly cache: ReadCache<Range, Range>;
   readonly #table: TopicTable;
   readonly #bytesMax: number;
   readonly #scheduler: Scheduler;
+  /** `unpackRange` as a chore. */
+  readonly #unpack: (job: UnpackJob) => Promise<Unpacked>;
   /** Ranges are inflated one at a time, because each has a whole group in memory meanwhile. */
   #queue: Promise<unknown> = Promise.resolve();
   /** The groups for which readers wait. */
   readonly #awaited = new Set<string>();
 
-  constructor(table: TopicTable, bytesMax: number, scheduler: Scheduler) {
+  constructor(
+    table: TopicTable,
+    bytesMax: number,
+    scheduler: Scheduler,
+    unpack: (job: UnpackJob) => Promise<Unpacked>,
+  ) {
+    this.#unpack = unpack;
     this.#scheduler = scheduler;
     this.#table = table;
     this.#bytesMax = bytesMax;
@@ -113,22 +147,15 @@ export class PackedScan {
     // The range does not begin at the reader, so that it serves a search that goes backwards too.
     const after = wanted - ((wanted + 1 - head.firstPosition) % width);
     const through = Math.min(after + width, head.lastPosition);
-    const records = new RecordTable(after, Math.ceil(messages / parts), Math.ceil(bytes / parts));
-    for (const piece of pieces) {
-      if (piece.lastPosition <= after || piece.firstPosition > through) continue;
-      const cursor = new PieceCursor(openPiece(from, piece.offset));
-      while (cursor.next())
-        if (cursor.position > after && cursor.position <= through) records.addPacked(cursor);
-      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
-    }
-    const range = {
-      segment,
-      after,
-      through,
-      records,
-      rows: await records.byPosition(this.#scheduler),
-      isFinished: false,
-    };
+    const { rows, ...columns } = await this.#unpack({
+      group: from.bytes,
+      offsets: pieces
+        .filter((it) => it.lastPosition > after && it.firstPosition <= through)
+        .map((it) => it.offset),
+      ...{ after, through, messages: Math.ceil(messages / parts), bytes: Math.ceil(bytes / parts) },
+    });
+    const records = RecordTable.of(columns);
+    const range = { segment, after, through, records, rows, isFinished: false };
     const finished = this.cache.keys().filter(({ isFinished }) => isFinished);
     this.cache.set(range, range, Math.max(records.memoryBytes, this.#bytesMax / RANGES_MAX), finished);
     return range;

@@ -10,6 +10,7 @@ import { BODY_BYTES, type Figure, MessagePage, PAGE_MESSAGES, PREVIOUS } from ".
 export const MESSAGE_OVERHEAD_BYTES = 200;
 /** More than the pages of one write, which are evicted together. */
 const SPARE_PAGES_MAX = 128;
+const RESTING_BYTES_MAX = 1024 * 1024;
 
 export class RecentMessages {
   readonly #bytesMax: number;
@@ -20,6 +21,7 @@ export class RecentMessages {
   #first: number;
   #last: number;
   #bytes = 0;
+  #sweptAt = -1;
 
   /** `bytesMax` counts `bodyBytes` and overhead; `lastPosition` is the position before the first message to come. */
   constructor(bytesMax: number, lastPosition: number) {
@@ -96,8 +98,8 @@ export class RecentMessages {
   }
 
   /** Evicts the oldest messages beyond the byte limit, but none above `through`, which are not written yet. */
-  evict(through: number): void {
-    while (this.#bytes > this.#bytesMax && this.#first <= Math.min(through, this.#last)) {
+  evict(through: number, bytesMax = this.#bytesMax): void {
+    while (this.#bytes > bytesMax && this.#first <= Math.min(through, this.#last)) {
       const page = this.#pageOf(this.#first);
       const slot = this.#slotOf(this.#first);
       this.#bytes -= page.figure(slot, BODY_BYTES) + MESSAGE_OVERHEAD_BYTES;
@@ -108,6 +110,15 @@ export class RecentMessages {
       this.#base = this.#first;
       if (this.#spare.length < SPARE_PAGES_MAX) this.#spare.push(page);
     }
+  }
+
+  /** Keeps only the last few, unless messages have come since the last call. */
+  sweep(through: number): void {
+    if (this.#sweptAt === this.#last) {
+      this.evict(through, Math.min(this.#bytesMax, RESTING_BYTES_MAX));
+      this.#spare.length = 0;
+    }
+    this.#sweptAt = this.#last;
   }
 
   #pageOf(position: number): MessagePage {

@@ -8,6 +8,14 @@ import { type PackedMessage, writeRecord } from "./piece.js";
 export const TABLE_ROW_BYTES = 32;
 const DIGIT_BITS = 11;
 
+/** A table that is only read, as plain values that can move between threads. */
+export interface RecordColumns {
+  readonly basePosition: number;
+  readonly bytes: Uint8Array;
+  readonly doubles: Float64Array;
+  readonly words: Uint32Array;
+}
+
 export class RecordTable {
   count = 0;
   recordBytes = 0;
@@ -24,6 +32,23 @@ export class RecordTable {
     this.#bytes = Buffer.allocUnsafeSlow(bytes);
     this.#doubles = new Float64Array(2 * messages);
     this.#words = new Uint32Array(3 * messages);
+  }
+
+  static of({ basePosition, bytes, doubles, words }: RecordColumns): RecordTable {
+    const table = new RecordTable(basePosition, 0, 0);
+    table.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    table.#doubles = doubles;
+    table.#words = words;
+    return table;
+  }
+
+  get columns(): RecordColumns {
+    return {
+      basePosition: this.#basePosition,
+      bytes: this.#bytes,
+      doubles: this.#doubles,
+      words: this.#words,
+    };
   }
 
   get memoryBytes(): number {

@@ -99,9 +99,7 @@ export function storeClosed(): JangadaError {
   return new JangadaError("not_ready", "the messages are being replaced or closed; try again");
 }
 
-/** Open segments kept, and the bytes of their indexes: a table of 100,000 topics takes about 5 MiB. */
 const OPEN_SEGMENTS_MAX = 48;
-const OPEN_INDEX_BYTES_MAX = 32 * 1024 * 1024;
 /** For the next page, and the next topic of a pass. In a larger cache the pieces grow old, and cause full collections of the heap. */
 const PIECE_CACHE_BYTES = 1024 * 1024;
 
@@ -194,11 +192,20 @@ export class SegmentCatalog implements StorePorts {
   /** Numbers of the segments that were read since the last `sweep`. */
   readonly #used = new Set<number>();
   readonly #pieces = new ReadCache<string, OpenPiece>(PIECE_CACHE_BYTES);
+  readonly #indexBytesMax: number;
   #openings = 0;
   #openIndexBytes = 0;
   #isClosed = false;
 
-  constructor(directory: string, disk: Disk, suspects: Suspects, scheduler: Scheduler) {
+  /** `indexBytesMax` bounds the indexes of open segments: a table of 100,000 topics takes about 5 MiB. */
+  constructor(
+    directory: string,
+    disk: Disk,
+    suspects: Suspects,
+    scheduler: Scheduler,
+    indexBytesMax: number,
+  ) {
+    this.#indexBytesMax = indexBytesMax;
     this.scheduler = scheduler;
     this.suspects = suspects;
     this.directory = directory;
@@ -375,7 +382,7 @@ export class SegmentCatalog implements StorePorts {
 
   #evict(): void {
     for (const [number, opened] of this.#open) {
-      if (this.#open.size <= OPEN_SEGMENTS_MAX && this.#openIndexBytes <= OPEN_INDEX_BYTES_MAX) return;
+      if (this.#open.size <= OPEN_SEGMENTS_MAX && this.#openIndexBytes <= this.#indexBytesMax) return;
       if (this.#open.size === 1) return;
       this.#retire(number, opened);
     }

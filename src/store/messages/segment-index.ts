@@ -39,31 +39,43 @@ export interface SegmentIndex {
   unload(): void;
 }
 
-/** Columns of a block, in one row of doubles. */
-const ROW = 7;
-const ROWS_MIN = 256;
+/** A block's numbers of 32 bits: offset, length, messages, bytes, positions after its first, and 1 + its topic's previous block. */
+const WORDS = 6;
+/** The system takes pages of this size back when they are freed. */
+const PAGE_BITS = 16;
+const FIRST_LENGTH = 256;
+const PAGE_MASK = 2 ** PAGE_BITS - 1;
 
-/** A column of numbers that grows by doubling. */
+/** Numbers in pages. One array that doubles would leave as much garbage as it holds, and half of it would be unused. */
 class Column {
-  #values = new Float64Array(ROWS_MIN);
+  readonly #pages: (Float64Array | Uint32Array)[] = [];
+  readonly #Page: new (
+    length: number,
+  ) => Float64Array | Uint32Array;
   length = 0;
 
+  constructor(Page: Float64ArrayConstructor | Uint32ArrayConstructor) {
+    this.#Page = Page;
+  }
+
   push(value: number): void {
-    if (this.length === this.#values.length) {
-      const grown = new Float64Array(this.length * 2);
-      grown.set(this.#values);
-      this.#values = grown;
+    const number = this.length >>> PAGE_BITS;
+    const page = this.#pages[number];
+    if (page === undefined || page.length === (this.length & PAGE_MASK)) {
+      const grown = new this.#Page(Math.min(PAGE_MASK + 1, Math.max(FIRST_LENGTH, 4 * this.length)));
+      grown.set(page ?? []);
+      this.#pages[number] = grown;
     }
-    this.#values[this.length] = value;
-    this.length += 1;
+    this.set(this.length++, value);
   }
 
   at(index: number): number {
-    return this.#values[index] ?? 0;
+    return this.#pages[index >>> PAGE_BITS]?.[index & PAGE_MASK] ?? 0;
   }
 
   set(index: number, value: number): void {
-    this.#values[index] = value;
+    const page = this.#pages[index >>> PAGE_BITS];
+    if (page !== undefined) page[index & PAGE_MASK] = value;
   }
 }
 
@@ -71,14 +83,14 @@ export class GrowingIndex implements SegmentIndex {
   isPacked = false;
   /** By topic, its place among the topics' rows: first block, last block, messages, bytes, first timestamp. */
   readonly #places = new Map<number, number>();
-  readonly #topics = new Column();
-  readonly #rows = new Column();
-  /** For each block, the previous block of its topic; -1 for none. */
-  readonly #previous = new Column();
+  readonly #topics = new Column(Float64Array);
+  readonly #words = new Column(Uint32Array);
+  readonly #lastPositions = new Column(Float64Array);
+  readonly #newestTimes = new Column(Float64Array);
   /** For each block of a packed segment, its `PackedFacts`. */
-  readonly #packed = new Column();
-  readonly #groupFirst = new Column();
-  readonly #groupOffset = new Column();
+  readonly #packed = new Column(Float64Array);
+  readonly #groupFirst = new Column(Float64Array);
+  readonly #groupOffset = new Column(Float64Array);
   readonly #totals = { messages: 0, bytes: 0 };
   #lastPosition = 0;
 
@@ -87,7 +99,7 @@ export class GrowingIndex implements SegmentIndex {
   }
 
   get blockCount(): number {
-    return this.#previous.length;
+    return this.#lastPositions.length;
   }
 
   get groupCount(): number {
@@ -105,16 +117,18 @@ export class GrowingIndex implements SegmentIndex {
   }
 
   addBlock(block: BlockEntry, firstTimestampMs = block.newestTimestampMs): void {
-    const rows = this.#rows;
+    const words = this.#words;
     const topics = this.#topics;
     const number = this.blockCount;
-    rows.push(block.offset);
-    rows.push(block.length);
-    rows.push(block.messages);
-    rows.push(block.bytes);
-    rows.push(block.firstPosition);
-    rows.push(block.lastPosition);
-    rows.push(block.newestTimestampMs);
+    const place = this.#places.get(block.topicId);
+    words.push(block.offset);
+    words.push(block.length);
+    words.push(block.messages);
+    words.push(block.bytes);
+    words.push(block.lastPosition - block.firstPosition);
+    words.push(place === undefined ? 0 : 1 + topics.at(place + 1));
+    this.#lastPositions.push(block.lastPosition);
+    this.#newestTimes.push(block.newestTimestampMs);
     if (block.packed !== undefined) {
       this.isPacked = true;
       // The rows of unknown topics have no such facts.
@@ -124,10 +138,8 @@ export class GrowingIndex implements SegmentIndex {
     }
     this.#totals.messages += block.messages;
     this.#totals.bytes += block.bytes;
-    const place = this.#places.get(block.topicId);
     if (place === undefined) {
       this.#places.set(block.topicId, topics.length);
-      this.#previous.push(-1);
       topics.push(number);
       topics.push(number);
       topics.push(block.messages);
@@ -135,7 +147,6 @@ export class GrowingIndex implements SegmentIndex {
       topics.push(firstTimestampMs);
       return;
     }
-    this.#previous.push(topics.at(place + 1));
     topics.set(place + 1, number);
     topics.set(place + 2, topics.at(place + 2) + block.messages);
     topics.set(place + 3, topics.at(place + 3) + block.bytes);
@@ -148,15 +159,15 @@ export class GrowingIndex implements SegmentIndex {
   summary(topicId: number): TopicSummary | undefined {
     const place = this.#places.get(topicId);
     if (place === undefined) return undefined;
-    const first = this.#topics.at(place) * ROW;
-    const last = this.#topics.at(place + 1) * ROW;
+    const first = this.#topics.at(place);
+    const last = this.#topics.at(place + 1);
     return {
       messages: this.#topics.at(place + 2),
       bytes: this.#topics.at(place + 3),
-      firstPosition: this.#rows.at(first + 4),
-      lastPosition: this.#rows.at(last + 5),
+      firstPosition: this.#firstPosition(first),
+      lastPosition: this.#lastPositions.at(last),
       firstTimestampMs: this.#topics.at(place + 4),
-      newestTimestampMs: this.#rows.at(last + 6),
+      newestTimestampMs: this.#newestTimes.at(last),
     };
   }
 
@@ -165,9 +176,9 @@ export class GrowingIndex implements SegmentIndex {
     const blocks: BlockEntry[] = [];
     const place = this.#places.get(topicId);
     let block = place === undefined ? -1 : this.#topics.at(place + 1);
-    while (block !== -1 && this.#rows.at(block * ROW + 5) > after) {
+    while (block !== -1 && this.#lastPositions.at(block) > after) {
       blocks.push(this.#entry(topicId, block));
-      block = this.#previous.at(block);
+      block = this.#words.at(block * WORDS + 5) - 1;
     }
     return blocks.reverse();
   }
@@ -202,18 +213,22 @@ export class GrowingIndex implements SegmentIndex {
 
   unload(): void {}
 
+  #firstPosition(block: number): number {
+    return this.#lastPositions.at(block) - this.#words.at(block * WORDS + 4);
+  }
+
   #entry(topicId: number, block: number): BlockEntry {
-    const at = block * ROW;
-    const rows = this.#rows;
+    const at = block * WORDS;
+    const words = this.#words;
     return {
       topicId,
-      offset: rows.at(at),
-      length: rows.at(at + 1),
-      messages: rows.at(at + 2),
-      bytes: rows.at(at + 3),
-      firstPosition: rows.at(at + 4),
-      lastPosition: rows.at(at + 5),
-      newestTimestampMs: rows.at(at + 6),
+      offset: words.at(at),
+      length: words.at(at + 1),
+      messages: words.at(at + 2),
+      bytes: words.at(at + 3),
+      firstPosition: this.#firstPosition(block),
+      lastPosition: this.#lastPositions.at(block),
+      newestTimestampMs: this.#newestTimes.at(block),
       packed: this.isPacked
         ? { recordBytes: this.#packed.at(2 * block), diskBytes: this.#packed.at(2 * block + 1) }
         : undefined,

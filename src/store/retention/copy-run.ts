@@ -46,7 +46,7 @@ export async function copyRun(
   job: CopyJob,
   pace: Pace,
 ): Promise<Copied | null> {
-  const catalog = new SegmentCatalog(job.directory, disk, new Suspects(null), scheduler);
+  const catalog = new SegmentCatalog(job.directory, disk, new Suspects(null), scheduler, 0);
   const floors = new Map<number, number>();
   for (let at = 0; at < job.floors.length; at += 2) floors.set(job.floors[at] ?? 0, job.floors[at + 1] ?? 0);
   const floorOf: FloorOf = (id) => floors.get(id) ?? Number.POSITIVE_INFINITY;

@@ -39,8 +39,8 @@ function linesOf(output: string | Buffer): Line[] {
 
 const freePorts = ["--mqtt-port", "0", "--http-port", "0"];
 
-async function serve(args: readonly string[] = []): Promise<Serving> {
-  const child = start(["serve", "--data-dir", directory, ...freePorts, ...args]);
+async function serve(args: readonly string[] = [], env = {}): Promise<Serving> {
+  const child = start(["serve", "--data-dir", directory, ...freePorts, ...args], env);
   running.push(child);
   const end = outcomeOf(child);
   const said = await saying(child.stdout, '"msg":"ready"');
@@ -234,5 +234,33 @@ describe("the client commands against a real node", () => {
     });
     child.kill("SIGTERM");
     await end;
+  });
+});
+
+describe("the options of Node", () => {
+  beforeEach(({ skip }) => {
+    if (process.platform !== "linux" || !("execve" in process)) skip("this needs Linux and Node 22.15");
+  });
+  const commandOf = ({ child }: Serving) => readFile(`/proc/${child.pid}/cmdline`, "utf8");
+
+  it("are added in the same process, which still gets its signals", async () => {
+    const node = await serve([], { NODE_OPTIONS: "--v8-pool-size=2" });
+    expect(await commandOf(node)).toContain("--max-semi-space-size=");
+    expect(await commandOf(node)).not.toContain("--v8-pool-size");
+    node.child.kill("SIGTERM");
+    expect(await node.end).toMatchObject({ code: 0, stderr: "" });
+  });
+
+  it("are not added if that could close a file that was passed as a descriptor", async () => {
+    const node = await serve([], { NODE_OPTIONS: "", SECRET: "/dev/fd/3" });
+    expect(await commandOf(node)).not.toContain("--max-semi-space-size=");
+  });
+});
+
+it("refuses to start in too little memory, and says how much it needs", async () => {
+  const NODE_OPTIONS = "--import=data:text/javascript,process.constrainedMemory=()=>104857600";
+  expect(await serveInVain([], { NODE_OPTIONS })).toMatchObject({
+    code: "memory_too_small",
+    msg: expect.stringMatching(/needs 128 ?MiB of memory, and has 100 MiB/),
   });
 });

@@ -94,3 +94,25 @@ it.each(["packing", "a scrub", "a snapshot's check"])("reports the damage that %
   expect([store.repairs!.damaged.map(({ name }) => name), deaths]).toEqual([[file!.name], []]);
   if (job === "a scrub") expect(paced[0]).toBeGreaterThan(500_000);
 });
+
+it("unpacks a large group for a reader of all topics, also if the first thread dies", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
+  const mark = JSON.stringify(join(dir, "died"));
+  const dying = `require("node:worker_threads").parentPort.on("message", ({ kind }) => {
+    if (kind === "unpack" && !require("node:fs").existsSync(${mark})) require("node:fs").writeFileSync(${mark}, ""), process.exit(1);
+  })`;
+  const deaths: Error[] = [];
+  const thread = new ChoresThread({
+    program: `${dying};${threadProgram("chores")}`,
+    onDied: (error) => deaths.push(error),
+  });
+  const store = new SegmentStore({ dir, segmentBytes: 4_000_000, recentBytesMax: 1_000, chores: thread.run });
+  onTestFinished(() => store.close().then(() => rmSync(dir, { recursive: true })));
+  const many = fleet(1_000, 110).all;
+  await store.open(EMPTY_MARK, topicOf);
+  store.append(many);
+  await store.sync();
+  await rewriteAll(store, () => undefined, { mayPack: true });
+  expect((await readAll(store)).messages.map(show).join()).toBe(many.map(show).join());
+  expect(deaths).toHaveLength(1);
+});

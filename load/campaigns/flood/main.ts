@@ -1,0 +1,167 @@
+/**
+ * `npm run campaign flood -- [--memory 256] [--topics 5000] [--readings 10000000] [--old BUILT_CHECKOUT]`: one publisher floods a node under
+ * the kernel's limit of memory. The node then packs the readings, sends a backup, serves series, and starts again after a kill.
+ */
+import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
+import { request } from "node:http";
+import { join } from "node:path";
+import { connectMqtt } from "../../bench/clients/mqtt-socket.js";
+import { askOnce } from "../../lib/http-client.js";
+import { publishPacket } from "../../lib/mqtt-packets.js";
+import { Options } from "../../lib/options.js";
+import { type Server, startServer } from "../../lib/server.js";
+import {
+  delay,
+  inParallel,
+  runMain,
+  seededRandom,
+  temporaryDirectory,
+  waitUntil,
+} from "../../lib/support.js";
+import { hasMemoryGroups, MEMORY_GROUPS } from "../faults/scarcity.js";
+import { afterShell } from "../faults/tool-terrain.js";
+
+const MIB = 1024 * 1024;
+/** The publisher keeps more under way than the node reads, so that the node has to slow it. */
+const UNDER_WAY = 20_000;
+const PER_WRITE = 1_000;
+const SERIES = 200;
+const PATIENCE_MS = 300_000;
+
+const topicOf = (device: number): string => `fleet/${device}/reading`;
+
+function assert(isTrue: boolean, what: string): void {
+  if (!isTrue) throw new Error(what);
+}
+
+async function flood(node: Server, topics: number, readings: number): Promise<string> {
+  const random = seededRandom(1);
+  let answered = 0;
+  const { socket } = await connectMqtt({
+    ...node.mqtt,
+    clientId: "flood",
+    onPacket: () => {
+      answered += 1;
+    },
+    onClose: () => undefined,
+  });
+  const answeredUpTo = async (count: number): Promise<void> => {
+    await waitUntil(() => socket.destroyed || answered >= count, PATIENCE_MS, 1);
+    assert(answered >= count, `only ${answered} readings were acknowledged`);
+  };
+  for (let sent = 0; sent < readings; await answeredUpTo(sent - UNDER_WAY)) {
+    const packets: Buffer[] = [];
+    for (; packets.length < PER_WRITE && sent < readings; sent += 1) {
+      const [temperature, rssi] = [(18 + 4 * random()).toFixed(2), Math.floor(50 + 25 * random())];
+      const reading = `{"temperature":${temperature},"humidity":${40 + (sent % 20)},"round":${Math.floor(sent / topics)},"rssi":-${rssi}}`;
+      packets.push(publishPacket(topicOf(sent % topics), Buffer.from(reading), 1 + (sent % 65_535)));
+    }
+    socket.write(Buffer.concat(packets));
+  }
+  await answeredUpTo(readings);
+  socket.destroy();
+  return `${answered} readings acknowledged`;
+}
+
+/** All but the newest file. */
+async function awaitPacking({ http }: Server): Promise<string> {
+  let [stored, packed] = [0, 0];
+  const isPacked = async (): Promise<boolean> => {
+    const { body } = await askOnce(http, "GET", "/metrics");
+    const mib = (name: string): number => Number(new RegExp(`^${name} (.*)`, "m").exec(body)?.[1]) / MIB;
+    [stored, packed] = [mib("jangada_store_bytes"), mib("jangada_store_packed_bytes")];
+    return packed > 0.75 * stored;
+  };
+  assert(await waitUntil(isPacked, PATIENCE_MS, 1_000), `${packed} of ${stored} MiB are packed`);
+  return `${Math.round(packed)} of ${Math.round(stored)} MiB packed`;
+}
+
+function backUp({ http }: Server): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const asked = request({ ...http, method: "POST", path: "/backup" }, (response) => {
+      let bytes = 0;
+      response.on("data", (chunk: Buffer) => (bytes += chunk.length)).on("error", reject);
+      response.on("end", () =>
+        response.statusCode === 200
+          ? resolve(`a backup of ${Math.round(bytes / MIB)} MiB`)
+          : reject(new Error(`the backup got ${response.statusCode}`)),
+      );
+    });
+    asked.on("error", reject).end();
+  });
+}
+
+/** Each series has to count every reading of its topic. */
+async function askSeries({ http }: Server, topics: number, readings: number): Promise<string> {
+  await inParallel(SERIES, 8, async (nth) => {
+    const device = Math.floor((nth * topics) / SERIES);
+    const { status, body } = await askOnce(http, "GET", `/topic/series?topic=${topicOf(device)}&field=round`);
+    assert(status === 200, `a series got ${status} ${body}`);
+    const { points } = JSON.parse(body) as { points: { count: number }[] };
+    const count = points.reduce((sum, point) => sum + point.count, 0);
+    assert(count === Math.ceil((readings - device) / topics), `${topicOf(device)} has ${count} readings`);
+  });
+  return `${SERIES} whole series`;
+}
+
+async function main(): Promise<number> {
+  const given = new Options(["memory", "topics", "readings", "old"]);
+  const [topics, readings] = [given.number("topics", 5_000), given.number("readings", 10_000_000)];
+  assert(hasMemoryGroups(), "memory groups (v1) need root on Linux");
+  const group = join(MEMORY_GROUPS, `jangada-${process.pid}`);
+  mkdirSync(group);
+  const [limit, withSwap] = [
+    join(group, "memory.limit_in_bytes"),
+    join(group, "memory.memsw.limit_in_bytes"),
+  ];
+  for (const file of [limit, withSwap].filter(existsSync))
+    writeFileSync(file, String(given.number("memory", 256) * MIB));
+  // Without the cache of files, which the kernel takes back.
+  const usedMib = (): number =>
+    Number(/^rss (\d+)$/m.exec(readFileSync(join(group, "memory.stat"), "utf8"))?.[1]) / MIB;
+  let peakMib = 0;
+  const watch = setInterval(() => (peakMib = Math.max(peakMib, usedMib())), 50);
+  const step = async (work: () => Promise<string>): Promise<void> => {
+    const beganMs = performance.now();
+    peakMib = 0;
+    const outcome = await work();
+    const seconds = Math.round((performance.now() - beganMs) / 1_000);
+    console.log(
+      `${outcome}: ${seconds} s, at most ${Math.round(peakMib)} MiB, then ${Math.round(usedMib())}`,
+    );
+  };
+  const options = {
+    dataDir: temporaryDirectory("flood"),
+    program: given.oldProgram(),
+    flags: ["--retention-bytes", "100GiB"],
+    launcher: afterShell(`echo $$ > ${join(group, "cgroup.procs")}`),
+  };
+  let node: Server | undefined;
+  try {
+    const first = await startServer(options);
+    node = first;
+    await step(() => flood(first, topics, readings));
+    await step(() => awaitPacking(first));
+    await step(async () =>
+      (await Promise.all([backUp(first), askSeries(first, topics, readings)])).join(", and "),
+    );
+    await first.child.stop("SIGKILL");
+    await step(async () => {
+      node = await startServer(options);
+      return `after a kill, ${await askSeries(node, topics, readings)}`;
+    });
+    console.log("violations 0");
+    return 0;
+  } catch (error) {
+    await delay(500);
+    const kills = /^oom_kill (\d+)/m.exec(readFileSync(join(group, "memory.oom_control"), "utf8"))?.[1];
+    console.log(`violation: ${String(error)}\nkilled by the kernel: ${kills}\n${node?.child.tail ?? ""}`);
+    return 1;
+  } finally {
+    clearInterval(watch);
+    await node?.child.stop("SIGKILL");
+    rmdirSync(group);
+  }
+}
+
+runMain(main);

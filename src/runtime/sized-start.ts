@@ -1,0 +1,48 @@
+/** The options of Node that fit a process to its memory and its cores. They take effect only at its start. */
+import { type GivenMemory, memoryBounds } from "../limits/limits.js";
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+/** Below this, memory counts for more than the processor's time. */
+const SMALL_BYTES = 512 * MIB;
+const NEWEST_KNOWN_NODE = 26;
+
+export interface Start {
+  readonly execArgv: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+}
+
+/** `given` with what it lacks. An operator's own choice always stands. */
+export function sizedStart(
+  given: Start,
+  { heapBytes, totalBytes }: GivenMemory,
+  cores: number,
+  nodeMajor: number,
+): Start {
+  const { semiSpaceBytes, oldSpaceBytes } = memoryBounds(totalBytes);
+  const flags = [given.env["NODE_OPTIONS"], ...given.execArgv].join(" ").replaceAll("_", "-");
+  const isTuned = flags.includes("--max-semi-space-size");
+  const wanted = {
+    ...(oldSpaceBytes < heapBytes && { "--max-old-space-size": oldSpaceBytes / MIB }),
+    // Node's default grows to 64 MiB.
+    "--max-semi-space-size": semiSpaceBytes / MIB,
+    // V8 would collect a fleet's heap each time that it has grown by a tenth, and at other times let it grow fourfold. Every full collection
+    // delays messages. An option that a later Node has dropped would keep the node from starting.
+    ...(!isTuned &&
+      totalBytes >= SMALL_BYTES &&
+      nodeMajor <= NEWEST_KNOWN_NODE && { "--heap-growing-percent": 80 }),
+    // With Node's four helper threads on few cores, the serving thread waits for a processor during each collection.
+    "--v8-pool-size": Math.max(1, Math.min(4, cores - 1)),
+  };
+  // By default glibc has a pool for each thread, and keeps even large buffers there when they are freed.
+  const allocator = {
+    MALLOC_ARENA_MAX: "2",
+    MALLOC_MMAP_THRESHOLD_: String(totalBytes < SMALL_BYTES ? 12 * KIB : 256 * KIB),
+    MALLOC_TRIM_THRESHOLD_: String(2 * MIB),
+  };
+  const missing = Object.entries(wanted).filter(([flag]) => !flags.includes(flag));
+  return {
+    execArgv: [...missing.map(([flag, value]) => `${flag}=${value}`), ...given.execArgv],
+    env: { ...allocator, ...given.env },
+  };
+}

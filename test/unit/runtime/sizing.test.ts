@@ -1,0 +1,80 @@
+/** A process fits the memory that it is given: by its options at the start, and by collections near the limit. */
+import { expect, it } from "vitest";
+import { memoryBounds, memoryLimitOf } from "../../../src/limits/limits.js";
+import { guardMemory } from "../../../src/runtime/memory-guard.js";
+import { sizedStart } from "../../../src/runtime/sized-start.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+const MIB = 2 ** 20;
+const BARE = { execArgv: [], env: {} };
+/** With V8's own limit of the heap. */
+const container = (mib: number) => ({ totalBytes: mib * MIB, heapBytes: Math.max(256, mib / 2) * MIB });
+
+it.each([
+  [256, 2, 24, "--max-old-space-size=146 --max-semi-space-size=2 --v8-pool-size=1"],
+  [1_024, 3, 24, "--max-semi-space-size=8 --heap-growing-percent=80 --v8-pool-size=2"],
+  [8_192, 64, 99, "--max-semi-space-size=16 --v8-pool-size=4"],
+])("%i MiB and %i cores on Node %i", (mib, cores, major, flags) => {
+  const start = sizedStart(BARE, container(mib), cores, major);
+  expect(start.execArgv.join(" ")).toBe(flags);
+  // Otherwise the process would replace itself for ever.
+  expect(sizedStart(start, container(mib), cores, major)).toEqual(start);
+});
+
+it("keeps an operator's choices, however they are spelt", () => {
+  const env = { NODE_OPTIONS: "--max_old_space_size=200", MALLOC_ARENA_MAX: "8" };
+  const start = sizedStart({ execArgv: ["--v8-pool-size=3"], env }, container(256), 2, 24);
+  expect(start).toMatchObject({ execArgv: ["--max-semi-space-size=2", "--v8-pool-size=3"], env });
+});
+
+it.each([192, 256, 320, 448])("the smaller heap of %i MiB takes no room from the state", (mib) => {
+  const heapBytes = memoryBounds(mib * MIB).oldSpaceBytes;
+  expect(memoryLimitOf({ ...container(mib), heapBytes })).toBe(memoryLimitOf(container(mib)));
+});
+
+function guarded(limitMib: number) {
+  const clock = new ManualClock();
+  const mib = { live: 60, garbage: 0, collections: 0 };
+  const stop = guardMemory(clock, limitMib * MIB, {
+    usedBytes: () => (mib.live + mib.garbage) * MIB,
+    allocatedBytes: () => (mib.live + mib.garbage) * MIB,
+    collect: async () => Object.assign(mib, { garbage: 0, collections: mib.collections + 1 }),
+  });
+  /** Returns the most that was in use. */
+  const pass = async (ms: number, garbagePerMs: number): Promise<number> => {
+    let most = 0;
+    for (let passed = 0; passed < ms; passed += 10) {
+      mib.garbage += 10 * garbagePerMs;
+      most = Math.max(most, mib.live + mib.garbage);
+      clock.advance(10);
+      await Promise.resolve().then();
+    }
+    return most;
+  };
+  return { clock, mib, pass, stop };
+}
+
+it("garbage that begins at rest is collected before the limit, and not long before", async () => {
+  const { pass, mib } = guarded(256);
+  await pass(5_000, 0);
+  const most = await pass(5_000, 0.25);
+  expect(most).toBeGreaterThan(180);
+  expect(most).toBeLessThan(200);
+  expect(mib.collections).toBeLessThan(12);
+});
+
+it("live data near the limit is not collected again and again", async () => {
+  const { pass, mib } = guarded(256);
+  await pass(10, 0);
+  mib.live = 220;
+  await pass(10_000, 0);
+  expect(mib.collections).toBe(1);
+});
+
+it("a node with plenty of memory seldom looks, and a stopped one never", async () => {
+  const { pass, clock, stop } = guarded(16_000);
+  await pass(10, 0);
+  expect(clock.nextTimerMs).toBeGreaterThan(20_000);
+  stop();
+  expect(clock.nextTimerMs).toBeNull();
+});
