@@ -17,6 +17,12 @@ export interface SchedulerClock {
   soon(task: () => void): unknown;
 }
 
+/**
+ * A kind of work, or a user. Kinds take turns, and the users together are one kind, within which they take turns again. So a crowd of
+ * logins cannot starve checkpoints or deliveries.
+ */
+export type Lane = string | { readonly user: string };
+
 interface Waiting {
   readonly run: () => void;
   /** It only resolves a promise, and the work begins after that. */
@@ -25,7 +31,9 @@ interface Waiting {
 
 export class Scheduler {
   readonly #clock: SchedulerClock;
-  readonly #waiting = new Lanes<Waiting>();
+  /** `"user"` stands for the next of `#ofUsers`. */
+  readonly #waiting = new Lanes<Waiting | "user">();
+  readonly #ofUsers = new Lanes<Waiting>();
   /** When this turn's budget began to run; `null` until long work asks for it. */
   #startMs: number | null = null;
   #budgetMs = BUDGET_MS_MIN;
@@ -45,19 +53,19 @@ export class Scheduler {
   }
 
   /** Resolves when the clients have been served, and the work that waited before has had its turn. */
-  nextTurn(user = ""): Promise<void> {
-    return new Promise((run) => this.#add(user, { run, isAsync: true }));
+  nextTurn(lane: Lane = "upkeep"): Promise<void> {
+    return new Promise((run) => this.#add(lane, { run, isAsync: true }));
   }
 
   /** Runs `task` at once if there is time and nothing waits, and else as `later` does. */
-  run(task: () => void, user = ""): void {
+  run(task: () => void, lane: Lane = "upkeep"): void {
     if (this.#waiting.size === 0 && !this.isDue()) task();
-    else this.later(task, user);
+    else this.later(task, lane);
   }
 
   /** Runs `task` when it would get a `nextTurn`. */
-  later(task: () => void, user = ""): void {
-    this.#add(user, { run: task, isAsync: false });
+  later(task: () => void, lane: Lane = "upkeep"): void {
+    this.#add(lane, { run: task, isAsync: false });
   }
 
   /** Counts time for work that a task has only set off. */
@@ -72,8 +80,12 @@ export class Scheduler {
     }
   }
 
-  #add(user: string, waiting: Waiting): void {
-    this.#waiting.add(user, waiting);
+  #add(lane: Lane, waiting: Waiting): void {
+    if (typeof lane === "string") this.#waiting.add(lane, waiting);
+    else {
+      this.#ofUsers.add(lane.user, waiting);
+      this.#waiting.add("users", "user");
+    }
     if (this.#startMs === null) this.#begin(this.#clock.monotonicMs(), BUDGET_MS_MIN);
   }
 
@@ -97,7 +109,8 @@ export class Scheduler {
   /** Work that comes back within a turn finds `left` used up, so a loop that always yields lets the clients in. */
   #serve(left: number): void {
     for (; left > 0; left -= 1) {
-      const next = this.#waiting.take();
+      const taken = this.#waiting.take();
+      const next = taken === "user" ? this.#ofUsers.take() : taken;
       next?.run();
       // A tick that is asked for in a microtask comes after all of them, and so after the work's piece.
       if (next?.isAsync) {

@@ -35,6 +35,7 @@ import type { LoginService, Verdicts } from "../security/service/login-service.j
 import { type ServiceSource, serviceOf, sourceOfLogins } from "../security/service/open-service.js";
 import { ServiceLogins } from "../security/service/service-logins.js";
 import { registerUsage } from "../security/usage.js";
+import { ownBounds } from "../workers/sizing.js";
 import { Lifecycle } from "./lifecycle.js";
 import { type MonitoredSources, startMonitoring } from "./monitoring.js";
 import type { FrontParts } from "./ports.js";
@@ -379,7 +380,10 @@ function tlsFacts(tls: TlsService | null, mqtts: string | null, https: string | 
 /** Logs when the system allows fewer sockets than configured; as a warning only if the operator set the number. */
 function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
   const filesMax = openFilesMax();
-  const socketsMax = socketsWithin(filesMax, config);
+  const socketsMax = socketsWithin(filesMax, {
+    ...config,
+    messageSegmentBytes: Math.min(config.messageSegmentBytes, ownBounds(config).messageSegmentBytes),
+  });
   if (socketsMax < config.connectionsMax) {
     const isDefault = config.connectionsMax === limits.connectionsMax;
     logger[isDefault ? "info" : "warn"](

@@ -122,6 +122,10 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     if (this.#isOpen()) this.#sink.moved?.(this.behind ? this.#cursor : batch.through);
   }
 
+  moved(): void {
+    this.#guard(() => this.#sink.moved?.(this.cursor));
+  }
+
   /** Stops being live; catches up from the cursor as soon as the sink is writable. */
   fallBehind(): void {
     if (this.#state !== "live") return;
@@ -142,7 +146,7 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     const change = this.#changes.shift();
     if (change !== undefined) {
       this.#switchTo(change.filters, change.at);
-      this.#guard(() => this.#sink.moved?.(this.cursor));
+      this.moved();
       return;
     }
     this.close();

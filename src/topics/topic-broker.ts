@@ -25,6 +25,8 @@ export const FEW_READERS = 8;
 export interface BrokerMember {
   /** Only a live member is handed the batches. */
   take(batch: DeliveryBatch): void;
+  /** Its cursor has followed messages of other topics, which came while a flush was paused. */
+  moved(): void;
   /** A snapshot has brought messages that were never queued. */
   skipped(): void;
   topicDeleted(): void;
@@ -132,8 +134,7 @@ export class TopicBroker {
     let readers = 0;
     while (readers < readersMax && steps.next().done !== true) readers += 1;
     if (readers === readersMax) this.#paused = steps;
-    // The turn that the new messages asked for may have gone to this flush.
-    else if (wasPaused && this.#queue.length > 0) this.#askForFlush();
+    else if (wasPaused) this.#afterPause();
     return readers;
   }
 
@@ -160,6 +161,13 @@ export class TopicBroker {
   get #isFull(): boolean {
     const { limits } = this.#flusher.options;
     return this.#queueBytes > limits.flushBytesMax || this.#queue.length > limits.flushMessagesMax;
+  }
+
+  #afterPause(): void {
+    // The turn that the new messages asked for may have gone to the paused flush.
+    if (this.#queue.length > 0) this.#askForFlush();
+    else if (this.servedThrough > this.#flushedThrough)
+      for (const subscription of this.live) subscription.moved();
   }
 
   #askForFlush(): void {
@@ -196,9 +204,12 @@ export class TopicBroker {
   *#handOver(messages: readonly StoredMessage[], through: number): Generator<void> {
     const batch = new DeliveryBatch(this.filters, messages, this.#flushedThrough, through);
     this.#flushedThrough = through;
+    // Kept first, because a subscriber that is behind may come for it while the flush is paused.
+    const isShared = this.members.size > FEW_READERS;
+    if (isShared) this.kept.add(batch, 0, this.#flusher.recent);
     for (const subscription of this.live) yield subscription.take(batch);
-    const { size } = this.members;
-    if (size > FEW_READERS || size > this.live.size) this.kept.add(batch, 0, this.#flusher.recent);
+    if (isShared) this.kept.reweigh(batch);
+    else if (this.members.size > this.live.size) this.kept.add(batch, 0, this.#flusher.recent);
   }
 }
 
@@ -232,6 +243,7 @@ export class Flusher {
   /** A turn is running, so a call may come from within a sink. */
   isActive = false;
   #head = 0;
+  #isStopped = false;
   /** By the turn that they wait for. A broker may be listed again, or be empty by then. */
   readonly #paced: TopicBroker[] = [];
   readonly #full: TopicBroker[] = [];
@@ -296,6 +308,7 @@ export class Flusher {
   }
 
   stop(): void {
+    this.#isStopped = true;
     this.timer.stop();
     this.#cancelPrompt?.();
   }
@@ -308,6 +321,8 @@ export class Flusher {
 
   /** Runs one turn of flushing or catching up. */
   run(task: () => void): void {
+    // A turn that has waited for the scheduler may come after the store is closed.
+    if (this.#isStopped) return;
     const startMs = beginPiece();
     this.presentHead();
     this.isActive = true;

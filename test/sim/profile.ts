@@ -127,15 +127,15 @@ export const DAY_MS = 86_400_000;
 export const PLENTY = 1 << 30;
 
 function fanoutOf(chance: Chance): FanoutLimits {
-  return {
+  const limits = {
     flushBytesMax: chance.pick([100, 1_000, 100_000]),
     flushMessagesMax: chance.pick([3, 50]),
-    flushReadersMax: chance.pick([1, 3, 512]),
     flushDelayMsMax: 50,
     recentBatchBytesMax: chance.pick([2_000, 200_000]),
     catchUpPageBytesMax: chance.pick([60, 2_000]),
     catchUpPageMessagesMax: chance.pick([2, 20]),
   };
+  return { ...limits, flushReadersMax: limits.flushMessagesMax < 10 ? 1 : 512 };
 }
 
 /** Voters that a group begins with. */

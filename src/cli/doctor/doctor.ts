@@ -9,7 +9,6 @@ import { ConfigError } from "../../errors.js";
 import { type CliCommand, optionsHelp, readArguments, shapesOf } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine, print } from "../base/output.js";
-import { restartSized } from "../base/restart-sized.js";
 import { nodeUrl, urlOption } from "../remote/http.js";
 import { actAs, isRefusal } from "../remote/identity.js";
 import { runningNode } from "../remote/local-nodes.js";
@@ -60,8 +59,6 @@ is bad.
 
 ${optionsHelp(options)}`,
   async run(argv) {
-    // It reports the heap that a node would get.
-    restartSized();
     let isWell = true;
     for await (const { verdict, text } of findingsFor(argv)) {
       isWell &&= verdict !== "bad";

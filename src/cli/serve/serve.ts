@@ -6,7 +6,6 @@ import { path } from "../../config/kinds.js";
 import { readUpTo } from "../../config/paths.js";
 import { CONFIG_FILE, NAMED_SETTINGS, SETTINGS } from "../../config/settings.js";
 import type { CliCommand, Options } from "../base/command.js";
-import { restartSized } from "../base/restart-sized.js";
 
 const options: Options = {
   [CONFIG_FILE.name]: { kind: path(CONFIG_FILE.placeholder), help: CONFIG_FILE.help },
@@ -25,7 +24,6 @@ the file.
 
 ${settingsHelp()}`,
   async run(argv) {
-    restartSized();
     const warnings: string[] = [];
     const config = await nodeConfig(argv, (warning) => warnings.push(warning));
     if (config === "help") {

@@ -18,7 +18,7 @@ const REST_MS_MAX = 100;
 
 function restAfter(tookMs: number, share: number): Promise<void> {
   const restMs = Math.min(share * tookMs, REST_MS_MAX);
-  return restMs < REST_MS_MIN ? systemScheduler.nextTurn() : wait(restMs);
+  return restMs < REST_MS_MIN ? systemScheduler.nextTurn("requests") : wait(restMs);
 }
 
 function tooBusy(): JangadaError {

@@ -125,7 +125,7 @@ export class Connection {
     stream.on("data", (chunk: Buffer) => this.#read(chunk));
     stream.on("drain", () => this.#drained());
     // A reset is an ordinary end; "close" follows. Thousands of ends in one turn would keep a leader from its heartbeats.
-    const end = (): void => context.clock.scheduler.run(() => this.#endInput());
+    const end = (): void => context.clock.scheduler.run(() => this.#endInput(), "departures");
     stream.on("error", end).on("end", end).on("close", end);
   }
 

@@ -48,6 +48,6 @@ export class PendingFilters {
         handle();
         if (scheduler.isDue()) return this.#schedule();
       }
-    });
+    }, "filters");
   }
 }

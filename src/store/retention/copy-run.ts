@@ -60,7 +60,7 @@ export async function copyRun(
         .use(segment, async (handle) => {
           for await (const group of liveGroups(scheduler, handle, segment, floorOf, room)) {
             await (packer?.add(group) ?? copyLiveBlocks(group, copy, floorOf));
-            await pace(group.from.bytes.length);
+            await pace(group.blocks.reduce((bytes, at) => bytes + group.from.view.getUint32(at, true), 0));
           }
         })
         .catch((error: unknown) => {

@@ -195,6 +195,8 @@ test("a handshake that stalls after its first record is ended too", async () => 
   const socket = dial();
   socket.write(Buffer.from("160301000401000100", "hex"));
   await eventually(() => expect(add).toHaveBeenCalled());
+  clock.turn();
+  await Promise.resolve();
   clock.advance(5_000);
   await once(socket, "close");
   expect(refused).toEqual(["tls_timeout"]);

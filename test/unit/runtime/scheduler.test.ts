@@ -1,7 +1,9 @@
 /** Long work in turns, and queues that are fair among users. */
+
 import { setImmediate as settled } from "node:timers/promises";
 import { expect, it } from "vitest";
 import { FairQueue } from "../../../common/fair-queue.js";
+import type { Lane } from "../../../common/scheduler.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function create() {
@@ -16,10 +18,10 @@ function create() {
     clock,
     scheduler,
     done,
-    run: (name: string, costMs: number, user?: string) => scheduler.run(() => work(name, costMs), user),
+    run: (name: string, costMs: number, lane?: Lane) => scheduler.run(() => work(name, costMs), lane),
     async loop(user: string, steps: number, costMs: number) {
       for (let step = 0; step < steps; step += 1) {
-        if (scheduler.isDue()) await scheduler.nextTurn(user);
+        if (scheduler.isDue()) await scheduler.nextTurn({ user });
         work(user, costMs);
       }
     },
@@ -45,9 +47,17 @@ it("runs what fits into a turn at once, and the rest in order", async () => {
 it("lets no latecomer of the same user pass, but another user", async () => {
   const { run, turn } = create();
   run("-", 1);
-  for (const name of "abc") run(name, 0.25, "greedy");
-  run("X", 0.25, "other");
+  for (const name of "abc") run(name, 0.25, { user: "greedy" });
+  run("X", 0.25, { user: "other" });
   expect(await turn()).toBe("aXbc");
+});
+
+it("lets no crowd of users starve a kind of work", async () => {
+  const { run, turn } = create();
+  run("-", 1);
+  for (const user of "abcdefgh") run(user, 0.25, { user });
+  for (const name of "XY") run(name, 0.25, "delivery");
+  expect(await turn()).toBe("aXbY");
 });
 
 it("gives any number of loops one budget, and their users take turns", async () => {

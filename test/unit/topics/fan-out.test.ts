@@ -97,6 +97,23 @@ describe("live", () => {
     },
   );
 
+  test("a paused flush tells its readers how far other topics have moved their cursors", () => {
+    const bench = new Bench({ flushReadersMax: 1 });
+    const told: number[] = [];
+    for (let nth = 0; nth < 3; nth += 1) {
+      const { sink } = subscribe(bench, "a");
+      Object.assign(sink, {
+        within: () => bench.clock.spend(1),
+        moved: (cursor: number) => (told[nth] = cursor),
+      });
+    }
+    bench.publish(["a"]);
+    bench.clock.turn();
+    bench.publish(["b"]);
+    for (let turn = 0; turn < 5; turn += 1) bench.clock.turn();
+    expect(told).toEqual([2, 2, 2]);
+  });
+
   test("an entry larger than a batch comes in several", () => {
     const bench = new Bench({ flushMessagesMax: 4 });
     const { sink, subscription } = subscribe(bench, "a");

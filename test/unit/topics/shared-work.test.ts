@@ -46,7 +46,8 @@ describe("work is shared", () => {
         }
       }
       bench.publish(["a", "a", "a"]);
-      bench.clock.advance(100);
+      do bench.clock.advance(100);
+      while (bench.clock.hasSoon);
     }
     for (const { sink, subscription } of everybody) {
       sink.room = 1_000;

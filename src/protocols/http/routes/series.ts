@@ -132,13 +132,13 @@ async function sumUp(
       const value = numberAt(payload, path);
       if (value === null) [skipped, lastSkipped] = [skipped + 1, payload];
       else points.add(broker.calendar.dateOf(timestampMs), value);
-      if (systemScheduler.isDue()) await systemScheduler.nextTurn(user);
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn({ user });
     }
     after = page.next;
   };
   while (after < Math.min(through, source.newest)) {
     await inTurn(() => answers.make(reply.raw, source.pageBytes, addPage));
-    if (systemScheduler.isDue()) await systemScheduler.nextTurn(user);
+    if (systemScheduler.isDue()) await systemScheduler.nextTurn({ user });
   }
   reply.header(POSITION_HEADER, broker.eventId(through));
   const found: Series = { stepMs: points.stepMs, points: points.list(), skipped };

@@ -171,7 +171,7 @@ function endAfterPause(socket: Socket, isHttp: () => boolean): void {
     else tellServer();
   };
   // Thousands of streams that end at once would otherwise hold up heartbeats for a second.
-  socket.off("end", tellServer).on("end", () => systemScheduler.run(ended));
+  socket.off("end", tellServer).on("end", () => systemScheduler.run(ended, "departures"));
 }
 
 type Send = (socket: Socket, head: string, body: string, isLast: boolean) => void;

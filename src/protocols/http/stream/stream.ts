@@ -266,7 +266,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     const { filters, format, retained, scheduler, startId } = this.#options;
     for (let page = 0; !retained.isEmpty && !this.#over && this.#hasRoom(); page += 1) {
       if (page > 0 && scheduler.isDue()) {
-        scheduler.later(this.#drained);
+        scheduler.later(this.#drained, "retained messages");
         return;
       }
       const encoded = format.retained(retained.next(RETAINED_PAGE_MESSAGES, filters));

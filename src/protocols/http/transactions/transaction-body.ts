@@ -124,7 +124,8 @@ async function each<Item extends object, Part>(
   if (items && items.length > limits.transactionPartsMax) throw tooManyParts();
   const parts: Part[] = [];
   for (const [nth, item] of (items ?? []).entries()) {
-    if (systemScheduler.isDue()) await systemScheduler.nextTurn();
+    // Finding the first time of a cron expression can take a millisecond.
+    if ("cron" in item && systemScheduler.isDue()) await systemScheduler.nextTurn("requests");
     try {
       parts.push(read(item, nth));
     } catch (error) {

@@ -365,7 +365,7 @@ export class RetainedSource {
       if (!isAtOnce) this.#delivery.pump();
     };
     if (pass.filters.exactTopic !== null) make();
-    else this.#options.context.clock.scheduler.run(make, this.#options.access.login?.user);
+    else this.#options.context.clock.scheduler.run(make, this.#options.access.login);
     isAtOnce = false;
   }
 
@@ -393,7 +393,7 @@ export class RetainedSource {
     this.#options.context.clock.scheduler.later(() => {
       this.#isScheduled = false;
       this.#delivery.pump();
-    }, this.#options.access.login?.user);
+    }, this.#options.access.login);
   }
 }
 

@@ -127,7 +127,7 @@ export class SysBoard {
       this.#options.clock.scheduler.run(() => {
         const filters = this.#watchers.get(watcher);
         if (filters !== undefined) watcher.announce(changed, filters, false);
-      });
+      }, "$SYS");
     }
   }
 
