@@ -166,8 +166,8 @@ export interface Broker {
   /** Whether a publish to the topic with this idempotency key would be a repeat. */
   knowsKey(topic: string, key: string): boolean;
 
-  /** The retained messages that match, oldest first; expired ones left out, unless they are asked for. */
-  retained(filters: FilterSet, expiredToo?: boolean): readonly StoredMessage[];
+  /** The retained messages of filters or of one topic, oldest first; expired ones left out, unless they are asked for. */
+  retained(filters: FilterSet | string, expiredToo?: boolean): readonly StoredMessage[];
 
   /** The unexpired retained messages that match, by the names of their topics. A page is bounded in bytes too. */
   retainedPage(query: RetainedQuery): Promise<RetainedPage>;

@@ -97,7 +97,7 @@ export class RetainedQueue {
   }
 
   #lookUp(topic: string): StoredMessage | undefined {
-    return this.#broker.retained(new FilterSet([{ filter: topic, qos: 0 }]))[0];
+    return this.#broker.retained(topic)[0];
   }
 
   #merge(asOf: number): void {

@@ -170,18 +170,18 @@ export class LocalBroker implements Broker, Management {
     }
   }
 
-  retained(filters: FilterSet, expiredToo = false): readonly StoredMessage[] {
+  retained(filters: FilterSet | string, expiredToo = false): readonly StoredMessage[] {
     const { replica, nowMs } = this.#options;
-    const { exactTopic } = filters;
     const { machine } = replica;
     // At the beginning of time nothing has expired.
     const atMs = expiredToo ? 0 : nowMs();
-    if (exactTopic !== null) {
-      const only = machine.retained(exactTopic, atMs);
-      return only === undefined ? [] : [only];
-    }
-    const names = filters.filters.map(({ filter }) => filter);
-    return machine.retainedMatching(names, atMs);
+    const wanted =
+      typeof filters === "string"
+        ? filters
+        : (filters.exactTopic ?? filters.filters.map(({ filter }) => filter));
+    if (typeof wanted !== "string") return machine.retainedMatching(wanted, atMs);
+    const only = machine.retained(wanted, atMs);
+    return only === undefined ? [] : [only];
   }
 
   retainedPage(query: RetainedQuery): Promise<RetainedPage> {

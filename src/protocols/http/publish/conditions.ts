@@ -11,7 +11,6 @@ import {
 import type { Warn } from "../../../config/units.js";
 import { ERROR_CODES, JangadaError } from "../../../errors.js";
 import type { Failed } from "../../../state-machine/effects.js";
-import { FilterSet } from "../../../topics/filter-set.js";
 import { asksForAbsence, conditionOf, EMPTY_LOCK } from "../../version-rules.js";
 import type { HttpContext } from "../context.js";
 import { UnmetCondition } from "../problem.js";
@@ -86,7 +85,7 @@ export function warnOfLostExpiry(
   if (!message?.retain || message.payload.length === 0 || message.expiresAtMs !== 0) return;
   if (!conditions.some((it) => "topic" in it && it.topic === topic && !it.isNegated)) return;
   if (!gate.rightsOf(login).mayRead(topic)) return;
-  const [present] = broker.retained(new FilterSet([{ filter: topic, qos: 0 }]));
+  const [present] = broker.retained(topic);
   if (present?.expiresAtMs)
     warn(
       "this write has no expiry, unlike the message that it is to replace: to renew a lock, give expires again",

@@ -7,7 +7,7 @@ import { limits } from "../../../limits/limits.js";
 import type { PresenceRequest } from "../../../presence/presences.js";
 import { type Account, hasRates } from "../../../security/usage.js";
 import { consumerOfDeadTopic, isWildcard } from "../../../topic-names/topic-name.js";
-import { FilterSet } from "../../../topics/filter-set.js";
+import type { FilterSet } from "../../../topics/filter-set.js";
 import { startOfPast } from "../../past-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { accountWithRoom, readableFilters, takePlace, withRoomForStream } from "../access/stream-rights.js";
@@ -138,8 +138,7 @@ async function open(
 
 /** An arrival is a publish of its user. A further tab or a reconnect publishes nothing, and is free. Throws `rate_limited`. */
 function chargeArrival({ broker }: HttpContext, account: Account, { topic, info }: PresenceRequest): void {
-  if (!hasRates(account.limits) || broker.retained(new FilterSet([{ filter: topic, qos: 0 }])).length > 0)
-    return;
+  if (!hasRates(account.limits) || broker.retained(topic).length > 0) return;
   if (!account.mayPublish()) {
     const detail = "presences of this user arrive faster than its rate of publishes allows";
     throw new JangadaError("rate_limited", detail, { retryAfterSeconds: Math.ceil(account.waitMs / 1_000) });

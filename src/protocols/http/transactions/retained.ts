@@ -39,7 +39,7 @@ const PATCH_TYPE = "application/merge-patch+json";
 const versionHeader = { ETag: z.string().describe("The version: the message's event id, in quotes.") };
 
 function retainedOf(broker: Broker, topic: string): StoredMessage | undefined {
-  return broker.retained(new FilterSet([{ filter: topic, qos: 0 }]))[0];
+  return broker.retained(topic)[0];
 }
 
 /** A cache may send the ETag of anything, so a read refuses none. */

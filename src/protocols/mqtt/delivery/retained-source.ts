@@ -364,8 +364,11 @@ export class RetainedSource {
       pass.plan = plan;
       if (!isAtOnce) this.#delivery.pump();
     };
+    const { scheduler } = this.#options.context.clock;
     if (pass.filters.exactTopic !== null) make();
-    else this.#options.context.clock.scheduler.run(make, this.#options.access.login);
+    // The SUBSCRIBE of so many filters has been a long piece of work already.
+    else if (pass.filters.asked.length > STEPS_MIN) scheduler.later(make, this.#options.access.login);
+    else scheduler.run(make, this.#options.access.login);
     isAtOnce = false;
   }
 
@@ -385,7 +388,7 @@ export class RetainedSource {
 
   /** Includes expired messages. */
   #lookUp(topic: string): StoredMessage | undefined {
-    return this.#options.context.broker.retained(new FilterSet([{ filter: topic, qos: 0 }]), true)[0];
+    return this.#options.context.broker.retained(topic, true)[0];
   }
 
   #goOnLater(): void {
