@@ -22,6 +22,10 @@ export class Lanes<Item> {
     return () => void this.#remove(place);
   }
 
+  has(user: string): boolean {
+    return this.#lanes.has(user);
+  }
+
   /** The oldest item of the first user that `mayGo`. That user then comes last. */
   take(mayGo?: (user: string) => boolean): Item | null {
     for (const [user, lane] of this.#lanes) {

@@ -9,6 +9,8 @@ const BUDGET_MS_MIN = 1;
 /** In a flood the turns are long. The budget grows with them, or checkpoints and retention would fall behind for good. */
 const BUDGET_SHARE = 0.25;
 const BUDGET_MS_MAX = 10;
+/** Tasks that are usually short run at once until they have taken this much of a turn. */
+const AT_ONCE_MS_MAX = 5;
 /** The budget on a clock that stands still during work, as the simulator's does. */
 const STEPS_MAX = 2_000;
 
@@ -38,6 +40,7 @@ export class Scheduler {
   #startMs: number | null = null;
   #budgetMs = BUDGET_MS_MIN;
   #steps = 0;
+  #atOnceMs = 0;
   /** The time of the last step. */
   #steppedMs = 0;
 
@@ -57,10 +60,20 @@ export class Scheduler {
     return new Promise((run) => this.#add(lane, { run, isAsync: true }));
   }
 
-  /** Runs `task` at once if there is time and nothing waits, and else as `later` does. */
+  /**
+   * For a task that a client waits for, and that is costly only in a crowd. It does not wait behind long work: a subscriber's retained
+   * message could be replaced meanwhile. It runs as with `later` if this turn has had many such tasks, or others wait in its lane.
+   */
   run(task: () => void, lane: Lane = "upkeep"): void {
-    if (this.#waiting.size === 0 && !this.isDue()) task();
-    else this.later(task, lane);
+    const isBehind = typeof lane === "string" ? this.#waiting.has(lane) : this.#ofUsers.has(lane.user);
+    if (isBehind || this.#atOnceMs >= AT_ONCE_MS_MAX) {
+      this.later(task, lane);
+      return;
+    }
+    const startMs = this.#clock.monotonicMs();
+    if (this.#startMs === null) this.#begin(startMs, BUDGET_MS_MIN);
+    task();
+    this.#atOnceMs += this.#clock.monotonicMs() - startMs;
   }
 
   /** Runs `task` when it would get a `nextTurn`. */
@@ -71,6 +84,7 @@ export class Scheduler {
   /** Counts time for work that a task has only set off. */
   charge(ms: number): void {
     this.#budgetMs -= ms;
+    this.#atOnceMs += ms;
   }
 
   async each<Item>(items: Iterable<Item>, visit: (item: Item) => unknown): Promise<void> {
@@ -99,6 +113,7 @@ export class Scheduler {
 
   readonly #turn = (): void => {
     this.#startMs = null;
+    this.#atOnceMs = 0;
     if (this.#waiting.size === 0) return;
     const nowMs = this.#clock.monotonicMs();
     const shareMs = BUDGET_SHARE * (nowMs - this.#steppedMs);

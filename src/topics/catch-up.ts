@@ -60,17 +60,19 @@ export class CatchUp implements PageSource {
     this.limits = limits;
     this.#clock = clock;
     this.budget = new RecentBatches(limits.recentBatchBytesMax * PAGES_SHARE);
+    const turn = (): void => {
+      this.#isQueued = false;
+      flusher.run(() => this.turn());
+    };
     this.timer = new FlushTimer({
       clock,
       delayMsMax: limits.flushDelayMsMax,
       restFactor: REST_FACTOR,
       turn: () => {
         if (this.#isQueued) return;
-        this.#isQueued = true;
-        clock.scheduler.run(() => {
-          this.#isQueued = false;
-          flusher.run(() => this.turn());
-        }, "catching up");
+        this.#isQueued = clock.scheduler.isDue();
+        if (this.#isQueued) clock.scheduler.later(turn, "catching up");
+        else turn();
       },
     });
   }

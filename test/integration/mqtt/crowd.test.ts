@@ -212,7 +212,7 @@ it("connections that end at once are closed over several turns, so that heartbea
   for (const stream of streams) server.edge.attach(stream, "192.0.2.1:1");
   for (const stream of streams) stream.destroy();
   await nextTurn();
-  expect(closed()).toBe(1);
+  expect(closed()).toBe(5);
   for (let turns = 0; turns < 60; turns += 1) clock.turn();
   expect(closed()).toBe(20);
 });

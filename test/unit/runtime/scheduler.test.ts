@@ -18,7 +18,7 @@ function create() {
     clock,
     scheduler,
     done,
-    run: (name: string, costMs: number, lane?: Lane) => scheduler.run(() => work(name, costMs), lane),
+    later: (name: string, costMs: number, lane?: Lane) => scheduler.later(() => work(name, costMs), lane),
     async loop(user: string, steps: number, costMs: number) {
       for (let step = 0; step < steps; step += 1) {
         if (scheduler.isDue()) await scheduler.nextTurn({ user });
@@ -36,27 +36,30 @@ function create() {
   };
 }
 
-it("runs what fits into a turn at once, and the rest in order", async () => {
-  const { done, run, turn, clock } = create();
-  for (const name of "abcde") run(name, 0.5);
-  expect(done).toEqual(["a", "b"]);
-  expect([await turn(), await turn(), await turn()]).toEqual(["cd", "e", ""]);
+it("runs short tasks at once, also beside long work, and those of a crowd in turns", async () => {
+  const { clock, scheduler, done, loop, turn } = create();
+  void loop("-", 3, 1);
+  for (const name of "abcdefgh") scheduler.run(() => clock.spend(done.push(name) && 1), "departures");
+  expect(done.join("")).toBe("-abcde");
+  expect(await turn()).toBe("--");
+  scheduler.run(() => done.push("i"), "departures");
+  scheduler.run(() => done.push("X"), "other");
+  expect(done.at(-1)).toBe("X");
+  expect([await turn(), await turn(), await turn(), await turn(), await turn()].join("")).toBe("fghi");
   expect(clock.hasSoon).toBe(false);
 });
 
 it("lets no latecomer of the same user pass, but another user", async () => {
-  const { run, turn } = create();
-  run("-", 1);
-  for (const name of "abc") run(name, 0.25, { user: "greedy" });
-  run("X", 0.25, { user: "other" });
+  const { later, turn } = create();
+  for (const name of "abc") later(name, 0.25, { user: "greedy" });
+  later("X", 0.25, { user: "other" });
   expect(await turn()).toBe("aXbc");
 });
 
 it("lets no crowd of users starve a kind of work", async () => {
-  const { run, turn } = create();
-  run("-", 1);
-  for (const user of "abcdefgh") run(user, 0.25, { user });
-  for (const name of "XY") run(name, 0.25, "delivery");
+  const { later, turn } = create();
+  for (const user of "abcdefgh") later(user, 0.25, { user });
+  for (const name of "XY") later(name, 0.25, "delivery");
   expect(await turn()).toBe("aXbY");
 });
 
@@ -67,8 +70,8 @@ it("gives any number of loops one budget, and their users take turns", async () 
 });
 
 it("resumes as many short jobs as fit", async () => {
-  const { run, loop, turn } = create();
-  run("-", 1);
+  const { loop, turn } = create();
+  void loop("-", 1, 1);
   for (const user of "abcdef") void loop(user, 1, 0.25);
   expect([await turn(), await turn()]).toEqual(["abcd", "ef"]);
 });
@@ -91,8 +94,8 @@ it("lets the clients in after each step of a loop that always yields", async () 
 
 it("counts work that a task only sets off", () => {
   const { scheduler, done } = create();
-  for (let nth = 0; nth < 12; nth += 1) scheduler.run(() => scheduler.charge(done.push("") && 0.25));
-  expect(done).toHaveLength(4);
+  for (let nth = 0; nth < 12; nth += 1) scheduler.run(() => scheduler.charge(done.push("") && 1));
+  expect(done).toHaveLength(5);
 });
 
 it("counts steps on a clock that stands still", async () => {

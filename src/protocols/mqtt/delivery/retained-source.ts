@@ -365,9 +365,8 @@ export class RetainedSource {
       if (!isAtOnce) this.#delivery.pump();
     };
     const { scheduler } = this.#options.context.clock;
-    if (pass.filters.exactTopic !== null) make();
     // The SUBSCRIBE of so many filters has been a long piece of work already.
-    else if (pass.filters.asked.length > STEPS_MIN) scheduler.later(make, this.#options.access.login);
+    if (pass.filters.asked.length > STEPS_MIN) scheduler.later(make, this.#options.access.login);
     else scheduler.run(make, this.#options.access.login);
     isAtOnce = false;
   }
