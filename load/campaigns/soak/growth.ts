@@ -64,7 +64,7 @@ export function tableOf(trends: readonly Trend[], minutes: number): Table {
     ]),
     notes: [
       `By the slope within samples of the same node and age. Node ${LASTING_NODE}, which is never restarted, is asked what it holds after a collection;`,
-      "descriptors, sockets, disk and rss are those of all nodes. Handles, descriptors and sockets are without those of connected clients.",
+      "descriptors, sockets, disk and rss are those of all nodes. Handles, descriptors and sockets are without those of connected clients, and without one for each file of messages.",
     ],
   };
 }

@@ -70,10 +70,12 @@ export function sampleAll(
       const open = descriptorsOf(pid);
       const clients = clientsOf(node, open);
       const sockets = open.filter((target) => target.startsWith("socket:")).length - clients;
+      // The store keeps files open while they are read. One that is open twice, or after its removal, still counts.
+      const cached = new Set(open.filter((target) => /\/messages\/\d+\.(?:seg|idx)$/.test(target))).size;
       const disk = bytesUnder(node.place.dataDir) / MIB;
       const values = {
         "rss, MiB": rssMiB(pid),
-        descriptors: open.length - clients,
+        descriptors: open.length - clients - cached,
         sockets,
         "disk, MiB": disk,
       };
