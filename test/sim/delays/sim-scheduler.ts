@@ -53,11 +53,13 @@ export class SimScheduler {
     const { world, history, profile } = this.#setting;
     const countOf = (key: string): number | undefined => history.delays.occurrencesOf(TOPIC, key);
     for (const key of KEYS) {
-      const goal = (countOf(key) ?? 0) + 2;
+      let goal = (countOf(key) ?? 0) + 2;
       const look = (): void => {
         const count = countOf(key);
         const lives = this.#nodes();
         if (count === undefined) return;
+        // A replacement that was on its way counts from the start.
+        goal = Math.min(goal, count + 2);
         if (count >= goal && lives.length > 0) this.#cancel(this.#chance.pick(lives), key);
         world.after(profile.whimMs, look);
       };
