@@ -118,7 +118,23 @@ export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   }
 }
 
-/** Replaces a small file atomically and durably: writes it under a temporary name, syncs it and renames it. */
+/** An append to the log waits for every sync of its disk, so no sync of background work covers more than this. */
+export const SYNC_STEP_BYTES = 2 * 1024 * 1024;
+
+/** Makes `bytes` the durable contents of a file. */
+export async function writeWhole(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
+  const file = await disk.open(path, "replace");
+  try {
+    for (let at = 0; at === 0 || at < bytes.length; at += SYNC_STEP_BYTES) {
+      await writeFully(file, [bytes.subarray(at, at + SYNC_STEP_BYTES)], at);
+      await file.sync();
+    }
+  } finally {
+    await file.close();
+  }
+}
+
+/** Replaces a file atomically and durably: writes it under a temporary name, syncs it and renames it. */
 export async function writeAside(
   disk: Disk,
   directory: string,
@@ -126,13 +142,7 @@ export async function writeAside(
   bytes: Uint8Array,
 ): Promise<void> {
   const aside = `${directory}/${name}.tmp`;
-  const file = await disk.open(aside, "replace");
-  try {
-    await writeFully(file, [bytes], 0);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await writeWhole(disk, aside, bytes);
   await disk.rename(aside, `${directory}/${name}`);
   await disk.syncDirectory(directory);
 }

@@ -10,6 +10,7 @@ import {
   type Pace,
   readFully,
   readWhole,
+  SYNC_STEP_BYTES,
   unlessMissing,
   writeFully,
 } from "../../common/disk.js";
@@ -313,9 +314,6 @@ interface PreviousSnapshot {
   readonly directory: string;
   readonly files: readonly SnapshotFile[];
 }
-
-/** Files are synced in steps: one sync of gigabytes would stall the log's appends on the same disk. */
-const SYNC_STEP_BYTES = 4 * CHUNK_BYTES;
 
 interface Growing {
   readonly file: DiskFile;

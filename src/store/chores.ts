@@ -5,12 +5,19 @@
 
 import type { Pace } from "../../common/disk.js";
 import { checkStoreFile } from "./messages/file-check.js";
+import { indexSegment } from "./messages/index-file.js";
 import { unpackRange } from "./messages/packed-scan.js";
 import type { StorePorts } from "./messages/segment-catalog.js";
 import { isSoundSegment } from "./repair/segment-check.js";
 import { copyRun } from "./retention/copy-run.js";
 
-const JOBS = { copy: copyRun, check: checkStoreFile, scrub: isSoundSegment, unpack: unpackRange };
+const JOBS = {
+  index: indexSegment,
+  copy: copyRun,
+  check: checkStoreFile,
+  scrub: isSoundSegment,
+  unpack: unpackRange,
+};
 
 export type ChoreKind = keyof typeof JOBS;
 export type Job<Kind extends ChoreKind> = Parameters<(typeof JOBS)[Kind]>[1];

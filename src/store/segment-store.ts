@@ -33,6 +33,7 @@ import type {
   TopicStats,
 } from "./message-store.js";
 import { messagesDamaged } from "./message-store.js";
+import { ROW_BYTES } from "./messages/block.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
 import { holesIn, withGaps } from "./messages/holes.js";
 import { PackedScan, unpackRange } from "./messages/packed-scan.js";
@@ -70,7 +71,7 @@ const SEGMENT_BYTES_MAX = 2 ** 31;
 /** The memory for reading packed segments in the order of positions. */
 const GROUPS_IN_CACHE = 4;
 
-/** Checking or unpacking less takes no longer than starting a thread. */
+/** Indexing, checking or unpacking less takes no longer than starting a thread. */
 const CHORE_BYTES_MIN = 1024 * 1024;
 
 interface Opened {
@@ -157,7 +158,10 @@ export class SegmentStore implements MessageStore {
       table.restoreFloors(kept.trims.floors, mark.position);
       await recovery.count(table);
       const recent = new RecentMessages(recentBytesMax, mark.position);
-      const writer = new SegmentWriter({ catalog, table, recent, segmentBytes, mark });
+      const writer = new SegmentWriter({
+        ...{ catalog, table, recent, segmentBytes, mark },
+        indexAsChore: async (job) => (job.blocks * ROW_BYTES < CHORE_BYTES_MIN ? null : chores("index", job)),
+      });
       const scanBytes = Math.min(1.5 * cacheBytesMax, GROUPS_IN_CACHE * packSizes.groupBytesMax);
       const scan = new PackedScan(table, scanBytes, catalog.scheduler, (job) =>
         job.bytes < CHORE_BYTES_MIN ? unpackRange(catalog, job) : chores("unpack", job),

@@ -2,7 +2,7 @@
  * Writes recent messages to the active segment, many appends in one write. There is no timer: messages are written when enough have
  * gathered or on `sync`, and are safe in the Raft log until then. Sealing and retention share the queue of writes.
  */
-import { writeAside, writeFully } from "../../../common/disk.js";
+import { writeFully } from "../../../common/disk.js";
 import { assertInvariant, type FatalError } from "../../errors.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { StoreMark } from "../message-store.js";
@@ -15,6 +15,7 @@ import {
   type Scratch,
   scratch,
 } from "./block.js";
+import { type IndexJob, writeIndex } from "./index-file.js";
 import { BODY_BYTES, ROOM } from "./message-page.js";
 import { TIME_PIECE } from "./piece.js";
 import type { RecentMessages } from "./recent-messages.js";
@@ -25,10 +26,9 @@ import {
   sealedSegment,
   storeClosed,
 } from "./segment-catalog.js";
-import { diskError, encodeSegmentHeader, SEGMENT_HEADER_BYTES, storeFileName } from "./segment-format.js";
+import { diskError, encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "./segment-format.js";
 import { GrowingIndex } from "./segment-index.js";
 import { indexGroup } from "./segment-walk.js";
-import { encodeSidecar } from "./sidecar.js";
 import type { TopicTable } from "./topic-table.js";
 
 const KIB = 1024;
@@ -46,6 +46,8 @@ export interface WriterOptions {
   readonly recent: RecentMessages;
   readonly segmentBytes: number;
   readonly mark: StoreMark;
+  /** `indexSegment`, or `null` to have the index written from memory. */
+  readonly indexAsChore: (job: IndexJob) => Promise<number | null>;
 }
 
 export class SegmentWriter {
@@ -56,6 +58,7 @@ export class SegmentWriter {
   readonly #recent: RecentMessages;
   readonly #segmentBytes: number;
   readonly #encoder: GroupEncoder;
+  readonly #indexAsChore: WriterOptions["indexAsChore"];
   #buffer: Scratch = scratch(Buffer.allocUnsafeSlow(512 * KIB));
   #queue: Promise<unknown> = Promise.resolve();
   #beside: Promise<unknown> = Promise.resolve();
@@ -75,6 +78,7 @@ export class SegmentWriter {
     this.#table = options.table;
     this.#recent = options.recent;
     this.#segmentBytes = options.segmentBytes;
+    this.#indexAsChore = options.indexAsChore;
     this.#mark = options.mark;
     this.#end = options.mark;
     this.#writtenThrough = options.recent.lastPosition;
@@ -144,13 +148,21 @@ export class SegmentWriter {
 
   /** Finishes the active segment and writes its index; the next write begins another. To be called within `exclusive`. */
   async seal(): Promise<void> {
-    const active = this.#catalog.active;
+    const catalog = this.#catalog;
+    const { active } = catalog;
     if (active === null) return;
     await active.handle.file.sync();
-    const index = await encodeSidecar(active.index, active, this.#catalog.scheduler);
-    await writeAside(this.#catalog.disk, this.#catalog.directory, storeFileName(active.number, "idx"), index);
-    this.#catalog.sealed.push(sealedSegment(active, active.bytes, index.length, active.index));
-    this.#catalog.active = null;
+    const { number, bytes, basePosition, lastPosition, index } = active;
+    const paths = {
+      segmentPath: catalog.path(number, "seg"),
+      indexPath: catalog.temporaryPath(number, "idx"),
+    };
+    const job = { number, bytes, basePosition, lastPosition, blocks: index.blockCount, ...paths };
+    const indexBytes = (await this.#indexAsChore(job)) ?? (await writeIndex(catalog, job, index));
+    await catalog.disk.rename(job.indexPath, catalog.path(number, "idx"));
+    await catalog.disk.syncDirectory(catalog.directory);
+    catalog.sealed.push(sealedSegment(active, bytes, indexBytes, index));
+    catalog.active = null;
     active.handle.retire();
   }
 

@@ -1,5 +1,11 @@
 /** The temporary files that a rewrite or a repair puts in place of a segment. */
-import { type DiskFile, unlessMissing, writeFully } from "../../../common/disk.js";
+import {
+  type DiskFile,
+  SYNC_STEP_BYTES,
+  unlessMissing,
+  writeFully,
+  writeWhole,
+} from "../../../common/disk.js";
 import { encodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../messages/block.js";
 import type { OpenPiece } from "../messages/piece.js";
 import { type SealedSegment, type SegmentCatalog, sealedSegment } from "../messages/segment-catalog.js";
@@ -10,8 +16,6 @@ import { encodeSidecar } from "../messages/sidecar.js";
 
 /** Bytes gathered for one write. */
 const WRITE_BYTES = 1024 * 1024;
-/** The copy is synced in steps, because one long sync would stall the log's appends. */
-const SYNC_BYTES = 4 * WRITE_BYTES;
 
 /** Writes the temporary files of a segment durably. `null` when `fill` gives it no block. */
 export async function writeCopy(
@@ -20,27 +24,21 @@ export async function writeCopy(
   fill: (copy: Copy) => Promise<void>,
 ): Promise<SealedSegment | null> {
   const { number, basePosition, lastPosition } = header;
-  const writing = async <T>(kind: "seg" | "idx", write: (file: DiskFile) => Promise<T>): Promise<T> => {
-    const file = await catalog.disk.open(catalog.temporaryPath(number, kind), "replace");
-    try {
-      const result = await write(file);
-      await file.sync();
-      return result;
-    } finally {
-      await file.close();
-    }
-  };
-  const { index, bytes } = await writing("seg", async (file) => {
-    const copy = new Copy(file, header);
+  const file = await catalog.disk.open(catalog.temporaryPath(number, "seg"), "replace");
+  const copy = new Copy(file, header);
+  try {
     await fill(copy);
     copy.endGroup(lastPosition);
     await copy.flush(0);
-    return copy;
-  });
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  const { index, bytes } = copy;
   if (index.groupCount === 0) return null;
   const facts = { number, basePosition, lastPosition, bytes };
   const sidecar = await encodeSidecar(index, facts, catalog.scheduler);
-  await writing("idx", (file) => writeFully(file, [sidecar], 0));
+  await writeWhole(catalog.disk, catalog.temporaryPath(number, "idx"), sidecar);
   return sealedSegment(facts, bytes, sidecar.length, index);
 }
 
@@ -106,7 +104,7 @@ export class Copy {
     if (this.bytes - this.#writtenBytes <= bytesMin) return;
     await writeFully(this.#file, [Buffer.concat(this.#unwritten.splice(0))], this.#writtenBytes);
     this.#writtenBytes = this.bytes;
-    if (this.bytes - this.#syncedBytes < SYNC_BYTES) return;
+    if (this.bytes - this.#syncedBytes < SYNC_STEP_BYTES) return;
     await this.#file.sync();
     this.#syncedBytes = this.bytes;
   }

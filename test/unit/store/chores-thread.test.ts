@@ -4,12 +4,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { threadProgram } from "../../../src/runtime/package.js";
+import type { Chores } from "../../../src/store/chores.js";
 import { ChoresThread } from "../../../src/store/chores-thread.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, readAll, rewriteAll, show, topicOf } from "../contracts/message-store.stream.js";
 import { fleet } from "./packed-store.js";
 
 const { all } = fleet(200, 160);
+const sparse = fleet(5_000, 8).all;
 
 /** `before` runs in each thread ahead of its program. Without it the jobs run in line. */
 async function filled(before?: (dir: string) => string) {
@@ -64,6 +66,47 @@ it("packs the same bytes as in line, at whichever step its thread dies", async (
   }
   expect(call).toBeGreaterThan(12);
 }, 120_000);
+
+/** Each message is a block of its own, so the first file's index is large enough to be a chore. */
+async function indexed(before?: (dir: string) => string, harm?: (path: string) => void) {
+  const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
+  const [deaths, kinds] = [[] as Error[], [] as string[]];
+  const program = `${before?.(dir)};${threadProgram("chores")}`;
+  const thread = new ChoresThread({ program, onDied: (error) => deaths.push(error) });
+  // Without a result the writer takes the index that it has in memory.
+  const chores: Chores = async (kind, job) => {
+    kinds.push(kind);
+    return before ? thread.run(kind, job) : (null as never);
+  };
+  const store = new SegmentStore({ dir, segmentBytes: 3_600_000, chores });
+  await store.open(EMPTY_MARK, topicOf);
+  store.append(sparse.slice(0, 100));
+  await store.sync();
+  harm?.(join(dir, "messages", "000000000001.seg"));
+  store.append(sparse.slice(100));
+  await store.close();
+  const names = readdirSync(join(dir, "messages")).sort();
+  const index = readFileSync(join(dir, "messages", "000000000001.idx")).toString("base64");
+  rmSync(dir, { recursive: true });
+  expect(kinds).toEqual(["index"]);
+  return { files: { names, index }, deaths };
+}
+
+it("writes the index that the store has in memory, at whichever step its thread dies", async () => {
+  const expected = await indexed();
+  let call = 1;
+  for (let hasDied = true; hasDied; call += 1) {
+    const { files, deaths } = await indexed(dyingAt(call));
+    expect(files).toEqual(expected.files);
+    hasDied = deaths.length > 0;
+  }
+  expect(call).toBeGreaterThan(8);
+}, 120_000);
+
+it("indexes a damaged file by what was written to it", async () => {
+  const harm = (path: string) => writeFileSync(path, readFileSync(path).fill(0, 500, 600));
+  expect((await indexed(() => "", harm)).files).toEqual((await indexed()).files);
+});
 
 it("packs in line where no thread can run", async () => {
   const { pack, files, deaths } = await filled(() => "throw new Error('no room')");

@@ -1,0 +1,32 @@
+/** Writes the index of a full segment under a temporary name. The writer of segments puts it in place. */
+import { writeWhole } from "../../../common/disk.js";
+import { unlessDamaged } from "../../../common/errors.js";
+import type { StorePorts } from "./segment-catalog.js";
+import { GrowingIndex } from "./segment-index.js";
+import { scanSegment } from "./segment-walk.js";
+import { encodeSidecar, type SealedFacts } from "./sidecar.js";
+
+export interface IndexJob extends SealedFacts {
+  readonly segmentPath: string;
+  readonly indexPath: string;
+  readonly blocks: number;
+}
+
+/** Resolves with the size of the file. */
+export async function writeIndex(ports: StorePorts, job: IndexJob, index: GrowingIndex): Promise<number> {
+  const sidecar = await encodeSidecar(index, job, ports.scheduler);
+  await writeWhole(ports.disk, job.indexPath, sidecar);
+  return sidecar.length;
+}
+
+/** `writeIndex` from the segment's file alone. `null` if that is damaged: only the index in memory then says what it held. */
+export async function indexSegment(ports: StorePorts, job: IndexJob): Promise<number | null> {
+  const { segmentPath, bytes, basePosition } = job;
+  const index = new GrowingIndex();
+  const file = await unlessDamaged(ports.disk.open(segmentPath, "read"));
+  if (file === null) return null;
+  const scan = unlessDamaged(scanSegment(file, segmentPath, bytes, basePosition, index));
+  const lastPosition = await scan.finally(() => file.close());
+  const isSame = lastPosition === job.lastPosition && index.blockCount === job.blocks;
+  return isSame ? writeIndex(ports, job, index) : null;
+}
