@@ -6,10 +6,8 @@ import type { Entry, LogIndex } from "../base/types.js";
 
 /** Approximate memory of an entry besides its payload, so that many small entries are bounded too. */
 const ENTRY_OVERHEAD_BYTES = 128;
-/** Small entries are objects that outlive the young generation; a member that lags further is served from disk. */
-const ENTRIES_MAX = 4_096;
-/** Evicted slots are removed once there are this many and they fill half of the array. */
-const SLACK_MAX = 1024;
+/** More small entries would outlive the young generation, and their buffers with them. A member that lags further is served from disk. */
+const ENTRIES_MAX = 256;
 
 export class RecentEntries {
   readonly #bytesMax: number;
@@ -60,7 +58,7 @@ export class RecentEntries {
     this.#bytes -= oldest.data.byteLength + ENTRY_OVERHEAD_BYTES;
     this.#entries[this.#head] = undefined;
     this.#head += 1;
-    if (this.#head < SLACK_MAX || this.#head * 2 < this.#entries.length) return;
+    if (this.#head < ENTRIES_MAX) return;
     this.#entries.splice(0, this.#head);
     this.#head = 0;
   }

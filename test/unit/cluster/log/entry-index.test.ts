@@ -86,7 +86,8 @@ describe("the recent entries", () => {
 
   it("are cut and dropped at both ends, and begin anew", () => {
     const recent = new RecentEntries(1e6);
-    for (let index = 5; index <= 3000; index += 1) recent.push(entry(index, 1, ""));
+    for (let index = 5; index <= 2200; index += 1) recent.push(entry(index, 1, ""));
+    expect(recent.first).toBe(2200 - 255);
     recent.dropThrough(2000);
     expect([recent.first, recent.at(2001)?.index, recent.at(2000)]).toEqual([2001, 2001, undefined]);
     recent.cutFrom(2010);
