@@ -44,6 +44,5 @@ EXPOSE 1883 8080 7000
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=5s --timeout=3s --start-period=60s --retries=3 \
   CMD ["node", "--eval", "fetch(`http://127.0.0.1:${process.env.JANGADA_HTTP_PORT || 8080}/readyz`).then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))"]
-# One helper thread for V8: see "Sizing" in docs/monitoring.md.
-ENTRYPOINT ["node", "--v8-pool-size=1", "/app/dist/jangada.js"]
+ENTRYPOINT ["node", "/app/dist/jangada.js"]
 CMD ["serve"]

@@ -82,7 +82,7 @@ spec:
                 unset JANGADA_INITIAL_CLUSTER; id=$(cat /run/numbers/$HOSTNAME)
                 set -- --join ${JOIN_URL:-http://jangada:8080} --peer-port 7000 --peer-advertise $HOSTNAME.jangada-nodes:7000
               fi
-              exec node --v8-pool-size=1 /app/dist/jangada.js serve --node-id $id "$@"
+              exec node /app/dist/jangada.js serve --node-id $id "$@"
           env:
             - name: JANGADA_INITIAL_CLUSTER
               value: 1=jangada-0.jangada-nodes:7000,2=jangada-1.jangada-nodes:7000,3=jangada-2.jangada-nodes:7000

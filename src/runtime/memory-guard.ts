@@ -31,9 +31,9 @@ export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts
   let isStopped = false;
   const look = async (): Promise<void> => {
     const roomBytes = markBytes - ports.usedBytes();
-    leastBytes = Math.min(leastBytes, ports.allocatedBytes());
-    const grownBytes = ports.allocatedBytes() - leastBytes;
-    if (roomBytes < 0 && grownBytes > GARBAGE_SHARE_MIN * limitBytes) {
+    const allocatedBytes = ports.allocatedBytes();
+    leastBytes = Math.min(leastBytes, allocatedBytes);
+    if (roomBytes < 0 && allocatedBytes - leastBytes > GARBAGE_SHARE_MIN * limitBytes) {
       await ports.collect();
       leastBytes = ports.allocatedBytes();
     }

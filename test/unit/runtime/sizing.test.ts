@@ -11,8 +11,18 @@ const BARE = { execArgv: [], env: {} };
 const container = (mib: number) => ({ totalBytes: mib * MIB, heapBytes: Math.max(256, mib / 2) * MIB });
 
 it.each([
-  [256, 2, 24, "--max-old-space-size=146 --max-semi-space-size=2 --v8-pool-size=1"],
-  [1_024, 3, 24, "--max-semi-space-size=8 --heap-growing-percent=80 --v8-pool-size=2"],
+  [
+    256,
+    2,
+    24,
+    "--max-old-space-size=146 --max-semi-space-size=2 --no-allocation-site-pretenuring --v8-pool-size=1",
+  ],
+  [
+    1_024,
+    3,
+    24,
+    "--max-semi-space-size=8 --heap-growing-percent=50 --no-allocation-site-pretenuring --v8-pool-size=2",
+  ],
   [8_192, 64, 99, "--max-semi-space-size=16 --v8-pool-size=4"],
 ])("%i MiB and %i cores on Node %i", (mib, cores, major, flags) => {
   const start = sizedStart(BARE, container(mib), cores, major);
@@ -23,8 +33,9 @@ it.each([
 
 it("keeps an operator's choices, however they are spelt", () => {
   const env = { NODE_OPTIONS: "--max_old_space_size=200", MALLOC_ARENA_MAX: "8" };
-  const start = sizedStart({ execArgv: ["--v8-pool-size=3"], env }, container(256), 2, 24);
-  expect(start).toMatchObject({ execArgv: ["--max-semi-space-size=2", "--v8-pool-size=3"], env });
+  const own = ["--v8-pool-size=3", "--allocation-site-pretenuring"];
+  const start = sizedStart({ execArgv: own, env }, container(256), 2, 24);
+  expect(start).toMatchObject({ execArgv: ["--max-semi-space-size=2", ...own], env });
 });
 
 it.each([192, 256, 320, 448])("the smaller heap of %i MiB takes no room from the state", (mib) => {
