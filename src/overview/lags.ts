@@ -67,8 +67,6 @@ const TREND_MS_MIN = 4_000;
 const TREND_MS_MAX = 60_000;
 /** The counter's reads are kept this long after the last question. */
 const READS_KEPT_MS = 600_000;
-/** Counting everything takes at most a fifth of the node's time, however often it is asked for. */
-const REST_FACTOR = 4;
 
 export class Lags {
   /** This node's connections, by `clientKey`. */
@@ -93,11 +91,9 @@ export class Lags {
     };
     const atMember = links && new UnreadAtMember(links, () => machine().head, countHere);
     this.#countUnread = atMember && roleOf(links) !== "member" ? atMember.count : countHere;
-    this.ofConnections = rationed(clock, REST_FACTOR, () => this.#countConnections());
-    this.ofAllConsumers = rationed(clock, REST_FACTOR, () =>
-      this.ofConsumers([...machine().consumers.all()]),
-    );
-    this.ofAllSessions = rationed(clock, REST_FACTOR, () =>
+    this.ofConnections = rationed(clock, () => this.#countConnections());
+    this.ofAllConsumers = rationed(clock, () => this.ofConsumers([...machine().consumers.all()]));
+    this.ofAllSessions = rationed(clock, () =>
       this.ofSessions(machine().sessions(0, Number.POSITIVE_INFINITY)),
     );
   }
@@ -293,9 +289,10 @@ export function forScrapes<Result>(
   count: () => Promise<Result>,
 ): () => Promise<Result> {
   let latest = first;
-  const recount = rationed(clock, SCRAPE_REST_FACTOR, async () => {
+  const note = async (): Promise<void> => {
     latest = await count();
-  });
+  };
+  const recount = rationed(clock, note, SCRAPE_REST_FACTOR);
   return async () => {
     await new Promise<void>((resolve) => {
       const cancel = clock.after(PATIENCE_MS, resolve);

@@ -4,11 +4,11 @@ import type { Clock } from "../runtime/clock.js";
 /** Work up to this long is repeated for every caller. */
 const CHEAP_MS = 50;
 
-/** Callers share a running `work`, and the result of a long one is reused for `factor` times its duration. */
+/** Callers share a running `work`, and the result of a long one is reused for `factor` times its duration: by default it takes a fifth of the time at most. */
 export function rationed<Result>(
   clock: Clock,
-  factor: number,
   work: () => Promise<Result>,
+  factor = 4,
 ): () => Promise<Result> {
   let result: Promise<Result> | null = null;
   const forget = (): void => {

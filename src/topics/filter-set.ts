@@ -95,7 +95,7 @@ export class FilterSet {
 
   /** Whether any filter matches the topic, ignoring No Local. */
   matches(topic: string): boolean {
-    if (this.filters.length >= SEARCHED_MIN) return this.#matching(topic).length > 0;
+    if (this.filters.length >= SEARCHED_MIN) return this.#placesMatching(topic).size > 0;
     return this.filters.some(({ filter }) => filterMatches(filter, topic));
   }
 
@@ -106,6 +106,11 @@ export class FilterSet {
       return asked.filter(({ filter, within = [filter] }) =>
         within.some((part) => filterMatches(part, topic)),
       );
+    return [...this.#placesMatching(topic)].sort((a, b) => a - b).flatMap((at) => asked[at] ?? []);
+  }
+
+  #placesMatching(topic: string): Set<number> {
+    const { asked } = this;
     if (this.#wide === null) {
       this.#wide = new TopicTrie();
       for (const [at, { filter, within }] of asked.entries())
@@ -114,7 +119,7 @@ export class FilterSet {
     const places = this.#wide.match(topic);
     const named = firstIndex(asked, ({ filter }) => filter >= topic);
     if (asked[named]?.filter === topic && asked[named].within === undefined) places.add(named);
-    return [...places].sort((a, b) => a - b).flatMap((at) => asked[at] ?? []);
+    return places;
   }
 
   /** How a message to `topic` of `publisher` (0 for none) goes to the subscriber; `null` when nothing matches. */

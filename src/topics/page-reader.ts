@@ -37,7 +37,6 @@ export class PageReader {
   readonly #source: PageSource;
   readonly #filters: FilterSet;
   readonly #kept: KeptBatches;
-  /** Created lazily: most selections list their topics by id. */
   /** Reads in flight by the cursor they start from. */
   readonly #reads = new Map<number, Set<PageWaiter>>();
   #selection: TopicSelection | null = null;

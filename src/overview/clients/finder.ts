@@ -45,8 +45,6 @@ type Name = Pick<ClientName, "id" | "edge">;
 type MayRead = (name: string) => boolean;
 
 const RECENT_MS = 15 * 60_000;
-/** Counting the lag of all sessions that are away takes at most a fifth of the node's time. */
-const REST_FACTOR = 4;
 const OF_TOPIC: ReadonlySet<string> = new Set(["publish_refused", "subscribe_refused", "will_refused"]);
 const WILL_BYTES_SHOWN = 256;
 
@@ -64,7 +62,7 @@ export class ClientFinder {
     this.#search = new Inquiry(links, questions.search, (search) => own.search(search));
     this.#rows = new Inquiry(links, questions.rows, (ids) => own.rows(ids));
     this.#client = new Inquiry(links, questions.client, (name) => own.client(name));
-    this.#awayLags = rationed(clock, REST_FACTOR, () => lags.ofOfflineSessions());
+    this.#awayLags = rationed(clock, () => lags.ofOfflineSessions());
   }
 
   async search(asked: Omit<Search, "recentSince">, mayRead: MayRead): Promise<ClientList> {

@@ -188,9 +188,8 @@ export class LiveSource implements SubscriberSink {
 
   /** The replicated subscriptions of a kept session have changed. */
   changed({ subscriptions, live, sentThrough }: Session): void {
-    const first = this.#firstChange(subscriptions);
+    const first = this.#noteChanges(subscriptions);
     if (first === undefined) return;
-    this.#noteChanges(subscriptions);
     const running = this.#running;
     if (running?.behind === false && first === this.#options.context.broker.head) {
       running.change(this.#filters);
@@ -299,14 +298,16 @@ export class LiveSource implements SubscriberSink {
     return new Map(this.#filters.asked.map(({ filter }) => [filter, sinceOf(filter)]));
   }
 
-  /** The lowest position above which the state's filters differ from `#filters`; may equal `#changedAt`. */
-  #firstChange(subscriptions: Session["subscriptions"]): number | undefined {
-    const { key } = filtersAbove(subscriptions, this.#changedAt, this.#options.session.number);
-    return key === this.#filters.key ? boundaries(subscriptions, this.#changedAt)[0] : this.#changedAt;
-  }
-
-  #noteChanges(subscriptions: Session["subscriptions"]): void {
-    this.#changedAt = boundaries(subscriptions, this.#changedAt).at(-1) ?? this.#changedAt;
-    this.#filters = filtersAbove(subscriptions, this.#changedAt, this.#options.session.number);
+  /** Takes over the state's filters. Returns the lowest position above which they differ from those before; it may equal `#changedAt`. */
+  #noteChanges(subscriptions: Session["subscriptions"]): number | undefined {
+    const above = (position: number): FilterSet =>
+      filtersAbove(subscriptions, position, this.#options.session.number);
+    const [knownAt, known] = [this.#changedAt, above(this.#changedAt)];
+    const later = boundaries(subscriptions, knownAt);
+    const first = known.key === this.#filters.key ? later[0] : knownAt;
+    if (first === undefined) return undefined;
+    this.#changedAt = later.at(-1) ?? knownAt;
+    this.#filters = later.length === 0 ? known : above(this.#changedAt);
+    return first;
   }
 }

@@ -16,9 +16,6 @@ export interface SysSourceOptions extends SysFiguresOptions {
   readonly links: NodeLinks | undefined;
 }
 
-/** Adding up what many topics store takes at most a fifth of a member's time, however many ask. */
-const REST_FACTOR = 4;
-
 export function sysSourceOf(options: SysSourceOptions): Pick<SysBoardOptions, "sample" | "topics"> {
   const { broker, clock, links } = options;
   const figures = new SysFigures(options);
@@ -30,8 +27,8 @@ export function sysSourceOf(options: SysSourceOptions): Pick<SysBoardOptions, "s
   if (links === undefined) return alone;
   const workers = new WorkerTally({ links, clock, name: "figures-sys", read: async () => figures.own() });
   // Callers share a question that is on its way.
-  const ofNode = rationed(clock, 0, () => workers.addTo(figures.own()));
-  const storedHere = rationed(clock, REST_FACTOR, async () => broker.figures());
+  const ofNode = rationed(clock, () => workers.addTo(figures.own()), 0);
+  const storedHere = rationed(clock, async () => broker.figures());
   const nodeTopics = new Inquiry<undefined, SysTopics>(links, questions.topics, async () => {
     const [counts, node] = await Promise.all([ofNode(), storedHere()]);
     return figures.topics(counts, node, node);
