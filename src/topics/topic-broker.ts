@@ -102,10 +102,12 @@ export class TopicBroker {
     const flusher = this.#flusher;
     const wasFull = this.#isFull;
     if (this.#queue.length === 0) {
-      this.#isPaced = isForMany && nowMs - this.#sinceMs < flusher.options.limits.flushDelayMsMax;
+      const isRecent = this.isPaused || nowMs - this.#sinceMs < flusher.options.limits.flushDelayMsMax;
+      this.#isPaced = isForMany && isRecent;
       this.#sinceMs = nowMs;
       this.#queue = [message];
-      this.#askForFlush();
+      // The rest before the next flush begins when the paused one has ended.
+      if (!this.isPaused) this.#askForFlush();
     } else {
       this.#queue.push(message);
       if (this.#isPaced && !isForMany) flusher.flushPromptly(this);
@@ -164,7 +166,6 @@ export class TopicBroker {
   }
 
   #afterPause(): void {
-    // The turn that the new messages asked for may have gone to the paused flush.
     if (this.#queue.length > 0) this.#askForFlush();
     else if (this.servedThrough > this.#flushedThrough)
       for (const subscription of this.live) subscription.moved();
@@ -260,7 +261,8 @@ export class Flusher {
       clock,
       delayMsMax: limits.flushDelayMsMax,
       restFactor: REST_FACTOR,
-      turn: () => this.run(() => this.#flushInPieces(this.#paced.splice(0))),
+      // Listed twice, a broker would begin its next flush as soon as a paused one ends, and publishers would get no rest.
+      turn: () => this.run(() => this.#flushInPieces([...new Set(this.#paced.splice(0))])),
       // In one piece: publishers have to wait for it, or the queues would grow without bound.
       urgentTurn: () => this.run(() => flushEach(this.#full)),
     });

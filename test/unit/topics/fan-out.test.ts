@@ -97,6 +97,21 @@ describe("live", () => {
     },
   );
 
+  test("a crowd's flushes in pieces leave publishers the same rests as whole ones", () => {
+    const flushesOf = (flushReadersMax: number): number => {
+      const bench = new Bench({ flushReadersMax });
+      const all = Array.from({ length: 20 }, () => subscribe(bench, "a"));
+      for (const { sink } of all) sink.within = () => bench.clock.spend(3);
+      for (let turn = 0; turn < 500; turn += 1) {
+        bench.publish(["a"]);
+        bench.clock.advance(1);
+      }
+      return all[0]!.sink.log.length;
+    };
+    expect(flushesOf(100)).toBeGreaterThan(5);
+    expect(flushesOf(8)).toBeLessThan(1.5 * flushesOf(100));
+  });
+
   test("a paused flush tells its readers how far other topics have moved their cursors", () => {
     const bench = new Bench({ flushReadersMax: 1 });
     const told: number[] = [];
