@@ -39,10 +39,8 @@ export function sizedStart(
   // By default glibc has a pool for each thread, and keeps even large buffers there when they are freed.
   const allocator = {
     MALLOC_ARENA_MAX: "2",
-    // Larger buffers go back to the system at once. Those of TLS have 17 KiB, and one for each record would cost two system calls.
-    MALLOC_MMAP_THRESHOLD_: String(totalBytes < SMALL_BYTES ? 12 * KIB : 20 * KIB),
-    // Linux gives a process 65,530 mappings, and V8 aborts without one.
-    MALLOC_MMAP_MAX_: "16384",
+    // Larger buffers go back to the system at once. Each read of a socket takes 64 KiB, and mapping those adds a seventh to a publish's time.
+    MALLOC_MMAP_THRESHOLD_: String(totalBytes < SMALL_BYTES ? 12 * KIB : 68 * KIB),
     MALLOC_TRIM_THRESHOLD_: String(2 * MIB),
   };
   const missing = Object.entries(wanted)
