@@ -135,22 +135,26 @@ export function describeStall({ ms, cause, during }: Run["stalls"][number]): str
 }
 
 /**
- * What else happened during a peak's longest wait. It is explained if the node's stalls, its full collections, the load's pauses or the
- * steal time cover half of that wait. They are not added up, because a machine that stands still shows in all of them.
+ * What else happened during a peak's longest wait. It is explained if the node's stalls, its full collections, the load's pauses or
+ * collections, or the steal time cover half of that wait. They are not added up, because a machine that stands still shows in all of them.
  */
 export function explain(peak: Peak, run: Run): { readonly isExplained: boolean; readonly words: string } {
   const during = <One extends Span>(spans: readonly One[]): One[] =>
     spans.filter((span) => overlapMs(peak, span) > 0);
-  const [stalls, pauses, steals] = [during(run.stalls), during(run.pauses), during(run.steals)];
+  const [stalls, steals] = [during(run.stalls), during(run.steals)];
+  const pauses = during(run.pauses).filter(({ isCollection }) => !isCollection);
+  const ofLoad = during(run.pauses).filter(({ isCollection }) => isCollection);
   const coveredMs = (spans: readonly Span[]): number => sum(spans.map((span) => overlapMs(peak, span)));
   const stolenMs = sum(steals.map((steal) => Math.min(steal.stolenMs, overlapMs(peak, steal))));
   const collections = during(run.collections);
-  const isExplained = Math.max(...[stalls, collections, pauses].map(coveredMs), stolenMs) >= peak.ms / 2;
+  const isExplained =
+    Math.max(...[stalls, collections, pauses, ofLoad].map(coveredMs), stolenMs) >= peak.ms / 2;
   const [pausedMs, runningMs] = [sum(pauses.map(({ ms }) => ms)), sum(pauses.map((one) => one.runningMs))];
   const words = [
     ...(isExplained ? [] : ["unexplained"]),
     ...stalls.map((stall) => `the node stalled (${describeStall(stall)})`),
     ...collections.map(({ ms }) => `a full garbage collection (${ms} ms with its marking)`),
+    ...ofLoad.map(({ ms }) => `a full garbage collection of the load (${ms} ms)`),
     ...(pauses.length > 0 ? [`the load paused (${pausedMs} ms, running for ${runningMs})`] : []),
     ...(steals.length > 0 ? [`steal time (${stolenMs} ms)`] : []),
   ];

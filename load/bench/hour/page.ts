@@ -160,7 +160,7 @@ function stallsOf(run: Run): string {
     `- peaks of latency over ${PEAK_MS} ms: ${peaks.length}, of which unexplained: ${peaks.filter((peak) => !explain(peak, run).isExplained).length}`,
     `- stalls that the node logged: ${stalls.length}${causes.length > 0 ? ` (${causes.join(", ")})` : ""}${unlogged > 0 ? `; it counted ${unlogged} more` : ""}`,
     `- full garbage collections of the node: ${collections.length}${collections.length > 0 ? `, in the median ${formatNumber(median(collections.map(({ ms }) => ms)))} ms from the start of marking` : ""}`,
-    `- pauses of the load over ${PEAK_MS} ms: ${pauses.filter(({ ms }) => ms > PEAK_MS).length}; steal time: ${formatNumber(stolenMs / 1000)} s`,
+    `- pauses and full collections of the load over ${PEAK_MS} ms: ${pauses.filter(({ ms }) => ms > PEAK_MS).length}; steal time: ${formatNumber(stolenMs / 1000)} s`,
   ].join("\n");
 }
 

@@ -52,9 +52,10 @@ export interface Peak extends Span {
   readonly deliveries: number;
 }
 
-/** A late timer of the load. With little `runningMs`, the load was waiting for a processor. */
+/** A late timer of the load, or its full garbage collection. With little `runningMs`, the load was waiting for a processor. */
 export interface Pause extends Span {
   readonly runningMs: number;
+  readonly isCollection?: boolean;
 }
 
 /** A time in which the machine's host took `stolenMs` from one core. */

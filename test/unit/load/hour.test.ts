@@ -172,6 +172,10 @@ describe("peaks", () => {
   it.each<[Partial<Run>, string]>([
     [{}, "unexplained"],
     [{ collections: [{ endAtMs: 10_000, ms: 250 }] }, "a full garbage collection (250 ms with its marking)"],
+    [
+      { pauses: [{ endAtMs: 10_000, ms: 250, runningMs: 250, isCollection: true }] },
+      "a full garbage collection of the load (250 ms)",
+    ],
     [{ stalls: [stall] }, "the node stalled (250 ms, work, during snapshot)"],
     [{ stalls: [{ ...stall, endAtMs: 9_000 }] }, "unexplained"],
     [{ pauses: [{ ...pause, ms: 180 }] }, "the load paused (180 ms, running for 2)"],

@@ -9,6 +9,7 @@
 import { serveCommands } from "../../../lib/loader.js";
 import type { Address } from "../../../lib/server.js";
 import { delay, waitUntil } from "../../../lib/support.js";
+import { watchCollections } from "../collections.js";
 import { byKind, KIND_NAMES, type Kind, type Outcome, type Plan } from "../run.js";
 import { Flow } from "./flow.js";
 import { consumer, resumers, streams } from "./http.js";
@@ -40,6 +41,7 @@ const DRAIN_MS_MAX = 60_000;
 const LINGER_MS = 500;
 
 const watch = new Watch();
+watchCollections((collection) => watch.collected(collection));
 let flows: Readonly<Record<Kind, Flow>>;
 
 async function start({ plan, mqtt, http }: StartArgs): Promise<void> {

@@ -1,6 +1,6 @@
 /** What the load notes about time: latencies, their peaks, and its own pauses. It hands them over with each sample, and so does not grow. */
 import { LatencyHistogram } from "../../../lib/statistics.js";
-import { byKind, type Kind, type Latency, type Pause, PEAK_MS, type Peak } from "../run.js";
+import { byKind, type Kind, type Latency, type Pause, PEAK_MS, type Peak, type Span } from "../run.js";
 
 const PAUSE_MS = 20;
 
@@ -56,6 +56,10 @@ export class Watch {
       this.#pauses.push({ endAtMs: Date.now(), ms, runningMs: Math.round(runningMs - last.runningMs) });
     }
     this.#tick = { ms: nowMs, runningMs };
+  }
+
+  collected(collection: Span): void {
+    this.#pauses.push({ ...collection, runningMs: collection.ms, isCollection: true });
   }
 
   /** What was noted since the last call. */
