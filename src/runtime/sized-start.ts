@@ -30,7 +30,7 @@ export function sizedStart(
     "--max-semi-space-size": semiSpaceBytes / MIB,
     // V8 would collect a fleet's heap each time that it has grown by a tenth, and at other times let it grow fourfold. Every full collection
     // delays messages.
-    ...(isKnown && !isTuned && totalBytes >= SMALL_BYTES && { "--heap-growing-percent": 50 }),
+    ...(isKnown && !isTuned && totalBytes >= SMALL_BYTES && { "--heap-growing-percent": 80 }),
     // V8 may take the messages of a first backlog for long-lived, and then makes all later ones in the old generation for good.
     ...(isKnown && { "--no-allocation-site-pretenuring": null }),
     // With Node's four helper threads on few cores, the serving thread waits for a processor during each collection.

@@ -7,7 +7,7 @@ import { roomOf } from "./block.js";
 
 export const PAGE_MESSAGES = 256;
 /** A larger message stays an object, which costs little beside its body. Its payload keeps its log buffer alive. */
-const COPIED_BYTES_MAX = 512;
+const COPIED_BYTES_MAX = 2_048;
 
 /** The numbers of every message, which can be read without making an object of it. */
 export const TIMESTAMP = 0;

@@ -21,7 +21,7 @@ it.each([
     1_024,
     3,
     24,
-    "--max-semi-space-size=8 --heap-growing-percent=50 --no-allocation-site-pretenuring --v8-pool-size=2",
+    "--max-semi-space-size=8 --heap-growing-percent=80 --no-allocation-site-pretenuring --v8-pool-size=2",
   ],
   [8_192, 64, 99, "--max-semi-space-size=16 --v8-pool-size=4"],
 ])("%i MiB and %i cores on Node %i", (mib, cores, major, flags) => {

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { bodyBytes, type StoredMessage } from "../../../src/state-machine/effects.js";
 import { MESSAGE_OVERHEAD_BYTES, RecentMessages } from "../../../src/store/messages/recent-messages.js";
 
-const SIZES = [0, 1, 64, 500, 512, 513, 3_000];
+const SIZES = [0, 1, 64, 500, 2_048, 2_049, 3_000];
 
 function messageAt(position: number, payloadBytes: number): StoredMessage {
   return {
