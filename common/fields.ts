@@ -12,9 +12,14 @@ export const WHOLE = "(value)";
 
 const PLAIN_KEY = /^[\p{L}\p{N}_$@-]+$/u;
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
+/** With three digits after it, a comma may also separate thousands. */
+const DECIMAL_COMMA = /^[+-]?(?:\d+,(?:\d\d?|\d{4,})|0,\d+)$/;
+/** Without a space only the usual units count, because `1A` or `0xFF` may be hexadecimal. */
+const WITH_UNIT =
+  /^([+-]?\d[\d.,]*)(?: [\p{L}%°][\p{L}%°²³/]{0,7}|[%°]\p{L}{0,2}|[mk]?(?:V|Wh?|Hz)|mA|[hk]?Pa|lx|pp[mb]|dBm?|(?<=\.\d+)[ACF])$/u;
 const STATES: ReadonlyMap<string, number> = new Map([
-  ...["true", "on", "open", "online"].map((word) => [word, 1] as const),
-  ...["false", "off", "closed", "offline"].map((word) => [word, 0] as const),
+  ...["true", "on", "yes", "open", "opened", "online"].map((word) => [word, 1] as const),
+  ...["false", "off", "no", "close", "closed", "offline"].map((word) => [word, 0] as const),
 ]);
 
 export function isJson(text: string): boolean {
@@ -73,10 +78,12 @@ export function fieldsOf(
   return fields;
 }
 
-/** The number that a value stands for, also within quotes; 1 or 0 for a state such as `ON` or `false`. */
+/** The number that a value stands for, also within quotes, with a unit or with a decimal comma; 1 or 0 for a state such as `ON` or `false`. */
 export function numberOf(value: string): number | null {
   const bare = value.trim().replace(/^"(.*)"$/s, "$1");
-  const number = DECIMAL.test(bare) ? Number(bare) : STATES.get(bare.toLowerCase());
+  const written = WITH_UNIT.exec(bare)?.[1] ?? bare;
+  const digits = DECIMAL_COMMA.test(written) ? written.replace(",", ".") : written;
+  const number = DECIMAL.test(digits) ? Number(digits) : STATES.get(bare.toLowerCase());
   return number !== undefined && Number.isFinite(number) ? number : null;
 }
 

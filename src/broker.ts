@@ -172,16 +172,22 @@ export interface Broker {
   /** The unexpired retained messages that match, by the names of their topics. A page is bounded in bytes too. */
   retainedPage(query: RetainedQuery): Promise<RetainedPage>;
 
-  /** Kept messages of a topic after a position and up to `through` (`head`), oldest first; expired ones left out. */
-  history(topic: TopicRef, after: number, limit: number, through?: number): Promise<ReadPage>;
+  /** Kept messages of a topic after a position and up to `through` (`head`), oldest first; expired ones only on request. */
+  history(
+    topic: TopicRef,
+    after: number,
+    limit: number,
+    through?: number,
+    hasExpired?: boolean,
+  ): Promise<ReadPage>;
 
   /** As `history`, for the topics that match. */
   messages(filters: FilterSet, after: number, limit: number, through: number): Promise<ReadPage>;
 
-  /** The position after which the messages that are asked for follow. */
+  /** The position after which the messages that are asked for follow. With a `nowMs` of 0, expired ones count too. */
   startOfPast(
     filters: FilterSet,
-    past: Pick<PastQuery, "last" | "sinceMs" | "through" | "isWanted">,
+    past: Pick<PastQuery, "last" | "sinceMs" | "through" | "isWanted"> & Partial<Pick<PastQuery, "nowMs">>,
   ): Promise<number>;
 
   /** The kept message at a position if the filters match it, even when it has expired. */

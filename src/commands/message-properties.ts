@@ -25,6 +25,8 @@ export const EMPTY_PROPERTIES: MessageProperties = {
   userProperties: [],
 };
 
+/** The user property with the time that a series gives a message in place of that of its storage. */
+export const TIME_PROPERTY = "jangada-time";
 /** The user property with the time at which a late delayed message was due. */
 export const DUE_PROPERTY = "jangada-due";
 /** The user property of a message that waited at another broker until a bridge connected. */

@@ -52,6 +52,8 @@ export function memoryBounds(totalBytes: number) {
     messageSegmentBytes: part(64, 16),
     /** The indexes of open files, and half as much again for what readers have unpacked. */
     readCacheBytes: part(32, 64),
+    /** The sums that series keep of the past. They are in the heap. */
+    seriesCacheBytes: part(16, 128),
     /** The messages that are packed together. */
     packGroupBytes: part(12, 64),
   };

@@ -63,8 +63,10 @@ export function startOfPast(
   filters: FilterSet,
   { last, since }: Past,
   through = broker.head,
+  hasExpired = false,
 ): Promise<number> {
   const dateMs = timeMsOf(since, broker.dateMs());
   const sinceMs = dateMs === 0 ? 0 : Math.max(0, broker.calendar.logTimeOf(dateMs));
-  return broker.startOfPast(filters, { last, sinceMs, through, isWanted: () => !response.destroyed });
+  const isWanted = (): boolean => !response.destroyed;
+  return broker.startOfPast(filters, { last, sinceMs, through, isWanted, ...(hasExpired && { nowMs: 0 }) });
 }

@@ -35,7 +35,7 @@ import type { Needs } from "../state-machine/needs.js";
 import type { Session } from "../state-machine/sessions/session-view.js";
 import type { CalendarView } from "../state-machine/stream/calendar.js";
 import type { Topic } from "../state-machine/topics/topics.js";
-import type { MessageStore, PastQuery, ReadPage, ReadQuery, TopicStats } from "../store/message-store.js";
+import type { MessageStore, ReadPage, ReadQuery, TopicStats } from "../store/message-store.js";
 import { clientTopicOf } from "../topic-names/topic-name.js";
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
@@ -189,8 +189,15 @@ export class LocalBroker implements Broker, Management {
     return retainedPage(replica, query, historyBytesMax, nowMs(), this.#options.scheduler);
   }
 
-  history(topic: TopicRef, after: number, limit: number, through = this.head): Promise<ReadPage> {
-    return this.#page([topic.name], { topics: { ids: [topic.id] }, after, through, messagesMax: limit });
+  history(
+    topic: TopicRef,
+    after: number,
+    limit: number,
+    through = this.head,
+    hasExpired = false,
+  ): Promise<ReadPage> {
+    const query = { topics: { ids: [topic.id] }, after, through, messagesMax: limit };
+    return this.#page([topic.name], query, hasExpired);
   }
 
   messages(filters: FilterSet, after: number, limit: number, through: number): Promise<ReadPage> {
@@ -199,19 +206,24 @@ export class LocalBroker implements Broker, Management {
     return this.#page(names, { topics, after, through, messagesMax: limit });
   }
 
-  async startOfPast(
-    filters: FilterSet,
-    past: Pick<PastQuery, "last" | "sinceMs" | "through" | "isWanted">,
-  ): Promise<number> {
+  async startOfPast(filters: FilterSet, past: Parameters<Broker["startOfPast"]>[1]): Promise<number> {
     const { store, brokers, nowMs, isPaused } = this.#options;
     if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
-    return store.startOfPast({ ...past, topics: brokers.selection(filters), nowMs: nowMs() });
+    return store.startOfPast({ nowMs: nowMs(), ...past, topics: brokers.selection(filters) });
   }
 
-  async #page(filters: readonly string[], query: Omit<ReadQuery, "bytesMax">): Promise<ReadPage> {
+  async #page(
+    filters: readonly string[],
+    query: Omit<ReadQuery, "bytesMax">,
+    hasExpired = false,
+  ): Promise<ReadPage> {
     const { store, historyBytesMax, nowMs, isPaused } = this.#options;
     if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
-    const page = await unexpiredPage(store, { ...query, bytesMax: historyBytesMax }, nowMs);
+    const page = await unexpiredPage(
+      store,
+      { ...query, bytesMax: historyBytesMax },
+      hasExpired ? () => 0 : nowMs,
+    );
     // Includes messages from before a topic ended and was created again.
     const trimmedThrough = Math.max(page.trimmedThrough, this.#endedThrough(filters, query.after));
     return { ...page, trimmedThrough };

@@ -2,15 +2,16 @@
 import type { Broker } from "../broker.js";
 import { packed } from "../commands/codec/owned-copy.js";
 import { BACKLOG_PROPERTY, DUE_PROPERTY, readMessageProperties } from "../commands/message-properties.js";
+import { fieldValueAt } from "../fields/scanner.js";
+import type { FieldPath } from "../fields/syntax.js";
 import type { Cancel } from "../runtime/clock.js";
 import type { StoredMessage } from "../state-machine/effects.js";
 import { FilterSet } from "../topics/filter-set.js";
 import type { BatchEncoder, DeliveryBatch } from "../topics/subscriber.js";
-import { fieldValueAt } from "./json-field.js";
 
 /** A field of the request that its reply repeats. `value` comes from `fieldValueAt`. */
 export interface MatchedField {
-  readonly path: readonly string[];
+  readonly path: FieldPath;
   readonly value: string;
 }
 
@@ -42,9 +43,9 @@ const keyOf = (value: string, correlation: string): string => `${value.length} $
 /** Indexes a batch once for all the requests that match by the same field, of which thousands may share a topic. */
 class ReplyIndex implements BatchEncoder<ReadonlyMap<string, StoredMessage>> {
   requests = 0;
-  readonly #path: readonly string[] | undefined;
+  readonly #path: FieldPath | undefined;
 
-  constructor(path: readonly string[] | undefined) {
+  constructor(path: FieldPath | undefined) {
     this.#path = path;
   }
 

@@ -3,17 +3,15 @@ import { Cron } from "croner";
 import { DAY_MS } from "../config/units.js";
 import { JangadaError } from "../errors.js";
 import type { CronRule } from "../state-machine/delays/commands.js";
+import { offsetMs, type Zone, zoneNamed } from "./zone.js";
 
-/** Each rule completes a sentence that ends in "is". */
+/** Completes a sentence that ends in "is". */
 export const CRON_RULE =
   "minute, hour, day, month and weekday, such as 0 3 * * MON-FRI, with optional seconds before them, or a name such as @daily";
-export const ZONE_RULE = "UTC or the IANA name of a time zone, such as Europe/Berlin";
 
 const CRON_LENGTH_MAX = 255;
 /** The library would also take a date. A `?` stands only for a day, which reveals AWS's six fields: they end with a year. */
 const EXPRESSION = /^(?:@[a-z]+|(?:[\d*,/-]+ ){2,3}[\w*,/?-]+ [\w*,/-]+ [\w*,/?#+-]+)$/i;
-/** Node would also take abbreviations, and reads BST as Bangladesh. */
-const ZONE_NAME = /^(?:UTC|GMT|[a-z]+\/[\w/+-]{1,60})$/i;
 /** No `*` or step before the last three fields. */
 const FIXED_TIME = /^[\d, -]+(?: \S+){3}$/;
 /** Quartz's seventh field, and AWS's sixth, which shows in a number or in the place of the `?`. */
@@ -22,13 +20,6 @@ const WEEKDAYS = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"] as const;
 const OPTIONS = { mode: "5-or-6-parts", fixedTimeRule: "no-wildcard", sloppyRanges: true } as const;
 const ANSWERS_MAX = 4_096;
 
-interface Zone {
-  readonly name: string;
-  readonly offsets: Intl.DateTimeFormat;
-}
-
-/** By the name in lower case, so there are no more entries than zones. */
-const zones = new Map<string, Zone>();
 /** The last answer for each rule, since a fleet's schedules share a few. */
 const answers = new Map<string, { readonly afterMs: number; readonly nextMs: number }>();
 
@@ -79,22 +70,6 @@ export function lastOccurrence(next: (afterMs: number) => number, fromMs: number
   return lastMs;
 }
 
-function zoneNamed(name: string): Zone {
-  if (!ZONE_NAME.test(name)) throw invalid(`zone is ${ZONE_RULE}`);
-  const known = zones.get(name.toLowerCase());
-  if (known !== undefined) return known;
-  try {
-    const offsets = new Intl.DateTimeFormat("en-US", { timeZone: name, timeZoneName: "longOffset" });
-    const zone = { name: offsets.resolvedOptions().timeZone, offsets };
-    zones.set(name.toLowerCase(), zone);
-    return zone;
-  } catch {
-    throw invalid(
-      `this node does not know the zone ${name}: check its spelling, or update Node if the zone is new`,
-    );
-  }
-}
-
 function search(cron: string, timezone: string, afterMs: number): number {
   let next: Date | null;
   try {
@@ -131,9 +106,4 @@ function skippedBeforeMidnight(cron: string, zone: Zone, afterMs: number): numbe
     midnightMs + offsetMs(zone, midnightMs - 1) <= localMs &&
     midnightMs + offsetMs(zone, midnightMs) > localMs;
   return isSkipped && midnightMs > afterMs ? midnightMs : null;
-}
-
-function offsetMs({ offsets }: Zone, atMs: number): number {
-  const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(offsets.format(atMs)) ?? [];
-  return (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));
 }

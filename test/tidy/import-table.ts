@@ -50,6 +50,7 @@ const EDGES_SHARE = [
   "src/protocols/duration-rules.ts",
   "src/config/units.ts",
   "src/schedules/cron.ts",
+  "src/schedules/zone.ts",
   "src/protocols/edge.ts",
   "src/protocols/trace.ts",
   "src/protocols/past-rules.ts",
@@ -76,8 +77,10 @@ const EDGE_VIEW = [
   "src/consumers/sender.ts",
   "src/overview/",
   "src/presence/",
+  "src/fields/",
   "src/requests/",
   "src/security/",
+  "src/series/",
   ...EDGES_SHARE,
   "src/store/message-store.ts",
   "src/topics/subscriber.ts",
@@ -170,6 +173,21 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
   { files: "src/topic-names/", may: ["src/limits/limits.ts"] },
 
+  // The fields of payloads, and their sums by steps of time.
+  { files: "src/fields/", may: ["common/fields.ts", "src/limits/limits.ts"] },
+  {
+    files: "src/series/",
+    may: [
+      ...COMMON,
+      ...VALUES,
+      "common/fields.ts",
+      "src/config/units.ts",
+      "src/fields/",
+      "src/schedules/zone.ts",
+      "src/store/message-store.ts",
+    ],
+  },
+
   // Pulls, pushes and dead letters: reads the state and the store, and submits commands.
   {
     files: "src/consumers/",
@@ -193,6 +211,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/access/",
       "src/broker.ts",
       "src/commands/",
+      "src/fields/",
       "src/state-machine/behaviour.ts",
       "src/state-machine/effects.ts",
       "src/topic-names/topic-name.ts",
@@ -483,6 +502,10 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/backup/",
       "src/security/",
       "src/topic-names/topic-name.ts",
+      // `series` writes its rows, and `pub --records` its times, as a node does.
+      "src/commands/message-properties.ts",
+      "src/schedules/zone.ts",
+      "src/series/",
       // `cluster status` words a member's progress as that member's log does.
       "cluster/catch-ups.ts",
       "src/replica/catch-up-watch.ts",

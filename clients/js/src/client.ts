@@ -78,7 +78,8 @@ import {
   type WithSchema,
   type Written,
 } from "./schema.js";
-import { type Series, type SeriesOptions, seriesIn, seriesRequest } from "./series.js";
+import type { Series, SeriesList, SeriesListOptions, SeriesOptions } from "./series.js";
+import { askList, askSeries } from "./series.js";
 import { orUnsupported, warnOfEndlessWait } from "./stream-options.js";
 import { type PresencesOptions, type Subscribed, type SubscribeOptions, Subscriber } from "./subscribing.js";
 import { type PendingSubscription, subscription } from "./subscription.js";
@@ -385,8 +386,13 @@ export class Jangada {
   }
 
   /** A topic's numbers by steps of time, for a chart. Throws `topic_not_found` and `invalid_request`. */
-  async series(topic: string, options: SeriesOptions = {}): Promise<Series> {
-    return seriesIn(await this.#ask(seriesRequest(topic, options)).catch(orUnsupported("series")));
+  series(topic: string, options: SeriesOptions = {}): Promise<Series> {
+    return askSeries(this.#ask, topic, options).catch(orUnsupported("series"));
+  }
+
+  /** A line for each readable topic of the filters and each field, all with one step. Throws `invalid_request`. */
+  seriesList(filters: string | readonly string[], options: SeriesListOptions = {}): Promise<SeriesList> {
+    return askList(this.#ask, [filters].flat(), options).catch(orUnsupported("several series"));
   }
 
   /** The retained messages that fit the schema, each with its `value`. The others go to `onInvalid`. */

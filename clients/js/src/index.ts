@@ -60,7 +60,7 @@ export type {
   RuleList,
 } from "./retention.js";
 export type { Checked, InputOf, InvalidOptions, OnInvalid, OutputOf, Schema } from "./schema.js";
-export type { Series, SeriesOptions, SeriesPoint } from "./series.js";
+export type { Series, SeriesList, SeriesListOptions, SeriesOptions, SeriesPoint } from "./series.js";
 export type { Gap } from "./stream-item.js";
 export type { PresencesOptions, SubscribeOptions } from "./subscribing.js";
 export type { PendingSubscription, Subscription } from "./subscription.js";

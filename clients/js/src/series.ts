@@ -1,45 +1,110 @@
 /** A topic's numbers, summed up by steps of time. */
-import { topicPath } from "./address.js";
+import { type Query, topicPath } from "./address.js";
 import type { Request } from "./exchange.js";
 import { type RangeOptions, rangeQuery } from "./history.js";
 import type { Cancellable } from "./managing.js";
 import { shaped } from "./shape.js";
+import { unsupported } from "./stream-options.js";
 
 export interface SeriesOptions extends RangeOptions, Cancellable {
-  /** The path of a JSON field, such as `"power.phases[0]"`. Without it, the whole payload is the number. */
+  /** The path of a JSON field, such as `"power.phases[0]"` or `"[n=temp].v"`. Without it, the whole payload is the number. */
   readonly field?: string | undefined;
-  /** The time of one point, such as `"1h"`. By default the node chooses one that gives at most 500 points. */
+  /** A `counter` adds `increase`. A `state` holds each value until the next, and adds `integral`. */
+  readonly kind?: "reading" | "counter" | "state" | undefined;
+  /** The time of one point, such as `"1h"` or `"1mo"`. By default the node chooses one that gives at most 500 points. */
   readonly step?: string | undefined;
+  /** Makes days, weeks, months and years local, such as `"Europe/Lisbon"`. */
+  readonly zone?: string | undefined;
+  /** The field with the device's own time. */
+  readonly time?: string | undefined;
+  /** Only messages that meet all of these, such as `"temperature < 80"`. */
+  readonly where?: string | readonly string[] | undefined;
+  /** For a state: the longest time for which a value counts, such as `"1h"`. */
+  readonly hold?: string | undefined;
+  /** For plain readings: adds `sum`. */
+  readonly sum?: boolean | undefined;
+  /** Includes the messages that have expired and are still stored. */
+  readonly expired?: boolean | undefined;
+}
+
+export interface SeriesListOptions extends Omit<SeriesOptions, "field"> {
+  /** Each topic gets a line for each of these. */
+  readonly field?: string | readonly string[] | undefined;
 }
 
 export interface SeriesPoint {
   /** The start of the step, in milliseconds since 1970. */
   readonly time: number;
+  /** Only a state has points without a reading. */
   readonly count: number;
   readonly min: number;
   readonly max: number;
+  /** That of a state is weighted by time. */
   readonly mean: number;
   readonly last: number;
+  readonly sum?: number;
+  /** Of a counter: its gain since the last reading before the step. */
+  readonly increase?: number;
+  /** Of a state: its value times hours. */
+  readonly integral?: number;
 }
 
 export interface Series {
   readonly stepMs: number;
-  /** Oldest first. A step without values has no point. */
+  /** Oldest first. */
   readonly points: readonly SeriesPoint[];
   /** Messages that have no number in the field. */
   readonly skipped: number;
   /** Only if every message was skipped: what the newest one has. */
   readonly hint?: string;
+  /** Messages that were left out because they have expired, do not meet `where`, or have an unreadable time. */
+  readonly expired?: number;
+  readonly unselected?: number;
+  readonly badTimes?: number;
+  /** Only if retention has cut the range: when the oldest message was stored. */
+  readonly keptSince?: number;
+  /** What is missing from the points, and why, for a person. */
+  readonly warnings?: readonly string[];
 }
+
+export interface SeriesList {
+  readonly stepMs: number;
+  /** By topic. */
+  readonly series: readonly (Omit<Series, "stepMs"> & { readonly topic: string; readonly field: string })[];
+}
+
+type Ask = (request: Request) => Promise<unknown>;
 
 /** The node is silent until it has read the whole range, and a retry would begin again. */
 const SERIES_MS_MAX = 300_000;
 
-export function seriesRequest(topic: string, { field, step, signal, ...range }: SeriesOptions): Request {
-  const query = { field, step, ...rangeQuery(range) };
-  return { method: "GET", path: topicPath(topic, "/series"), query, signal, answerMsMax: SERIES_MS_MAX };
+/** An older node ignores these, and its answer then has no `kind`. */
+function newerOf({ kind, zone, time, where, hold, sum, expired }: SeriesListOptions): Query {
+  return { kind, zone, time, where, hold, sum, expired };
 }
 
-export function seriesIn(answer: unknown): Series {
-  return shaped<Omit<Series, "hint">>(answer, { stepMs: "number", points: "object", skipped: "number" });
+function requestOf(path: string, topic: readonly string[] | undefined, options: SeriesListOptions): Request {
+  const { field, step, signal } = options;
+  const query = { topic, field, step, ...newerOf(options), ...rangeQuery(options) };
+  return { method: "GET", path, query, signal, answerMsMax: SERIES_MS_MAX };
+}
+
+/** Throws `unsupported` if the node has ignored one of the options. */
+export async function askSeries(ask: Ask, topic: string, options: SeriesOptions): Promise<Series> {
+  const answer = await ask(requestOf(topicPath(topic, "/series"), undefined, options));
+  const series = shaped<Series>(answer, { stepMs: "number", points: "object", skipped: "number" });
+  const [newer] = Object.entries(newerOf(options)).find(([, value]) => value && `${value}` !== "") ?? [];
+  if (newer === undefined || "kind" in series) return series;
+  throw unsupported(`"${newer}"`);
+}
+
+export async function askList(
+  ask: Ask,
+  filters: readonly string[],
+  options: SeriesListOptions,
+): Promise<SeriesList> {
+  return shaped<SeriesList>(await ask(requestOf("series", filters, options)), {
+    stepMs: "number",
+    series: "object",
+  });
 }

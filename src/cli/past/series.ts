@@ -1,72 +1,117 @@
-/** `jangada series`: a topic's numbers by steps of time, as a table, CSV or JSON. */
-import { type Series, seriesIn, seriesRequest } from "../../../clients/js/src/series.js";
-import { printable, toggle } from "../../config/kinds.js";
+/** `jangada series`: topics' numbers by steps of time, as a table, CSV or JSON. */
+import { askList, askSeries, type Series, type SeriesList } from "../../../clients/js/src/series.js";
+import { oneOf, printable, toggle } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
-import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
+import { zoneNamed } from "../../schedules/zone.js";
+import { cellsOf, csvText, figuresOf } from "../../series/csv.js";
+import { LocalTime } from "../../series/local-time.js";
+import { KINDS } from "../../series/points.js";
+import { isWildcard } from "../../topic-names/topic-name.js";
+import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.js";
 import { counted, note, oneLine, print, table } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";
 import { explained } from "../consumers/api.js";
-import { timeText } from "../remote/answers.js";
 import { askAt } from "../remote/http.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { rangeFlags } from "./range-flags.js";
 
 const options = {
-  field: {
-    kind: printable("FIELD"),
-    help: "the JSON field that has the number, such as temperature or 'power.phases[0]' (default: the whole payload)",
+  field: repeatable(
+    printable("FIELD"),
+    "the JSON field that has the number, such as temperature or 'power.phases[0]'; may be repeated (default: the whole payload)",
+  ),
+  kind: {
+    kind: oneOf(KINDS),
+    help: "a counter adds its increase; a state holds each value until the next, and adds its integral (default: reading)",
   },
   step: {
     kind: printable("TIME"),
-    help: "the time of one line, such as 1h (default: a round step that gives at most 500 lines)",
+    help: "the time of one row, such as 1h, 1d or 1mo (default: a round step that gives at most 500 rows)",
   },
+  zone: { kind: printable("ZONE"), help: "make days, weeks, months and years local, such as Europe/Lisbon" },
+  time: { kind: printable("FIELD"), help: "the field that has the device's own time" },
+  where: repeatable(
+    printable("CONDITION"),
+    "only the messages that meet this, such as 'id = 7'; may be repeated",
+  ),
+  hold: { kind: printable("TIME"), help: "with --kind state, the longest time for which a value counts" },
+  sum: { kind: toggle(), help: "add the sum of plain readings" },
+  expired: { kind: toggle(), help: "include the messages that have expired and are still stored" },
   ...rangeFlags,
   csv: { kind: toggle(), help: "print CSV" },
   json: { kind: toggle(), help: "print the series as one line of JSON" },
   ...nodeOptions,
 };
 
-const takes: readonly string[] = ["TOPIC"];
-const FIGURES = ["count", "min", "max", "mean", "last"] as const;
+const takes: readonly string[] = ["TOPIC..."];
 /** Hides the noise of floating point from a reader, and keeps the digits of a meter. */
 const TABLE_DIGITS = 10;
 
-function textOf({ points }: Series, isCsv: boolean): string {
-  const titles = ["time", ...FIGURES];
-  const rows = points.map((exact) => {
-    const point = isCsv ? exact : { ...exact, mean: Number(exact.mean.toPrecision(TABLE_DIGITS)) };
-    return [timeText(point.time), ...FIGURES.map((figure) => String(point[figure]))];
-  });
-  return isCsv ? [titles, ...rows].map((row) => `${row.join(",")}\n`).join("") : table(titles, rows);
+type Flags = Given<typeof options>;
+type Line = Omit<Series, "stepMs"> & { readonly names: readonly string[] };
+
+function linesOf(found: Series | SeriesList): readonly Line[] {
+  if (!("series" in found)) return [{ ...found, names: [] }];
+  return found.series.map((line) => ({ ...line, names: [line.topic, line.field] }));
+}
+
+function textOf(found: Series | SeriesList, { kind = "reading", sum = false, zone, csv }: Flags): string {
+  const figures = figuresOf(kind, sum);
+  const local = new LocalTime(zone === undefined ? null : zoneNamed(zone));
+  const titles = [...("series" in found ? ["topic", "field"] : []), "time", ...figures];
+  const short = (value = 0): number => Number(value.toPrecision(TABLE_DIGITS));
+  const rows = linesOf(found).flatMap(({ names, points }) =>
+    points.map((exact) => {
+      const { mean, sum, integral } = exact;
+      const point = csv ? exact : { ...exact, mean: short(mean), sum: short(sum), integral: short(integral) };
+      return [...names.map(csv ? csvText : oneLine), ...cellsOf(point, figures, local)];
+    }),
+  );
+  return csv ? [titles, ...rows].map((row) => `${row}\n`).join("") : table(titles, rows);
+}
+
+function notesOf({ names, points, skipped, hint, warnings = [] }: Line): readonly string[] {
+  const skips = `skipped ${counted(skipped, "message")} without a number${hint ? `; ${hint}` : ""}`;
+  const notes = [...(skipped > 0 ? [skips] : []), ...warnings];
+  if (notes.length === 0 && points.length === 0)
+    notes.push(hint ?? "the topic has no messages in this range");
+  return notes.map((text) => oneLine(names.length > 0 ? `${names.join(" ")}: ${text}` : text));
+}
+
+function ask(base: URL, topics: readonly string[], given: Flags): Promise<Series | SeriesList> {
+  const [[topic = "", other], [field, otherField] = []] = [topics, given.field];
+  if (other !== undefined || otherField !== undefined || isWildcard(topic))
+    return askList((request) => askAt(base, request), topics, given);
+  return askSeries((request) => askAt(base, request), topic, { ...given, field });
 }
 
 export const series: CliCommand = {
   name: "series",
-  usage: "series TOPIC [flags]",
-  summary: "sum up a topic's numbers by steps of time",
+  usage: "series TOPIC... [flags]",
+  summary: "sum up topics' numbers by steps of time",
   options,
   takes,
   details:
-    () => `Each line has the start of a step in UTC, and the count, minimum, maximum, mean and last of its
-values. Messages without a number are skipped, and counted on standard error.
+    () => `Each row has the start of a step, and the count, minimum, maximum, mean and last of its values.
+With a filter, or several topics or fields, it begins with its topic and field. Messages that give
+no reading are counted on standard error.
 
 ${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options, [
       [["until", "to", "end"], "did you mean --before?"],
       [["interval", "every", "window"], "did you mean --step?"],
+      [["timezone", "tz"], "did you mean --zone?"],
       [["format"], "did you mean --csv or --json?"],
     ]);
     checkCount("series", takes, positionals);
     if (given.csv && given.json) throw new ConfigError("flag --csv: not together with --json");
     const base = await logIn(given);
     try {
-      const found = seriesIn(await askAt(base, seriesRequest(positionals[0] ?? "", given)));
-      const { points, skipped, hint } = found;
-      await print(given.json ? `${JSON.stringify(found)}\n` : textOf(found, given.csv === true));
-      if (skipped > 0)
-        note(`skipped ${counted(skipped, "message")} without a number${hint ? `; ${oneLine(hint)}` : ""}`);
-      else if (points.length === 0) note("the topic has no messages in this range");
+      const found = await ask(base, positionals, given);
+      await print(given.json ? `${JSON.stringify(found)}\n` : textOf(found, given));
+      const lines = linesOf(found);
+      for (const text of lines.length === 0 ? ["no topic matches"] : lines.flatMap(notesOf)) note(text);
     } catch (failure) {
       throw explained(failure, base, "series");
     }

@@ -44,7 +44,7 @@ export const options = {
   },
   records: {
     kind: toggle(),
-    help: "publish the output of topics export; each message keeps its content type and properties",
+    help: "publish the output of topics export; each message keeps its content type and properties, and for a series its time",
   },
   skip: {
     kind: count(0, Number.MAX_SAFE_INTEGER),

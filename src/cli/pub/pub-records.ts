@@ -8,7 +8,7 @@ import { ClientFailure } from "../base/failure.js";
 import type { LineBatch } from "../base/input.js";
 import type { Fields } from "../remote/http.js";
 import type { Publisher, Step } from "./publisher.js";
-import { type Post, postOf, type Unpublishable } from "./records.js";
+import { type Post, postOf, type Unpublishable, withOwnTime } from "./records.js";
 
 export const RECORDS_MAX = 2_048;
 /** From `RECORDS_MAX` down to 1. */
@@ -117,7 +117,8 @@ function* linesOf(body: Uint8Array): Generator<Line> {
     const bytes = body.subarray(start, body.indexOf(LINE_FEED, start) + 1);
     start += bytes.length;
     try {
-      yield { bytes, post: postOf(bytes) };
+      const timed = withOwnTime(bytes);
+      yield { bytes: timed, post: postOf(timed) };
     } catch (failure) {
       if (!(failure instanceof ClientFailure)) throw failure;
       yield { bytes, post: failure };

@@ -1,4 +1,5 @@
 /** Messages as records, a JSON line each: as `jangada topics export` takes them out of a topic, and how they are published again. */
+import { TIME_PROPERTY } from "../../commands/message-properties.js";
 import { limits } from "../../limits/limits.js";
 import { isPrintable } from "../../topic-names/topic-name.js";
 import { ClientFailure } from "../base/failure.js";
@@ -56,6 +57,18 @@ const HEADER_BYTES_MAX = limits.headerBytesMax - 3 * limits.topicBytesMax - 1_02
 
 /** A node takes a body of this type for a batch. */
 export const NDJSON = /^application\/x-ndjson\b/i;
+
+/** The record's line with its `timestamp` as a user property, by which a series puts the copy at its old time. One that has it stays. */
+export function withOwnTime(line: Uint8Array): Uint8Array {
+  if (!isUtf8Text(line)) return line;
+  const record = recordIn(Buffer.from(line).toString());
+  const { timestamp, userProperties: pairs = [] } = record;
+  const hasTime = typeof timestamp === "number" || typeof timestamp === "string";
+  const hasRoom = Array.isArray(pairs) && pairs.length < limits.userPropertiesMax;
+  if (!hasTime || !hasRoom || pairs.some((pair) => textsOf(pair)[0] === TIME_PROPERTY)) return line;
+  const userProperties = [...pairs, [TIME_PROPERTY, String(timestamp)]];
+  return Buffer.from(`${JSON.stringify({ ...record, userProperties })}\n`);
+}
 
 /**
  * The request that republishes a record with its type and properties. Throws `ClientFailure` `input_failed`

@@ -111,6 +111,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   ],
   "GET /topics/{topic}/series": ["history", 200],
   "GET /topic/series": ["history", 200, "topic=TOPIC"],
+  "GET /series": ["history", 200, "topic=TOPIC"],
   "GET /messages": ["history", 200, "topic=TOPIC&last=1"],
   "GET /retained": ["retained", 200, "topic=TOPIC"],
   "GET /topics/{topic}": ["list", 200],

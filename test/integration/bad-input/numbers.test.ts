@@ -67,6 +67,7 @@ describe("numbers in queries", () => {
       "GET /retained?limit",
       "GET /retention/preview?ageMs",
       "GET /retention/preview?bytes",
+      "GET /series?last",
       "GET /sessions?limit",
       "GET /stream?last",
       "GET /topic/messages?last",

@@ -40,6 +40,32 @@ it("series prints a table, CSV or JSON, and tells what it skipped", async () => 
   expect((await said("series s/1 --before 1h")).notes).toContain("no messages in this range");
 });
 
+it("series charts an import at the times of its records, and several topics at once", async () => {
+  const hours = Array.from({ length: 24 }, (_, hour) => Date.parse("2026-01-10T00:00Z") + hour * 3_600_000);
+  const input = hours.map(
+    (timestamp, hour) => `${JSON.stringify({ timestamp, payload: `${100 + hour}` })}\n`,
+  );
+  for (const topic of ["m/1", "m/2"])
+    await run(["pub", topic, "--records", "--url", broker.url], { input: input.join("") });
+  expect((await client.series("m/1", { step: "1h" })).points.map(({ time }) => time)).toEqual(hours);
+  const csv = await out("series m/+ --kind counter --step 1d --zone Asia/Tokyo --csv");
+  expect(csv).toContain("\nm/2,(value),2026-01-11T00:00:00.000+09:00,9,115,123,119,123,9\n");
+  const url = `${broker.url}/series?topic=m/+&kind=counter&step=1d&zone=Asia/Tokyo&format=csv`;
+  expect(csv).toBe(await (await fetch(url)).text());
+  expect((await said("series m/1 m/3 --where '> 500'")).notes).toMatch(
+    /m\/1 .*conditions.*\n.*m\/3 .*does not exist/,
+  );
+});
+
+it("refuses the series of an older node that has ignored the kind", async () => {
+  const { url } = await node((_request, response) =>
+    json(response, 200, { stepMs: 1, points: [], skipped: 0 }),
+  );
+  await expect(new Jangada(url).series("a", { kind: "counter" })).rejects.toMatchObject({
+    code: "unsupported",
+  });
+});
+
 it("retention tells what a change removes, and why a topic keeps what it does", async () => {
   await client.publishBatch("r/1", ["1", "2", "3"]);
   expect(await out("retention set r/+ --last 1 --dry-run")).toContain(

@@ -19,7 +19,7 @@ function lasting(lines: string, topic: string): readonly object[] {
 }
 
 describe("a topic that goes out and comes back", () => {
-  it("has the same payloads, types and properties, in order", async () => {
+  it("has the same payloads, types and properties, in order, and its first times as a property", async () => {
     const { url, close } = await startTestNode();
     onTestFinished(close);
     const bodies: readonly (readonly [string | Uint8Array, Record<string, string>])[] = [
@@ -46,7 +46,17 @@ describe("a topic that goes out and comes back", () => {
     const back = await run(["pub", "c", "--records", "--url", url], { input: out.stdout });
     expect(back).toMatchObject({ code: 0, stderr: "" });
     const again = await run(["topics", "export", "c", "--url", url]);
-    expect(lasting(again.stdout.toString(), "c")).toEqual(lasting(out.stdout.toString(), "c"));
+    const timed = `${out.stdout}`.trimEnd().replace(/.+/g, (line) => {
+      const { timestamp, userProperties = [], ...rest } = JSON.parse(line);
+      return JSON.stringify({
+        ...rest,
+        userProperties: [...userProperties, ["jangada-time", `${timestamp}`]],
+      });
+    });
+    expect(lasting(again.stdout.toString(), "c")).toEqual(lasting(timed, "c"));
+    await run(["pub", "d", "--records", "--url", url], { input: again.stdout });
+    const third = await run(["topics", "export", "d", "--url", url]);
+    expect(lasting(third.stdout.toString(), "c")).toEqual(lasting(timed, "c"));
   });
 });
 

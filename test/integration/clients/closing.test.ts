@@ -70,6 +70,7 @@ it("refuses every later call, and sends nothing", async () => {
     client.retained("a"),
     client.request("a"),
     client.series("a"),
+    client.seriesList("a"),
     client.whoAmI(),
     client.createTicket("a"),
     client.cancelDelayed("a", "b"),

@@ -100,6 +100,7 @@ it("has every route of the contract", () => {
       "GET /openapi.json",
       "GET /readyz",
       "GET /retained",
+      "GET /series",
       "GET /sessions",
       "GET /sessions/{id}",
       "GET /stream",

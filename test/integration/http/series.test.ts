@@ -3,9 +3,10 @@ import fc from "fast-check";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import type { Series } from "../../../clients/js/src/series.js";
 import { numberOf, numericFieldsOf } from "../../../common/fields.js";
-import { fieldPathOf, numberAt } from "../../../src/protocols/http/past/field.js";
+import { numberAt } from "../../../src/fields/scanner.js";
 import { PastReads } from "../../../src/protocols/http/past/past-reads.js";
-import { POINTS_MAX, Points } from "../../../src/protocols/http/past/points.js";
+import { fieldPathOf } from "../../../src/protocols/http/past/series-query.js";
+import { POINTS_MAX } from "../../../src/series/grid.js";
 import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
 import { sample } from "../../support/effort.js";
 import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
@@ -106,7 +107,7 @@ it("equals the same sums over the history", async () => {
           before,
           last,
         });
-        const { hint: _, ...found } = await series(
+        const { points, skipped, ...found } = await series(
           given.flatMap(([name, value]) => (value === undefined ? [] : `${name}=${value}`)).join("&"),
         );
         const records = history
@@ -114,8 +115,8 @@ it("equals the same sums over the history", async () => {
             ({ timestamp }) => timestamp >= (since ?? 0) && (before === undefined || timestamp < before),
           )
           .filter((_record, at, { length }) => last === undefined || at >= length - last);
-        expect(found).toEqual(sumsOver(records, stepMs ?? found.stepMs));
-        mostPoints = Math.max(mostPoints, found.points.length);
+        expect({ stepMs: found.stepMs, points, skipped }).toEqual(sumsOver(records, stepMs ?? found.stepMs));
+        mostPoints = Math.max(mostPoints, points.length);
         mostRecords = Math.max(mostRecords, records.length);
       }
     },
@@ -151,6 +152,15 @@ it.each([
   ['{"air":{"PM2.5":6}}', 'air["PM2.5"]', 6],
   ['{"t":[1]}', "t.length", null],
   ["{}", "constructor.length", null],
+  ['{"t":3,7}', "t", null],
+  ['{"t":1,"h":', "t", null],
+  ['{"t":1}{"t":2}', "t", null],
+  ['{"t":1,"t":2}', "t", 2],
+  ['{"a":{"t":1},"a":{}}', "a.t", null],
+  ['{"t":"238 V"}', "t", 238],
+  ['{"e":[{"n":"rh","v":40},{"v":21,"n":"air temp"}]}', 'e[n="air temp"].v', 21],
+  ['[{"ch":1,"v":5},{"ch":2.0,"v":6}]', "[ch=2].v", 6],
+  ['[{"n":"rh","v":40},7]', "[n=temp].v", null],
 ])("reads %j at %s as %s", (payload, field, number) => {
   expect(numberAt(Buffer.from(payload), fieldPathOf(field))).toBe(number);
 });
@@ -202,6 +212,7 @@ it.each([
   ["", "the fields t, h", '{"t":1,"h":2}'],
   ["&field=t", "leave the field out", "5"],
   ["&field=t", "neither a number nor JSON", "[".repeat(200_000)],
+  ["&field=t", 'it has "1,234" in this one', '{"t":"1,234","h":2}'],
   ["&field=t", "larger than the 256KiB", '{"t":1}'.padEnd(300_000)],
 ])("with nothing at %j, hints at %j", async (query, hint, payload) => {
   const topic = `hint/${topics++}`;
@@ -231,6 +242,21 @@ it.each([
   ["topic=a&step=1s&since=30d", "too many points: this range has 2592001 steps of 1s"],
   ["topic=a&step=1m&since=30d", "ask for a step of 5m"],
   ["topic=a&since=1h&before=2h", "?before= is earlier than ?since="],
+  ["topic=a&step=1M", "a month of the calendar is 1mo"],
+  ["topic=a&step=0mo", "?step= has 1 to 1200 months"],
+  ["topic=a&zone=Lisbon", "zone is UTC or the IANA name"],
+  ["topic=a&zone=Europe/Lisboa", "does not know the zone Europe/Lisboa"],
+  ["topic=a&kind=gauge", "?kind= is one of reading, counter, state"],
+  ["topic=a&hold=1h", "add kind=state"],
+  ["topic=a&kind=state&hold=60", "?hold= is a duration with a unit"],
+  ["topic=a&kind=counter&sum=true", "a counter has its increase"],
+  ["topic=a&time=a..b", "?time= is malformed at character 2"],
+  ["topic=a&where=id", "?where= is malformed"],
+  ["topic=a&where=id=", "?where= has no value"],
+  ["topic=a&where=a..b=1", "?where= has a field that is malformed"],
+  ["topic=a&where=t<warm", "?where= needs a number after <"],
+  ["topic=a&where=id=7 and t<80", "?where= has several comparisons"],
+  [`topic=a${"&where=t<1".repeat(9)}`, "?where= is given at most 8 times"],
   ["topic=a&format=xml", "?format= is one of json, csv"],
 ])("refuses %s", async (query, cause) => {
   expect(await jsonOf(await get(query))).toMatchObject({
@@ -239,10 +265,14 @@ it.each([
   });
 });
 
-it("stops at the first point too many when the range has no beginning", () => {
-  const points = new Points(1, HOUR_MS);
-  for (let timeMs = 0; timeMs < POINTS_MAX; timeMs += 1) points.add(timeMs, 1);
-  expect(() => points.add(POINTS_MAX, 1)).toThrow(/too many points.*a step of 1s/);
+it("stops at the first point too many when the range has no beginning", async () => {
+  const readings = Array.from({ length: POINTS_MAX + 1 }, (_, at) => `[${1.7e12 + at},1]`);
+  await publish("many", readings.slice(1, 6_000));
+  await publish("many", readings.slice(6_000));
+  const query = `topic=many&time=0&field=1&step=1ms&before=${1.7e12 + HOUR_MS}`;
+  expect((await series(query)).points).toHaveLength(POINTS_MAX);
+  await publish("many", readings.slice(0, 1));
+  expect((await jsonOf(await get(query))).detail).toMatch(/too many points.*a step of 1s/);
 });
 
 /** Runs `deed` after the first page has been read. */

@@ -46,7 +46,14 @@ describe("the fields of a payload", () => {
     ["ON", 1],
     ['"off"', 0],
     ["true", 1],
-    ...["", '""', "null", "0x10", "1e999", "21.5 °C", "1.2.3", "constructor"].map(
+    ["CLOSE", 0],
+    ["21.5 °C", 21.5],
+    ["238V", 238],
+    ["0.25A", 0.25],
+    ["45%", 45],
+    ["-3,7", -3.7],
+    ["0,125 kWh", 0.125],
+    ...["", '""', "null", "0x10", "0xFF", "1A", "1,234", "1e999", "1.2.3", "constructor"].map(
       (text) => [text, null] as const,
     ),
   ] as const)("%j is charted as %j", (text, number) => {

@@ -74,9 +74,9 @@ async function indexed(before?: (dir: string) => string, harm?: (path: string) =
   const program = `${before?.(dir)};${threadProgram("chores")}`;
   const thread = new ChoresThread({ program, onDied: (error) => deaths.push(error) });
   // Without a result the writer takes the index that it has in memory.
-  const chores: Chores = async (kind, job) => {
+  const chores: Chores = (kind, job) => {
     kinds.push(kind);
-    return before ? thread.run(kind, job) : (null as never);
+    return before ? thread.run(kind, job) : Promise.resolve(null as never);
   };
   const store = new SegmentStore({ dir, segmentBytes: 3_600_000, chores });
   await store.open(EMPTY_MARK, topicOf);

@@ -2,10 +2,10 @@
 import * as z from "zod";
 import { readDuration } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
+import { FIELD_RULE, type FieldPath, parseFieldPath } from "../../../fields/syntax.js";
 import { limits } from "../../../limits/limits.js";
 import { filterMatches, isTopicFilter } from "../../../topic-names/topic-name.js";
 import { refuseDoubt } from "../../duration-rules.js";
-import { FIELD_RULE, type FieldPath, parseFieldPath } from "../past/field.js";
 import { Query } from "../request/query.js";
 import { assertWritable } from "../request/topic-path.js";
 import { publishQuery } from "./publish-target.js";

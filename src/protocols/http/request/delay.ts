@@ -4,7 +4,8 @@ import * as z from "zod";
 import type { DelayCommand, PublishCommand, Schedule } from "../../../commands/command.js";
 import { formatDurationMs, type Warn } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
-import { CRON_RULE, ZONE_RULE } from "../../../schedules/cron.js";
+import { CRON_RULE } from "../../../schedules/cron.js";
+import { ZONE_RULE } from "../../../schedules/zone.js";
 import {
   DELAY_RULE,
   delayMsOf,

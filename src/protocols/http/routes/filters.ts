@@ -24,14 +24,14 @@ import {
 } from "./history-page.js";
 import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
 
-const topic = z
+export const topicsParameter = z
   .array(z.string())
   .min(1)
   .max(limits.streamFiltersMax, `?topic= is given at most ${limits.streamFiltersMax} times`)
   .describe("A topic or a filter; may be repeated. The `#` of a filter is written `%23`.");
 
-const messagesQuery = { topic, ...historyQuery };
-const retainedQuery = { topic, ...pageQuery, consistency };
+const messagesQuery = { topic: topicsParameter, ...historyQuery };
+const retainedQuery = { topic: topicsParameter, ...pageQuery, consistency };
 
 /** The link to the next page, up to its cursor. It is only a query, which resolves correctly behind any proxy (RFC 3986, 5.2.2). */
 function placeOf({ asked }: FilterSet): string {
@@ -40,7 +40,7 @@ function placeOf({ asked }: FilterSet): string {
 }
 
 /** Reads the readable part of the filters, and reads again if a right was revoked meanwhile. Throws the refusal as a stream does. */
-async function withinRights<Result>(
+export async function withinRights<Result>(
   { gate, guard }: HttpContext,
   request: IncomingMessage,
   asked: FilterSet,

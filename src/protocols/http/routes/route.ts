@@ -30,6 +30,7 @@ import * as z from "zod";
 import { asJob, beginPiece, notePiece } from "../../../../common/job-notes.js";
 import type { ErrorCode } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
+import type { RunCache } from "../../../series/run-cache.js";
 import { assertMet, type Requirement } from "../access/requirement.js";
 import { AnswerText } from "../answer-text.js";
 import { awaitConsistency } from "../consistency.js";
@@ -61,6 +62,7 @@ export interface RouteContext extends HttpContext {
   readonly pastReads: PastReads;
   /** A series holds its points in memory for as long as it reads. */
   readonly seriesTurns: RequestQueue;
+  readonly seriesCache: RunCache;
   /** The text of /openapi.json. */
   readonly openApi: () => string;
 }

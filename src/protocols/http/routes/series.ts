@@ -1,97 +1,98 @@
-/** The route that sums up a topic's numbers by steps of time, so that a chart needs one small answer. */
+/** The routes that sum up topics' numbers by steps of time, so that a chart needs one small answer. */
 
 import * as z from "zod";
+import { WHOLE } from "../../../../common/fields.js";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { JangadaError } from "../../../errors.js";
+import { FIELD_RULE, type FieldPath } from "../../../fields/syntax.js";
 import { limits } from "../../../limits/limits.js";
-import { type Past, SINCE_RULE, startOfPast, timeMsOf } from "../../past-rules.js";
+import { cellsOf, csvText, figuresOf } from "../../../series/csv.js";
+import { assertFewSteps, finestStepMs } from "../../../series/grid.js";
+import { KINDS } from "../../../series/points.js";
+import { isWildcard, stemsOf } from "../../../topic-names/topic-name.js";
+import type { FilterSet } from "../../../topics/filter-set.js";
+import { timeMsOf } from "../../past-rules.js";
 import { AnswerText } from "../answer-text.js";
 import { caughtUp, POSITION_HEADER } from "../consistency.js";
 import { loginOf } from "../context.js";
 import { timestamp } from "../message/envelope.js";
-import { beforeParameter, type End, endOf, throughOf } from "../past/before.js";
-import { FIELD_RULE, type FieldPath, fieldPathOf, hintOf, numberAt } from "../past/field.js";
+import { endOf } from "../past/before.js";
 import { readAgainIfOvertaken } from "../past/overtaken.js";
-import {
-  assertFewSteps,
-  DEFAULT_STEPS_MAX,
-  POINTS_MAX,
-  Points,
-  STEP_RULE,
-  stepMsOf,
-} from "../past/points.js";
-import type { Source } from "../past/source.js";
+import { type FoundLine, readLine, type SeriesCall, type SeriesLine } from "../past/series-line.js";
+import { askedOf, fieldPathOf, seriesQuery } from "../past/series-query.js";
 import { preferredType } from "../request/accept.js";
-import { pastOf, pastQuery } from "../request/past.js";
+import { pastOf } from "../request/past.js";
 import { Query } from "../request/query.js";
 import { topicParams } from "../request/topic-path.js";
+import { filtersOf } from "../stream/stream-plan.js";
+import { topicsParameter, withinRights } from "./filters.js";
 import { JSON_TYPE, topicSource } from "./history-page.js";
-import {
-  type Call,
-  count,
-  type Json,
-  positive,
-  type Route,
-  type RouteContext,
-  route,
-  UNLIMITED,
-} from "./route.js";
+import { type Call, count, positive, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
 import { topicNamed } from "./topics.js";
 
 const CSV_TYPE = "text/csv";
-const CSV_HEAD = "time,count,min,max,mean,last";
 const SKIPPED_HEADER = "Jangada-Skipped";
+const LINES_MAX = 1_000;
+/** About 25 MiB of JSON. */
+const ALL_POINTS_MAX = 200_000;
+const TOPICS_PER_STEP = 256;
 
 const skippedSchema = count.describe("Messages of the range that have no number in the field.");
-
-const seriesSchema = z
+const pointSchema = z
   .object({
-    stepMs: positive,
-    points: z
-      .array(
-        z.object({
-          time: timestamp.describe(
-            "The start of the step in milliseconds since 1970: a multiple of `stepMs`.",
-          ),
-          count: positive,
-          min: z.number(),
-          max: z.number(),
-          mean: z.number(),
-          last: z.number(),
-        }),
-      )
-      .describe("Oldest first. A step without values has no point."),
-    skipped: skippedSchema,
-    hint: z.string().optional().describe("Only if every message was skipped: what the newest one has."),
+    time: timestamp.describe("The start of the step, in milliseconds since 1970."),
+    count: count.describe("The readings of the step. Only a state has points without any."),
+    min: z.number(),
+    max: z.number(),
+    mean: z.number().describe("That of a state is weighted by time."),
+    last: z.number(),
+    sum: z.number().optional().describe("Only with `sum=true`."),
+    increase: z
+      .number()
+      .optional()
+      .describe("Only of a counter: its gain since the last reading before the step."),
+    integral: z.number().optional().describe("Only of a state: its value times hours."),
   })
-  .meta({ id: "Series" });
-type Series = Json<typeof seriesSchema>;
-
-const seriesQuery = {
-  field: z.string().optional().describe(`It is ${FIELD_RULE}. Without it, the whole payload is the number.`),
-  since: pastQuery.since.describe(`Only messages since then: ${SINCE_RULE}. By default, all that are kept.`),
-  before: beforeParameter,
-  last: pastQuery.last.describe("Only the last so many messages of the range."),
-  step: z
-    .string()
+  .meta({ id: "SeriesPoint" });
+const lineFields = {
+  points: z.array(pointSchema).describe("Oldest first."),
+  skipped: skippedSchema,
+  hint: z.string().optional().describe("Only if every message was skipped: what the newest one has."),
+  expired: positive.optional().describe("Messages that were left out because they have expired."),
+  unselected: positive.optional().describe("Messages that `where` left out."),
+  badTimes: positive.optional().describe("Readings that were left out because their time is unreadable."),
+  keptSince: timestamp
     .optional()
-    .describe(
-      `The time of one point: ${STEP_RULE}. A series has at most ${POINTS_MAX} points. By default, a round step that gives at most ${DEFAULT_STEPS_MAX}.`,
-    ),
-  format: z.enum(["json", "csv"]).optional().describe("In place of `Accept`, which a link cannot set."),
+    .describe("Only if retention has cut the range: when the oldest message was stored."),
+  warnings: z
+    .array(z.string())
+    .optional()
+    .describe("What is missing from the points, and why, for a person."),
 };
-type SeriesCall = Call<typeof topicParams, typeof seriesQuery>;
+const headFields = {
+  stepMs: positive.describe("Days, months and years of the calendar differ from it."),
+  kind: z.enum(KINDS).optional().describe("Left out for a request of only a field, a range and a step."),
+};
+const seriesSchema = z.object({ ...headFields, ...lineFields }).meta({ id: "Series" });
+const seriesListSchema = z
+  .object({
+    ...headFields,
+    series: z.array(z.object({ topic: z.string(), field: z.string(), ...lineFields })).describe("By topic."),
+  })
+  .meta({ id: "SeriesList" });
 
-interface Plan {
-  readonly user: string;
-  readonly source: Source;
-  readonly past: Past | null;
-  readonly end: End | null;
-  readonly path: FieldPath;
-  readonly points: Points;
-}
+const FIELD_TEXT = `It is ${FIELD_RULE}. Without it, the whole payload is the number.`;
+const oneQuery = { field: z.string().optional().describe(FIELD_TEXT), ...seriesQuery };
+const listQuery = {
+  topic: topicsParameter,
+  field: z.array(z.string()).optional().describe(`${FIELD_TEXT} It may be repeated.`),
+  ...seriesQuery,
+};
+type AnyCall = Omit<Call<Record<never, never>, typeof seriesQuery>, "params" | "body">;
 
-function typeOf({ query: { format }, request }: SeriesCall): string {
+const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
+
+function typeOf({ query: { format }, request }: AnyCall): string {
   if (format !== undefined) return format === "csv" ? CSV_TYPE : JSON_TYPE;
   const type = preferredType(request.headers.accept, [JSON_TYPE, CSV_TYPE]);
   if (type !== null) return type;
@@ -99,114 +100,208 @@ function typeOf({ query: { format }, request }: SeriesCall): string {
 }
 
 /** Refuses too many points before anything is read, if the request tells how long its range is. */
-function emptyPoints(step: string | undefined, past: Past | null, end: End | null, nowMs: number): Points {
-  const stepMs = step === undefined ? undefined : stepMsOf(step);
-  const sinceMs = past === null ? 0 : timeMsOf(past.since, nowMs);
-  const lastMs = end === null ? nowMs : Math.min(nowMs, end.beforeMs - 1);
-  const isByTime = sinceMs > 0 && !Number.isFinite(past?.last) && !Number.isFinite(end?.through);
-  if (stepMs !== undefined && isByTime) assertFewSteps(sinceMs, lastMs, stepMs);
-  return new Points(stepMs, lastMs);
-}
-
-async function sumUp(
-  { reply }: SeriesCall,
-  context: RouteContext,
-  { user, source, past, end, path, points }: Plan,
-): Promise<Series> {
-  const { answers, broker, pastReads } = context;
-  const { filters } = source;
-  const inTurn = <Result>(read: () => Promise<Result>): Promise<Result> =>
-    pastReads.run(user, reply.raw, limits.historyLimitMax, read);
-  const { start, through } = await inTurn(async () => {
-    const through = await throughOf(context, reply.raw, filters, end, source.head);
-    return {
-      through,
-      start: past === null ? 0 : await startOfPast(context, reply.raw, filters, past, through),
-    };
-  });
-  let [after, skipped] = [start, 0];
-  let lastSkipped: Uint8Array | undefined;
-  const addPage = async (): Promise<void> => {
-    const page = await source.read(after, limits.historyLimitMax, through);
-    for (const { payload, timestampMs } of page.messages) {
-      const value = numberAt(payload, path);
-      if (value === null) [skipped, lastSkipped] = [skipped + 1, payload];
-      else points.add(broker.calendar.dateOf(timestampMs), value);
-      if (systemScheduler.isDue()) await systemScheduler.nextTurn({ user });
-    }
-    after = page.next;
-  };
-  while (after < Math.min(through, source.newest)) {
-    await inTurn(() => answers.make(reply.raw, source.pageBytes, addPage));
-    if (systemScheduler.isDue()) await systemScheduler.nextTurn({ user });
-  }
-  reply.header(POSITION_HEADER, broker.eventId(through));
-  const found: Series = { stepMs: points.stepMs, points: points.list(), skipped };
-  return found.points.length > 0 || lastSkipped === undefined
-    ? found
-    : { ...found, hint: hintOf(lastSkipped) };
-}
-
-function csvOf({ points }: Series): AnswerText {
-  const text = new AnswerText().add(`${CSV_HEAD}\n`);
-  for (const { time, count, min, max, mean, last } of points)
-    text.add(`${new Date(time).toISOString()},${count},${min},${max},${mean},${last}\n`);
-  return text;
-}
-
-async function series(call: SeriesCall, context: RouteContext): Promise<string | Buffer> {
-  const { params, query, request, reply } = call;
+async function callOf({ query, request, reply }: AnyCall, context: RouteContext): Promise<SeriesCall> {
   const { broker } = context;
-  const type = typeOf(call);
-  const path = fieldPathOf(query.field);
   const warn = context.warnings.to(reply.raw);
+  const asked = askedOf(query, warn);
   const past = pastOf(new Query(request.url ?? ""), warn);
   const end = await caughtUp(context, () => endOf(broker, query.before, past, warn));
-  const points = emptyPoints(query.step, past, end, broker.dateMs());
   const { user } = await loginOf(context, request);
-  const { id, source } = await caughtUp(context, () => {
-    const topic = topicNamed(broker, params.topic);
-    return { id: topic.id, source: topicSource(context, topic, limits.historyLimitMax) };
-  });
-  const found = await context.seriesTurns.run(user, reply.raw, () =>
-    readAgainIfOvertaken(broker, {
-      source,
-      end,
-      read: (from) => sumUp(call, context, { user, source: from, past, end, path, points }),
-      isEmpty: (series) => series.points.length === 0 && series.skipped === 0,
-    }),
-  );
-  // The part that was read before a deletion would pass for the whole.
-  if (broker.topic(params.topic)?.id !== id) throw new JangadaError("topic_not_found");
-  reply.type(`${type}; charset=utf-8`).header(SKIPPED_HEADER, found.skipped);
-  return (type === CSV_TYPE ? csvOf(found) : new AnswerText().addJson(found)).whole();
+  const call = { context, response: reply.raw, user, asked, past, end, nowMs: broker.dateMs() };
+  const span = spanOf(call);
+  if (asked.step !== null && span !== null) assertFewSteps(...span, asked.step.ms);
+  return call;
 }
 
-export const seriesRoute: Route = route({
-  operationId: "series",
+function spanOf({ past, end, nowMs }: SeriesCall): readonly [firstMs: number, lastMs: number] | null {
+  const sinceMs = past === null ? 0 : timeMsOf(past.since, nowMs);
+  const isByTime = sinceMs > 0 && !Number.isFinite(past?.last) && !Number.isFinite(end?.through);
+  return isByTime ? [sinceMs, end === null ? nowMs : Math.min(nowMs, end.beforeMs - 1)] : null;
+}
+
+/** `null` if the topic is deleted meanwhile: the part that was read before would pass for the whole. */
+async function lineOf(
+  call: SeriesCall,
+  name: string,
+  path: FieldPath,
+  leastStepMs = 1,
+): Promise<FoundLine | null> {
+  const { broker } = call.context;
+  const topic = broker.topic(name);
+  if (topic === undefined) return null;
+  const found = await readAgainIfOvertaken(broker, {
+    source: topicSource(call.context, topic, limits.historyLimitMax),
+    end: call.end,
+    read: (source) => readLine(call, { topic, source, path, leastStepMs }),
+    isEmpty: ({ line }) => line.points.length === 0 && line.skipped === 0,
+  }).catch((error: unknown) => {
+    if (broker.topic(name)?.id === topic.id) throw error;
+  });
+  return broker.topic(name)?.id === topic.id ? (found ?? null) : null;
+}
+
+function csvHead({ asked }: SeriesCall, names: string): string {
+  return `${names}time,${figuresOf(asked.kind, asked.hasSum)}\n`;
+}
+
+async function addRows(
+  text: AnswerText,
+  { asked, user }: SeriesCall,
+  names: string,
+  line: SeriesLine,
+): Promise<void> {
+  const figures = figuresOf(asked.kind, asked.hasSum);
+  for (const point of line.points) {
+    text.add(`${names}${cellsOf(point, figures, asked.local)}\n`);
+    if (systemScheduler.isDue()) await systemScheduler.nextTurn({ user });
+  }
+}
+
+async function series(
+  given: Call<typeof topicParams, typeof oneQuery>,
+  context: RouteContext,
+): Promise<string | Buffer> {
+  const { params, query, reply } = given;
+  const [type, path] = [typeOf(given), fieldPathOf(query.field)];
+  const call = await callOf(given, context);
+  await caughtUp(context, () => topicNamed(context.broker, params.topic));
+  const found = await context.seriesTurns.run(call.user, reply.raw, () => lineOf(call, params.topic, path));
+  if (found === null) throw new JangadaError("topic_not_found");
+  const { stepMs, through, line } = found;
+  const text = new AnswerText();
+  if (type === CSV_TYPE) await addRows(text.add(csvHead(call, "")), call, "", line);
+  else text.addJson({ stepMs, kind: call.asked.isNew ? call.asked.kind : undefined, ...line });
+  reply.type(`${type}; charset=utf-8`);
+  reply.headers({ [POSITION_HEADER]: context.broker.eventId(through), [SKIPPED_HEADER]: line.skipped });
+  return text.whole();
+}
+
+/** In order. Throws `invalid_request` for more than `most`. */
+async function topicsOf({ context, user }: SeriesCall, readable: FilterSet, most: number): Promise<string[]> {
+  const filters = readable.filters.map(({ filter }) => filter);
+  const names = new Set(readable.asked.map(({ filter }) => filter).filter((filter) => !isWildcard(filter)));
+  for (const name of filters) if (!isWildcard(name) && context.broker.topic(name)) names.add(name);
+  for (const stem of stemsOf(filters.filter(isWildcard), "")) {
+    for (let last: string | null | undefined = null; last !== undefined && names.size <= most; ) {
+      const step = context.broker.topics(stem, last, TOPICS_PER_STEP);
+      for (const { name } of step) if (readable.matches(name)) names.add(name);
+      last = step.at(TOPICS_PER_STEP - 1)?.name;
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn({ user });
+    }
+  }
+  if (names.size <= most) return [...names].sort();
+  throw invalid(
+    `too many lines: topics times fields are at most ${LINES_MAX}; ask for a narrower filter, or for fewer fields`,
+  );
+}
+
+interface Listed {
+  readonly text: AnswerText;
+  readonly skipped: number;
+}
+
+/** All lines have one step. If the node chooses it, and a line needs a longer one than those before it, the list begins again. */
+async function listOf(
+  call: SeriesCall,
+  names: readonly string[],
+  fields: ReadonlyMap<string, FieldPath>,
+  isCsv: boolean,
+  leastStepMs: number,
+): Promise<Listed> {
+  const text = new AnswerText().add(isCsv ? csvHead(call, "topic,field,") : '{"series":[');
+  let [stepMs, lines, points, skipped] = [call.asked.step?.ms ?? leastStepMs, 0, 0, 0];
+  for (const topic of names) {
+    for (const [field, path] of fields) {
+      const found = await lineOf(call, topic, path, stepMs);
+      if (found !== null && found.stepMs > stepMs && points > 0)
+        return listOf(call, names, fields, isCsv, found.stepMs);
+      const line = found?.line ?? { points: [], skipped: 0, hint: "the topic does not exist" };
+      stepMs = found?.stepMs ?? stepMs;
+      points += line.points.length;
+      skipped += line.skipped;
+      if (points > ALL_POINTS_MAX)
+        throw invalid(
+          `too many points: all lines together have at most ${ALL_POINTS_MAX}; ask for a longer step, or for fewer lines`,
+        );
+      if (isCsv) await addRows(text, call, `${csvText(topic)},${csvText(field)},`, line);
+      else text.add(lines++ === 0 ? "" : ",").addJson({ topic, field, ...line });
+    }
+  }
+  return { text: isCsv ? text : text.add(`],"stepMs":${stepMs},"kind":"${call.asked.kind}"}`), skipped };
+}
+
+async function seriesList(
+  given: Call<Record<never, never>, typeof listQuery>,
+  context: RouteContext,
+): Promise<string | Buffer> {
+  const { query, request, reply } = given;
+  const [type, filters] = [typeOf(given), filtersOf(query.topic)];
+  const fields = new Map((query.field ?? [WHOLE]).map((field) => [field, fieldPathOf(field)]));
+  const call = await callOf(given, context);
+  const span = spanOf(call);
+  const { text, skipped } = await context.seriesTurns.run(call.user, reply.raw, () =>
+    withinRights(context, request, filters, async (readable) => {
+      const names = await topicsOf(call, readable, Math.floor(LINES_MAX / fields.size));
+      return listOf(call, names, fields, type === CSV_TYPE, span === null ? 1 : finestStepMs(...span));
+    }),
+  );
+  reply.type(`${type}; charset=utf-8`).header(SKIPPED_HEADER, skipped);
+  return text.whole();
+}
+
+const BOTH_ROUTES = {
   method: "GET",
-  path: "/topics/:topic/series",
-  // The handler takes a turn once the request has proved valid.
+  // The handlers take a turn once the request has proved valid.
   atOnce: UNLIMITED,
   tag: "messages",
-  summary: "Count, minimum, maximum, mean and last value of a topic's numbers, by steps of time",
-  requires: "read",
-  params: topicParams,
-  query: seriesQuery,
-  answer: {
-    status: 200,
-    description: "The series.",
-    body: {
-      [JSON_TYPE]: seriesSchema,
-      [CSV_TYPE]: z.string().describe(`\`${CSV_HEAD}\`, with times in UTC.`),
+} as const;
+const ERRORS = ["invalid_topic", "invalid_cursor", "not_acceptable", "no_leader", "overloaded"] as const;
+
+export const seriesRoutes: readonly Route[] = [
+  route({
+    ...BOTH_ROUTES,
+    operationId: "series",
+    path: "/topics/:topic/series",
+    summary: "Count, minimum, maximum, mean and last value of a topic's numbers, by steps of time",
+    requires: "read",
+    params: topicParams,
+    query: oneQuery,
+    answer: {
+      status: 200,
+      description: "The series.",
+      body: {
+        [JSON_TYPE]: seriesSchema,
+        [CSV_TYPE]: z.string().describe("A row for each point. Its time is RFC 3339, in `zone`."),
+      },
+      headers: {
+        [POSITION_HEADER]: z
+          .string()
+          .describe("The end of the range, as an event id. A stream can go on from it."),
+        [SKIPPED_HEADER]: skippedSchema,
+      },
     },
-    headers: {
-      [POSITION_HEADER]: z
-        .string()
-        .describe("The end of the range, as an event id. A stream can go on from it."),
-      [SKIPPED_HEADER]: skippedSchema,
+    errors: [...ERRORS, "topic_not_found"],
+    handle: series,
+  }),
+
+  route({
+    ...BOTH_ROUTES,
+    operationId: "seriesList",
+    path: "/series",
+    summary: `A series for each readable topic of filters, and each field; at most ${LINES_MAX}`,
+    // The handler narrows the filters.
+    requires: "admission",
+    query: listQuery,
+    answer: {
+      status: 200,
+      description: "The lines, all with one step.",
+      body: {
+        [JSON_TYPE]: seriesListSchema,
+        [CSV_TYPE]: z.string().describe("A row for each point, which begins with its topic and its field."),
+      },
+      headers: { [SKIPPED_HEADER]: skippedSchema },
     },
-  },
-  errors: ["invalid_topic", "invalid_cursor", "topic_not_found", "not_acceptable", "no_leader", "overloaded"],
-  handle: series,
-});
+    errors: [...ERRORS, "invalid_filter", "not_authorized", "too_many_subscriptions"],
+    handle: seriesList,
+  }),
+];

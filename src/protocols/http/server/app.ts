@@ -9,7 +9,9 @@ import Fastify, {
 } from "fastify";
 import { asError } from "../../../../common/errors.js";
 import { ERROR_CODES, JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import { limits, memoryBounds } from "../../../limits/limits.js";
+import { givenMemory } from "../../../runtime/given-memory.js";
+import { RunCache } from "../../../series/run-cache.js";
 import { AnswerText } from "../answer-text.js";
 import { type HttpContext, loginOf, originProblem } from "../context.js";
 import { refuseUnread } from "../linger.js";
@@ -46,7 +48,7 @@ import { pullRoutes } from "../routes/pull.js";
 import { Ranking } from "../routes/ranking.js";
 import { retentionRoutes } from "../routes/retention.js";
 import { type Operation, type Route, type RouteContext, UNLIMITED } from "../routes/route.js";
-import { seriesRoute } from "../routes/series.js";
+import { seriesRoutes } from "../routes/series.js";
 import { sessionRoutes } from "../routes/sessions.js";
 import { streamRoutes } from "../routes/subscribe.js";
 import { ticketRoute } from "../routes/tickets.js";
@@ -81,7 +83,7 @@ const ROUTES: readonly Route[] = [
   ...historyRoutes.map(atEdgesToo),
   ...retainedRoutes.map(atEdgesToo),
   atEdgesToo(transactionRoute),
-  atEdgesToo(seriesRoute),
+  ...seriesRoutes.map(atEdgesToo),
   ...filterRoutes.map(atEdgesToo),
   ...delayedRoutes,
   ...consumerRoutes,
@@ -347,6 +349,7 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
       restShare: 0,
       ofOneUser: limits.httpReadsAtOnce,
     }),
+    seriesCache: new RunCache(memoryBounds(givenMemory().totalBytes).seriesCacheBytes),
     // Built at the first request, so that a start does not wait for it.
     openApi: () => (openApi ??= openApiText([...PUBLISHING, ...ROUTES])),
   };

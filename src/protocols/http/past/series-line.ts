@@ -1,0 +1,154 @@
+/** Reads one line of a series from the broker, and says what its reader should know of the messages that gave no point. */
+import type { ServerResponse } from "node:http";
+import { systemScheduler } from "../../../../common/scheduler.js";
+import type { Broker, TopicView } from "../../../broker.js";
+import type { FieldPath } from "../../../fields/syntax.js";
+import { limits } from "../../../limits/limits.js";
+import { type Line, LineReader, type LineSource } from "../../../series/line.js";
+import { hintOf, shown, unreadText } from "../../../series/notices.js";
+import type { Point } from "../../../series/points.js";
+import { ownTimeOf, type Selection, type Tally } from "../../../series/readings.js";
+import type { RunCache } from "../../../series/run-cache.js";
+import { type Past, startOfPast, timeMsOf } from "../../past-rules.js";
+import type { HttpContext } from "../context.js";
+import { type End, throughOf } from "./before.js";
+import type { PastReads } from "./past-reads.js";
+import type { Asked } from "./series-query.js";
+import type { Source } from "./source.js";
+
+export interface SeriesCall {
+  readonly context: HttpContext & { readonly pastReads: PastReads; readonly seriesCache: RunCache };
+  readonly response: ServerResponse;
+  readonly user: string;
+  readonly asked: Asked;
+  readonly past: Past | null;
+  readonly end: End | null;
+  /** The date at which the request came. */
+  readonly nowMs: number;
+}
+
+export interface SeriesLine {
+  readonly points: readonly Point[];
+  readonly skipped: number;
+  readonly hint?: string | undefined;
+  readonly expired?: number | undefined;
+  readonly unselected?: number | undefined;
+  readonly badTimes?: number | undefined;
+  readonly keptSince?: number | undefined;
+  readonly warnings?: readonly string[] | undefined;
+}
+
+export interface LineQuery {
+  readonly topic: TopicView;
+  readonly source: Source;
+  readonly path: FieldPath;
+  /** For a step that the node chooses. */
+  readonly leastStepMs: number;
+}
+
+export interface FoundLine {
+  readonly stepMs: number;
+  /** The end of the range in the stream. */
+  readonly through: number;
+  readonly line: SeriesLine;
+}
+
+const ALL_TIME: Past["since"] = { atMs: 0 };
+
+export async function readLine(
+  call: SeriesCall,
+  { topic, source, path, leastStepMs }: LineQuery,
+): Promise<FoundLine> {
+  const { context, response, user, asked, past, end, nowMs } = call;
+  const { broker, pastReads, answers } = context;
+  const { filters } = source;
+  const selection = { ...asked.selection, path };
+  const inTurn = <Result>(read: () => Promise<Result>): Promise<Result> =>
+    pastReads.run(user, response, limits.historyLimitMax, read);
+  const sinceMs = past === null ? 0 : timeMsOf(past.since, nowMs);
+  const last = past?.last ?? Number.POSITIVE_INFINITY;
+  const isByTime = !Number.isFinite(last);
+  const { after, through } = await inTurn(async () => {
+    const through = await throughOf(context, response, filters, end, source.head);
+    const start = { last, since: { atMs: sinceMs } };
+    const hasExpired = isByTime || selection.hasExpired;
+    return {
+      through,
+      after: past === null ? 0 : await startOfPast(context, response, filters, start, through, hasExpired),
+    };
+  });
+  const lineSource: LineSource = {
+    topicId: topic.id,
+    page: (from, upTo, use) => {
+      const read = () => broker.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
+      return inTurn(() => answers.make(response, source.pageBytes, read));
+    },
+    startOfLast: (count, upTo) =>
+      inTurn(() => startOfPast(context, response, filters, { last: count, since: ALL_TIME }, upTo, true)),
+    hasLost: (from, upTo) => broker.trimmedThrough(filters, from, upTo) > 0,
+  };
+  const beforeMs = end?.beforeMs ?? Number.POSITIVE_INFINITY;
+  const isStored = selection.time === "stored";
+  // A reading of the range may have been stored at any later time.
+  const readsOn = isByTime && Number.isFinite(beforeMs) && !isStored;
+  const plan = {
+    ...{ ...asked, selection, sinceMs, beforeMs, leastStepMs, after },
+    through: Math.min(readsOn ? source.head : through, source.newest),
+    looksBack: isByTime && !(isStored && asked.kind === "reading"),
+    lastMs: Math.min(nowMs, beforeMs - 1),
+    nowMs: Number.isFinite(end?.through) ? 0 : nowMs,
+  };
+  const around = {
+    local: asked.local,
+    dates: broker.calendar,
+    nowMs: broker.nowMs(),
+    scheduler: systemScheduler,
+    lane: { user },
+  };
+  const found = await new LineReader(lineSource, plan, around, context.seriesCache).read();
+  const isCut = broker.trimmedThrough(filters, 0, 0) > 0;
+  const [oldest] = isCut ? (await inTurn(() => broker.history(topic, 0, 1, source.head, true))).messages : [];
+  const isShort = isCut && (oldest === undefined || oldest.position > after);
+  const keptSince = !isShort
+    ? undefined
+    : oldest === undefined
+      ? nowMs
+      : broker.calendar.dateOf(oldest.timestampMs);
+  return { stepMs: found.stepMs, through, line: await described(broker, topic, selection, found, keptSince) };
+}
+
+async function described(
+  broker: Broker,
+  topic: TopicView,
+  { path, time }: Selection,
+  { points, tally }: Line,
+  keptSince: number | undefined,
+): Promise<SeriesLine> {
+  const newest = (cause: keyof Tally) =>
+    tally[cause] === undefined ? null : broker.messageAt(topic.id, tally[cause].position);
+  const [skippedOne, untimed] = [await newest("skipped"), await newest("badTimes")];
+  const [skipped = 0, expired, unselected, badTimes] = [
+    tally.skipped,
+    tally.expired,
+    tally.unselected,
+    tally.badTimes,
+  ].map((it) => it?.count);
+  const unread = points.length > 0 && skippedOne !== null ? unreadText(skippedOne.payload, path) : null;
+  const written = untimed && ownTimeOf(untimed, time);
+  const warnings = [
+    unread && `a skipped message has ${unread}, which is not read as a number`,
+    badTimes &&
+      `readings without a readable time are left out (${badTimes}), and the newest has ${written === null ? "none" : shown(written)}: a time is RFC 3339, or seconds or milliseconds since 1970`,
+    expired && `expired messages are left out (${expired}): ask for expired ones to include them`,
+    unselected &&
+      points.length === 0 &&
+      `messages that do not meet the conditions are left out (${unselected})`,
+    keptSince !== undefined &&
+      `retention has removed what was stored before ${new Date(keptSince).toISOString()}`,
+  ].filter((warning) => typeof warning === "string");
+  return {
+    ...{ points, skipped, expired, unselected, badTimes, keptSince },
+    hint: points.length === 0 && skippedOne !== null ? hintOf(skippedOne.payload, path) : undefined,
+    warnings: warnings.length > 0 ? warnings : undefined,
+  };
+}

@@ -1,0 +1,137 @@
+/** What a request for a series asks, apart from its topics and fields. */
+import * as z from "zod";
+import { readDuration, type Warn } from "../../../config/units.js";
+import { JangadaError } from "../../../errors.js";
+import {
+  CONDITION_RULE,
+  type Condition,
+  FIELD_RULE,
+  type FieldPath,
+  parseCondition,
+  parseField,
+} from "../../../fields/syntax.js";
+import { ZONE_RULE, zoneNamed } from "../../../schedules/zone.js";
+import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type Step } from "../../../series/grid.js";
+import { LocalTime } from "../../../series/local-time.js";
+import { KINDS, type Kind } from "../../../series/points.js";
+import type { Selection } from "../../../series/readings.js";
+import { refuseDoubt } from "../../duration-rules.js";
+import { SINCE_RULE } from "../../past-rules.js";
+import { pastQuery } from "../request/past.js";
+import type { ValuesOf } from "../request/query.js";
+import { beforeParameter } from "./before.js";
+
+const STEP_RULE = "a duration with a unit, such as 10s, 5m, 1h, 1d or 1mo";
+const CONDITIONS_MAX = 8;
+const MONTHS_MAX = 1_200;
+/** As `time`, it leaves the property out. */
+const STORED = "(stored)";
+/** Pages send `time` with the clock or a random number to get past caches. */
+const CACHE_BUSTER = /^(?:[\d.]{6,})?$/;
+
+export const seriesQuery = {
+  kind: z
+    .enum(KINDS)
+    .optional()
+    .describe("A `counter` adds `increase`. A `state` holds each value until the next, and adds `integral`."),
+  since: pastQuery.since.describe(`Only readings since then: ${SINCE_RULE}. By default, all that are kept.`),
+  before: beforeParameter,
+  last: pastQuery.last.describe("Only the last so many messages of the range."),
+  step: z
+    .string()
+    .optional()
+    .describe(
+      `The time of one point: ${STEP_RULE}. A line has at most ${POINTS_MAX} points. By default, a round step that gives at most ${DEFAULT_STEPS_MAX}.`,
+    ),
+  zone: z.string().optional().describe(`Makes days, weeks, months and years local: ${ZONE_RULE}.`),
+  time: z
+    .string()
+    .optional()
+    .describe(
+      `The field with the device's own time. By default the user property \`jangada-time\` counts, or else the time of storage; with \`${STORED}\` only that.`,
+    ),
+  where: z
+    .array(z.string())
+    .max(CONDITIONS_MAX, `?where= is given at most ${CONDITIONS_MAX} times`)
+    .optional()
+    .describe(`Only messages that meet this: ${CONDITION_RULE}. It may be repeated.`),
+  hold: z.string().optional().describe("For a state: the longest time for which a value counts, such as 1h."),
+  sum: z.boolean().optional().describe("For plain readings: adds `sum`."),
+  expired: z.boolean().optional().describe("Includes the messages that have expired and are still stored."),
+  format: z.enum(["json", "csv"]).optional().describe("In place of `Accept`, which a link cannot set."),
+};
+
+export interface Asked {
+  readonly kind: Kind;
+  /** The request has a parameter that an older node would ignore, so the answer names its kind. */
+  readonly isNew: boolean;
+  readonly hasSum: boolean;
+  readonly holdMs: number;
+  readonly step: Step | null;
+  readonly local: LocalTime;
+  readonly selection: Omit<Selection, "path">;
+}
+
+const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
+
+/** Throws `invalid_request`. */
+export function askedOf(query: ValuesOf<typeof seriesQuery>, warn: Warn): Asked {
+  const { kind = "reading", zone, where = [], hold, sum = false, expired = false } = query;
+  const time = CACHE_BUSTER.test(query.time ?? "") ? undefined : query.time;
+  if (hold !== undefined && kind !== "state") throw invalid("?hold= is for a state: add kind=state");
+  if (sum && kind !== "reading")
+    throw invalid(
+      `?sum= is for plain readings: a ${kind} has its ${kind === "state" ? "integral" : "increase"}`,
+    );
+  const holdMs =
+    hold === undefined
+      ? Number.POSITIVE_INFINITY
+      : readDuration(hold, {}, (doubt) => warn(`?hold= ${doubt}`));
+  if (!holdMs) throw invalid("?hold= is a duration with a unit, such as 10m or 1h");
+  return {
+    ...{ kind, holdMs, hasSum: sum },
+    isNew: [query.kind, zone, time, query.where, query.sum, query.expired].some((it) => it !== undefined),
+    step: query.step === undefined ? null : stepOf(query.step, zone !== undefined),
+    local: new LocalTime(zone === undefined ? null : zoneNamed(zone)),
+    selection: { conditions: where.map(conditionOf), time: timeOf(time), hasExpired: expired },
+  };
+}
+
+/** Throws `invalid_request`. */
+export function fieldPathOf(text: string | undefined): FieldPath {
+  if (text === undefined) return [];
+  return parseField(text, (cause) =>
+    invalid(`?field= ${cause}: it is ${FIELD_RULE}, or left out for a plain number`),
+  );
+}
+
+function timeOf(text: string | undefined): Selection["time"] {
+  if (text === undefined) return null;
+  return text === STORED
+    ? "stored"
+    : parseField(text, (cause) => invalid(`?time= ${cause}: it is ${FIELD_RULE}`));
+}
+
+function conditionOf(text: string): Condition {
+  return parseCondition(text, (cause) =>
+    invalid(`?where= ${cause}: it is ${CONDITION_RULE}; repeat it for several`),
+  );
+}
+
+/** Without a zone a year has always been 365 days. */
+function stepOf(text: string, hasZone: boolean): Step {
+  const [, count, unit] = /^\s*(\d+)\s*(?:(mo|mon|months?)|y|years?)\s*$/i.exec(text) ?? [];
+  if (count !== undefined && (unit !== undefined || hasZone)) {
+    const months = Number(count) * (unit === undefined ? 12 : 1);
+    if (months < 1 || months > MONTHS_MAX) throw invalid(`?step= has 1 to ${MONTHS_MAX} months`);
+    return monthsStep(months);
+  }
+  const ms = readDuration(text, { plain: "s" }, (doubt) =>
+    refuseDoubt("?step=")(`${doubt}; a month of the calendar is 1mo`),
+  );
+  if (ms === undefined) throw invalid(`?step= is ${STEP_RULE}`);
+  if (ms === 0) throw invalid("?step= is at least 1ms");
+  if (!/[a-z]/i.test(text))
+    throw invalid(`?step= needs a unit, such as ${Number(text)}s or ${Number(text)}m`);
+  return { ms };
+}

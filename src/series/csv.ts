@@ -1,0 +1,20 @@
+/** A series as rows of text, for the route and for the command line. Pure. */
+import type { LocalTime } from "./local-time.js";
+import type { Kind, Point } from "./points.js";
+
+export type Figure = Exclude<keyof Point, "time">;
+
+export function figuresOf(kind: Kind, hasSum: boolean): readonly Figure[] {
+  const more = { counter: ["increase"], state: ["integral"], reading: hasSum ? ["sum"] : [] } as const;
+  return ["count", "min", "max", "mean", "last", ...(more[kind] as readonly Figure[])];
+}
+
+export function cellsOf(point: Point, figures: readonly Figure[], local: LocalTime): string[] {
+  return [local.text(point.time), ...figures.map((figure) => String(point[figure]))];
+}
+
+/** A name as a cell (RFC 4180). A spreadsheet would run one that begins like a formula. */
+export function csvText(name: string): string {
+  const text = /^\s*[=+\-@]/.test(name) ? `'${name}` : name;
+  return /[",;\r\n\t]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}

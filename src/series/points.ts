@@ -1,0 +1,86 @@
+/** The points of a series, from the sums of its steps. Pure. */
+import type { Grid } from "./grid.js";
+import { type Reading, riseOf, SCALE, type Sums } from "./sums.js";
+
+export const KINDS = ["reading", "counter", "state"] as const;
+export type Kind = (typeof KINDS)[number];
+
+export type Point = Readonly<Record<"time" | "count" | "min" | "max" | "mean" | "last", number>> &
+  Readonly<Partial<Record<"sum" | "increase" | "integral", number>>>;
+
+export interface Shape {
+  readonly kind: Kind;
+  readonly hasSum: boolean;
+  readonly holdMs: number;
+  /** A state counts from and until these times. */
+  readonly sinceMs: number;
+  readonly endMs: number;
+}
+
+const HOUR_MS = 3_600_000;
+/** A difference of two readings has about so many of their digits right. */
+const DIGITS = 14;
+
+/** `prior` is the last reading before the range. */
+export function* pointsOf(
+  all: readonly Sums[],
+  prior: Reading | null,
+  grid: Grid,
+  shape: Shape,
+): Generator<Point> {
+  if (shape.kind === "state") return yield* statePoints(all, prior, grid, shape);
+  let before = prior;
+  for (const sums of all) {
+    const { start: time, count, min, max, last } = sums;
+    const point = { time, count, min, max, mean: meanOf(sums.sum / count, min, max), last: last.value };
+    if (shape.kind === "counter") yield { ...point, increase: increaseOf(sums, before) };
+    else yield shape.hasSum ? { ...point, sum: unscaled(sums.sum) } : point;
+    before = last;
+  }
+}
+
+function* statePoints(
+  all: readonly Sums[],
+  prior: Reading | null,
+  grid: Grid,
+  { holdMs, sinceMs, endMs }: Shape,
+): Generator<Point> {
+  const heldMs = (reading: Reading | null, fromMs: number, toMs: number): number =>
+    reading === null ? 0 : Math.max(0, Math.min(toMs, reading.timeMs + holdMs) - fromMs);
+  let [held, at] = [prior, 0];
+  let time = heldMs(prior, sinceMs, endMs) > 0 ? grid.startOf(sinceMs) : all[0]?.start;
+  while (time !== undefined) {
+    const next = grid.next(time);
+    const toMs = Math.min(next, endMs);
+    const own = all[at]?.start === time ? all[at++] : undefined;
+    const inMs = heldMs(held, Math.max(time, sinceMs), own?.first.timeMs ?? toMs);
+    const carried = held?.value ?? 0;
+    const outMs = own === undefined ? 0 : heldMs(own.last, own.last.timeMs, toMs);
+    const values = [...(inMs > 0 ? [carried] : []), ...(own === undefined ? [] : [own.min, own.max])];
+    const [min, max, last] = [Math.min(...values), Math.max(...values), own?.last.value ?? carried];
+    const area = carried * SCALE * inMs + (own?.area ?? 0) + last * SCALE * outMs;
+    const wholeMs = inMs + (own?.heldMs ?? 0) + outMs;
+    const mean = wholeMs === 0 ? last : meanOf(area / wholeMs, min, max);
+    yield { time, count: own?.count ?? 0, min, max, mean, last, integral: unscaled(area / HOUR_MS) };
+    held = own?.last ?? held;
+    time = heldMs(held, next, endMs) > 0 ? next : all[at]?.start;
+  }
+}
+
+/** What the counter has gained since the last step counts to this one, so that nothing lies between two. */
+function increaseOf({ increase, first, min, max }: Sums, before: Reading | null): number {
+  const gained = unscaled(increase + (before === null ? 0 : riseOf(before, first)));
+  const size = Math.max(Math.abs(min), Math.abs(max), Math.abs(before?.value ?? 0));
+  // 103.1 less 103 is not 0.09999999999999432.
+  return Number(gained.toFixed(Math.min(100, Math.max(0, DIGITS - Math.ceil(Math.log10(size))))));
+}
+
+/** Rounding must not put the mean of equal values beside them. */
+function meanOf(scaled: number, min: number, max: number): number {
+  return Math.min(max, Math.max(min, scaled / SCALE));
+}
+
+/** JSON has no infinity. */
+function unscaled(scaled: number): number {
+  return meanOf(scaled, -Number.MAX_VALUE, Number.MAX_VALUE);
+}

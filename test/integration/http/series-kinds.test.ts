@@ -1,0 +1,213 @@
+/** What the devices of a house send, and what a series makes of it. */
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { Jangada, type SeriesOptions } from "../../../clients/js/src/index.js";
+import { jsonOf } from "../../support/answers.js";
+import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { as, closedHost, grant } from "./access/closed-host.js";
+
+const [MINUTE_MS, HOUR_MS, DAY_MS] = [60_000, 3_600_000, 86_400_000];
+const START_MS = Date.parse("2030-03-30T00:00:00Z");
+let host: HttpHost;
+let client: Jangada;
+beforeEach(async () => {
+  host = await startHttpHost();
+  host.broker.timeMs = START_MS;
+  client = new Jangada(host.url);
+});
+afterEach(() => client.close().then(() => host.close()));
+
+/** Takes the minutes from the start, and the payload. */
+async function report(topic: string, ...reports: (readonly [number, unknown])[]): Promise<void> {
+  for (const [minutes, payload] of reports) {
+    host.broker.timeMs = START_MS + minutes * MINUTE_MS;
+    await client.publish(topic, typeof payload === "string" ? payload : JSON.stringify(payload));
+  }
+}
+
+const timed = (topic: string, time: string, body: string) =>
+  fetch(`${host.url}/topic/messages?topic=${topic}`, {
+    ...{ method: "POST", body },
+    headers: { "jangada-user-property": `jangada-time=${encodeURIComponent(time)}` },
+  });
+const figure = async (name: string, topic: string, options: SeriesOptions) =>
+  (await client.series(topic, options)).points.map((point) => point[name as "last"]);
+
+it("puts the backlog of a device that was offline at its own times", async () => {
+  const backlog = [3, 2, 1].map((days) => ({ t: days, at: (START_MS - days * DAY_MS) / 1_000 }));
+  await client.publishBatch("late", [
+    { t: 0, at: START_MS },
+    ...backlog,
+    { t: 9, at: "1970-01-01T00:00:07" },
+  ]);
+  const options = { field: "t", time: "at", step: "1d" };
+  expect(await client.series("late", options)).toMatchObject({
+    points: [3, 2, 1, 0].map((last) => ({ time: START_MS - last * DAY_MS, last })),
+    badTimes: 1,
+    warnings: [expect.stringContaining('has "1970-01-01T00:00:07"')],
+  });
+  expect(await figure("last", "late", { ...options, since: "50h", before: "1h" })).toEqual([2, 1]);
+});
+
+it("takes the time from the property, also one that lies ahead, unless it is told not to", async () => {
+  await timed("p", "2030-03-28 01:30", "1");
+  await timed("p", "2030-03-31T10:00:00+02:00", "2");
+  expect(await figure("time", "p", { step: "1m", zone: "Europe/Berlin" })).toEqual(
+    ["2030-03-28T00:30Z", "2030-03-31T08:00Z"].map(Date.parse),
+  );
+  expect(await figure("last", "p", { before: "1d" })).toEqual([1]);
+  expect(await figure("last", "p", { since: new Date("2030-03-31") })).toEqual([2]);
+  expect(await figure("count", "p", { time: "(stored)" })).toEqual([2]);
+});
+
+it("weighs a kettle by time, and gives its quiet hour a point", async () => {
+  await report("plug", [0, 2_000], [6, 0]);
+  host.broker.timeMs = START_MS + 2 * HOUR_MS;
+  expect((await client.series("plug", { kind: "state", step: "1h" })).points).toEqual([
+    { time: START_MS, count: 2, min: 0, max: 2_000, mean: 200, last: 0, integral: 200 },
+    { time: START_MS + HOUR_MS, count: 0, min: 0, max: 0, mean: 0, last: 0, integral: 0 },
+  ]);
+});
+
+it("holds a state from before the range, for no longer than it is told", async () => {
+  await report("heater", [0, 100], [1, "unavailable"]);
+  host.broker.timeMs = START_MS + 4 * HOUR_MS;
+  const options = { kind: "state", step: "1h", since: "210m" } as const;
+  expect(await figure("integral", "heater", options)).toEqual([50, 100, 100, 100]);
+  expect(await figure("integral", "heater", { ...options, hold: "75m" })).toEqual([50, 25]);
+});
+
+it("counts a meter across a reset, a correction and the ends of ranges", async () => {
+  await report("meter", [0, 100], [50, 103], [70, 0], [130, 2], [190, 1.9], [200, 2.1]);
+  const increases = (range = {}) => figure("increase", "meter", { kind: "counter", step: "1h", ...range });
+  expect(await increases()).toEqual([3, 0, 2, 0.1]);
+  const split = START_MS + 20 * MINUTE_MS;
+  expect([await increases({ before: split }), await increases({ since: split })]).toEqual([
+    [0],
+    [3, 0, 2, 0.1],
+  ]);
+});
+
+it("has local days, weeks, months and years", async () => {
+  await report("lamp", [-1, 1]);
+  host.broker.timeMs = Date.parse("2030-04-01T22:00:00Z");
+  const csv = async (step: string) => {
+    const url = `${host.url}/topic/series?topic=lamp&kind=state&zone=Europe/Berlin&format=csv&step=${step}`;
+    const [head, ...rows] = (await (await fetch(url)).text()).trim().split("\n");
+    expect(head).toBe("time,count,min,max,mean,last,integral");
+    return rows.map((row) =>
+      row.replace(/T00:00:00.000(.*?),.*,(.*)/, (_, zone, hours) => `${zone} ${Math.round(hours)}`),
+    );
+  };
+  expect(await csv("1d")).toEqual(["2030-03-30+01:00 23", "2030-03-31+01:00 23", "2030-04-01+02:00 24"]);
+  expect(await csv("1w")).toEqual(["2030-03-25+01:00 46", "2030-04-01+02:00 24"]);
+  expect(await csv("1mo")).toEqual(["2030-03-01+01:00 46", "2030-04-01+02:00 24"]);
+  expect(await csv("1y")).toEqual(["2030-01-01+01:00 70"]);
+});
+
+it("picks a sensor from a shared topic, drops its spikes, and finds an element by its name", async () => {
+  await client.publishBatch(
+    "rtl",
+    [21, -18, 400, 23].map((t) => ({ id: t < 0 ? 8 : 7, t })),
+  );
+  expect(await client.series("rtl", { field: "t", where: ["id = 7", "t < 80"], sum: true })).toMatchObject({
+    points: [{ mean: 22, sum: 44 }],
+    unselected: 2,
+  });
+  const pack = [
+    { n: "temp", v: 21 },
+    { n: "rh", v: 40 },
+  ];
+  await client.publishBatch("senml", [pack, pack.toReversed()]);
+  expect((await client.series("senml", { field: "[n=temp].v" })).points).toMatchObject([
+    { count: 2, max: 21 },
+  ]);
+});
+
+it("reads what firmware prints, and names what it cannot read", async () => {
+  await report("blind", [0, "OPEN"], [1, "CLOSE"]);
+  await report("odd", [2, "0"], [3, "3,7"], [4, "238 V"], [5, "1,234"]);
+  expect(await figure("last", "blind", {})).toEqual([1, 0]);
+  expect(await client.series("odd")).toMatchObject({
+    points: [0, 3.7, 238].map((last) => ({ last })),
+    warnings: [expect.stringContaining('"1,234"')],
+  });
+});
+
+it("counts expired messages, and includes them on request", async () => {
+  await fetch(`${host.url}/topic/messages?topic=e&retain=true&expires=60`, { method: "POST", body: "5" });
+  expect(await client.series("e")).not.toHaveProperty("expired");
+  host.broker.timeMs += HOUR_MS;
+  expect(await client.series("e", { since: "1d" })).toMatchObject({ points: [], skipped: 0, expired: 1 });
+  expect(await figure("last", "e", { since: "1d", expired: true })).toEqual([5]);
+});
+
+it("says where its data begins when retention has cut the range", async () => {
+  await report("cut", [0, 1], [60, 2], [120, 3]);
+  expect(await client.series("cut", { since: "1d" })).not.toHaveProperty("keptSince");
+  host.broker.store.trim(host.broker.topic("cut")!.id, 1);
+  expect(await client.series("cut", { since: "1d" })).toMatchObject({
+    keptSince: START_MS + HOUR_MS,
+    warnings: [expect.stringContaining("retention has removed")],
+  });
+  expect(await client.series("cut", { since: "30m" })).not.toHaveProperty("keptSince");
+});
+
+it("reads only the ends of its range when a chart refreshes", async () => {
+  for (let minute = 0; minute < 20; minute += 1) {
+    host.broker.timeMs += MINUTE_MS;
+    await client.publishBatch("busy", Array(1_000).fill("1"));
+  }
+  const reads = vi.spyOn(host.broker, "history");
+  const first = await client.series("busy", { since: "1h", step: "5m" });
+  expect(reads.mock.calls.length).toBeGreaterThanOrEqual(20);
+  reads.mockClear();
+  expect(await client.series("busy", { since: "1h", step: "5m" })).toEqual(first);
+  expect(reads.mock.calls.length).toBeLessThan(3);
+});
+
+it("ignores a cache buster that is named time", async () => {
+  await report("b", [0, 1]);
+  expect(await jsonOf(await fetch(`${host.url}/topic/series?topic=b&time=${Date.now()}`))).toEqual(
+    await client.series("b"),
+  );
+});
+
+it("gives a line for each topic and field, all with one step", async () => {
+  await report("z/a", [0, { t: 20, h: 40 }], [1, { t: 21, h: 41 }]);
+  await report("z/b", [2, { t: 5 }], [600, { t: 6 }]);
+  await report("z/b/set", [601, { t: 7 }]);
+  const { stepMs, series } = await client.seriesList(["z/+", "typo"], { field: ["t", "h"] });
+  expect(stepMs).toBe(5 * MINUTE_MS);
+  expect(
+    series.map(({ topic, field, points, skipped }) => [topic, field, points.map((it) => it.last), skipped]),
+  ).toEqual([
+    ["typo", "t", [], 0],
+    ["typo", "h", [], 0],
+    ["z/a", "t", [21], 0],
+    ["z/a", "h", [41], 0],
+    ["z/b", "t", [5, 6], 0],
+    ["z/b", "h", [], 2],
+  ]);
+  expect(series[0]?.hint).toBe("the topic does not exist");
+});
+
+it("keeps names as text in CSV", async () => {
+  await report('=cmd("a,b")', [0, 1]);
+  expect(await (await fetch(`${host.url}/series?topic=%2B&format=csv`)).text()).toBe(
+    `topic,field,time,count,min,max,mean,last\n"'=cmd(""a,b"")",(value),2030-03-30T00:00:00.000Z,1,1,1,1,1\n`,
+  );
+});
+
+it("refuses too many lines", async () => {
+  for (let nth = 0; nth < 11; nth += 1) await client.publish(`m/${nth}`, "1");
+  const field = Array.from({ length: 100 }, (_, nth) => `f${nth}`);
+  await expect(client.seriesList("m/#", { field })).rejects.toThrow(/too many lines.*at most 1000/);
+});
+
+it("has only the lines that its caller may read", async () => {
+  const closed = await closedHost([grant("ann", "read", "home/ann/#")]);
+  for (const user of ["ann", "bob"]) await closed.admin(`POST /topic/messages?topic=home/${user}/t`, "1");
+  const ask = (filter: string) => fetch(`${closed.url}/series?topic=${filter}`, { headers: as("ann") });
+  expect(await jsonOf(await ask("%23"))).toMatchObject({ series: [{ topic: "home/ann/t" }] });
+  expect((await ask("home/bob/t")).status).toBe(403);
+});
