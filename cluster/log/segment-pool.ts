@@ -1,6 +1,6 @@
 /**
  * Files for the segments to come, allocated ahead of need: writing over space that the file has is what makes an append cheap.
- * A segment that compaction lets go of is kept as a spare (at most two); without one, a file is filled with zeros in the background;
+ * A segment that compaction lets go of is kept as a spare (at most three); without one, a file is filled with zeros in the background;
  * when even that is not ready, a small file is made on the spot rather than let an append wait for a large one.
  * A tight disk keeps no spares, and gets the smallest files.
  *
@@ -13,7 +13,8 @@ import { asJob } from "../../common/job-notes.js";
 import { roundUp } from "./record.js";
 import type { SpareFile } from "./segment-file.js";
 
-const SPARES_MAX = 2;
+/** A snapshot frees two segments while one is ready. With less room, each would remove a file and fill another, and both slow the appends. */
+const SPARES_MAX = 3;
 /** Size of a segment that is made on the spot: 4 MiB take a few milliseconds. */
 const EXTENT_BYTES = 4 * 1024 * 1024;
 /** The first segment of a new log: a start should not wait, and most logs of a test stay smaller. */

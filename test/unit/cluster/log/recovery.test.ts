@@ -312,7 +312,7 @@ describe("what is no damage", () => {
     expect(lastIndex).toBe(4);
     const files = disk.paths().filter((path) => !path.endsWith(END_MARK_NAME));
     expect(files.filter((path) => !path.endsWith(".free"))).toEqual([segment(1)]);
-    expect(files.filter((path) => path.endsWith(".free"))).toHaveLength(2);
+    expect(files.filter((path) => path.endsWith(".free"))).toHaveLength(3);
     expect(files.every((path) => disk.content(path).byteLength === SEGMENT_BYTES)).toBe(true);
     for (let index = 5; index <= 20; index += 1) {
       await log.append({ entries: [entry(index, 1, Buffer.alloc(ENTRY_BYTES, index))] });

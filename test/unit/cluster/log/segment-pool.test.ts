@@ -1,4 +1,4 @@
-/** Spares for segments to come, on a disk without room for one: each try fills it to the brim, so there are few. */
+/** Spares for segments to come. */
 import { expect, it } from "vitest";
 import { SegmentPool } from "../../../../cluster/log/segment-pool.js";
 import { seededRandom } from "../../../../load/lib/support.js";
@@ -7,6 +7,25 @@ import { SimulatedDisk } from "../../../support/simulated-disk.js";
 /** Lets a spare be filled, or fail. */
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
+it("neither removes nor fills a file while each snapshot frees two segments", async () => {
+  const disk = new SimulatedDisk(seededRandom(1));
+  await disk.makeDirectory("/log");
+  const pool = new SegmentPool(disk, "/log", 4_096);
+  const files = new Set<string>();
+  for (let snapshot = 0; snapshot < 10; snapshot += 1) {
+    const used: string[] = [];
+    while (used.length < 2) {
+      used.push((await pool.take(100, false)).path);
+      pool.prepareSoon();
+      await turn();
+    }
+    for (const path of used) files.add(await disk.identity(path));
+    for (const path of used) await pool.recycle(path, 4_096);
+  }
+  expect(files.size).toBe(3);
+});
+
+// Each try fills a disk without room to the brim, so there must be few.
 it("is tried once, and again when some segments were made on the spot", async () => {
   const disk = new SimulatedDisk(seededRandom(1));
   await disk.makeDirectory("/log");
