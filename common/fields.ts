@@ -16,7 +16,7 @@ const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const DECIMAL_COMMA = /^[+-]?(?:\d+,(?:\d\d?|\d{4,})|0,\d+)$/;
 /** Without a space only the usual units count, because `1A` or `0xFF` may be hexadecimal. */
 const WITH_UNIT =
-  /^([+-]?\d[\d.,]*)(?: [\p{L}%°][\p{L}%°²³/]{0,7}|[%°]\p{L}{0,2}|[mk]?(?:V|Wh?|Hz)|mA|[hk]?Pa|lx|pp[mb]|dBm?|(?<=\.\d+)[ACF])$/u;
+  /^([+-]?\d[\d.,]{0,30})(?: [\p{L}%°][\p{L}%°²³/]{0,7}|[%°]\p{L}{0,2}|[mk]?(?:V|Wh?|Hz)|mA|[hk]?Pa|lx|pp[mb]|dBm?|(?<=\.\d+)[ACF])$/u;
 const STATES: ReadonlyMap<string, number> = new Map([
   ...["true", "on", "yes", "open", "opened", "online"].map((word) => [word, 1] as const),
   ...["false", "off", "no", "close", "closed", "offline"].map((word) => [word, 0] as const),

@@ -25,7 +25,9 @@ export type HistoryPage = Readonly<{ messages: ReadonlyArray<Envelope>; next: st
 export type Envelope = Readonly<{ id: string; topic: string; offset: number; timestamp: number; payload?: string; payloadBase64?: string; contentType?: string; retain?: boolean; expiresAt?: number; event?: string; end?: boolean; userProperties?: ReadonlyArray<readonly [string, string]>; responseTopic?: string; correlationData?: string }>;
 export type Transaction = Readonly<{ if?: ReadonlyArray<Readonly<{ topic: string; version: string | null }> | Readonly<{ topic: string; absent: boolean }> | Readonly<{ consumer: string; receipt: string }>> | null; publish?: ReadonlyArray<Readonly<{ topic: string; payload?: string; payloadBase64?: string; contentType?: string; retain?: boolean; expiresAt?: number; event?: string; end?: boolean; userProperties?: ReadonlyArray<readonly [string, string]>; responseTopic?: string; correlationData?: string; qos?: 0 | 1 | 2; expires?: number; delay?: string | number; at?: string | number; key?: string; every?: string; cron?: string; zone?: string }>> | null; done?: ReadonlyArray<Readonly<{ consumer: string; receipt: string }>> | null }>;
 export type Committed = Readonly<{ timestamp: number; published: ReadonlyArray<Readonly<{ topic: string; id: string; offset: number }> | Delayed> }>;
-export type Series = Readonly<{ stepMs: number; points: ReadonlyArray<Readonly<{ time: number; count: number; min: number; max: number; mean: number; last: number }>>; skipped: number; hint?: string }>;
+export type Series = Readonly<{ stepMs: number; kind?: "reading" | "counter" | "state"; points: ReadonlyArray<SeriesPoint>; skipped: number; hint?: string; expired?: number; unselected?: number; badTimes?: number; keptSince?: number; warnings?: ReadonlyArray<string> }>;
+export type SeriesPoint = Readonly<{ time: number; count: number; min: number; max: number; mean: number; last: number; sum?: number; increase?: number; integral?: number }>;
+export type SeriesList = Readonly<{ stepMs: number; kind?: "reading" | "counter" | "state"; series: ReadonlyArray<Readonly<{ topic: string; field: string; points: ReadonlyArray<SeriesPoint>; skipped: number; hint?: string; expired?: number; unselected?: number; badTimes?: number; keptSince?: number; warnings?: ReadonlyArray<string> }>> }>;
 export type RetainedPage = Readonly<{ messages: ReadonlyArray<Envelope>; next: string | null }>;
 export type DelayedPage = Readonly<{ delayed: ReadonlyArray<DelayedMessage>; next: string | null }>;
 export type DelayedMessage = Readonly<{ topic: string; key: string; due: number; every?: string; cron?: string; zone?: string; stopped?: "not_authorized" | "topic_not_found"; count: number; bytes: number; user: string | null }>;
@@ -85,6 +87,7 @@ export interface Answers {
   readonly "PATCH /topics/{topic}/retained": Envelope;
   readonly "POST /transactions": Committed;
   readonly "GET /topics/{topic}/series": Series;
+  readonly "GET /series": SeriesList;
   readonly "GET /messages": HistoryPage;
   readonly "GET /retained": RetainedPage;
   readonly "GET /delayed": DelayedPage;

@@ -244,6 +244,7 @@ it.each([
   ["topic=a&since=1h&before=2h", "?before= is earlier than ?since="],
   ["topic=a&step=1M", "a month of the calendar is 1mo"],
   ["topic=a&step=0mo", "?step= has 1 to 1200 months"],
+  ["topic=a&step=99999999d&zone=UTC", "?step= has at most 1200 months"],
   ["topic=a&zone=Lisbon", "zone is UTC or the IANA name"],
   ["topic=a&zone=Europe/Lisboa", "does not know the zone Europe/Lisboa"],
   ["topic=a&kind=gauge", "?kind= is one of reading, counter, state"],

@@ -130,6 +130,8 @@ function stepOf(text: string, hasZone: boolean): Step {
     refuseDoubt("?step=")(`${doubt}; a month of the calendar is 1mo`),
   );
   if (ms === undefined) throw invalid(`?step= is ${STEP_RULE}`);
+  if (hasZone && ms > monthsStep(MONTHS_MAX).ms)
+    throw invalid(`?step= has at most ${MONTHS_MAX} months in a zone`);
   if (ms === 0) throw invalid("?step= is at least 1ms");
   if (!/[a-z]/i.test(text))
     throw invalid(`?step= needs a unit, such as ${Number(text)}s or ${Number(text)}m`);
