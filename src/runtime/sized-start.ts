@@ -21,18 +21,17 @@ export function sizedStart(
 ): Start {
   const { semiSpaceBytes, oldSpaceBytes } = memoryBounds(totalBytes);
   const flags = [given.env["NODE_OPTIONS"], ...given.execArgv].join(" ").replaceAll("_", "-");
-  const isTuned = flags.includes("--max-semi-space-size");
-  // An option of V8 that a later Node has dropped would keep the node from starting.
-  const isKnown = nodeMajor <= NEWEST_KNOWN_NODE;
+  // An operator who has sized the young generation tunes the rest too. An option that a later Node has dropped would keep the node from starting.
+  const mayTune = !flags.includes("--max-semi-space-size") && nodeMajor <= NEWEST_KNOWN_NODE;
   const wanted = {
     ...(oldSpaceBytes < heapBytes && { "--max-old-space-size": oldSpaceBytes / MIB }),
     // Node's default grows to 64 MiB.
     "--max-semi-space-size": semiSpaceBytes / MIB,
     // V8 would collect a fleet's heap each time that it has grown by a tenth, and at other times let it grow fourfold. Every full collection
     // delays messages.
-    ...(isKnown && !isTuned && totalBytes >= SMALL_BYTES && { "--heap-growing-percent": 80 }),
+    ...(mayTune && totalBytes >= SMALL_BYTES && { "--heap-growing-percent": 80 }),
     // V8 may take the messages of a first backlog for long-lived, and then makes all later ones in the old generation for good.
-    ...(isKnown && { "--no-allocation-site-pretenuring": null }),
+    ...(mayTune && { "--no-allocation-site-pretenuring": null }),
     // With Node's four helper threads on few cores, the serving thread waits for a processor during each collection.
     "--v8-pool-size": Math.max(1, Math.min(4, cores - 1)),
   };
