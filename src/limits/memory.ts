@@ -54,6 +54,8 @@ export function memoryBounds(totalBytes: number) {
     readCacheBytes: part(32, 64),
     /** The sums that series keep of the past. They are in the heap. */
     seriesCacheBytes: part(16, 128),
+    /** The text of an answer with several series. Twelve are made at a time. */
+    seriesAnswerBytes: part(24, 100),
     /** The messages that are packed together. */
     packGroupBytes: part(12, 64),
   };

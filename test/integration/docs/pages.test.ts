@@ -92,7 +92,15 @@ const CHAPTERS: readonly Chapter[] = [
   },
   {
     page: "docs/history.md",
-    sections: ["A chart in one request", "A range of messages", "Paging backwards"],
+    sections: [
+      "A chart in one request",
+      "Meters and switches",
+      "The device's own time",
+      "Picking messages",
+      "Several lines",
+      "A range of messages",
+      "Paging backwards",
+    ],
     begins: "with one node",
   },
   { page: "docs/mqtt.md", sections: ["MQTT reference", "Beginning in the past"], begins: "with one node" },

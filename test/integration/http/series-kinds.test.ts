@@ -198,10 +198,18 @@ it("keeps names as text in CSV", async () => {
   );
 });
 
-it("refuses too many lines", async () => {
+it("refuses too many lines, and too many points in all", async () => {
   for (let nth = 0; nth < 11; nth += 1) await client.publish(`m/${nth}`, "1");
   const field = Array.from({ length: 100 }, (_, nth) => `f${nth}`);
   await expect(client.seriesList("m/#", { field })).rejects.toThrow(/too many lines.*at most 1000/);
+  const wide = {
+    field: Array.from({ length: 40 }, (_, nth) => `f${nth}`),
+    kind: "state",
+    step: "1s",
+  } as const;
+  await report("wide", [180, Object.fromEntries(wide.field.map((name) => [name, 1]))]);
+  host.broker.timeMs += 3 * HOUR_MS;
+  await expect(client.seriesList("wide", wide)).rejects.toThrow(/too many points.*ask for a longer step/);
 });
 
 it("has only the lines that its caller may read", async () => {

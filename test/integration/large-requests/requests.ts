@@ -56,6 +56,7 @@ function greediest({ name, required, schema }: Parameter, caller: number): unkno
     return schema.enum[(caller % (schema.enum.length + Number(!required))) - Number(!required)];
   if (schema.type === "integer" && name !== "offset") return schema.maximum;
   if (schema.type === "boolean") return true;
+  if (name === "where") return "a != 1";
   if (schema.type === "array") return "#";
   return required ? NAME : undefined;
 }
@@ -66,6 +67,8 @@ export function targetOf({ path, parameters = [] }: Operation, caller = 0): stri
     const value = parameter.in === "query" ? greediest(parameter, caller) : undefined;
     if (value !== undefined) query.set(parameter.name, String(value));
   }
+  // All topics are too many lines, which is refused before any is read.
+  if (path === "/series") query.set("topic", `${NAME}/#`);
   return `${path.replace(/\{\w+\}/g, NAME)}?${query}`;
 }
 

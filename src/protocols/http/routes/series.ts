@@ -3,9 +3,11 @@
 import * as z from "zod";
 import { WHOLE } from "../../../../common/fields.js";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { formatBytes } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
 import { FIELD_RULE, type FieldPath } from "../../../fields/syntax.js";
-import { limits } from "../../../limits/limits.js";
+import { limits, memoryBounds } from "../../../limits/limits.js";
+import { givenMemory } from "../../../runtime/given-memory.js";
 import { cellsOf, csvText, figuresOf } from "../../../series/csv.js";
 import { assertFewSteps, finestStepMs } from "../../../series/grid.js";
 import { KINDS } from "../../../series/points.js";
@@ -33,8 +35,6 @@ import { topicNamed } from "./topics.js";
 const CSV_TYPE = "text/csv";
 const SKIPPED_HEADER = "Jangada-Skipped";
 const LINES_MAX = 1_000;
-/** About 25 MiB of JSON. */
-const ALL_POINTS_MAX = 200_000;
 const TOPICS_PER_STEP = 256;
 
 const skippedSchema = count.describe("Messages of the range that have no number in the field.");
@@ -209,19 +209,20 @@ async function listOf(
   leastStepMs: number,
 ): Promise<Listed> {
   const text = new AnswerText().add(isCsv ? csvHead(call, "topic,field,") : '{"series":[');
-  let [stepMs, lines, points, skipped] = [call.asked.step?.ms ?? leastStepMs, 0, 0, 0];
+  let [stepMs, lines, skipped, hasPoints] = [call.asked.step?.ms ?? leastStepMs, 0, 0, false];
+  const bytesMax = memoryBounds(givenMemory().totalBytes).seriesAnswerBytes;
   for (const topic of names) {
     for (const [field, path] of fields) {
       const found = await lineOf(call, topic, path, stepMs);
-      if (found !== null && found.stepMs > stepMs && points > 0)
+      if (found !== null && found.stepMs > stepMs && hasPoints)
         return listOf(call, names, fields, isCsv, found.stepMs);
       const line = found?.line ?? { points: [], skipped: 0, hint: "the topic does not exist" };
       stepMs = found?.stepMs ?? stepMs;
-      points += line.points.length;
+      hasPoints ||= line.points.length > 0;
       skipped += line.skipped;
-      if (points > ALL_POINTS_MAX)
+      if (text.length > bytesMax)
         throw invalid(
-          `too many points: all lines together have at most ${ALL_POINTS_MAX}; ask for a longer step, or for fewer lines`,
+          `too many points: on this node all lines together have at most ${formatBytes(bytesMax)}; ask for a longer step, or for fewer lines`,
         );
       if (isCsv) await addRows(text, call, `${csvText(topic)},${csvText(field)},`, line);
       else text.add(lines++ === 0 ? "" : ",").addJson({ topic, field, ...line });
