@@ -74,7 +74,7 @@ describe("a log whose Nth disk call fails", () => {
     const disk = new SimulatedDisk(seededRandom(1));
     await live(disk);
     const names = disk.paths().map((path) => path.replace("/data/log/", ""));
-    expect(names.filter((name) => name.startsWith("spare")).length).toBeGreaterThan(1);
+    expect(names.filter((name) => name.startsWith("spare"))).toHaveLength(3);
     expect(Number(/^\d+/.exec(names[0]!)?.[0])).toBeGreaterThan(5);
   });
 
