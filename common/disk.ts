@@ -118,7 +118,7 @@ export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   }
 }
 
-/** An append to the log waits for every sync of its disk, so no sync of background work covers more than this. */
+/** An append to the log waits for every sync of its disk, so a large file is synced in steps of this size. */
 export const SYNC_STEP_BYTES = 2 * 1024 * 1024;
 
 /** Makes `bytes` the durable contents of a file. */

@@ -255,14 +255,8 @@ export class LineReader {
         waiting = waiting.concat(readings.filter(({ timeMs }) => touches(timeMs, timeMs))).sort(byTime);
       });
       const nextMs = stretches[at + 1]?.firstMs ?? Number.POSITIVE_INFINITY;
-      steps.add(
-        steps.fold(
-          waiting.splice(
-            0,
-            firstIndex(waiting, ({ timeMs }) => timeMs >= nextMs),
-          ),
-        ),
-      );
+      const ready = firstIndex(waiting, ({ timeMs }) => timeMs >= nextMs);
+      steps.add(steps.fold(waiting.splice(0, ready)));
       if (waiting.length > WAITING_MAX)
         throw new JangadaError(
           "invalid_request",

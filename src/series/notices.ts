@@ -34,5 +34,6 @@ export function hintOf(payload: Uint8Array, path: FieldPath): string {
 /** Devices in C often send the NUL that ends a string. Python and many firmwares write a failed reading as NaN, which is no JSON. */
 function jsonOf(payload: Uint8Array): string {
   const text = new TextDecoder().decode(payload).replace(/\0$/, "").trim();
+  if (!/nan|inf/i.test(text)) return text;
   return text.replace(JSON_TOKEN, (token) => (/^-?(?:nan|inf|infinity)$/i.test(token) ? "null" : token));
 }

@@ -1,4 +1,4 @@
-/** Writes the index of a full segment under a temporary name. The writer of segments puts it in place. */
+/** Writes the index of a finished segment under a temporary name. The caller puts it in place. */
 import { writeWhole } from "../../../common/disk.js";
 import { unlessDamaged } from "../../../common/errors.js";
 import type { StorePorts } from "./segment-catalog.js";
@@ -13,9 +13,14 @@ export interface IndexJob extends SealedFacts {
 }
 
 /** Resolves with the size of the file. */
-export async function writeIndex(ports: StorePorts, job: IndexJob, index: GrowingIndex): Promise<number> {
-  const sidecar = await encodeSidecar(index, job, ports.scheduler);
-  await writeWhole(ports.disk, job.indexPath, sidecar);
+export async function writeIndex(
+  ports: StorePorts,
+  path: string,
+  facts: SealedFacts,
+  index: GrowingIndex,
+): Promise<number> {
+  const sidecar = await encodeSidecar(index, facts, ports.scheduler);
+  await writeWhole(ports.disk, path, sidecar);
   return sidecar.length;
 }
 
@@ -28,5 +33,5 @@ export async function indexSegment(ports: StorePorts, job: IndexJob): Promise<nu
   const scan = unlessDamaged(scanSegment(file, segmentPath, bytes, basePosition, index));
   const lastPosition = await scan.finally(() => file.close());
   const isSame = lastPosition === job.lastPosition && index.blockCount === job.blocks;
-  return isSame ? writeIndex(ports, job, index) : null;
+  return isSame ? writeIndex(ports, job.indexPath, job, index) : null;
 }

@@ -158,7 +158,8 @@ export class SegmentWriter {
       indexPath: catalog.temporaryPath(number, "idx"),
     };
     const job = { number, bytes, basePosition, lastPosition, blocks: index.blockCount, ...paths };
-    const indexBytes = (await this.#indexAsChore(job)) ?? (await writeIndex(catalog, job, index));
+    const indexBytes =
+      (await this.#indexAsChore(job)) ?? (await writeIndex(catalog, job.indexPath, job, index));
     await catalog.disk.rename(job.indexPath, catalog.path(number, "idx"));
     await catalog.disk.syncDirectory(catalog.directory);
     catalog.sealed.push(sealedSegment(active, bytes, indexBytes, index));

@@ -1,18 +1,12 @@
 /** The temporary files that a rewrite or a repair puts in place of a segment. */
-import {
-  type DiskFile,
-  SYNC_STEP_BYTES,
-  unlessMissing,
-  writeFully,
-  writeWhole,
-} from "../../../common/disk.js";
+import { type DiskFile, SYNC_STEP_BYTES, unlessMissing, writeFully } from "../../../common/disk.js";
 import { encodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../messages/block.js";
+import { writeIndex } from "../messages/index-file.js";
 import type { OpenPiece } from "../messages/piece.js";
 import { type SealedSegment, type SegmentCatalog, sealedSegment } from "../messages/segment-catalog.js";
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, type SegmentHeader } from "../messages/segment-format.js";
 import { GrowingIndex } from "../messages/segment-index.js";
 import { indexBlock } from "../messages/segment-walk.js";
-import { encodeSidecar } from "../messages/sidecar.js";
 
 /** Bytes gathered for one write. */
 const WRITE_BYTES = 1024 * 1024;
@@ -37,9 +31,8 @@ export async function writeCopy(
   const { index, bytes } = copy;
   if (index.groupCount === 0) return null;
   const facts = { number, basePosition, lastPosition, bytes };
-  const sidecar = await encodeSidecar(index, facts, catalog.scheduler);
-  await writeWhole(catalog.disk, catalog.temporaryPath(number, "idx"), sidecar);
-  return sealedSegment(facts, bytes, sidecar.length, index);
+  const indexBytes = await writeIndex(catalog, catalog.temporaryPath(number, "idx"), facts, index);
+  return sealedSegment(facts, bytes, indexBytes, index);
 }
 
 export async function removeCopy(catalog: SegmentCatalog, number: number): Promise<void> {

@@ -106,14 +106,12 @@ export async function readLine(
     lane: { user },
   };
   const found = await new LineReader(lineSource, plan, around, context.seriesCache).read();
-  const isCut = broker.trimmedThrough(filters, 0, 0) > 0;
-  const [oldest] = isCut ? (await inTurn(() => broker.history(topic, 0, 1, source.head, true))).messages : [];
-  const isShort = isCut && (oldest === undefined || oldest.position > after);
-  const keptSince = !isShort
-    ? undefined
-    : oldest === undefined
-      ? nowMs
-      : broker.calendar.dateOf(oldest.timestampMs);
+  let keptSince: number | undefined;
+  if (broker.trimmedThrough(filters, 0, 0) > 0) {
+    const [oldest] = (await inTurn(() => broker.history(topic, 0, 1, source.head, true))).messages;
+    if (oldest === undefined) keptSince = nowMs;
+    else if (oldest.position > after) keptSince = broker.calendar.dateOf(oldest.timestampMs);
+  }
   return { stepMs: found.stepMs, through, line: await described(broker, topic, selection, found, keptSince) };
 }
 
