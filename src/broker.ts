@@ -306,6 +306,16 @@ export interface PostponedRemovals {
   readonly unanswered: readonly string[];
 }
 
+/** How far the members are with erasing the topics that were deleted up to an entry of the log. */
+export interface ErasureProgress {
+  readonly through: number;
+  readonly done: boolean;
+  /** `pending` says what the member is doing about it; `null` once it is done. */
+  readonly members: readonly { readonly node: string; readonly pending: string | null }[];
+  /** Members that are down, or of an older release. */
+  readonly unanswered: readonly string[];
+}
+
 export interface RetentionControl {
   /** `--retention-age` and `--retention-bytes` of this member. */
   readonly defaults: { readonly ageMs: number; readonly bytes: number };

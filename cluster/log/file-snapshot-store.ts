@@ -118,6 +118,11 @@ export class FileSnapshotStore implements SnapshotStore {
     return { source, release: () => this.#release(name) };
   }
 
+  async hasOthers(): Promise<boolean> {
+    const names = await this.#disk.list(this.#dir);
+    return names.filter((name) => FINISHED.test(name) || TEMPORARY.test(name)).length > 1;
+  }
+
   distrust(): void {
     this.#isDistrusted = true;
   }

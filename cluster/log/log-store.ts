@@ -89,6 +89,12 @@ export interface LogStore {
   /** Payload and framing bytes of the entries above the base, or only of those from `from` on. 0 when there are none. */
   bytes(from?: LogIndex): number;
 
+  /**
+   * Gives up the present files and the spares that once held entries, so that their bytes can leave the disk. The function that it
+   * returns drops those that are compacted, and says whether all are gone. A log without files lacks this.
+   */
+  retireFiles?(): Promise<() => Promise<boolean>>;
+
   /** Finishes the current write and closes. Nothing may be called after. */
   close(): Promise<void>;
 }

@@ -76,6 +76,8 @@ export class SegmentLog implements LogStore {
   #isMarkingEnd = false;
   #isClosed = false;
   readonly #damaged = new WeakSet<SegmentFile>();
+  /** These are not recycled, and neither are the damaged ones. */
+  readonly #retired = new WeakSet<SegmentFile>();
   #onDamage: (() => void) | null = null;
 
   readonly repairs: LogRepairs = {
@@ -84,7 +86,7 @@ export class SegmentLog implements LogStore {
     },
     damaged: () => this.#segments.filter((segment) => this.#damaged.has(segment)).map(({ path }) => path),
     scrub: (pace) => this.#scrub(pace),
-    dropDamaged: () => this.#dropDamaged(),
+    dropDamaged: () => this.#dropAll(this.#damaged),
   };
 
   constructor(options: SegmentLogOptions) {
@@ -202,10 +204,27 @@ export class SegmentLog implements LogStore {
     }
   }
 
-  async #dropDamaged(): Promise<boolean> {
-    if (this.repairs.damaged().length === 0) return true;
+  async retireFiles(): Promise<() => Promise<boolean>> {
+    let spares: readonly string[] = [];
     await this.#exclusive(async () => {
-      const count = this.#segments.findLastIndex((segment) => this.#damaged.has(segment)) + 1;
+      await this.#dropping;
+      for (const segment of this.#segments) this.#retired.add(segment);
+      spares = this.#pool.takeUsed();
+    });
+    for (const path of spares) await this.#pool.discard(path);
+    return async () => {
+      const isDropped = await this.#dropAll(this.#retired);
+      await this.#dropping;
+      return isDropped;
+    };
+  }
+
+  /** Stops appending to these segments, and drops them once all are compacted. False while one is left. */
+  async #dropAll(unwanted: WeakSet<SegmentFile>): Promise<boolean> {
+    const isLeft = (): boolean => this.#segments.some((segment) => unwanted.has(segment));
+    if (!isLeft()) return true;
+    await this.#exclusive(async () => {
+      const count = this.#segments.findLastIndex((segment) => unwanted.has(segment)) + 1;
       if (count === this.#segments.length)
         await this.#roll(0).catch((error: unknown) => {
           throw this.#fail(error, `beginning a segment in ${this.#options.dir}`);
@@ -213,7 +232,7 @@ export class SegmentLog implements LogStore {
       if (this.#segments.slice(0, count).every(({ indexMax }) => indexMax < this.firstIndex()))
         await this.#drop(count);
     });
-    return this.repairs.damaged().length === 0;
+    return !isLeft();
   }
 
   append(batch: LogAppend): Promise<void> {
@@ -403,7 +422,8 @@ export class SegmentLog implements LogStore {
       try {
         for (const segment of dropped) {
           await this.#closeSegment(segment);
-          if (this.#damaged.has(segment)) await this.#pool.discard(segment.path);
+          if (this.#damaged.has(segment) || this.#retired.has(segment))
+            await this.#pool.discard(segment.path);
           else await this.#pool.recycle(segment.path, segment.capacity);
         }
       } catch (error) {

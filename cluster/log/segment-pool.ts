@@ -105,7 +105,14 @@ export class SegmentPool {
     await this.#disk.syncDirectory(this.#directory);
   }
 
-  /** Removes a damaged file, which may be missing already and must not get new entries. Durable when it resolves. */
+  /** The paths of the spares that still have old entries. They are the caller's to discard. */
+  takeUsed(): string[] {
+    const used = this.#spares.filter(({ recycled }) => recycled);
+    this.#spares = this.#spares.filter(({ recycled }) => !recycled);
+    return used.map(({ path }) => path);
+  }
+
+  /** Removes a file that may be missing already, and must not get new entries. Durable when it resolves. */
   async discard(path: string): Promise<void> {
     await unlessMissing(this.#disk.unlink(path));
     await this.#disk.syncDirectory(this.#directory);

@@ -61,6 +61,9 @@ export interface SnapshotStore {
   /** The newest snapshot, kept while it is read by others; `null` when there is none. */
   hold(): HeldSnapshot | null;
 
+  /** Whether the disk also has an older snapshot that is still being read, or an unfinished one. */
+  hasOthers?(): Promise<boolean>;
+
   /** The newest snapshot was found damaged: the next one takes no checksum over from it. */
   distrust(): void;
 

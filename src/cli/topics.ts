@@ -1,10 +1,14 @@
 /** `jangada topics`: list, make, show, delete and copy out topics over HTTP. */
 
+import { setTimeout as wait } from "node:timers/promises";
+import * as z from "zod";
 import type { RetentionInForce } from "../../clients/js/src/retention.js";
 import { bytes, duration, oneOf, text, toggle } from "../config/kinds.js";
 import { approximateBytes } from "../config/units.js";
 import { ConfigError } from "../errors.js";
+import { call } from "./access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
+import { ClientFailure } from "./base/failure.js";
 import { oneLine, print } from "./base/output.js";
 import { askedVerb, type Verb, type Verbs } from "./base/verbs.js";
 import { recordLine, recordsOf } from "./pub/records.js";
@@ -24,6 +28,7 @@ const options = {
     help: "ls: sort by messagesIn, bytesIn, messages or bytes, highest first",
   },
   yes: { kind: toggle(), help: "delete --prefix: really delete the topics, instead of only counting them" },
+  erase: { kind: toggle(), help: "delete: also erase the payloads now, and wait until all members have" },
   local: {
     kind: toggle(),
     help: "ls, show: use this node's own data, which works without a leader but may be out of date",
@@ -46,6 +51,18 @@ const options = {
 /** The node answers when the last topic is gone. */
 const DELETING_MS_MAX = 600_000;
 
+const POLL_MS_MIN = 200;
+const POLL_MS_MAX = 5_000;
+const UNANSWERED = "it is down or of an older release; waiting for it";
+
+const erasure = z.object({
+  through: z.number(),
+  done: z.boolean(),
+  members: z.array(z.object({ node: z.string(), pending: z.string().nullable() })),
+  unanswered: z.array(z.string()),
+});
+
+type Erasure = z.output<typeof erasure>;
 type TopicOptions = Given<typeof options>;
 
 const WORDS: ReadonlyMap<string, Verb<TopicOptions>> = new Map([
@@ -53,6 +70,7 @@ const WORDS: ReadonlyMap<string, Verb<TopicOptions>> = new Map([
   ["create", { takes: ["NAME"], run: create }],
   ["show", { takes: ["NAME"], run: show }],
   ["delete", { takes: ["[NAME]"], run: remove }],
+  ["erase", { takes: [], run: erase }],
   ["export", { takes: ["NAME"], run: copyOut }],
 ]);
 
@@ -60,6 +78,7 @@ const ONLY_WITH = {
   prefix: ["ls", "delete"],
   sort: ["ls"],
   yes: ["delete"],
+  erase: ["delete"],
   local: ["ls", "show"],
   "retention-age": ["create"],
   "retention-bytes": ["create"],
@@ -69,7 +88,7 @@ const verbs: Verbs<TopicOptions> = { command: "topics", words: WORDS, onlyWith: 
 
 export const topics: CliCommand = {
   name: "topics",
-  usage: "topics ls|create|show|delete|export [NAME]",
+  usage: "topics ls|create|show|delete|erase|export [NAME]",
   summary: "list, create, show, delete and export topics",
   options,
   verbs,
@@ -79,6 +98,7 @@ export const topics: CliCommand = {
   topics show NAME                show a topic's size and retention
   topics delete NAME              delete a topic with its messages
   topics delete --prefix PREFIX   count the topics that begin with PREFIX; --yes deletes them
+  topics erase                    erase the payloads of all deleted topics from the members' files now
   topics export NAME              print all its messages as JSON lines, which pub --records reads
 
 ${optionsHelp(options)}`,
@@ -89,7 +109,9 @@ ${optionsHelp(options)}`,
       throw new ConfigError("topics delete needs NAME or --prefix PREFIX, but not both");
     if (args.length > 0 && given.yes === false)
       throw new ConfigError("flag --yes=false: only with --prefix; topics delete NAME does not count first");
-    await verb.run(await logIn(given), args, given);
+    const base = await logIn(given);
+    await verb.run(base, args, given);
+    if (given.erase === true && (args.length > 0 || given.yes === true)) await erase(base, [], given);
     return 0;
   },
 };
@@ -160,6 +182,29 @@ async function remove(base: URL, [name = ""]: readonly string[], given: TopicOpt
   if (given.prefix !== undefined) return removeByPrefix(base, given);
   await request(address(base, topicPath(name)), { method: "DELETE" });
   await print(`deleted ${oneLine(name)}\n`);
+}
+
+/** A leader may change meanwhile, so only the first request has to succeed. */
+async function erase(base: URL, _args: readonly string[], { json }: TopicOptions): Promise<void> {
+  const ask = (through?: number): Promise<Erasure> =>
+    call(base, "POST erasure", erasure, { query: { through: through?.toString() } });
+  const told = new Map<string, string>();
+  let last = await ask();
+  for (let pauseMs = POLL_MS_MIN; ; pauseMs = Math.min(POLL_MS_MAX, 1.5 * pauseMs)) {
+    const silent = last.unanswered.map((node) => ({ node, pending: UNANSWERED }));
+    for (const { node, pending } of json === true ? [] : [...last.members, ...silent]) {
+      const line = oneLine(`node ${node}: ${pending ?? "erased"}`);
+      if (told.get(node) !== line) await print(`${line}\n`);
+      told.set(node, line);
+    }
+    if (last.done) break;
+    await wait(pauseMs);
+    last = await ask(last.through).catch((error: unknown) => {
+      if (error instanceof ClientFailure && error.retryable) return last;
+      throw error;
+    });
+  }
+  await print(`${json === true ? JSON.stringify(last) : "all members have erased the deleted topics"}\n`);
 }
 
 async function copyOut(base: URL, [name = ""]: readonly string[]): Promise<void> {

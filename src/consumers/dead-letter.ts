@@ -3,17 +3,12 @@ import type { BuryCommand } from "../commands/command.js";
 import { buildMessageProperties, readMessageProperties } from "../commands/message-properties.js";
 import { limits } from "../limits/limits.js";
 import type { Job } from "../state-machine/consumers/consumer-view.js";
+import { EXPIRY, ORIGIN } from "../state-machine/consumers/letters.js";
 import type { StoredMessage } from "../state-machine/effects.js";
 import type { CalendarView } from "../state-machine/stream/calendar.js";
 import type { Delivery } from "./consumers.js";
 
 export type Original = Pick<Delivery, "message" | "id">;
-
-/** Stored letters are read by their place in this list. */
-const NAMES = ["topic", "id", "offset", "timestamp", "attempts", "reason"].map((name) => `jangada-${name}`);
-
-/** A request's expiry: its caller was told that it is not sent later. The letter itself has none, so that an operator can still read it. It stands before the others. */
-const EXPIRY = "jangada-expires-at";
 
 export function letterOf(
   { message, id }: Original,
@@ -28,7 +23,7 @@ export function letterOf(
   const own = readMessageProperties(
     isTooLong ? originalOf(message, calendar).message.properties : properties,
   );
-  const origin = NAMES.map((name, at) => [name, String(values[at])] as const);
+  const origin = ORIGIN.map((name, at) => [name, String(values[at])] as const);
   const expiresAtMs = own.responseTopic === "" ? 0 : message.expiresAtMs;
   // A publisher's own property of that name must not pass for it.
   const hasExpiry = expiresAtMs !== 0 || own.userProperties.at(-1)?.[0] === EXPIRY;
@@ -41,9 +36,9 @@ export function letterOf(
 export function originalOf(letter: StoredMessage, calendar: CalendarView): Original {
   const all = readMessageProperties(letter.properties);
   const [name = "", id = "", offset, timestamp] = all.userProperties
-    .slice(-NAMES.length)
+    .slice(-ORIGIN.length)
     .map(([, value]) => value);
-  const userProperties = all.userProperties.slice(0, -NAMES.length);
+  const userProperties = all.userProperties.slice(0, -ORIGIN.length);
   const expiry = userProperties.at(-1)?.[0] === EXPIRY ? userProperties.pop() : undefined;
   const expiresAt = Number(expiry?.[1]) || 0;
   const message = {

@@ -455,6 +455,9 @@ export const limits = Object.freeze({
   retentionAgeMs: 24 * HOUR_MS,
   retentionBytes: 1024 * MIB,
   retentionPeriodMs: 10_000,
+  /** An erasure begins so long after a deletion. The other half of the promised day is for the work, and for what it has to wait for. */
+  erasure: { afterMs: 12 * HOUR_MS, lookPeriodMs: 60_000 },
+  erasureNamesMax: 10_000,
   /** Decides results, so it changes only with a behaviour. */
   retentionRulesMax: 1_000,
 

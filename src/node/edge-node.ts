@@ -118,6 +118,7 @@ function wireEdge(front: Front, core: EdgeCore, attachment: Attachment, options:
     sources: edgeSources(core),
     isDiskFull: () => core.isDiskFull,
     backup: passedOn,
+    erase: passedOn,
     damage: passedOn,
     ...(isWorker && { passwords: passwordsOfNode(uplink) }),
     ...(options.asksNode && { verdicts: verdictsOfNode(uplink) }),

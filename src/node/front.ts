@@ -90,7 +90,7 @@ export interface StartOptions {
 export interface Backing
   extends Pick<
     NodeServices,
-    "cluster" | "diskNotice" | "damage" | "damagedFiles" | "backup" | "member" | "edgeGate"
+    "cluster" | "diskNotice" | "damage" | "damagedFiles" | "backup" | "erase" | "member" | "edgeGate"
   > {
   readonly serving: Serving;
   readonly sources: MonitoredSources;

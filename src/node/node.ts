@@ -129,6 +129,7 @@ function wireMember(front: Front, core: Core, storage: FileStorage, workers: Wor
     edgeGate,
     isDiskFull: () => storage.disk.full,
     diskNotice: () => diskNotice(storage, member.raft.diskPressure, member.upkeep.housekeeping.report()),
+    erase: (through) => member.upkeep.eraser.askAll(through),
     damage: () => member.upkeep.repair,
     damagedFiles: () => member.upkeep.repair.damagedFiles,
     async backup(eventId, send) {

@@ -19,6 +19,7 @@ import { systemDial } from "../protocols/webhook/connect.js";
 import { createWebhookSender } from "../protocols/webhook/sender.js";
 import type { ScrubLimits } from "../repair/scrubber.js";
 import type { DataDirectory } from "../replica/data-directory.js";
+import type { ErasureLimits } from "../replica/eraser.js";
 import type { HousekeepingOptions } from "../replica/housekeeping.js";
 import type { FileStorage, Storage } from "../replica/storage.js";
 import type { SubmitterOptions } from "../replica/submitter.js";
@@ -95,6 +96,8 @@ export interface MemberLimits
   readonly messageSegmentBytes: number;
   /** In place of `limits.scrub`. */
   readonly scrub?: ScrubLimits;
+  /** In place of `limits.erasure`. */
+  readonly erasure?: ErasureLimits;
   readonly checkpointSliceRecords: number;
   readonly nodeGoneAfterMs: number;
   /** Longer than an edge takes to notice a silent member and to connect to the next. */

@@ -1,6 +1,6 @@
 /**
  * Wires a member's periodic tasks: the log's time, liveness of nodes, checkpoints and retention, behaviour upgrades, the
- * end of empty topics, schedules, the watch over its own catching up, and the repair of its files.
+ * end of empty topics, erasures, schedules, the watch over its own catching up, and the repair of its files.
  */
 
 import type { RaftNode } from "../../cluster/node.js";
@@ -15,10 +15,11 @@ import { CatchUpWatch } from "../replica/catch-up-watch.js";
 import type { ContactWatch } from "../replica/contact-watch.js";
 import type { DiskShares } from "../replica/disk-shares.js";
 import type { DueRoom } from "../replica/due-room.js";
+import { Eraser } from "../replica/eraser.js";
 import { Housekeeping } from "../replica/housekeeping.js";
 import { NodeLiveness } from "../replica/node-liveness.js";
 import { Postponement } from "../replica/postponement.js";
-import { askingMembers } from "../replica/postponement-peers.js";
+import { postponedByMembers } from "../replica/postponement-peers.js";
 import type { Replica } from "../replica/replica.js";
 import { RuleKeeper } from "../replica/rule-keeper.js";
 import type { Submitter } from "../replica/submitter.js";
@@ -49,6 +50,7 @@ export interface Upkeep {
   readonly timekeeper: Timekeeper;
   readonly liveness: NodeLiveness;
   readonly housekeeping: Housekeeping;
+  readonly eraser: Eraser;
   readonly rules: RuleKeeper;
   readonly postponement: Postponement;
   readonly repair: SelfRepair;
@@ -96,6 +98,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const postponement = createPostponement(ports, group);
   const rules = createRuleKeeper(ports, group, postponement);
   const housekeeping = createHousekeeping(ports, group, rules, postponement);
+  const eraser = createEraser(ports, group, housekeeping);
   const peers = (): string[] =>
     raft.peers().flatMap(({ id, isAlive }) => (isAlive && id !== config.nodeId ? [id] : []));
   const cronTimes = new CronTimes({ own: nextOccurrence, calls: raft.calls, peers, clock, logger });
@@ -111,6 +114,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     timekeeper,
     liveness,
     housekeeping,
+    eraser,
     rules,
     postponement,
     repair,
@@ -121,6 +125,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
       topics.start();
       schedules.start();
       repair.start();
+      eraser.start();
     },
     applied(): void {
       timekeeper.applied();
@@ -131,7 +136,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     },
     async stop(): Promise<void> {
       for (const task of [liveness, timekeeper, behaviours, topics, schedules, catchUp]) task.stop();
-      await Promise.all([repair.stop(), housekeeping.stop()]);
+      await Promise.all([repair.stop(), eraser.stop(), housekeeping.stop()]);
     },
   };
 }
@@ -185,6 +190,19 @@ function createRepair(
   return new SelfRepair({ nodeId: config.nodeId, raft, replica, storage, clock, logger, scrub });
 }
 
+function createEraser(
+  { config, limits, storage, logger, lifecycle }: MemberPorts,
+  { raft, replica, submitter, clock }: Group,
+  housekeeping: Housekeeping,
+): Eraser {
+  return new Eraser({
+    ...{ nodeId: config.nodeId, raft, replica, storage, housekeeping, clock, logger },
+    tick: () => submitter.submit({ kind: "tick" }, () => undefined),
+    limits: limits.erasure ?? usualLimits.erasure,
+    onFailed: lifecycle.fail,
+  });
+}
+
 function createPostponement(
   { config, directory, storage: { store, space }, logger }: MemberPorts,
   { raft, replica, clock, contact }: Group,
@@ -219,7 +237,7 @@ function createRuleKeeper(
     store: storage.store,
     clock,
     terms: () => postponement.terms(),
-    postponed: askingMembers(config.nodeId, raft, postponement),
+    postponed: postponedByMembers(config.nodeId, raft, postponement),
     defaults: { ageMs: config.retentionAgeMs, bytes: config.retentionBytes },
     disks: () => raft.diskPressure.disks(),
     isLeader: () => raft.isLeader,

@@ -233,10 +233,10 @@ export class SelfRepair implements DamageControl {
   }
 
   async #scrubState(pace: Pace): Promise<void> {
-    const { state, space } = this.#options.storage;
+    const { replica, storage } = this.#options;
     // LMDB reuses no page while a view is open, so its file may grow.
-    if (space.leftBytes() !== null && !this.#isStateDamaged) return;
-    const view = state.view();
+    if (storage.space.leftBytes() !== null && !this.#isStateDamaged) return;
+    const { records: view } = await replica.view();
     try {
       for await (const records of view.entries())
         await pace(records.reduce((sum, { key, value }) => sum + key.length + value.length, 0));

@@ -8,11 +8,14 @@ import type { Cancel, Clock } from "../runtime/clock.js";
 import { PACKING_SINCE, SPARSE_FILES_SINCE } from "../state-machine/behaviour.js";
 import type {
   EarlyRemoval,
+  Erasure,
+  ErasureStep,
   HeldBytes,
   HoldAbove,
   MessageStore,
   RetentionPolicy,
   RewriteOutcome,
+  RewritePolicy,
 } from "../store/message-store.js";
 import type { Postponement } from "./postponement.js";
 import type { Replica } from "./replica.js";
@@ -31,7 +34,7 @@ export interface SessionLoss {
 
 export interface HousekeepingOptions {
   readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint" | "replayBytes">;
-  readonly store: Pick<MessageStore, "retain" | "rewrite" | "wantsRound" | "held" | "bytes">;
+  readonly store: Pick<MessageStore, "retain" | "rewrite" | "erase" | "wantsRound" | "held" | "bytes">;
   /** `nowMs` is the log's time. */
   readonly clock: Clock;
   readonly checkpointPeriodMs: number;
@@ -50,9 +53,9 @@ export interface HousekeepingOptions {
   readonly isEager?: () => boolean;
   /** Whether this node's disk is short of room: a checkpoint then comes every period, so that it stays small. */
   readonly isTight?: () => boolean;
-  /** A disk error: the node must stop. */
   /** A round of retention may have trimmed messages. */
   readonly onRetained?: () => void;
+  /** A disk error: the node must stop. */
   readonly onFailed: (error: Error) => void;
 }
 
@@ -135,6 +138,15 @@ export class Housekeeping {
     });
   }
 
+  /** One step of an erasure, between two rounds. */
+  erase(erasure: Erasure): Promise<ErasureStep> {
+    const { store, roomBytes } = this.#options;
+    return this.#inTurn(async () => {
+      const erasing = store.erase?.(erasure, this.#policy(roomBytes?.() ?? Number.POSITIVE_INFINITY, 0));
+      return erasing ? asJob("erasure", erasing) : { erasedThrough: erasure.through };
+    });
+  }
+
   /** The log holds everything, so a checkpoint only shortens a restart. It costs least when the traffic has ended. */
   #isCheckpointDue(): boolean {
     const { replica, clock, checkpointAt, isTight } = this.#options;
@@ -183,16 +195,19 @@ export class Housekeeping {
   }
 
   #rewrite(roomBytes: number, bytesMax: number): Promise<RewriteOutcome> {
-    const { store, replica, onDamaged } = this.#options;
-    const rewriting = store.rewrite({
+    return asJob("rewrite", this.#options.store.rewrite(this.#policy(roomBytes, bytesMax)));
+  }
+
+  #policy(roomBytes: number, bytesMax: number): RewritePolicy {
+    const { replica, onDamaged } = this.#options;
+    return {
       roomBytes,
       bytesMax,
       mayPack: replica.machine.behaviour >= PACKING_SINCE,
       isWanted: () => !this.#isStopped,
       atCheckpoint: (work) => replica.atCheckpoint(work),
       onDamaged: (error) => onDamaged?.(error),
-    });
-    return asJob("rewrite", rewriting);
+    };
   }
 
   async #retain(isStart = false): Promise<void> {

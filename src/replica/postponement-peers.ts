@@ -1,11 +1,9 @@
 /** Each member postpones removals on its own disk. An operator, and the leader before it ends topics, have to ask them all. */
 import * as z from "zod";
 import type { RaftNode } from "../../cluster/node.js";
-import type { PostponedRemoval, PostponedRemovals } from "../broker.js";
+import type { PostponedRemovals } from "../broker.js";
+import { askingMembers } from "./ask-members.js";
 import type { Postponement } from "./postponement.js";
-
-const CALL = "postponed-removal";
-const TIMEOUT_MS = 5_000;
 
 const answer = z.object({
   removal: z
@@ -14,31 +12,19 @@ const answer = z.object({
 });
 
 /** The function that it returns gives what the members postpone, and with `goAhead` ends that. */
-export function askingMembers(
+export function postponedByMembers(
   nodeId: string,
   raft: Pick<RaftNode, "calls" | "peers">,
   own: Pick<Postponement, "notice" | "goAhead">,
 ): (goAhead: boolean) => Promise<PostponedRemovals> {
-  const here = async (goAhead: boolean): Promise<PostponedRemoval | null> =>
-    goAhead ? own.goAhead() : own.notice;
-  raft.calls.handle(CALL, async (_from, { goAhead }) => ({
-    params: { removal: await here(goAhead === true) },
+  const ask = askingMembers({ nodeId, raft }, "postponed-removal", answer, async ({ goAhead }) => ({
+    removal: goAhead === true ? await own.goAhead() : own.notice,
   }));
   return async (goAhead) => {
-    const unanswered: string[] = [];
-    const at = async (node: string): Promise<PostponedRemoval | null> => {
-      if (node === nodeId) return here(goAhead);
-      try {
-        const { params } = await raft.calls.call(node, CALL, { goAhead }, { timeoutMs: TIMEOUT_MS });
-        return answer.parse(params).removal;
-      } catch {
-        unanswered.push(node);
-        return null;
-      }
+    const { members, unanswered } = await ask({ goAhead });
+    return {
+      members: members.flatMap(({ node, removal }) => (removal ? [{ node, ...removal }] : [])),
+      unanswered,
     };
-    const nodes = [...new Set([nodeId, ...raft.peers().map(({ id }) => id)])].sort();
-    const found = await Promise.all(nodes.map(async (node) => ({ node, removal: await at(node) })));
-    const members = found.flatMap(({ node, removal }) => (removal === null ? [] : [{ node, ...removal }]));
-    return { members, unanswered: unanswered.sort() };
   };
 }

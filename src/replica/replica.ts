@@ -24,6 +24,7 @@ import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { StateStore, StateView } from "../store/state/state-store.js";
 import { addedBytes } from "./added-bytes.js";
 import { AccessEvents, type Remnant, remnantOf, type Watched } from "./edge-events.js";
+import { ErasureDebt, type Owed, type StoredDebt } from "./erasure-debt.js";
 import { readStateFile, STATE_FILE, writeStateFile } from "./state-file.js";
 
 export interface ReplicaOptions {
@@ -55,7 +56,7 @@ export interface ReplicaOptions {
 }
 
 /** `isHollow` is the stored name of `needsSnapshot`. */
-type StoredMark = StoreMark & { readonly isHollow?: boolean };
+type StoredMark = StoreMark & { readonly isHollow?: boolean; readonly unerased?: StoredDebt | undefined };
 
 /** The store's mark lives beside the machine's records; no record of the machine has this key. */
 const MARK_KEY = "mark";
@@ -80,6 +81,7 @@ export class Replica implements StateMachine {
   readonly accessEvents = new AccessEvents();
   readonly #options: ReplicaOptions;
   #machine: Machine;
+  #debt: ErasureDebt;
   #durableIndex = 0;
   #mark = EMPTY_MARK;
   #needsSnapshot = false;
@@ -103,6 +105,7 @@ export class Replica implements StateMachine {
   constructor(options: ReplicaOptions) {
     this.#options = options;
     this.#machine = Machine.load([]);
+    this.#debt = new ErasureDebt(this.#machine);
   }
 
   /** Loads the last checkpoint. Throws `directory_locked`, `store_corrupt`, `store_version`, `memory_too_small`. */
@@ -115,6 +118,11 @@ export class Replica implements StateMachine {
   /** The state for queries. Another object after a snapshot was installed: do not keep it. */
   get machine(): Machine {
     return this.#machine;
+  }
+
+  /** Another object after a snapshot was installed. */
+  get debt(): ErasureDebt {
+    return this.#debt;
   }
 
   get durableIndex(): number {
@@ -212,7 +220,18 @@ export class Replica implements StateMachine {
     });
   }
 
-  /** The records of the applied state, for an edge. The caller releases the view. */
+  /** See `StateStore.renew`. */
+  renewState(roomBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null> {
+    return this.atCheckpoint(async () => this.#options.stateStore.renew?.(roomBytes, isWanted) ?? null);
+  }
+
+  /** An erasure has ended. */
+  erased(owed: Owed): void {
+    this.#debt.settle(owed);
+    this.#dirty = true;
+  }
+
+  /** The records of the applied state. The caller releases the view. */
   view(): Promise<{ readonly index: number; readonly records: StateView }> {
     return this.#inTurn(async () => {
       await this.#checkpoint();
@@ -280,7 +299,9 @@ export class Replica implements StateMachine {
         (name, offset, length) => source.read(name, offset, length),
         (name, path) => source.linkTo(name, path),
       );
-      await stateStore.replace(readStateFile(source));
+      const records = readStateFile(source);
+      const { appliedIndex, timeMs } = this.#machine;
+      await stateStore.replace(appliedIndex === 0 ? records : owingSince(timeMs, this.#debt, records));
       const before = this.#dropMachine();
       this.#load();
       if (this.#durableIndex !== source.meta.index) {
@@ -347,11 +368,12 @@ export class Replica implements StateMachine {
   #dropMachine(): Remnant {
     const remnant = remnantOf(this.#machine, this.#options.watched?.());
     this.#machine = new Machine();
+    this.#debt = new ErasureDebt(this.#machine);
     return remnant;
   }
 
   #load(): void {
-    const { stateStore, memory } = this.#options;
+    const { stateStore, messageStore, memory } = this.#options;
     let stored: StoredMark = EMPTY_MARK;
     // One at a time: all records together take more memory than the state.
     function* records(): Iterable<StateRecord> {
@@ -361,7 +383,9 @@ export class Replica implements StateMachine {
       }
     }
     this.#machine = Machine.load(records(), this.#options.ceilings, memory);
-    const { isHollow: needsSnapshot = false, ...mark } = stored;
+    const { isHollow: needsSnapshot = false, unerased, ...mark } = stored;
+    this.#debt = new ErasureDebt(this.#machine, unerased);
+    messageStore.hideLetters?.(this.#debt.names);
     this.#mark = mark;
     this.#needsSnapshot = needsSnapshot;
     this.#durableIndex = this.#machine.appliedIndex;
@@ -383,6 +407,8 @@ export class Replica implements StateMachine {
     if (effect.kind === "append") messageStore.append(effect.messages);
     if (effect.kind === "topic-deleted" || effect.kind === "topic-ended")
       messageStore.forget(effect.topic.id);
+    if (effect.kind === "topic-created") this.#debt.created(effect.topic);
+    if (effect.kind === "topic-deleted") this.#debt.deleted(effect.topic, messageStore.lastPosition);
     onEffect(effect);
   }
 
@@ -424,9 +450,10 @@ export class Replica implements StateMachine {
     this.#committingBytes = this.#replayBytes;
     this.#replayBytes = 0;
     const index = this.#machine.appliedIndex;
+    const unerased = this.#debt.stored;
     const mark = await messageStore.sync();
     assertInvariant(mark.position <= messageStore.lastPosition, "the store's mark is beyond its messages");
-    const stored: StoredMark = this.#needsSnapshot ? { ...mark, isHollow: true } : mark;
+    const stored: StoredMark = { ...mark, ...(this.#needsSnapshot && { isHollow: true }), unerased };
     parts.push([{ key: MARK_KEY, value: ENCODER.encode(JSON.stringify(stored)) }]);
     await stateStore.commit(drained(parts));
     this.#committingBytes = 0;
@@ -438,6 +465,25 @@ export class Replica implements StateMachine {
 /** The memory of the state if nothing were shared, which its records follow. */
 function unsharedBytesOf({ size, reservedBytes }: Machine): number {
   return size.memoryBytes + reservedBytes;
+}
+
+/**
+ * A snapshot hides which topics were deleted since `timeMs`, whose payloads the log and the free pages of the state may still have.
+ * The names are the peer's, because so are the files of messages.
+ */
+async function* owingSince(
+  timeMs: number,
+  own: ErasureDebt,
+  chunks: AsyncIterable<readonly StateRecord[]>,
+): AsyncIterable<readonly StateRecord[]> {
+  const owing = ({ key, value }: StateRecord): StateRecord => {
+    const mark: StoredMark = JSON.parse(DECODER.decode(value));
+    const sinceMs = Math.min(timeMs, own.stored?.sinceMs ?? timeMs, mark.unerased?.sinceMs ?? timeMs);
+    const unerased = { sinceMs, names: mark.unerased?.names ?? [] };
+    return { key, value: ENCODER.encode(JSON.stringify({ ...mark, unerased })) };
+  };
+  for await (const chunk of chunks)
+    yield chunk.map((record) => (record.key === MARK_KEY ? owing(record) : record));
 }
 
 /** Reads all records of a state store, and returns the mark among them. */

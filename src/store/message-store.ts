@@ -1,6 +1,7 @@
 /** Port: the stored messages, written behind the log and read by cursor. segment-store.ts implements it. */
 import type { RetentionRule } from "../commands/command.js";
 import { JangadaError } from "../errors.js";
+import type { DeletedNames } from "../state-machine/consumers/letters.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import type { Repairs } from "./repairs.js";
 
@@ -180,6 +181,20 @@ export interface RewriteOutcome {
   readonly writtenBytes: number;
 }
 
+/** The files with these positions are to lose the messages of all deleted topics, and the dead letters from those in `deleted`. */
+export interface Erasure {
+  readonly after: number;
+  readonly through: number;
+  readonly deleted: DeletedNames;
+}
+
+export interface ErasureStep {
+  /** The next step's `after`. */
+  readonly erasedThrough: number;
+  /** Why the next file stays as it is for now. */
+  readonly obstacle?: "busy" | "damage" | "room";
+}
+
 /** Bytes of message files as of the last round, by the reason they stay. */
 export interface HeldBytes {
   /** Within the node's retention. */
@@ -260,6 +275,12 @@ export interface MessageStore {
 
   /** Packs segments, and frees the room of dead messages among live ones. One at a time; it ends early if `retain` drops segments. */
   rewrite(policy: RewritePolicy): Promise<RewriteOutcome>;
+
+  /** Rewrites the next file that has something to erase, in turn with `rewrite`. A store without files lacks this. */
+  erase?(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep>;
+
+  /** Until the next call, readers get the dead letters from these topics as erased. The caller may change the map. */
+  hideLetters?(deleted: DeletedNames): void;
 
   /** A deletion or an unfinished rewrite left room to free, and no hold is in the way. */
   readonly wantsRound: boolean;

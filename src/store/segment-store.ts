@@ -12,10 +12,13 @@ import { nodeDisk } from "../../common/node-disk.js";
 import { type Scheduler, systemScheduler } from "../../common/scheduler.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { limits, memoryBounds } from "../limits/limits.js";
+import { type DeletedNames, unlessErased } from "../state-machine/consumers/letters.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import { type Chores, choresInLine } from "./chores.js";
 import type {
   DamageListener,
+  Erasure,
+  ErasureStep,
   HeldBytes,
   MessageStore,
   PastQuery,
@@ -102,6 +105,7 @@ export class SegmentStore implements MessageStore {
   /** The end of the step of a repair that is under way. */
   #repairing: Promise<void> | null = null;
   #listener: DamageListener | null = null;
+  #deleted: DeletedNames = new Map();
 
   constructor(options: SegmentStoreOptions) {
     const { disk = nodeDisk, scheduler = systemScheduler } = options;
@@ -235,15 +239,23 @@ export class SegmentStore implements MessageStore {
   }
 
   readRecent(query: ReadQuery): ReadPage | null {
-    const { reader, reclaimer } = this.#counted();
-    const page = reader.readRecent(query);
-    return page && withGaps(page, query, reclaimer.kept.trims.lost);
+    const opened = this.#counted();
+    const page = opened.reader.readRecent(query);
+    return page && this.#shown(opened, page, query);
   }
 
   read(query: ReadQuery): Promise<ReadPage> {
-    return this.#reading(async ({ reader, reclaimer }) =>
-      withGaps(await reader.read(query), query, reclaimer.kept.trims.lost),
-    );
+    return this.#reading(async (opened) => this.#shown(opened, await opened.reader.read(query), query));
+  }
+
+  hideLetters(deleted: DeletedNames): void {
+    this.#deleted = deleted;
+  }
+
+  #shown({ reclaimer }: Opened, read: ReadPage, query: ReadQuery): ReadPage {
+    const page = withGaps(read, query, reclaimer.kept.trims.lost);
+    if (this.#deleted.size === 0) return page;
+    return { ...page, messages: page.messages.map((message) => unlessErased(message, this.#deleted)) };
   }
 
   startOfPast(query: PastQuery): Promise<number> {
@@ -311,9 +323,17 @@ export class SegmentStore implements MessageStore {
     return outcome;
   }
 
-  async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
+  rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
+    return this.#rewriteRound((reclaimer) => reclaimer.rewrite(policy));
+  }
+
+  erase(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep> {
+    return this.#rewriteRound((reclaimer) => reclaimer.erase(erasure, policy));
+  }
+
+  async #rewriteRound<T>(run: (reclaimer: Reclaimer) => Promise<T>): Promise<T> {
     while (this.#repairing !== null) await this.#repairing;
-    const round = this.#state.reclaimer.rewrite(policy);
+    const round = run(this.#state.reclaimer);
     this.#rewriting = round.catch(() => undefined);
     const outcome = await round;
     await this.#removing;

@@ -77,6 +77,8 @@ export interface Profile {
   readonly tickMs: number;
   readonly checkpointPeriodMs: number;
   readonly retentionPeriodMs: number;
+  /** From a deletion to its erasure. */
+  readonly erasureMs: number;
   readonly retentionBytes: number;
   /** A day, or so short that topics are emptied while they are used: then some are used that nothing but a publish makes. */
   readonly retentionAgeMs: number;
@@ -160,6 +162,7 @@ type Pace = Pick<
   | "tickMs"
   | "checkpointPeriodMs"
   | "retentionPeriodMs"
+  | "erasureMs"
   | "snapshotLogBytes"
   | "goneAfterMs"
 >;
@@ -184,6 +187,7 @@ function shortPace(chance: Chance, isAlone: boolean, onFiles: boolean): Pace {
     tickMs: isAlone ? TICK_MS : 10,
     checkpointPeriodMs: chance.pick([5, 25, 100, 500]),
     retentionPeriodMs: chance.pick([50, 300]),
+    erasureMs: DAY_MS,
     // Where a snapshot is many files it takes a newcomer longer: the log has to reach back as far.
     snapshotLogBytes: chance.pick(onFiles ? [6_000, 12_000, 20_000, PLENTY] : [300, 1_500, 6_000, PLENTY]),
     goneAfterMs: chance.pick([20, 200, 1_000]),
@@ -203,6 +207,7 @@ function longPace(chance: Chance, isAlone: boolean, onFiles: boolean): Pace {
     tickMs: TICK_MS,
     checkpointPeriodMs: chance.pick([50, 500, 2_000]),
     retentionPeriodMs: chance.pick([500, 3_000]),
+    erasureMs: 4_000,
     snapshotLogBytes: chance.pick([onFiles ? 3_000 : 1_500, 6_000, 20_000, PLENTY]),
     goneAfterMs: chance.pick([1_000, 2_000]),
   };

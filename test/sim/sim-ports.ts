@@ -111,6 +111,7 @@ function limitsOf(profile: Profile): CorePorts["limits"] {
     checkpointAt: { logBytes: 20_000, records: 50, ageMs: 2 * checkpointPeriodMs },
     checkpointSliceRecords: 4,
     retentionPeriodMs: profile.retentionPeriodMs,
+    erasure: { afterMs: profile.erasureMs, lookPeriodMs: profile.erasureMs / 2 },
     nodeGoneAfterMs: profile.goneAfterMs,
     edgeGoneAfterMs: 10 * beatMs,
     feed: {

@@ -98,6 +98,7 @@ export async function startHttpHost(
     checkDestination: async () => undefined,
     gate: plainGate(broker, clock),
     backup: async () => undefined,
+    erase: async () => ({ through: 1, done: true, members: [], unanswered: [] }),
     damage: () => ({
       damagedFiles: 0,
       report: () => ({ nodeId: "1", files: [], checking: false, checkedAt: null, repairedAt: null }),

@@ -151,7 +151,14 @@ export const IMPORT_TABLE: readonly Row[] = [
   // What is kept. One file knows lmdb.
   {
     files: "src/store/",
-    may: [...COMMON, "src/commands/command.ts", "src/state-machine/", "common/", "node:"],
+    may: [
+      ...COMMON,
+      "src/commands/command.ts",
+      "src/state-machine/",
+      "src/topic-names/topic-name.ts",
+      "common/",
+      "node:",
+    ],
   },
   // The program of a thread, which has no wiring around it.
   { files: "src/store/chores-worker.ts", may: ["src/store/", "common/", RUNTIME, "node:"] },
@@ -196,6 +203,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       ...VALUES,
       RUNTIME,
       "src/broker.ts",
+      "src/state-machine/consumers/letters.ts",
       "src/state-machine/machine.ts",
       "src/store/message-store.ts",
       "src/topic-names/topic-name.ts",

@@ -4,7 +4,7 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Login } from "../../access/model.js";
 import type { Rights } from "../../access/rights.js";
-import type { Broker, DiskNotice, EdgeView, Management } from "../../broker.js";
+import type { Broker, DiskNotice, EdgeView, ErasureProgress, Management } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
 import type { Command } from "../../commands/command.js";
 import type { ConsumerPort } from "../../consumers/consumers.js";
@@ -78,6 +78,8 @@ export interface NodeServices {
   readonly diskNotice?: () => DiskNotice | null;
   readonly damagedFiles?: () => number;
   readonly damage: () => DamageControl;
+  /** See `Eraser.askAll`. */
+  readonly erase: (through?: number) => Promise<ErasureProgress>;
   readonly node: () => NodeFacts;
   /** See `spareHeapBytesOf`. */
   readonly spareHeapBytes?: () => number;

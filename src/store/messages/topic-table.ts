@@ -192,6 +192,12 @@ export class TopicTable {
     this.#version += 1;
   }
 
+  /** Payloads of the topic were erased. */
+  shrink(topicId: number, bytes: number): void {
+    const state = this.#states.get(topicId);
+    if (state !== undefined) state.bytes -= bytes;
+  }
+
   forget(topicId: number): void {
     if (!this.#states.delete(topicId)) return;
     this.#byFloor = null;

@@ -3,6 +3,7 @@
 import type { Pace } from "../../../common/disk.js";
 import { asError } from "../../../common/errors.js";
 import type { Scheduler } from "../../../common/scheduler.js";
+import { type DeletedNames, unlessErased } from "../../state-machine/consumers/letters.js";
 import { decodeBlockEntry } from "../messages/block.js";
 import { openGroup, readBytes } from "../messages/block-reader.js";
 import {
@@ -15,7 +16,7 @@ import type { SegmentHeader } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
 import { Suspects } from "../messages/suspects.js";
 import { type Copy, writeCopy } from "./copy.js";
-import { Packer, type PackSizes, type SourceGroup } from "./packer.js";
+import { type Edit, Packer, type PackSizes, type SourceGroup } from "./packer.js";
 import { visitTopics } from "./segment-usage.js";
 
 /** Bytes read at a time. */
@@ -34,10 +35,16 @@ export interface CopyJob extends SegmentHeader {
   /** Ids and floors alternate. The messages of any other topic are dead. */
   readonly floors: Float64Array;
   readonly packSizes: PackSizes;
+  /** The topics of dead letters by their ids, and whose letters are erased. Only a packed copy can do that. */
+  readonly letters?:
+    | { readonly topics: ReadonlyMap<number, string>; readonly deleted: DeletedNames }
+    | undefined;
 }
 
 export interface Copied extends Omit<SealedSegment, "marks"> {
   readonly topicIds: Uint32Array;
+  /** Of payloads, by topic id. */
+  readonly erasedBytes: ReadonlyMap<number, number>;
 }
 
 /** `null` when nothing is left of the run. An error has the number of the `segment` that was being copied, if any. */
@@ -51,8 +58,10 @@ export async function copyRun(
   for (let at = 0; at < job.floors.length; at += 2) floors.set(job.floors[at] ?? 0, job.floors[at + 1] ?? 0);
   const floorOf: FloorOf = (id) => floors.get(id) ?? Number.POSITIVE_INFINITY;
   let topicIds = new Uint32Array();
+  const erasedBytes = new Map<number, number>();
+  const edit = job.letters && erasing(job.letters, erasedBytes);
   const copied = await writeCopy(catalog, job, async (copy) => {
-    const packer = job.isPacked ? new Packer(copy, job.packSizes, scheduler, floorOf) : null;
+    const packer = job.isPacked ? new Packer(copy, job.packSizes, scheduler, floorOf, edit) : null;
     // A packer keeps no bytes that it is given, so one buffer serves all steps.
     const room = packer === null ? undefined : Buffer.allocUnsafeSlow(STEP_BYTES);
     for (const segment of job.segments) {
@@ -70,7 +79,21 @@ export async function copyRun(
     await packer?.finish();
     topicIds = Uint32Array.from(copy.index.topicIds());
   }).finally(() => catalog.close());
-  return copied && { ...copied, topicIds };
+  return copied && { ...copied, topicIds, erasedBytes };
+}
+
+function erasing(
+  { topics, deleted }: NonNullable<CopyJob["letters"]>,
+  erasedBytes: Map<number, number>,
+): Edit {
+  return {
+    topics,
+    of(letter) {
+      const [left, { id }] = [unlessErased(letter, deleted), letter.topic];
+      if (left !== letter) erasedBytes.set(id, (erasedBytes.get(id) ?? 0) + letter.payload.length);
+      return left;
+    },
+  };
 }
 
 function copyLiveBlocks(

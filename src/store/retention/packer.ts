@@ -22,6 +22,7 @@ import {
   PieceCursor,
   SAMPLE_BYTES,
   TIME_PIECE,
+  unpack,
 } from "../messages/piece.js";
 import { RecordTable, TABLE_ROW_BYTES } from "../messages/record-table.js";
 import { diskBytes, type SealedSegment, type SegmentHandle } from "../messages/segment-catalog.js";
@@ -60,6 +61,12 @@ export interface SourceGroup {
   readonly isWhole: boolean;
 }
 
+/** Changes the messages of these topics, whose names it has by their ids. */
+export interface Edit {
+  readonly topics: ReadonlyMap<number, string>;
+  of(message: StoredMessage): StoredMessage;
+}
+
 /** False for large payloads that do not compress, such as pictures: packing would write them once more and gain nothing. */
 export async function isWorthPacking(segment: SealedSegment, handle: SegmentHandle): Promise<boolean> {
   const bodyBytes = diskBytes(segment) - handle.index.blockCount * (BLOCK_HEADER_BYTES + ROW_BYTES);
@@ -79,12 +86,20 @@ export class Packer {
   readonly #sizes: PackSizes;
   readonly #scheduler: Scheduler;
   readonly #floorOf: (topicId: number) => number;
+  readonly #edit: Edit | undefined;
   readonly #records: RecordTable;
   #topicIds = new Set<number>();
   #content = Buffer.alloc(0);
 
   /** Messages up to their topic's floor are left out. */
-  constructor(copy: Copy, sizes: PackSizes, scheduler: Scheduler, floorOf: (topicId: number) => number) {
+  constructor(
+    copy: Copy,
+    sizes: PackSizes,
+    scheduler: Scheduler,
+    floorOf: (topicId: number) => number,
+    edit?: Edit,
+  ) {
+    this.#edit = edit;
     this.#copy = copy;
     this.#sizes = sizes;
     this.#scheduler = scheduler;
@@ -98,7 +113,7 @@ export class Packer {
     const { groupBytesMax, pieceBytes } = this.#sizes;
     const bytesMin = groupBytesMax * GROUP_SHARE_MIN;
     const packedBytes = blocks.reduce((sum, at) => sum + packedBytesOf(from, at), 0);
-    if (group.isWhole && packedBytes >= bytesMin) return this.#keep(group);
+    if (group.isWhole && this.#edit === undefined && packedBytes >= bytesMin) return this.#keep(group);
     if (this.#gatheredBytes + packedBytes > groupBytesMax) await this.finish();
     for (const at of blocks) {
       this.#gather(from, at);
@@ -146,18 +161,22 @@ export class Packer {
 
   #gather(from: Scratch, at: number): void {
     const id = from.view.getUint32(at + 8, true);
-    if (!isPiece(id))
-      decodeBlock(from, at, { id, name: "" }, this.#floorOf(id), Number.POSITIVE_INFINITY, this.#take);
+    if (!isPiece(id)) {
+      const topic = { id, name: this.#edit?.topics.get(id) ?? "" };
+      decodeBlock(from, at, topic, this.#floorOf(id), Number.POSITIVE_INFINITY, this.#take);
+    }
     if (id !== MESSAGE_PIECE) return;
     for (const cursor = new PieceCursor(openPiece(from, at)); cursor.next(); ) {
       if (cursor.position <= this.#floorOf(cursor.topicId)) continue;
-      this.#records.addPacked(cursor);
+      const name = this.#edit?.topics.get(cursor.topicId);
+      if (name === undefined) this.#records.addPacked(cursor);
+      else this.#take(unpack(cursor, { id: cursor.topicId, name }));
       this.#topicIds.add(cursor.topicId);
     }
   }
 
   readonly #take = (message: StoredMessage): void => {
-    this.#records.add(message);
+    this.#records.add(this.#edit?.of(message) ?? message);
     this.#topicIds.add(message.topic.id);
   };
 

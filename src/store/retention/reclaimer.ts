@@ -2,6 +2,8 @@
 
 import { writeAside } from "../../../common/disk.js";
 import type {
+  Erasure,
+  ErasureStep,
   HeldBytes,
   RetentionLimits,
   RetentionOutcome,
@@ -126,6 +128,21 @@ export class Reclaimer {
     }
     this.hasWork ||= round.isUnfinished;
     return { freedBytes: round.freedBytes, writtenBytes: round.writtenBytes };
+  }
+
+  async erase(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep> {
+    const { catalog, recent, writer } = this.#parts;
+    const round = new RewriteRound(this.#parts, policy, null);
+    try {
+      await writer.exclusive(async () => undefined);
+      // Memory would give the letters as they were.
+      if (erasure.deleted.size > 0) recent.evict(Math.min(erasure.through, writer.writtenThrough), 0);
+      return await round.erase(erasure);
+    } catch (error) {
+      if (round.isOvertaken) return { erasedThrough: erasure.after, obstacle: "busy" };
+      if (catalog.suspects.explains(error)) return { erasedThrough: erasure.after, obstacle: "damage" };
+      throw diskError(error, "erasing messages");
+    }
   }
 
   /** Writes a new trims file, with these holes and without these segments. To be called within `SegmentWriter.exclusive`. */

@@ -44,26 +44,33 @@ export function isWasteful(usage: Usage, isPressed: boolean): boolean {
   return dead >= total * DEAD_SHARE || (isPressed ? dead : deleted) >= total * DEAD_SHARE_PRESSED;
 }
 
+export function runOf(
+  segment: SealedSegment,
+  usage: Usage,
+  { hasWaste, isToPack }: { readonly hasWaste: boolean; readonly isToPack: boolean },
+): Run {
+  const liveShare = liveBytes(usage) / usage.total;
+  return {
+    segments: [segment],
+    basePosition: segment.basePosition,
+    lastPosition: segment.lastPosition,
+    totalBytes: usage.total,
+    liveBytes: liveBytes(usage),
+    blocks: segment.blocks * liveShare,
+    // The dead part of a packed segment may be what did not compress.
+    unpackedBytes: segment.unpackedBytes * (segment.isPacked ? 1 : liveShare),
+    isDue: hasWaste || isToPack,
+    isWasteful: hasWaste,
+    isPacked: segment.isPacked || isToPack,
+  };
+}
+
 /** `usages` has all sealed segments, oldest first. The runs that free most for each written byte come first. */
 export function chooseRuns(usages: ReadonlyMap<SealedSegment, Usage>, limits: RunLimits): Run[] {
   const runs: Run[] = [];
   for (const [segment, usage] of usages) {
     const isToPack = limits.mayPack && segment.isWorthPacking === true;
-    const hasWaste = isWasteful(usage, limits.isPressed);
-    const liveShare = liveBytes(usage) / usage.total;
-    let run: Run = {
-      segments: [segment],
-      basePosition: segment.basePosition,
-      lastPosition: segment.lastPosition,
-      totalBytes: usage.total,
-      liveBytes: liveBytes(usage),
-      blocks: segment.blocks * liveShare,
-      // The dead part of a packed segment may be what did not compress.
-      unpackedBytes: segment.unpackedBytes * (segment.isPacked ? 1 : liveShare),
-      isDue: hasWaste || isToPack,
-      isWasteful: hasWaste,
-      isPacked: segment.isPacked || isToPack,
-    };
+    let run = runOf(segment, usage, { hasWaste: isWasteful(usage, limits.isPressed), isToPack });
     for (let older = runs.at(-1); older !== undefined && mayJoin(older, run, limits); older = runs.at(-1)) {
       runs.pop();
       run = {

@@ -6,14 +6,21 @@
 
 import type { Pace } from "../../../common/disk.js";
 import { asError, isDiskFull, systemCode, unlessDamaged } from "../../../common/errors.js";
-import type { RewriteOutcome, RewritePolicy } from "../message-store.js";
-import { diskBytes, type SealedSegment, storeClosed, TopicMarks } from "../messages/segment-catalog.js";
+import { DEAD_PREFIX } from "../../topic-names/topic-name.js";
+import type { Erasure, ErasureStep, RewriteOutcome, RewritePolicy } from "../message-store.js";
+import {
+  diskBytes,
+  type SealedSegment,
+  type Segment,
+  storeClosed,
+  TopicMarks,
+} from "../messages/segment-catalog.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
 import { removeCopy } from "./copy.js";
 import type { Copied, CopyJob } from "./copy-run.js";
 import { isWorthPacking, type PackSizes } from "./packer.js";
 import type { Segments } from "./retention.js";
-import { chooseRuns, isSound, isWasteful, type Run } from "./rewrite-choice.js";
+import { chooseRuns, isSound, isWasteful, type Run, runOf } from "./rewrite-choice.js";
 import { liveBytes, type Usage } from "./segment-usage.js";
 
 /** The active segment is sealed early only to free at least this part of a full one. */
@@ -113,6 +120,43 @@ export class RewriteRound implements RewriteOutcome {
     }
   }
 
+  /** Also the end needs a moment without a hold: the snapshot or backup that has one links files that were dropped meanwhile. */
+  async erase({ after, through, deleted }: Erasure): Promise<ErasureStep> {
+    const { catalog, usage, writer, isHeld } = this.#parts;
+    for (const segment of catalog.between(after, through)) {
+      const erasedThrough = Math.max(after, segment.basePosition);
+      const { hasDeleted, letterTopics } = await this.#contentOf(segment);
+      const hasLetters = deleted.size > 0 && letterTopics.size > 0;
+      if (!hasDeleted && !hasLetters) continue;
+      if (segment.kind === "active" || catalog.active === null) await writer.exclusive(() => writer.roll());
+      if (segment.kind === "active") return { erasedThrough };
+      if (segment.isDamaged || catalog.suspects.miscounted.has(segment.number))
+        return { erasedThrough, obstacle: "damage" };
+      // Only the packer writes each message anew.
+      const run = runOf(segment, await usage.of(segment), { hasWaste: true, isToPack: hasLetters });
+      if (run.liveBytes > this.#policy.roomBytes) return { erasedThrough, obstacle: "room" };
+      const letters = hasLetters ? { topics: letterTopics, deleted } : undefined;
+      // The next round of retention drops a file without live messages.
+      if (run.liveBytes === 0 || isHeld() || !(await this.#rewrite(run, letters)))
+        return { erasedThrough, obstacle: "busy" };
+      if (segment.lastPosition < through) return { erasedThrough: segment.lastPosition };
+    }
+    return { erasedThrough: through, ...(isHeld() && { obstacle: "busy" }) };
+  }
+
+  #contentOf(segment: Segment): Promise<{ hasDeleted: boolean; letterTopics: Map<number, string> }> {
+    const { catalog, table } = this.#parts;
+    return catalog.use(segment, async ({ index }) => {
+      const content = { hasDeleted: false, letterTopics: new Map<number, string>() };
+      await catalog.scheduler.each(index.topicIds(), (id) => {
+        const name = table.get(id)?.ref.name;
+        if (name === undefined) content.hasDeleted = true;
+        else if (name.startsWith(DEAD_PREFIX)) content.letterTopics.set(id, name);
+      });
+      return content;
+    });
+  }
+
   async #sample(): Promise<void> {
     const { catalog } = this.#parts;
     for (const segment of catalog.sealed.filter((it) => !it.isPacked && !it.isDamaged)) {
@@ -121,7 +165,7 @@ export class RewriteRound implements RewriteOutcome {
     }
   }
 
-  async #copy(run: Run, number: number): Promise<SealedSegment | null> {
+  async #copy(run: Run, number: number, letters: CopyJob["letters"]): Promise<Copied | null> {
     const { catalog, writer, table, packSizes, copy } = this.#parts;
     const { basePosition, lastPosition, isPacked } = run;
     const segments = run.segments.map(({ kind, number, bytes }) => ({ kind, number, bytes }));
@@ -135,16 +179,13 @@ export class RewriteRound implements RewriteOutcome {
         throw new GivenUp();
     };
     const header = { number, basePosition, lastPosition, isPacked };
-    const job = { ...header, directory: catalog.directory, segments, floors, packSizes };
-    const copied = await copy(job, pace).catch((error: Error & { segment?: number }) => {
+    const job = { ...header, directory: catalog.directory, segments, floors, packSizes, letters };
+    return copy(job, pace).catch((error: Error & { segment?: number }) => {
       const source = run.segments.find(({ number }) => number === error.segment);
       if (source !== undefined) catalog.suspects.note(source.number, error);
       if (source !== undefined && systemCode(error) === "store_corrupt") source.isDamaged = true;
       throw error;
     });
-    if (copied === null) return null;
-    const { topicIds, ...facts } = copied;
-    return { ...facts, marks: new TopicMarks(topicIds, topicIds.length) };
   }
 
   async #sealIfWasteful(isPressed: boolean): Promise<void> {
@@ -161,11 +202,11 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /** False when the run stays as it is. */
-  async #rewrite(run: Run): Promise<boolean> {
+  async #rewrite(run: Run, letters?: CopyJob["letters"]): Promise<boolean> {
     const { catalog, writer } = this.#parts;
     const number = run.segments.at(-1)?.number ?? 0;
     const copy = await writer
-      .beside(() => this.#copy(run, number))
+      .beside(() => this.#copy(run, number, letters))
       .catch((error: unknown) => {
         if (error instanceof GivenUp || isDiskFull(error) || this.isOvertaken) return null;
         if (isSound(run)) throw error;
@@ -175,8 +216,6 @@ export class RewriteRound implements RewriteOutcome {
         return null;
       });
     if (copy !== null && (await this.#swap(run, copy))) {
-      this.writtenBytes += diskBytes(copy);
-      this.freedBytes += run.totalBytes - diskBytes(copy);
       return true;
     }
     await writer.beside(() => removeCopy(catalog, number));
@@ -184,8 +223,9 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /** The checkpoint makes the deletions durable that the copy relies on. */
-  #swap(run: Run, copy: SealedSegment): Promise<boolean> {
-    const { catalog, writer, isHeld, drop } = this.#parts;
+  #swap(run: Run, { topicIds, erasedBytes, ...facts }: Copied): Promise<boolean> {
+    const { catalog, table, usage, writer, isHeld, drop } = this.#parts;
+    const copy = { ...facts, marks: new TopicMarks(topicIds, topicIds.length) };
     if (writer.isClosed) throw storeClosed();
     return this.#policy.atCheckpoint(async (mark) => {
       // A start cuts the mark's segment to the mark's bytes, so that file must stay as it is.
@@ -195,6 +235,10 @@ export class RewriteRound implements RewriteOutcome {
       return writer.exclusive(async () => {
         if (this.isOvertaken) return false;
         await catalog.replace(run.segments, copy);
+        this.writtenBytes += diskBytes(copy);
+        this.freedBytes += run.totalBytes - diskBytes(copy);
+        for (const [id, bytes] of erasedBytes) table.shrink(id, bytes);
+        if (erasedBytes.size > 0) usage.outdateAll();
         const covered = run.segments.slice(0, -1).map(({ number }) => number);
         if (covered.length > 0) await drop(new Set(covered));
         return true;

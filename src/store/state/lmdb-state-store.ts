@@ -25,7 +25,7 @@
  * Two processes must not share the directory; the node's data directory is locked before this is opened.
  */
 
-import { access, mkdir, open as openFile } from "node:fs/promises";
+import { access, mkdir, open as openFile, rename, rm } from "node:fs/promises";
 import { crc32 } from "node:zlib";
 import { open, type RangeOptions, type RootDatabase, type Transaction } from "lmdb";
 import { asError } from "../../../common/errors.js";
@@ -54,6 +54,8 @@ type Environment = RootDatabase<Uint8Array, Uint8Array>;
 const FIRST_KEY = Buffer.from([0]);
 /** A marker file: the store must have a sum. Stores of earlier releases have neither. */
 const SUMMED = "summed";
+/** The directory of the copy while the file is renewed. */
+const RENEWED = "renewed";
 
 /** A read transaction with several users; ends with the last. */
 class SharedView {
@@ -86,6 +88,7 @@ export class LmdbStateStore implements StateStore {
   /** The sum as of the last commit; `null` in a store of an earlier release. */
   #sum: StateSum | null = null;
   #isMarked = false;
+  #views = 0;
 
   /** `dir` must exist; the store keeps to `state/` in it. */
   constructor(options: { readonly dir: string }) {
@@ -97,16 +100,7 @@ export class LmdbStateStore implements StateStore {
     try {
       await mkdir(this.#path, { recursive: true, mode: 0o700 });
       await checkLmdbFile(`${this.#path}/data.mdb`);
-      this.#environment = open<Uint8Array, Uint8Array>({
-        path: this.#path,
-        noSubdir: false,
-        overlappingSync: false,
-        eventTurnBatching: false,
-        encoding: "binary",
-        keyEncoding: "binary",
-        cache: false,
-        ...FILE_MODE,
-      });
+      this.#environment = openEnvironment(this.#path);
       this.#isMarked = await isThere(`${this.#path}/${SUMMED}`);
       this.#sum = this.#keptSum(this.#environment, {});
     } catch (error) {
@@ -136,13 +130,56 @@ export class LmdbStateStore implements StateStore {
     const environment = this.#env;
     const view = this.#settled?.use() ?? latest(environment);
     let isHeld = true;
+    this.#views += 1;
     return {
       entries: () => this.#chunks(environment, view.transaction),
-      release() {
-        if (isHeld) view.release();
+      release: () => {
+        if (!isHeld) return;
         isHeld = false;
+        this.#views -= 1;
+        view.release();
       },
     };
+  }
+
+  /** Both files have the same entries, so a crash may leave either. */
+  async renew(roomBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null> {
+    const dir = `${this.#path}/${RENEWED}`;
+    const removeCopy = (): Promise<void> => rm(dir, { recursive: true, force: true });
+    await removeCopy();
+    if (this.#views > 0) return "busy";
+    if (usedBytesOf(this.#env) > roomBytes) return "room";
+    try {
+      if (!(await this.#copyTo(new LmdbStateStore({ dir }), isWanted))) return "busy";
+      await this.close();
+      await rename(`${dir}/state/data.mdb`, `${this.#path}/data.mdb`);
+      await nodeDisk.syncDirectory(this.#path);
+      this.#environment = openEnvironment(this.#path);
+      this.#sum = this.#keptSum(this.#environment, {});
+      return null;
+    } catch (error) {
+      const fault = await failure(error, "cannot renew", this.#path);
+      if (fault.code === "disk_full" && this.#environment !== null) return "room";
+      throw fault;
+    } finally {
+      await removeCopy();
+    }
+  }
+
+  /** A commit for each chunk, because the single one of `replace` would block the event loop. */
+  async #copyTo(copy: LmdbStateStore, isWanted: () => boolean): Promise<boolean> {
+    const view = this.view();
+    try {
+      await copy.open();
+      for await (const chunk of view.entries()) {
+        if (!isWanted()) return false;
+        await copy.commit(chunk);
+      }
+      return true;
+    } finally {
+      view.release();
+      await copy.close();
+    }
   }
 
   /** Writes each chunk as it comes: a batch of all entries would take more heap than the state itself. */
@@ -293,6 +330,24 @@ export class LmdbStateStore implements StateStore {
 
 /** Permissions of the data file; lmdb-js knows the option, its types do not. */
 const FILE_MODE: { readonly permissionsMode: number } = { permissionsMode: 0o600 };
+
+function openEnvironment(path: string): Environment {
+  return open<Uint8Array, Uint8Array>({
+    path,
+    noSubdir: false,
+    overlappingSync: false,
+    eventTurnBatching: false,
+    encoding: "binary",
+    keyEncoding: "binary",
+    cache: false,
+    ...FILE_MODE,
+  });
+}
+
+function usedBytesOf(environment: Environment): number {
+  const stats = environment.getStats() as Record<"pageSize" | "treeLeafPageCount" | "overflowPages", number>;
+  return stats.pageSize * (stats.treeLeafPageCount + stats.overflowPages);
+}
 
 async function isThere(path: string): Promise<boolean> {
   return access(path).then(

@@ -27,6 +27,11 @@ export interface StateStore {
   replace(
     entries: AsyncIterable<readonly { readonly key: string; readonly value: Uint8Array }[]>,
   ): Promise<void>;
+  /**
+   * Moves the entries to a new file, since the old one keeps removed values in its free pages. Nothing else may be called meanwhile.
+   * Returns why it has not: `isWanted` has become false or a view is open, or the copy needs more than `roomBytes`.
+   */
+  renew?(roomBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null>;
   close(): Promise<void>;
 }
 

@@ -165,6 +165,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "POST /cluster/members/{id}/promote": ["manage", 404],
   "POST /cluster/leader": ["manage", 404, "", { id: "9" }],
   "POST /backup": ["manage", 200],
+  "POST /erasure": ["manage", 400, "through=999999999"],
   "GET /damage": ["manage", 200],
   "POST /damage/check": ["manage", 200],
   "POST /damage/give-up": ["manage", 409, "", { nodeId: "9", path: "none", messages: 1 }],

@@ -130,6 +130,7 @@ export const CHANGES: Readonly<Record<string, Row>> = {
   promoteMember: async (scene) => ({ ...(await onLearner(scene)), leavesNoTrace: true }),
   transferLeadership: () => ({}),
   backup: () => ({ leavesNoTrace: true }),
+  erase: () => ({ leavesNoTrace: true }),
   checkFiles: () => ({ leavesNoTrace: true }),
   giveUpDamage: () => ({ body: { nodeId: "1", path: "damaged", messages: 1 } }),
   logIn: () => ({ body: { user: "root", password: PASSWORD }, leavesNoTrace: true }),

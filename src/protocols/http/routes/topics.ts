@@ -183,4 +183,40 @@ export const topicRoutes: readonly Route[] = [
       await managed(context, request, { kind: "delete-topic", topic });
     },
   }),
+
+  route({
+    operationId: "erase",
+    method: "POST",
+    path: "/erasure",
+    tag: "topics",
+    summary:
+      "Makes all members erase the payloads of deleted topics from their files now, and says how far they are",
+    requires: "admin",
+    query: {
+      through: positive.optional().describe("From the first answer, to ask about the same erasure again."),
+    },
+    answer: {
+      status: 200,
+      description: "Repeat the request with `through` until it has `done`.",
+      body: z
+        .object({
+          through: count,
+          done: z.boolean(),
+          members: z.array(
+            z.object({
+              node: z.string(),
+              pending: z.string().nullable().describe("What the member is doing; null once it is done."),
+            }),
+          ),
+          unanswered: z.array(z.string()).describe("Members that are down, or of an older release."),
+        })
+        .meta({ id: "Erasure" }),
+    },
+    errors: ["no_leader"],
+    async handle({ query: { through }, request }, { audit, cluster, erase }) {
+      await cluster.readBarrier();
+      if (through === undefined) audit.note(request, ["erase deleted topics"]);
+      return erase(through);
+    },
+  }),
 ];

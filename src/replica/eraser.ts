@@ -1,0 +1,175 @@
+/**
+ * Takes the payloads of deleted topics off a member's disk. The order matters: the next snapshot links the files of messages and copies
+ * the state, and only a snapshot lets the log go. A step may be repeated, so after a crash the erasure simply begins again.
+ */
+import * as z from "zod";
+import type { RaftNode } from "../../cluster/node.js";
+import { asError } from "../../common/errors.js";
+import type { ErasureProgress } from "../broker.js";
+import { JangadaError } from "../errors.js";
+import type { Cancel, Clock } from "../runtime/clock.js";
+import type { Logger } from "../runtime/logger.js";
+import { askingMembers } from "./ask-members.js";
+import type { Housekeeping } from "./housekeeping.js";
+import type { Replica } from "./replica.js";
+import type { Storage } from "./storage.js";
+
+export interface ErasureLimits {
+  readonly afterMs: number;
+  readonly lookPeriodMs: number;
+}
+
+export interface EraserOptions {
+  readonly nodeId: string;
+  readonly raft: Pick<RaftNode, "calls" | "peers" | "cutLog">;
+  readonly replica: Replica;
+  readonly storage: Storage;
+  readonly housekeeping: Pick<Housekeeping, "erase">;
+  /** Adds an entry to the log. */
+  readonly tick: () => void;
+  /** `nowMs` is the log's time. */
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly limits: ErasureLimits;
+  /** A disk error: the node must stop. */
+  readonly onFailed: (error: Error) => void;
+}
+
+const DOING = {
+  working: "it is rewriting its files",
+  behind: "it has yet to catch up",
+  busy: "it waits for a snapshot, a backup or a round of retention",
+  damage: "it waits for the repair of a damaged file; see jangada damage ls",
+  room: "its disk lacks the room to copy a file",
+  log: "it is cutting its log, which waits for members and edges that are behind",
+} as const;
+
+type Obstacle = Exclude<keyof typeof DOING, "working">;
+
+/** The pause between two attempts at a step doubles from the first of these to the second. */
+const RETRY_MS_MIN = 100;
+const RETRY_MS_MAX = 60_000;
+
+const answer = z.object({ pending: z.string().nullable() });
+
+/** The node stops, or a peer's snapshot has replaced what was being erased. */
+class Overtaken extends Error {}
+
+export class Eraser {
+  readonly #options: EraserOptions;
+  readonly #ask;
+  /** An operator waits for the deletions up to this entry. */
+  #wantedThrough = 0;
+  #running: Promise<void> | null = null;
+  #doing: keyof typeof DOING = "working";
+  #isStarted = false;
+  #cancelLooks: Cancel = () => undefined;
+  #endPause: () => void = () => undefined;
+
+  constructor(options: EraserOptions) {
+    this.#options = options;
+    this.#ask = askingMembers(options, "erase", answer, async ({ through }) => ({
+      pending: this.#pending(Number(through) || 0),
+    }));
+  }
+
+  start(): void {
+    const { clock, limits } = this.#options;
+    this.#isStarted = true;
+    this.#cancelLooks = clock.every(limits.lookPeriodMs, () => this.#look());
+  }
+
+  async stop(): Promise<void> {
+    this.#isStarted = false;
+    this.#cancelLooks();
+    this.#endPause();
+    await this.#running;
+  }
+
+  /** Has all members erase the deletions up to an entry of the log, by default the newest, unless they have done so. Follows a read barrier. */
+  async askAll(through?: number): Promise<ErasureProgress> {
+    const { replica } = this.#options;
+    if (through !== undefined && through > replica.appliedIndex)
+      throw new JangadaError("invalid_request", "`through` is from no earlier answer of this cluster");
+    const index = through ?? replica.appliedIndex;
+    const { members, unanswered } = await this.#ask({ through: index });
+    const isDone = unanswered.length === 0 && members.every(({ pending }) => pending === null);
+    return { through: index, done: isDone, members, unanswered };
+  }
+
+  #pending(through: number): string | null {
+    const { replica } = this.#options;
+    if (replica.debt.erasedThrough >= through) return null;
+    if (!this.#isStarted || replica.appliedIndex < through) return DOING.behind;
+    this.#wantedThrough = Math.max(this.#wantedThrough, through);
+    this.#look();
+    return DOING[this.#doing];
+  }
+
+  #look(): void {
+    const { replica, clock, limits, onFailed } = this.#options;
+    const { debt } = replica;
+    const isDue =
+      debt.erasedThrough < this.#wantedThrough || debt.reachesBackTo(clock.nowMs() - limits.afterMs);
+    if (!isDue || this.#running !== null) return;
+    this.#running = this.#erase()
+      .catch((error: unknown) => {
+        if (this.#isStarted && replica.debt === debt && !(error instanceof Overtaken))
+          onFailed(asError(error));
+      })
+      .finally(() => {
+        this.#running = null;
+        this.#doing = "working";
+      });
+  }
+
+  async #erase(): Promise<void> {
+    const { raft, replica, storage, housekeeping, tick, logger } = this.#options;
+    const { debt } = replica;
+    const isWanted = (): boolean => this.#isStarted && replica.debt === debt;
+    const until = (attempt: () => Promise<Obstacle | null>): Promise<void> => this.#until(isWanted, attempt);
+    const [owed, through] = [debt.begin(), replica.machine.head];
+    let after = 0;
+    do {
+      await until(async () => {
+        if (replica.needsSnapshot) return "behind";
+        const step = await housekeeping.erase({ after, through, deleted: owed.deleted });
+        after = step.erasedThrough;
+        return step.obstacle ?? null;
+      });
+    } while (after < through);
+    // The other half is for the log.
+    await until(() => replica.renewState(storage.space.freeBytes() / 2, isWanted));
+    const stale = storage.snapshots.latest();
+    const dropLog = await storage.log.retireFiles?.();
+    await until(async () => {
+      const newest = storage.snapshots.latest();
+      const isRenewed = newest !== null && newest !== stale && newest.meta.index <= replica.durableIndex;
+      if ((await dropLog?.()) !== false && isRenewed)
+        return (await storage.snapshots.hasOthers?.()) ? "busy" : null;
+      // A file that has entries which were never committed stays until the log has grown past them.
+      tick();
+      raft.cutLog();
+      return "log";
+    });
+    replica.erased(owed);
+    logger.info({ index: owed.index }, "the payloads of deleted topics are erased from this node's files");
+  }
+
+  async #until(isWanted: () => boolean, attempt: () => Promise<Obstacle | null>): Promise<void> {
+    const { clock, logger } = this.#options;
+    for (let pauseMs = RETRY_MS_MIN; isWanted(); pauseMs *= 2) {
+      const obstacle = await attempt();
+      this.#doing = obstacle ?? "working";
+      if (!isWanted()) break;
+      if (obstacle === null) return;
+      if (pauseMs >= RETRY_MS_MAX && pauseMs < 2 * RETRY_MS_MAX)
+        logger.warn({ reason: DOING[obstacle] }, "the erasure of deleted topics is held up on this node");
+      await new Promise<void>((resolve) => {
+        const cancel = clock.after(Math.min(pauseMs, RETRY_MS_MAX), resolve);
+        this.#endPause = () => resolve(cancel());
+      });
+    }
+    throw new Overtaken();
+  }
+}

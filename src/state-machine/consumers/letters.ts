@@ -1,0 +1,38 @@
+/** The user properties that end a dead letter, and what is left of a letter once its message's topic is deleted. */
+import { buildMessageProperties, readMessageProperties } from "../../commands/message-properties.js";
+import { DEAD_PREFIX } from "../../topic-names/topic-name.js";
+import type { StoredMessage } from "../effects.js";
+
+/** Stored letters are read by their place in this list. */
+export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason"].map(
+  (name) => `jangada-${name}`,
+);
+
+/** A request's expiry: its caller was told that it is not sent later. The letter itself has none, so that an operator can still read it. It stands before the others. */
+export const EXPIRY = "jangada-expires-at";
+
+const ERASED = "its topic was deleted, so its payload is erased";
+
+/** The names of deleted topics, each with the newest position at its deletion. A later topic of that name keeps its letters. */
+export type DeletedNames = ReadonlyMap<string, number>;
+
+/**
+ * The letter without its content if that came from one of these topics, also by way of other letters; otherwise the letter itself.
+ * What it stands for has expired, so a redrive skips it. The reason goes too, because a worker may quote the payload there.
+ */
+export function unlessErased(letter: StoredMessage, deleted: DeletedNames): StoredMessage {
+  if (!letter.topic.name.startsWith(DEAD_PREFIX)) return letter;
+  const all = readMessageProperties(letter.properties).userProperties;
+  for (let at = all.length - ORIGIN.length; at >= 0; at -= ORIGIN.length) {
+    const [topic = "", id = ""] = all.slice(at, at + 2).map(([, value]) => value);
+    if (Number.parseInt(id, 10) <= (deleted.get(topic) ?? 0)) {
+      const properties = buildMessageProperties({
+        ...readMessageProperties(new Uint8Array()),
+        userProperties: [[EXPIRY, "1"], ...all.slice(-ORIGIN.length, -1), ["jangada-reason", ERASED]],
+      });
+      return { ...letter, payload: new Uint8Array(), contentType: "", properties };
+    }
+    if (!topic.startsWith(DEAD_PREFIX)) break;
+  }
+  return letter;
+}
