@@ -10,7 +10,7 @@ import type { DelayedView } from "./state-machine/delays/delay-view.js";
 import type { CommandResult, Effect, StoredMessage, TopicRef } from "./state-machine/effects.js";
 import type { Session } from "./state-machine/sessions/session-view.js";
 import type { CalendarView } from "./state-machine/stream/calendar.js";
-import type { PastQuery, ReadPage } from "./store/message-store.js";
+import type { MessageStore, PastQuery, ReadPage } from "./store/message-store.js";
 import type { FilterSet } from "./topics/filter-set.js";
 import type { SubscribeRequest, Subscription } from "./topics/subscriber.js";
 
@@ -180,6 +180,9 @@ export interface Broker {
     through?: number,
     hasExpired?: boolean,
   ): Promise<ReadPage>;
+
+  /** See `MessageStore.scan`. */
+  scan: NonNullable<MessageStore["scan"]>;
 
   /** As `history`, for the topics that match. */
   messages(filters: FilterSet, after: number, limit: number, through: number): Promise<ReadPage>;

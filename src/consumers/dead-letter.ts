@@ -2,8 +2,7 @@
 import type { BuryCommand } from "../commands/command.js";
 import { buildMessageProperties, readMessageProperties } from "../commands/message-properties.js";
 import { limits } from "../limits/limits.js";
-import type { Job } from "../state-machine/consumers/consumer-view.js";
-import { EXPIRY, ORIGIN } from "../state-machine/consumers/letters.js";
+import { EXPIRY, type Job, ORIGIN } from "../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../state-machine/effects.js";
 import type { CalendarView } from "../state-machine/stream/calendar.js";
 import type { Delivery } from "./consumers.js";

@@ -4,9 +4,9 @@
  */
 import { limits } from "../limits/limits.js";
 import { ERASED_LETTERS_SINCE } from "../state-machine/behaviour.js";
-import type { DeletedNames } from "../state-machine/consumers/letters.js";
 import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
+import type { DeletedNames } from "../store/erased-letters.js";
 import { DEAD_PREFIX } from "../topic-names/topic-name.js";
 
 export interface StoredDebt {

@@ -55,7 +55,7 @@ export interface LocalBrokerOptions {
   readonly replica: Pick<Replica, "machine" | "accessEvents">;
   readonly store: Pick<
     MessageStore,
-    "lastPosition" | "read" | "readRecent" | "startOfPast" | "stats" | "trimmedThrough"
+    "lastPosition" | "read" | "readRecent" | "scan" | "startOfPast" | "stats" | "trimmedThrough"
   >;
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
   readonly submitter: Pick<Submitter, "submit" | "saturated" | "onceDrained"> &
@@ -198,6 +198,11 @@ export class LocalBroker implements Broker, Management {
   ): Promise<ReadPage> {
     const query = { topics: { ids: [topic.id] }, after, through, messagesMax: limit };
     return this.#page([topic.name], query, hasExpired);
+  }
+
+  async scan(...asked: Parameters<Broker["scan"]>): ReturnType<Broker["scan"]> {
+    const { store, isPaused } = this.#options;
+    return isPaused?.() ? [] : (store.scan?.(...asked) ?? []);
   }
 
   messages(filters: FilterSet, after: number, limit: number, through: number): Promise<ReadPage> {

@@ -1,9 +1,9 @@
 /** The times of a cron expression. They depend on this process's zone data, so the state machine must never ask for them. */
 import { Cron } from "croner";
 import { DAY_MS } from "../config/units.js";
+import { offsetMs, type Zone, zoneNamed } from "../config/zone.js";
 import { JangadaError } from "../errors.js";
 import type { CronRule } from "../state-machine/delays/commands.js";
-import { offsetMs, type Zone, zoneNamed } from "./zone.js";
 
 /** Completes a sentence that ends in "is". */
 export const CRON_RULE =

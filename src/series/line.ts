@@ -4,13 +4,11 @@
  */
 import { firstIndex } from "../../common/search.js";
 import { JangadaError } from "../errors.js";
-import type { ReadPage } from "../store/message-store.js";
 import { POINTS_MAX } from "./grid.js";
 import { type Point, pointsOf, type Shape } from "./points.js";
 import {
   addTo,
   CAUSES,
-  type Found,
   later,
   type Range,
   readingsOf,
@@ -19,13 +17,16 @@ import {
   type Tally,
 } from "./readings.js";
 import { PARTS_MAX, type Part, type Run, type RunCache } from "./run-cache.js";
+import { type Page, type ScanPlan, type Summed, sumUp } from "./scan.js";
 import { byTime, type Reading, Steps, type StepsOptions } from "./sums.js";
 
 /** The messages of one topic, the expired ones too. */
 export interface LineSource {
   readonly topicId: number;
   /** The page counts against the node's memory until `use` is done. */
-  page<Result>(after: number, through: number, use: (page: ReadPage) => Promise<Result>): Promise<Result>;
+  page<Result>(after: number, through: number, use: (page: Page) => Promise<Result>): Promise<Result>;
+  /** The sums of the next pages, if the store has a long run of them to scan in another thread; otherwise none. */
+  scan(after: number, through: number, plan: Omit<ScanPlan, "dates">): Promise<readonly Summed[]>;
   /** The position after which the last `count` messages up to `through` follow. */
   startOfLast(count: number, through: number): Promise<number>;
   /** Whether a message above `after` and up to `through` has been removed. */
@@ -187,46 +188,50 @@ export class LineReader {
   /** `keeps` says which of the runs go into the cache. */
   async #readAll(from: number, through: number, keeps: "all" | "long" | "none"): Promise<Run[]> {
     const runs: Run[] = [];
-    await this.#eachPage(from, through, (found, { messages, next }, after) => {
-      const [first, last] = [messages[0], messages.at(-1)];
-      if (first === undefined || last === undefined) return;
-      const { readings, tally, prior, ...facts } = found;
-      if (readings[0] !== undefined) this.#steps.widen(readings[0].timeMs, readings.at(-1)?.timeMs ?? 0);
-      const part = {
-        key: this.#partKey,
-        stepMs: this.#steps.grid.step.ms,
-        sums: this.#steps.fold(readings),
-        tally,
-      };
-      const known = this.#kept(after);
-      const parts = known?.first === first.position && known.through === next ? known.parts : [];
-      const run: Run = {
-        ...{ ...facts, after, first: first.position, through: next },
-        times: [first, last].map(({ timestampMs }) => [timestampMs, this.#around.dates.dateOf(timestampMs)]),
-        parts: this.#isInside(facts)
-          ? [part, ...parts.filter(({ key }) => key !== part.key)].slice(0, PARTS_MAX)
-          : parts,
-      };
-      const isLong = next < through || messages.length >= RUN_MESSAGES_MIN;
-      if (keeps === "all" || (keeps === "long" && isLong)) this.#cache.keep(this.#key, run);
-      this.#prior = later(this.#prior, prior);
-      this.#add(run, part);
-      runs.push(run);
-    });
+    for (let after = from; after < through; ) {
+      const { pages, next } = await this.#nextPages(after, through);
+      for (const page of pages) {
+        const run = this.#take(page, after);
+        const isLong = page.through < through || page.messages >= RUN_MESSAGES_MIN;
+        if (keeps === "all" || (keeps === "long" && isLong)) this.#cache.keep(this.#key, run);
+        runs.push(run);
+        after = page.through;
+        await this.#pause();
+      }
+      after = next;
+    }
     return runs;
   }
 
-  async #eachPage(
-    from: number,
-    through: number,
-    take: (found: Found, page: ReadPage, after: number) => void,
-  ): Promise<void> {
-    for (let after = from; after < through; await this.#pause()) {
-      after = await this.#source.page(after, through, async (page) => {
-        take(await readingsOf(page.messages, this.#plan.selection, this.#plan, this.#around), page, after);
-        return page.next;
-      });
-    }
+  async #nextPages(after: number, through: number): Promise<{ pages: readonly Summed[]; next: number }> {
+    const { selection, sinceMs, beforeMs, step, holdMs, lastMs, local } = this.#plan;
+    const scanned = await this.#source.scan(after, through, {
+      ...{ selection, sinceMs, beforeMs, step, holdMs, lastMs },
+      ...{ leastStepMs: this.#steps.grid.step.ms, zone: local.zone?.name, nowMs: this.#around.nowMs },
+    });
+    if (scanned.length > 0) return { pages: scanned, next: scanned.at(-1)?.through ?? after };
+    return this.#source.page(after, through, async (read) => {
+      const page = await sumUp(read, this.#plan, this.#steps, this.#around);
+      return { pages: page === null ? [] : [page], next: read.next };
+    });
+  }
+
+  /** Adds a page that follows `after`. */
+  #take({ sums, stepMs, tally, prior, logTimes, messages: _, ...facts }: Summed, after: number): Run {
+    if (sums[0] !== undefined) this.#steps.widen(sums[0].first.timeMs, sums.at(-1)?.last.timeMs ?? 0);
+    const part = { key: this.#partKey, stepMs, sums, tally };
+    const known = this.#kept(after);
+    const parts = known?.first === facts.first && known.through === facts.through ? known.parts : [];
+    const run: Run = {
+      ...{ ...facts, after },
+      times: logTimes.map((logMs) => [logMs, this.#around.dates.dateOf(logMs)]),
+      parts: this.#isInside(facts)
+        ? [part, ...parts.filter(({ key }) => key !== part.key)].slice(0, PARTS_MAX)
+        : parts,
+    };
+    this.#prior = later(this.#prior, prior);
+    this.#add(run, part);
+    return run;
   }
 
   #add({ first, through }: Run, { sums, tally }: Part): void {
@@ -251,9 +256,12 @@ export class LineReader {
     for (const { start } of mixed) steps.byStart.delete(start);
     let waiting: Reading[] = [];
     for (const [at, { after, through }] of stretches.entries()) {
-      await this.#eachPage(after, through, ({ readings }) => {
-        waiting = waiting.concat(readings.filter(({ timeMs }) => touches(timeMs, timeMs))).sort(byTime);
-      });
+      for (let from = after; from < through; await this.#pause())
+        from = await this.#source.page(from, through, async ({ messages, next }) => {
+          const { readings } = await readingsOf(messages, this.#plan.selection, this.#plan, this.#around);
+          waiting = waiting.concat(readings.filter(({ timeMs }) => touches(timeMs, timeMs))).sort(byTime);
+          return next;
+        });
       const nextMs = stretches[at + 1]?.firstMs ?? Number.POSITIVE_INFINITY;
       const ready = firstIndex(waiting, ({ timeMs }) => timeMs >= nextMs);
       steps.add(steps.fold(waiting.splice(0, ready)));

@@ -1,6 +1,6 @@
 /** Local times in one zone, and the times that devices write. Pure. */
 import { DAY_MS } from "../config/units.js";
-import { offsetMs, type Zone } from "../schedules/zone.js";
+import { offsetMs, type Zone } from "../config/zone.js";
 
 const DAYS_KEPT_MAX = 20_000;
 /** In 1973. An earlier time is a device's uptime, or comes from a clock that was never set. */

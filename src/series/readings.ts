@@ -39,7 +39,7 @@ export interface Surroundings {
   /** The log's time. */
   readonly nowMs: number;
   readonly scheduler: Scheduler;
-  readonly lane: Lane;
+  readonly lane?: Lane;
 }
 
 export interface Found {

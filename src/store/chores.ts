@@ -8,6 +8,7 @@ import { checkStoreFile } from "./messages/file-check.js";
 import { indexSegment } from "./messages/index-file.js";
 import { unpackRange } from "./messages/packed-scan.js";
 import type { StorePorts } from "./messages/segment-catalog.js";
+import { scanBlocks } from "./messages/series-scan.js";
 import { isSoundSegment } from "./repair/segment-check.js";
 import { copyRun } from "./retention/copy-run.js";
 
@@ -17,6 +18,7 @@ const JOBS = {
   check: checkStoreFile,
   scrub: isSoundSegment,
   unpack: unpackRange,
+  scan: scanBlocks,
 };
 
 export type ChoreKind = keyof typeof JOBS;

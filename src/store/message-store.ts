@@ -1,8 +1,9 @@
 /** Port: the stored messages, written behind the log and read by cursor. segment-store.ts implements it. */
 import type { RetentionRule } from "../commands/command.js";
 import { JangadaError } from "../errors.js";
-import type { DeletedNames } from "../state-machine/consumers/letters.js";
+import type { ScanPlan, Summed } from "../series/scan.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
+import type { DeletedNames } from "./erased-letters.js";
 import type { Repairs } from "./repairs.js";
 
 /** A place up to which everything appended is durable; after a restart the store is cut back to the mark it is opened with. */
@@ -33,6 +34,10 @@ export interface ReadQuery {
   readonly messagesMax: number;
   /** Stops once this many bytes of payloads and properties are gathered (at least one message is given). */
   readonly bytesMax: number;
+}
+
+export interface ScanQuery extends Pick<ReadQuery, "after" | "through"> {
+  readonly topicId: number;
 }
 
 export interface ReadPage {
@@ -243,6 +248,9 @@ export interface MessageStore {
 
   /** Reads by cursor. Pages on with `next` until it reaches `through`. */
   read(query: ReadQuery): Promise<ReadPage>;
+
+  /** Sums up the topic's next pages as a chore. Gives none if they are few or cannot be read that way: the caller then reads one. */
+  scan?(query: ScanQuery, plan: ScanPlan): Promise<readonly Summed[]>;
 
   /** A position, at most `through`, from which a read gives the messages asked for, and apart from them only expired ones. */
   startOfPast(query: PastQuery): Promise<number>;

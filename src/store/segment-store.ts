@@ -12,9 +12,11 @@ import { nodeDisk } from "../../common/node-disk.js";
 import { type Scheduler, systemScheduler } from "../../common/scheduler.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { limits, memoryBounds } from "../limits/limits.js";
-import { type DeletedNames, unlessErased } from "../state-machine/consumers/letters.js";
+import type { ScanPlan, Summed } from "../series/scan.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
+import { DEAD_PREFIX } from "../topic-names/topic-name.js";
 import { type Chores, choresInLine } from "./chores.js";
+import { type DeletedNames, unlessErased } from "./erased-letters.js";
 import type {
   DamageListener,
   Erasure,
@@ -29,6 +31,7 @@ import type {
   RetentionPolicy,
   RewriteOutcome,
   RewritePolicy,
+  ScanQuery,
   StoreFigures,
   StoreMark,
   Survey,
@@ -36,7 +39,7 @@ import type {
   TopicStats,
 } from "./message-store.js";
 import { messagesDamaged } from "./message-store.js";
-import { ROW_BYTES } from "./messages/block.js";
+import { BLOCK_HEADER_BYTES, ROW_BYTES } from "./messages/block.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
 import { holesIn, withGaps } from "./messages/holes.js";
 import { PackedScan, unpackRange } from "./messages/packed-scan.js";
@@ -48,6 +51,7 @@ import { diskBytes, SegmentCatalog } from "./messages/segment-catalog.js";
 import { diskError, parseStoreFileName, storeFileName } from "./messages/segment-format.js";
 import { SegmentReader } from "./messages/segment-reader.js";
 import { SegmentWriter } from "./messages/segment-writer.js";
+import { nextBlocks } from "./messages/series-scan.js";
 import { Suspects, TRIMS } from "./messages/suspects.js";
 import { TopicTable } from "./messages/topic-table.js";
 import { SegmentRepairs } from "./repair/segment-repairs.js";
@@ -76,6 +80,9 @@ const GROUPS_IN_CACHE = 4;
 
 /** Indexing, checking or unpacking less takes no longer than starting a thread. */
 const CHORE_BYTES_MIN = 1024 * 1024;
+
+/** A series scans in the chores' thread from the bytes of so many pieces on. */
+const SCAN_PIECES_MIN = 16;
 
 interface Opened {
   readonly catalog: SegmentCatalog;
@@ -246,6 +253,24 @@ export class SegmentStore implements MessageStore {
 
   read(query: ReadQuery): Promise<ReadPage> {
     return this.#reading(async (opened) => this.#shown(opened, await opened.reader.read(query), query));
+  }
+
+  async scan(query: ScanQuery, plan: ScanPlan): Promise<readonly Summed[]> {
+    const { catalog, table } = this.#counted();
+    const { packSizes, chores } = this.#options;
+    const state = table.get(query.topicId);
+    const bytesMin = SCAN_PIECES_MIN * packSizes.pieceBytes;
+    if (state === undefined || state.bytes + state.messages * BLOCK_HEADER_BYTES < bytesMin) return [];
+    const range = { ...query, after: Math.max(query.after, state.floor) };
+    const mayHideLetters = this.#deleted.size > 0 && state.ref.name.startsWith(DEAD_PREFIX);
+    if (mayHideLetters || catalog.suspects.unlistedIn(range.after, range.through) !== undefined) return [];
+    try {
+      const found = await nextBlocks(catalog, range, bytesMin);
+      return found === null ? [] : await chores("scan", { ...range, ...found, plan });
+    } catch {
+      // A read tells a file that was replaced from a damaged one.
+      return [];
+    }
   }
 
   hideLetters(deleted: DeletedNames): void {

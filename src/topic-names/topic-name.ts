@@ -52,20 +52,38 @@ export function isTopicName(name: string): boolean {
   return isPlausible(name) && !isWildcard(name) && (!name.startsWith("$") || bridgeOf(name) !== null);
 }
 
-/** Whether a topic of this name may exist: one that clients publish to, or one of dead letters or of a client's comings and goings, which they only read. */
+/** Whether a topic of this name may exist: one that clients publish to, or one of dead letters, of a client's comings and goings or of a user's pins, which they only read. */
 export function isStoredName(name: string): boolean {
-  return isTopicName(name) || consumerOfDeadTopic(name) !== null || isClientTopic(name);
+  return (
+    isTopicName(name) ||
+    consumerOfDeadTopic(name) !== null ||
+    isOwnTopic(name, CLIENTS_PREFIX) ||
+    isPinsTopic(name)
+  );
 }
 
 export const CLIENTS_PREFIX = "$clients/";
 
-/** The id is one level, so the characters that mean something in a topic are percent-encoded. */
+const PINS_PREFIX = "$pins/";
+
+/** The characters that mean something in a topic are percent-encoded. */
+const levelOf = (text: string): string => text.replace(/[%/+#]/g, encodeURIComponent);
+
 export function clientTopicOf(clientId: string): string {
-  return CLIENTS_PREFIX + clientId.replace(/[%/+#]/g, encodeURIComponent);
+  return CLIENTS_PREFIX + levelOf(clientId);
 }
 
-function isClientTopic(name: string): boolean {
-  return name.startsWith(CLIENTS_PREFIX) && levels(name) === 2 && isPlausible(name) && !isWildcard(name);
+/** On an open cluster all share one topic. No user's name begins with `@`. */
+export function pinsTopicOf(user: string): string {
+  return PINS_PREFIX + levelOf(user || "@everyone");
+}
+
+export function isPinsTopic(name: string): boolean {
+  return isOwnTopic(name, PINS_PREFIX);
+}
+
+function isOwnTopic(name: string, prefix: string): boolean {
+  return name.startsWith(prefix) && levels(name) === 2 && isPlausible(name) && !isWildcard(name);
 }
 
 export const REPLY_PREFIX = "$reply/";

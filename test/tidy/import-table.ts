@@ -50,7 +50,7 @@ const EDGES_SHARE = [
   "src/protocols/duration-rules.ts",
   "src/config/units.ts",
   "src/schedules/cron.ts",
-  "src/schedules/zone.ts",
+  "src/config/zone.ts",
   "src/protocols/edge.ts",
   "src/protocols/trace.ts",
   "src/protocols/past-rules.ts",
@@ -86,6 +86,16 @@ const EDGE_VIEW = [
   "src/topics/subscriber.ts",
   "src/topics/filter-set.ts",
   "src/topic-names/topic-name.ts",
+];
+
+const STORE = [
+  ...COMMON,
+  "src/commands/message-properties.ts",
+  "src/commands/command.ts",
+  "src/state-machine/",
+  "src/topic-names/topic-name.ts",
+  "common/",
+  "node:",
 ];
 
 export const IMPORT_TABLE: readonly Row[] = [
@@ -149,17 +159,14 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
 
   // What is kept. One file knows lmdb.
-  {
-    files: "src/store/",
-    may: [
-      ...COMMON,
-      "src/commands/command.ts",
-      "src/state-machine/",
-      "src/topic-names/topic-name.ts",
-      "common/",
-      "node:",
-    ],
-  },
+  { files: "src/store/", may: STORE },
+  // The chore that sums up a series where its blocks are read.
+  ...["src/store/messages/series-scan.ts", "src/store/message-store.ts", "src/store/segment-store.ts"].map(
+    (files) => ({
+      files,
+      may: [...STORE, "src/store/", "src/series/scan.ts"],
+    }),
+  ),
   // The program of a thread, which has no wiring around it.
   { files: "src/store/chores-worker.ts", may: ["src/store/", "common/", RUNTIME, "node:"] },
   {
@@ -190,8 +197,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "common/fields.ts",
       "src/config/units.ts",
       "src/fields/",
-      "src/schedules/zone.ts",
-      "src/store/message-store.ts",
+      "src/config/zone.ts",
     ],
   },
 
@@ -203,7 +209,6 @@ export const IMPORT_TABLE: readonly Row[] = [
       ...VALUES,
       RUNTIME,
       "src/broker.ts",
-      "src/state-machine/consumers/letters.ts",
       "src/state-machine/machine.ts",
       "src/store/message-store.ts",
       "src/topic-names/topic-name.ts",
@@ -238,6 +243,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "cluster/",
       "src/commands/command.ts",
       "src/config/units.ts",
+      "src/config/zone.ts",
       "src/security/usage.ts",
       "src/state-machine/",
       "npm:croner",
@@ -512,7 +518,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/topic-names/topic-name.ts",
       // `series` writes its rows, and `pub --records` its times, as a node does.
       "src/commands/message-properties.ts",
-      "src/schedules/zone.ts",
+      "src/config/zone.ts",
       "src/series/",
       // `cluster status` words a member's progress as that member's log does.
       "cluster/catch-ups.ts",

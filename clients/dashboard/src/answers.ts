@@ -11,6 +11,7 @@ export type RetentionInForce = Readonly<{ age: string; ageMs: number | null; age
 export type RetentionRule = Readonly<{ filter: string; age: string | null; ageMs: number | null; bytes: number | null; last: number | null; whenFull: "drop" | "refuse" }>;
 export type TopicPage = Readonly<{ topics: ReadonlyArray<Topic>; next: string | null }>;
 export type TopicChange = Readonly<{ retention: Readonly<{ ageMs?: number | null; bytes?: number | null }> }>;
+export type Erasure = Readonly<{ through: number; done: boolean; members: ReadonlyArray<Readonly<{ node: string; pending: string | null }>>; unanswered: ReadonlyArray<string> }>;
 export type TreePage = Readonly<{ rows: ReadonlyArray<TreeRow>; offset: number; total: number; topics: number; now: number }>;
 export type TreeRow = Readonly<{ name: string; label: string; depth: number; index: number; siblings: number; isTopic: boolean; topics: number; open: boolean; published: number; retained: boolean; value: Preview | null }>;
 export type Preview = Readonly<{ id: string; timestamp: number; bytes: number; text?: string; hex?: string; truncated: boolean; fields?: ReadonlyArray<Readonly<{ path: string; value: string; changes: boolean }>>; image?: "jpeg" | "png" | "gif" | "webp" | "avif" | "bmp" }>;
@@ -66,6 +67,7 @@ export type MemberId = Readonly<{ id: string }>;
 export type NewLeader = Readonly<{ id?: string }>;
 export type LeaderId = Readonly<{ leaderId: string }>;
 export type GiveUp = Readonly<{ nodeId: string; path: string; messages: number }>;
+export type Pins = Readonly<{ pins: ReadonlyArray<string> | null }>;
 export type TicketRequest = Readonly<{ topics?: ReadonlyArray<string>; presence?: Readonly<{ topic: string; info?: string | null; grace?: number | string | null }> | null; expiresSeconds?: number | null }>;
 export interface Answers {
   readonly "POST /topics/{topic}/messages": unknown;
@@ -76,6 +78,7 @@ export interface Answers {
   readonly "DELETE /topics": DeletedTopics;
   readonly "GET /topics/{topic}": Topic;
   readonly "PATCH /topics/{topic}": Topic;
+  readonly "POST /erasure": Erasure;
   readonly "GET /tree": TreePage;
   readonly "GET /retention": RetentionRules;
   readonly "PUT /retention": RetentionChange;
@@ -125,6 +128,7 @@ export interface Answers {
   readonly "GET /damage": Readonly<{ nodeId: string; files: ReadonlyArray<Readonly<{ path: string; state: "repairing" | "unanswered" | "no-room" | "no-copy" | "beyond-repair"; messages: number; holes: ReadonlyArray<Readonly<{ topic: string | null; messages: number; firstId: string; lastId: string }>> }>>; checking: boolean; checkedAt: number | null; repairedAt: number | null }>;
   readonly "POST /damage/check": Readonly<{ nodeId: string; files: ReadonlyArray<Readonly<{ path: string; state: "repairing" | "unanswered" | "no-room" | "no-copy" | "beyond-repair"; messages: number; holes: ReadonlyArray<Readonly<{ topic: string | null; messages: number; firstId: string; lastId: string }>> }>>; checking: boolean; checkedAt: number | null; repairedAt: number | null }>;
   readonly "POST /damage/give-up": Readonly<{ messages: number; holes: ReadonlyArray<Readonly<{ topic: string | null; messages: number; firstId: string; lastId: string }>> }>;
+  readonly "GET /pins": Pins;
   readonly "GET /login": Readonly<{ open: boolean; user: string | null; groups: ReadonlyArray<string>; admin: boolean; read: ReadonlyArray<string>; write: ReadonlyArray<string>; warning?: string }>;
   readonly "POST /login": Readonly<{ open: boolean; user: string | null; groups: ReadonlyArray<string>; admin: boolean; read: ReadonlyArray<string>; write: ReadonlyArray<string>; warning?: string }>;
   readonly "POST /tickets": Readonly<{ url: string; expires: number }>;

@@ -1,8 +1,8 @@
 /** `jangada series`: topics' numbers by steps of time, as a table, CSV or JSON. */
 import { askList, askSeries, type Series, type SeriesList } from "../../../clients/js/src/series.js";
 import { oneOf, printable, toggle } from "../../config/kinds.js";
+import { zoneNamed } from "../../config/zone.js";
 import { ConfigError } from "../../errors.js";
-import { zoneNamed } from "../../schedules/zone.js";
 import { cellsOf, csvText, figuresOf } from "../../series/csv.js";
 import { LocalTime } from "../../series/local-time.js";
 import { KINDS } from "../../series/points.js";

@@ -119,6 +119,14 @@ export interface Consumer {
   waitingPulls(nowMs: number): number;
 }
 
+/** The user properties that end a dead letter. Stored letters are read by their place in this list. */
+export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason"].map(
+  (name) => `jangada-${name}`,
+);
+
+/** A request's expiry: its caller was told that it is not sent later. The letter itself has none, so that an operator can still read it. It stands before the others. */
+export const EXPIRY = "jangada-expires-at";
+
 export function deadTopicOf(consumer: string): string {
   return DEAD_PREFIX + consumer;
 }

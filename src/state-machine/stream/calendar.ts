@@ -28,7 +28,10 @@ interface Placed {
   latestMs: number;
 }
 
-export type CalendarView = Pick<Calendar, "offsetMs" | "dateOf" | "logTimeOf" | "cutoffOf" | "setBackMs">;
+export type CalendarView = Pick<
+  Calendar,
+  "offsetMs" | "placed" | "dateOf" | "logTimeOf" | "cutoffOf" | "setBackMs"
+>;
 export type Dates = Pick<Calendar, "dateOf">;
 
 const KEY = "y";
@@ -43,6 +46,12 @@ const ERAS_KEPT = 16;
 const CLOCKS_AGREE_MS = 2_000;
 const FIRST: Era = { fromMs: 0, idleMs: 0, offsetMs: 0 };
 
+export function dateIn(placed: Calendar["placed"], timeMs: number): number {
+  if (placed.length === 0) return timeMs;
+  const era = placed[Math.max(0, lowerBound(placed.length, (i) => (placed[i]?.fromMs ?? 0) > timeMs) - 1)];
+  return era === undefined ? timeMs : Math.min(timeMs + era.offsetMs, era.latestMs);
+}
+
 export class Calendar {
   /** The date minus the log's time, now. */
   offsetMs = 0;
@@ -53,10 +62,12 @@ export class Calendar {
 
   /** Never smaller for a later time, so the dates of messages follow the order of the stream. */
   dateOf(timeMs: number): number {
-    const placed = this.#placed;
-    if (placed.length === 0) return timeMs;
-    const era = placed[Math.max(0, lowerBound(placed.length, (i) => (placed[i]?.fromMs ?? 0) > timeMs) - 1)];
-    return era === undefined ? timeMs : Math.min(timeMs + era.offsetMs, era.latestMs);
+    return dateIn(this.#placed, timeMs);
+  }
+
+  /** Plain values, from which `dateIn` gives dates in another thread. */
+  get placed(): readonly Readonly<Placed>[] {
+    return this.#placed;
   }
 
   /** The first time of the log that has this date or a later one. */

@@ -40,16 +40,22 @@ export type Decode = (
   wanted?: number,
 ) => void;
 
+/** What it takes to read the blocks whose rows are known. */
+export interface BlockFile extends Pick<SegmentHandle, "path" | "reads" | "pieces"> {
+  readonly index: { readonly isPacked: boolean };
+}
+
 /** Pieces that are read together. */
 const PIECES_AT_ONCE = 8;
 
 /** Reads blocks (in order of offset), checks them and hands each to `visit`. */
 export async function readBlocks(
-  handle: SegmentHandle,
+  handle: BlockFile,
   blocks: readonly BlockEntry[],
   visit: (decode: Decode, block: BlockEntry) => void,
+  messageOf = unpack,
 ): Promise<void> {
-  if (handle.index.isPacked) return readPackedBlocks(handle, blocks, visit);
+  if (handle.index.isPacked) return readPackedBlocks(handle, blocks, visit, messageOf);
   const bodies = await Promise.all(blocks.map(({ offset, length }) => handle.reads.read(offset, length)));
   for (const [place, block] of blocks.entries()) {
     const from = checked(handle, bodies[place], block);
@@ -58,9 +64,10 @@ export async function readBlocks(
 }
 
 async function readPackedBlocks(
-  handle: SegmentHandle,
+  handle: BlockFile,
   blocks: readonly BlockEntry[],
   visit: (decode: Decode, block: BlockEntry) => void,
+  messageOf: typeof unpack,
 ): Promise<void> {
   for (let first = 0; first < blocks.length; first += PIECES_AT_ONCE) {
     const some = blocks.slice(first, first + PIECES_AT_ONCE);
@@ -77,7 +84,7 @@ async function readPackedBlocks(
           if (!cursor.next() || cursor.topicId !== block.topicId) throw doesNotCheck(handle, block);
           position = cursor.position;
           if (position <= above || position > last) continue;
-          take(unpack(cursor, topic));
+          take(messageOf(cursor, topic));
           taken += 1;
         }
       }, block);
@@ -86,7 +93,7 @@ async function readPackedBlocks(
   }
 }
 
-async function readPiece(handle: SegmentHandle, block: BlockEntry): Promise<OpenPiece> {
+async function readPiece(handle: BlockFile, block: BlockEntry): Promise<OpenPiece> {
   const { pieces, reads } = handle;
   const cached = pieces?.get(block.offset);
   if (cached !== undefined) return cached;
@@ -97,15 +104,15 @@ async function readPiece(handle: SegmentHandle, block: BlockEntry): Promise<Open
   return piece;
 }
 
-function endsEarly(handle: SegmentHandle, end: number): Error {
+function endsEarly(handle: BlockFile, end: number): Error {
   return corrupt(handle.path, `the segment ends at byte ${end}, its index goes on`);
 }
 
-function doesNotCheck(handle: SegmentHandle, { offset }: BlockEntry): Error {
+function doesNotCheck(handle: BlockFile, { offset }: BlockEntry): Error {
   return corrupt(handle.path, `the block at byte ${offset} does not check`);
 }
 
-function checked(handle: SegmentHandle, bytes: Buffer | undefined, block: BlockEntry): Scratch {
+function checked(handle: BlockFile, bytes: Buffer | undefined, block: BlockEntry): Scratch {
   if (bytes === undefined || bytes.length < block.length)
     throw endsEarly(handle, block.offset + (bytes?.length ?? 0));
   const from = scratch(bytes);

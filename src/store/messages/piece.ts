@@ -221,6 +221,19 @@ export function writeRecord(bytes: Buffer, start: number, message: StoredMessage
 
 /** Payload and properties are copies: views would let one waiting message keep megabytes of others in memory. */
 export function unpack(packed: PackedMessage, topic: TopicRef): StoredMessage {
+  return messageOf(packed, topic, copyOf);
+}
+
+/** Like `unpack`, without copies: the caller must not keep the message. */
+export function peek(packed: PackedMessage, topic: TopicRef): StoredMessage {
+  return messageOf(packed, topic, viewOf);
+}
+
+function viewOf({ buffer, byteOffset }: Buffer, start: number, end: number): Uint8Array {
+  return new Uint8Array(buffer, byteOffset + start, end - start);
+}
+
+function messageOf(packed: PackedMessage, topic: TopicRef, partOf: typeof copyOf): StoredMessage {
   const { position, offset, timestampMs, bytes, start, end } = packed;
   const reader = new RecordReader(bytes, start, end);
   const flags = reader.byte();
@@ -229,13 +242,13 @@ export function unpack(packed: PackedMessage, topic: TopicRef): StoredMessage {
     (flags & FLAG_CONTENT_TYPE) === 0 ? "" : bytes.toString("utf8", reader.skip(reader.varint()), reader.at);
   const publisher = (flags & FLAG_PUBLISHER) === 0 ? 0 : reader.varint();
   const properties =
-    (flags & FLAG_PROPERTIES) === 0 ? NO_PROPERTIES : copyOf(bytes, reader.skip(reader.varint()), reader.at);
+    (flags & FLAG_PROPERTIES) === 0 ? NO_PROPERTIES : partOf(bytes, reader.skip(reader.varint()), reader.at);
   return {
     position,
     offset,
     topic,
     timestampMs,
-    payload: copyOf(bytes, reader.at, end),
+    payload: partOf(bytes, reader.at, end),
     contentType,
     qos: qosOf(flags),
     retain: (flags & FLAG_RETAIN) !== 0,

@@ -3,7 +3,7 @@
 import type { Pace } from "../../../common/disk.js";
 import { asError } from "../../../common/errors.js";
 import type { Scheduler } from "../../../common/scheduler.js";
-import { type DeletedNames, unlessErased } from "../../state-machine/consumers/letters.js";
+import { type DeletedNames, unlessErased } from "../erased-letters.js";
 import { decodeBlockEntry } from "../messages/block.js";
 import { openGroup, readBytes } from "../messages/block-reader.js";
 import {

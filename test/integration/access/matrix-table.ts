@@ -81,6 +81,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /login": ["public", 200],
   "POST /login": ["public", 400, "", { user: [] }],
   "POST /logout": ["public", 204],
+  "GET /pins": ["connect", 200],
+  "PUT /pins": ["connect", 400, "", { pins: 1 }],
   "POST /tickets": ["subscribe", 201, "", { topics: ["TOPIC"] }],
   "GET /node": ["connect", 200],
   "GET /topics": ["connect", 200, "limit=1"],

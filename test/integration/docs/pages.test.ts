@@ -128,7 +128,7 @@ const CHAPTERS: readonly Chapter[] = [
   },
   {
     page: "docs/storage.md",
-    sections: ["Deleting by prefix", "Copying a topic", "Copying a data directory"],
+    sections: ["Deleting by prefix", "Erasing", "Copying a topic", "Copying a data directory"],
     begins: "with one node",
   },
   { page: "docs/cluster.md", sections: ["Replacing a node"], begins: "with three machines" },

@@ -75,7 +75,7 @@ it("has every route of the contract", () => {
       ...["GET /damage", "POST /damage/check", "POST /damage/give-up"],
       ...["POST /topics/{topic}/records", "POST /topic/records"],
       ...["POST /topics/{topic}/requests", "POST /topic/requests"],
-      "POST /tickets",
+      ...["POST /tickets", "GET /pins", "PUT /pins"],
       ...["GET /login", "POST /login", "POST /logout", "GET /access", "PUT /access", "POST /access/import"],
       ...["GET", "POST", "PATCH", "DELETE"].map((method) => `${method} /access/users`),
       ...["GET", "POST", "DELETE"].map((method) => `${method} /access/grants`),

@@ -1,4 +1,5 @@
 /** What the devices of a house send, and what a series makes of it. */
+import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { Jangada, type SeriesOptions } from "../../../clients/js/src/index.js";
 import { jsonOf } from "../../support/answers.js";
@@ -189,6 +190,43 @@ it("gives a line for each topic and field, all with one step", async () => {
     ["z/b", "h", [], 2],
   ]);
   expect(series[0]?.hint).toBe("the topic does not exist");
+});
+
+/** As the plugin's source makes it: Grafana fills in its variables, and the plugin sorts and encodes the query anew. */
+async function asInfinity(recipe: string, interval: string): Promise<Record<string, string>[]> {
+  const filled = recipe
+    .replace(/\$\{__from:date:iso\}/, new Date(START_MS - DAY_MS).toISOString())
+    .replace(/\$\{__to:date:iso\}/, new Date(START_MS + 3 * DAY_MS).toISOString())
+    .replace("$__interval", interval);
+  const url = new URL(filled, host.url);
+  url.searchParams.sort();
+  const answer = await fetch(url, {
+    headers: { accept: "text/csv; charset=utf-8", "accept-encoding": "gzip" },
+  });
+  const [head = [], ...rows] = (await answer.text())
+    .trim()
+    .split("\n")
+    .map((line) => line.split(","));
+  expect(answer.status, String(head)).toBe(200);
+  return rows.map((row) => Object.fromEntries(head.map((name, at) => [name, row[at]!])));
+}
+
+it("answers the requests of the manual's recipe for Grafana", async () => {
+  const manual = readFileSync(new URL("../../../docs/history.md", import.meta.url), "utf8");
+  const [rooms = "", meter = ""] = manual.match(/^\/series.*__from.*$/gm) ?? [];
+  await report("dev/7/telemetry", [0, { temperature: 21 }]);
+  await report("dev/8/telemetry", [0, { temperature: 18 }]);
+  await report("meter", [0, { kWh: 100 }], [600, { kWh: 103 }], [2_830, { kWh: 107 }]);
+  const time = new Date(START_MS).toISOString();
+  for (const interval of ["1m", "5m", "2h", "1d"])
+    expect(await asInfinity(rooms, interval)).toMatchObject([
+      { topic: "dev/7/telemetry", time, mean: "21" },
+      { topic: "dev/8/telemetry", time, mean: "18" },
+    ]);
+  expect(await asInfinity(meter, "5m")).toMatchObject([
+    { time: "2030-03-30T00:00:00.000+00:00", increase: "3" },
+    { time: "2030-04-01T00:00:00.000+01:00", increase: "4" },
+  ]);
 });
 
 it("keeps names as text in CSV", async () => {

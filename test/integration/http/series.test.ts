@@ -7,6 +7,7 @@ import { numberAt } from "../../../src/fields/scanner.js";
 import { PastReads } from "../../../src/protocols/http/past/past-reads.js";
 import { fieldPathOf } from "../../../src/protocols/http/past/series-query.js";
 import { POINTS_MAX } from "../../../src/series/grid.js";
+import { LineReader } from "../../../src/series/line.js";
 import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
 import { sample } from "../../support/effort.js";
 import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
@@ -289,13 +290,13 @@ function duringRead({ broker }: Pick<HttpHost, "broker">, deed: () => unknown) {
 it("reads no further page when its caller has left", async () => {
   await publish("left", Array(5_000).fill("1"));
   const leaving = new AbortController();
-  const turns = vi.spyOn(PastReads.prototype, "run");
+  const [turns, lines] = [vi.spyOn(PastReads.prototype, "run"), vi.spyOn(LineReader.prototype, "read")];
   const reads = duringRead(host, async () => {
     leaving.abort();
     await expect.poll(() => turns.mock.lastCall?.[1].destroyed).toBe(true);
   });
   await expect(get("topic=left", { signal: leaving.signal })).rejects.toThrow("aborted");
-  await expect.poll(() => turns.mock.settledResults.at(-1)?.type).toBe("rejected");
+  await expect.poll(() => lines.mock.settledResults.at(-1)?.type).toBe("rejected");
   expect(reads).toHaveBeenCalledOnce();
 });
 

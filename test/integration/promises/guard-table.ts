@@ -131,6 +131,7 @@ export const CHANGES: Readonly<Record<string, Row>> = {
   transferLeadership: () => ({}),
   backup: () => ({ leavesNoTrace: true }),
   erase: () => ({ leavesNoTrace: true }),
+  setPins: ({ name }) => ({ body: { pins: [name] } }),
   checkFiles: () => ({ leavesNoTrace: true }),
   giveUpDamage: () => ({ body: { nodeId: "1", path: "damaged", messages: 1 } }),
   logIn: () => ({ body: { user: "root", password: PASSWORD }, leavesNoTrace: true }),

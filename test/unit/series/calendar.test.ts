@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { zoneNamed } from "../../../src/schedules/zone.js";
+import { zoneNamed } from "../../../src/config/zone.js";
 import { Grid, monthsStep } from "../../../src/series/grid.js";
 import { LocalTime } from "../../../src/series/local-time.js";
 

@@ -48,6 +48,7 @@ class House {
   /** The minutes by which the dates have been corrected. */
   shift = 0;
   reads = 0;
+  scans = 0;
   readonly home: PackedStore;
 
   constructor(home: PackedStore) {
@@ -66,6 +67,12 @@ class House {
       page: (after, through, use) => {
         this.reads += 1;
         return store.read(query({ topics, after, through, messagesMax: 9 })).then(use);
+      },
+      scan: async (after, through, plan) => {
+        const dates = [{ fromMs: 0, runMs: 0, offsetMs: this.shift * MINUTE_MS, latestMs: Infinity }];
+        const pages = await store.scan({ topicId: this.topicId, after, through }, { ...plan, dates });
+        this.scans += pages.length;
+        return pages;
       },
       startOfLast: (last, through) => store.startOfPast({ topics, last, through, sinceMs: 0, nowMs: 0 }),
       hasLost: (after, through) => store.trimmedThrough(topics, after, through) > 0,
@@ -169,9 +176,14 @@ class House {
 }
 
 it("equals a plain computation, with late readings, packed or not, cached or not, and after removals", async () => {
-  const seen = { points: 0, readsSaved: 0, packedBytes: 0 };
+  const seen = { points: 0, readsSaved: 0, packedBytes: 0, scans: 0 };
   const property = fc.asyncProperty(fc.array(round, { minLength: 5, maxLength: 5 }), async (rounds) => {
-    const house = new House(await new PackedStore({ segmentBytes: 6_000 }).start());
+    const house = new House(
+      await new PackedStore({
+        segmentBytes: 6_000,
+        packSizes: { groupBytesMax: 4_000, pieceBytes: 100 },
+      }).start(),
+    );
     const { stream, home, cache } = house;
     for (const { messages, deed, asks } of rounds) {
       const made = messages.flatMap(({ wait, late, value, id, lasts }) => {
@@ -202,6 +214,7 @@ it("equals a plain computation, with late readings, packed or not, cached or not
       }
       expect(cache.bytes).toBeLessThanOrEqual(150_000);
     }
+    seen.scans += house.scans;
   });
   await fc.assert(property, { numRuns: sample(15, 300) });
   for (const figure of Object.values(seen)) expect(figure).toBeGreaterThan(1_000);

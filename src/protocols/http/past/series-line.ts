@@ -12,7 +12,7 @@ import type { RunCache } from "../../../series/run-cache.js";
 import { type Past, startOfPast, timeMsOf } from "../../past-rules.js";
 import type { HttpContext } from "../context.js";
 import { type End, throughOf } from "./before.js";
-import type { PastReads } from "./past-reads.js";
+import { assertWanted, type PastReads } from "./past-reads.js";
 import type { Asked } from "./series-query.js";
 import type { Source } from "./source.js";
 
@@ -82,6 +82,14 @@ export async function readLine(
     page: (from, upTo, use) => {
       const read = () => broker.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
       return inTurn(() => answers.make(response, source.pageBytes, read));
+    },
+    // It takes no turn, because it hardly uses this thread.
+    scan(after, upTo, plan) {
+      assertWanted(response);
+      return broker.scan(
+        { topicId: topic.id, after, through: upTo },
+        { ...plan, dates: broker.calendar.placed },
+      );
     },
     startOfLast: (count, upTo) =>
       inTurn(() => startOfPast(context, response, filters, { last: count, since: ALL_TIME }, upTo, true)),

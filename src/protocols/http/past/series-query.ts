@@ -1,6 +1,7 @@
 /** What a request for a series asks, apart from its topics and fields. */
 import * as z from "zod";
 import { readDuration, type Warn } from "../../../config/units.js";
+import { ZONE_RULE, zoneNamed } from "../../../config/zone.js";
 import { JangadaError } from "../../../errors.js";
 import {
   CONDITION_RULE,
@@ -10,7 +11,6 @@ import {
   parseCondition,
   parseField,
 } from "../../../fields/syntax.js";
-import { ZONE_RULE, zoneNamed } from "../../../schedules/zone.js";
 import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type Step } from "../../../series/grid.js";
 import { LocalTime } from "../../../series/local-time.js";
 import { KINDS, type Kind } from "../../../series/points.js";

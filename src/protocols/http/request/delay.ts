@@ -3,9 +3,9 @@ import { createHash, randomBytes } from "node:crypto";
 import * as z from "zod";
 import type { DelayCommand, PublishCommand, Schedule } from "../../../commands/command.js";
 import { formatDurationMs, type Warn } from "../../../config/units.js";
+import { ZONE_RULE } from "../../../config/zone.js";
 import { JangadaError } from "../../../errors.js";
 import { CRON_RULE } from "../../../schedules/cron.js";
-import { ZONE_RULE } from "../../../schedules/zone.js";
 import {
   DELAY_RULE,
   delayMsOf,

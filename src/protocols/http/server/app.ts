@@ -57,6 +57,7 @@ import { treeRoutes } from "../routes/tree.js";
 import { assertHeeded, ignoresKey } from "../routes/unheeded.js";
 import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
+import { pinRoutes } from "../transactions/pins.js";
 import { retainedRoutes } from "../transactions/retained.js";
 import { transactionRoute } from "../transactions/transactions.js";
 import { LastValues } from "../tree/last-values.js";
@@ -97,6 +98,7 @@ const ROUTES: readonly Route[] = [
   ...clusterRoutes,
   backupRoute,
   ...damageRoutes,
+  ...pinRoutes,
   ...loginRoutes.map(atEdgesToo),
   atEdgesToo(ticketRoute),
   ...userRoutes,

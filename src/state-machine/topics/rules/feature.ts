@@ -1,4 +1,5 @@
 /** Topics with their retained messages and idempotency keys, and publishing to them. */
+import { pinsTopicOf } from "../../../topic-names/topic-name.js";
 import { ENDING_TOPICS_SINCE, FAIR_SHARES_SINCE, FIRST_BEHAVIOUR } from "../../behaviour.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import {
@@ -20,7 +21,7 @@ export const TOPICS = {
       since: () => FIRST_BEHAVIOUR,
       codec: PUBLISH_CODEC,
       right: ({ access }, login, { topic }, clientId) =>
-        access.rightsOf(login, clientId).mayWrite(topic, clientId),
+        access.rightsOf(login, clientId).mayWrite(topic, clientId) || topic === pinsTopicOf(login.user),
       growth: PUBLISH_GROWTH,
       outlivesStall: isOfSession,
       outlivesDeadline: () => false,

@@ -3,6 +3,8 @@
  * that cannot refuse, so a command of many writes never applies in part.
  */
 import { ERROR_CODES } from "../../../errors.js";
+import { isPinsTopic } from "../../../topic-names/topic-name.js";
+import { PINS_SINCE } from "../../behaviour.js";
 import { bodyBytes, type Failed } from "../../effects.js";
 import type { Needs, TopicWrite } from "../../needs.js";
 import { exceedsBudget } from "../../retention/rules/budgets.js";
@@ -45,7 +47,8 @@ function named(refusal: Failed, { topic }: TopicWrite, { hasParts }: Needs): Fai
 }
 
 function refusalOfNewTopic(state: State, { topic, autoCreate }: TopicWrite): Failed | null {
-  if (!isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
+  const isPins = isPinsTopic(topic) && state.behaviour >= PINS_SINCE;
+  if (!isPins && !isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
   if (!autoCreate) return { kind: "failed", code: "topic_not_found" };
   return state.topics.size >= state.topicsMax ? { kind: "failed", code: "too_many_topics" } : null;
 }

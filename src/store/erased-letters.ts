@@ -1,15 +1,8 @@
-/** The user properties that end a dead letter, and what is left of a letter once its message's topic is deleted. */
-import { buildMessageProperties, readMessageProperties } from "../../commands/message-properties.js";
-import { DEAD_PREFIX } from "../../topic-names/topic-name.js";
-import type { StoredMessage } from "../effects.js";
-
-/** Stored letters are read by their place in this list. */
-export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason"].map(
-  (name) => `jangada-${name}`,
-);
-
-/** A request's expiry: its caller was told that it is not sent later. The letter itself has none, so that an operator can still read it. It stands before the others. */
-export const EXPIRY = "jangada-expires-at";
+/** What is left of a dead letter once its message's topic is deleted. */
+import { buildMessageProperties, readMessageProperties } from "../commands/message-properties.js";
+import { EXPIRY, ORIGIN } from "../state-machine/consumers/consumer-view.js";
+import type { StoredMessage } from "../state-machine/effects.js";
+import { DEAD_PREFIX } from "../topic-names/topic-name.js";
 
 const ERASED = "its topic was deleted, so its payload is erased";
 

@@ -1,0 +1,65 @@
+/** /pins: the charts of a user's dashboard. They are the retained message of a topic that only this route writes. */
+import * as z from "zod";
+import { NO_PROPERTIES } from "../../../commands/command.js";
+import { JangadaError } from "../../../errors.js";
+import { PINS_SINCE } from "../../../state-machine/behaviour.js";
+import { pinsTopicOf } from "../../../topic-names/topic-name.js";
+import { refusal } from "../access/requirement.js";
+import { loginOf, submitted } from "../context.js";
+import { withinRate } from "../publish/publish-guard.js";
+import { NO_CONTENT, type Route, route, WRITE_ERRORS } from "../routes/route.js";
+
+const PINS_MAX = 100;
+const BYTES_MAX = 32 * 1024;
+
+const pins = z.array(z.string()).max(PINS_MAX);
+const BOTH = { path: "/pins", tag: "access", requires: "admission" } as const;
+
+export const pinRoutes: readonly Route[] = [
+  route({
+    ...BOTH,
+    operationId: "showPins",
+    method: "GET",
+    summary: "The charts that the caller has pinned on the dashboard",
+    answer: {
+      status: 200,
+      description: "As this node knows them; null if the caller has never stored any.",
+      body: z.object({ pins: pins.nullable() }).meta({ id: "Pins" }),
+    },
+    async handle({ request }, context) {
+      const { user } = await loginOf(context, request);
+      const [stored] = user === "" && !context.gate.isOpen ? [] : context.broker.retained(pinsTopicOf(user));
+      return { pins: stored === undefined ? null : JSON.parse(Buffer.from(stored.payload).toString()) };
+    },
+  }),
+
+  route({
+    ...BOTH,
+    operationId: "setPins",
+    method: "PUT",
+    summary: "Replaces the caller's pinned charts",
+    body: z.strictObject({ pins }),
+    answer: NO_CONTENT,
+    errors: ["upgrade_pending", "too_many_topics", "retained_full", ...WRITE_ERRORS],
+    async handle({ body, request }, context) {
+      const login = await loginOf(context, request);
+      // Visitors would share their pins, and change them for each other.
+      if (login.user === "" && !context.gate.isOpen) throw refusal(login, "keep pins on the node");
+      if (context.broker.behaviour < PINS_SINCE) throw new JangadaError("upgrade_pending");
+      const payload = Buffer.from(JSON.stringify(body.pins));
+      if (payload.length > BYTES_MAX)
+        throw new JangadaError("payload_too_large", `all pins together have at most ${BYTES_MAX} bytes`);
+      await withinRate(context, login, 1, payload.length);
+      const message = { payload, contentType: "application/json", expiresAtMs: 0, properties: NO_PROPERTIES };
+      await submitted(
+        context,
+        {
+          ...{ kind: "publish", topic: pinsTopicOf(login.user), autoCreate: true },
+          ...{ idempotency: null, publisher: 0, receipt: null },
+          messages: [{ ...message, qos: 1, retain: true }],
+        },
+        login,
+      );
+    },
+  }),
+];

@@ -1,0 +1,68 @@
+/** Sums up a long run of one topic's blocks as a chore, so that none of their messages reaches the serving thread. */
+import { limits } from "../../limits/limits.js";
+import { type ScanPlan, type Summed, sumUpPages } from "../../series/scan.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
+import type { ScanQuery } from "../message-store.js";
+import type { BlockEntry } from "./block.js";
+import { type BlockFile, readBlocks } from "./block-reader.js";
+import { peek } from "./piece.js";
+import type { SegmentCatalog, StorePorts } from "./segment-catalog.js";
+import { SharedReads } from "./shared-reads.js";
+
+/** One job has about so many messages, bytes or blocks at most. Each block is an object that is copied to the other thread. */
+const JOB_MAX = { messages: 50_000, bytes: 4 * 1024 * 1024, blocks: 2_000 } as const;
+const BLOCKS_PER_READ = 16;
+
+export interface ScanJob extends ScanQuery {
+  readonly path: string;
+  readonly isPacked: boolean;
+  readonly blocks: readonly BlockEntry[];
+  readonly plan: ScanPlan;
+}
+
+const bytesOf = ({ packed, length }: BlockEntry): number => packed?.recordBytes ?? length;
+
+/** The topic's next blocks, all from one file; `null` if they have less than `bytesMin`. */
+export async function nextBlocks(
+  catalog: SegmentCatalog,
+  { topicId, after, through }: ScanQuery,
+  bytesMin: number,
+): Promise<Pick<ScanJob, "path" | "isPacked" | "blocks"> | null> {
+  for (const segment of catalog.between(after, through)) {
+    if (segment.kind === "sealed" && !segment.marks.mayHave(topicId)) continue;
+    const found = await catalog.use(segment, async ({ path, index }) => {
+      const all = await index.blocks(topicId, after, Math.min(JOB_MAX.messages, through - after));
+      let bytes = 0;
+      const blocks = all.slice(0, JOB_MAX.blocks).filter((block) => {
+        if (block.firstPosition > through || bytes >= JOB_MAX.bytes) return false;
+        bytes += bytesOf(block);
+        return true;
+      });
+      return { path, isPacked: index.isPacked, blocks, bytes };
+    });
+    if (found.blocks.length > 0) return found.bytes < bytesMin ? null : found;
+  }
+  return null;
+}
+
+/** Throws `store_corrupt` also if a rewrite has replaced the file. */
+export async function scanBlocks({ disk, scheduler }: StorePorts, job: ScanJob): Promise<readonly Summed[]> {
+  const file = await disk.open(job.path, "read");
+  const source = { path: job.path, index: job, reads: new SharedReads(file), pieces: undefined };
+  return sumUpPages(pagesOf(source, job), job.plan, scheduler).finally(() => file.close());
+}
+
+async function* pagesOf(
+  source: BlockFile,
+  { blocks, topicId, after, through }: ScanJob,
+): AsyncIterable<readonly StoredMessage[]> {
+  const topic = { id: topicId, name: "" };
+  const waiting: StoredMessage[] = [];
+  const take = (message: StoredMessage): number => waiting.push(message);
+  for (let at = 0; at < blocks.length; at += BLOCKS_PER_READ) {
+    const some = blocks.slice(at, at + BLOCKS_PER_READ);
+    await readBlocks(source, some, (decode) => decode(topic, after, through, take), peek);
+    while (waiting.length >= limits.historyLimitMax) yield waiting.splice(0, limits.historyLimitMax);
+  }
+  yield waiting;
+}
