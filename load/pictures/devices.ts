@@ -3,10 +3,14 @@
 export type Reading = readonly [topic: string, payload: string | object];
 
 export const METER = "tele/meter/SENSOR";
+/** Its battery has been empty for the last days. */
+export const DEAD = "cellar/freezer";
 export const CAMERA = "frigate/porch/snapshot";
 export const zigbee = (device: string): string => `zigbee2mqtt/${device}`;
 
 const HOUR_MS = 3_600_000;
+/** When the meter was put in. */
+const FIRST_HOUR = Date.UTC(2025, 0) / HOUR_MS;
 const ROOMS = ["Bathroom", "Bedroom", "Garden", "Hall", "Kitchen", "Living room", "Nursery", "Office"];
 /** Five for each of a room's three devices, which makes 120 discovery topics. */
 const ENTITIES = {
@@ -85,6 +89,7 @@ export function readingsAt(atMs: number, random: () => number): readonly Reading
   const cooking = [7, 19].includes(Math.floor(hours % 24)) ? 1_700 * random() : 0;
   const power = Math.round(620 - 190 * weatherAt(hours) + 120 * daylightAt(hours) + cooking + 90 * random());
   const energy = {
+    Total: rounded(0.7 * (hours - FIRST_HOUR) + 6 * weatherAt(hours / 0.6), 2),
     Today: rounded(0.7 * (hours % 24), 2),
     Power: power,
     Voltage: 232 - Math.round(power / 700),

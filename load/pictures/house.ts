@@ -92,6 +92,8 @@ export class House {
 
   /** The devices go on publishing until `close`. */
   async fill(snapshot: Buffer): Promise<void> {
+    // The clock that hurried through the past has made the node wary.
+    await this.#ask("POST", "/retention/apply", {});
     const devices = await this.#addUser("devices");
     await this.#addWork(HOUSE);
     await once(this.#endpoint.listen(0, "127.0.0.1"), "listening");

@@ -5,7 +5,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { Page } from "playwright-core";
-import { DESK, launchBrowser, PHONE } from "../lib/browser.js";
+import { DESK, launchBrowser } from "../lib/browser.js";
 import { Options } from "../lib/options.js";
 import { repositoryRoot } from "../lib/paths.js";
 import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/support.js";
@@ -14,6 +14,7 @@ import { HOUSE, House, LONG } from "./house.js";
 import { smallPng } from "./small-png.js";
 import { viewsOf } from "./views.js";
 
+const COMMON_PHONE = { width: 390, height: 844 };
 const README_SIZE = { width: 1_200, height: 660 };
 /** The picture is in the repository and in the package. */
 const README_BYTES_MAX = 130_000;
@@ -39,7 +40,7 @@ async function writeViews(
 ): Promise<void> {
   for (const [name, address] of Object.entries(views)) {
     await open(page, `${home}/${address}`);
-    for (const size of [DESK, PHONE]) {
+    for (const size of [DESK, COMMON_PHONE]) {
       await page.setViewportSize(size);
       for (const colorScheme of ["light", "dark"] as const) {
         await page.emulateMedia({ colorScheme });
@@ -88,7 +89,7 @@ async function writeReadmePicture(page: Page, house: House): Promise<void> {
   await page.setViewportSize(README_SIZE);
   await open(page, `${house.url}/${viewsOf(HOUSE)["pins"]}`);
   await page.getByRole("button", { name: "Add to my pins" }).click();
-  await open(page, house.url);
+  await open(page, `${house.url}/#/topics?range=7d`);
   await page.locator("main canvas").nth(3).waitFor();
   const picture = await smallPng(page, await page.screenshot());
   if (picture.length > README_BYTES_MAX)

@@ -4,13 +4,15 @@ import mqtt from "mqtt";
 import { builtFile } from "../lib/paths.js";
 import { type Address, startServer } from "../lib/server.js";
 import { seededRandom } from "../lib/support.js";
-import { type Reading, readingsAt, STATES, zigbee } from "./devices.js";
+import { DEAD, type Reading, readingsAt, STATES, zigbee } from "./devices.js";
 
 const DAY_MS = 86_400_000;
 const ROUNDS = 1_000;
 /** A sensor whose battery was empty between these rounds. */
 const SILENCE = { topic: zigbee("Garden climate"), from: 560, to: 660 } as const;
+const DEATH = 850;
 const RULES = {
+  "cellar/#": { age: "30d" },
   "zigbee2mqtt/#": { age: "30d", bytes: "200MiB" },
   "solar/#": { age: "365d" },
   "tele/+/SENSOR": { age: "forever", bytes: "50MiB", whenFull: "refuse" },
@@ -60,6 +62,7 @@ export async function writePast(dataDir: string, days: number): Promise<void> {
       const readings = readingsAt(Date.now() - spanMs + passedMs, random).filter(
         ([topic]) => topic !== SILENCE.topic || round < SILENCE.from || round > SILENCE.to,
       );
+      if (round < DEATH) readings.push([DEAD, { temperature_C: Math.round(-185 + 8 * random()) / 10 }]);
       await Promise.all(readings.map((reading) => publish(client, reading)));
     }
     await client.endAsync();

@@ -1,5 +1,5 @@
 /** The addresses of the dashboard's views in the house. */
-import { CAMERA, METER, zigbee } from "./devices.js";
+import { CAMERA, DEAD, METER, zigbee } from "./devices.js";
 import type { Names } from "./house.js";
 
 const addressOf = (view: string, open: Record<string, string> | [string, string][] = {}): string =>
@@ -15,22 +15,21 @@ export function viewsOf({
   bridge,
 }: Names): Record<string, string> {
   const pins = [
-    `${sensor}#${field}`,
-    `${METER}#ENERGY.Power`,
-    "solar/power",
-    `${zigbee("Hall door")}#contact`,
+    `${sensor.replace(/[^/]*$/, "+")}#${field}#?unit=%C2%B0C`,
+    `${METER}#ENERGY.Total#?kind=counter&unit=kWh`,
+    "solar/power#?kind=state&unit=W",
+    `${DEAD}#temperature_C`,
   ];
   return {
     topics: addressOf("topics"),
-    pins: addressOf(
-      "topics",
-      pins.map((pin) => ["pin", pin]),
-    ),
+    pins: addressOf("topics", [["range", "7d"], ...pins.map((pin): [string, string] => ["pin", pin])]),
     list: addressOf("topics", { sort: "bytes" }),
     camera: addressOf("topics", { topic: CAMERA }),
     discovery: addressOf("topics", { topic: "homeassistant/sensor/0x00158d0007e3a100/battery/config" }),
     search: addressOf("topics", { search: "lamp" }),
     sensor: addressOf("topics", { topic: sensor }),
+    meter: addressOf("topics", { topic: METER, field: "ENERGY.Total", kind: "counter", unit: "kWh" }),
+    doors: addressOf("topics", { topic: zigbee("Hall door"), field: "contact", range: "7d" }),
     lamp: addressOf("topics", { topic: lamp }),
     filter: addressOf("topics", { topic: "#" }),
     clients: addressOf("clients"),

@@ -29,6 +29,10 @@ export interface Route {
   readonly from: string;
   /** The field that the topic's chart shows. */
   readonly field: string;
+  /** These three are its kind, its unit, and the filter that gives it a line for each topic. */
+  readonly kind: string;
+  readonly unit: string;
+  readonly lines: string;
   readonly range: Range | undefined;
   /** The charts of the first screen. */
   readonly pins: readonly string[];
@@ -54,6 +58,9 @@ export function routeOf(hash: string): Route {
     topic: text("topic") || (path === "messages" ? "#" : ""),
     from: text("from"),
     field: text("field"),
+    kind: text("kind"),
+    unit: text("unit"),
+    lines: text("lines"),
     range: given.getAll("range").find(isRange),
     pins: pinsIn(given.getAll("pin")),
     client: text("client"),
@@ -64,7 +71,20 @@ export function routeOf(hash: string): Route {
   };
 }
 
-const FIELDS = ["topic", "from", "field", "range", "client", "consumer", "search", "part", "sort"] as const;
+const FIELDS = [
+  "topic",
+  "from",
+  "field",
+  "kind",
+  "unit",
+  "lines",
+  "range",
+  "client",
+  "consumer",
+  "search",
+  "part",
+  "sort",
+] as const;
 
 /** The address of a view, for links. `hashOf(route.view, { ...route, topic })` changes one field. */
 export function hashOf(view: View | FormerView, open: Partial<Omit<Route, "view">> = {}): string {

@@ -50,6 +50,8 @@ const LOADED: Readonly<Record<string, string>> = {
   camera: ".payload img",
   discovery: ".payload pre",
   sensor: "canvas",
+  meter: "canvas",
+  doors: "canvas",
   lamp: ".message",
   filter: ".message",
   client: ".client-events li",
@@ -79,7 +81,7 @@ it("opens on values and charts, with the discovery topics in one row", async () 
   );
   expect(await textOf('[data-name="zigbee2mqtt/Bedroom door"]')).toMatch(/^Bedroom door contact/);
   expect(await textOf('[data-name^="frigate"]')).toContain("JPEG image");
-  expect(await textOf(".tile .field")).toBe("ENERGY.Power temperature temperature");
+  expect(await textOf(".tile .field")).toBe("temperature_C ENERGY.Power temperature");
   expect(await textOf("main")).not.toContain("curl");
   expect([await brokenRules(page), said]).toEqual([[], []]);
 });
@@ -114,6 +116,37 @@ it("shows a topic's retention with its rule, and each rule with its use and reac
     .poll(() => textOf('[aria-label="Retention rules"] tr:has-text("zigbee2mqtt")'))
     .toMatch(/30 d.* [\d.]+ [KM]iB of 200 MiB.* 2[01][.\d]* d/);
   expect([await brokenRules(page), said]).toEqual([[], []]);
+});
+
+it("adds, edits and removes a retention rule, and asks before messages go", async () => {
+  await open("cluster");
+  const press = (name: string) => page.getByRole("button", { name, exact: true }).last().click();
+  const row = () => textOf('[aria-label="Retention rules"] tr:has-text("Office lamp")');
+  await press("Add a rule");
+  await page.getByLabel("Filter").fill("zigbee2mqtt/Office lamp");
+  await page.getByLabel("Age", { exact: true }).fill("1M");
+  await press("Save");
+  await expect.poll(() => textOf("dialog [role=alert]")).toContain("age: 1M");
+  await page.getByLabel("Age", { exact: true }).fill("1d");
+  await press("Save");
+  await expect
+    .poll(() => textOf("dialog [role=alert]"))
+    .toMatch(/^This removes up to \d+ of \d+ messages for good/);
+  expect([await row(), await brokenRules(page)]).toEqual(["", []]);
+  await page.getByLabel("Age", { exact: true }).fill("25d");
+  await page.getByLabel("Budget", { exact: true }).fill("1536KiB");
+  await press("Save");
+  await expect.poll(row).toMatch(/25 d.* of 1.5 MiB/);
+  await press("Edit the rule zigbee2mqtt/Office lamp");
+  expect(await page.getByLabel("Budget", { exact: true }).inputValue()).toBe("1536KiB");
+  await page.getByLabel("Last messages").fill("3");
+  await press("Save");
+  await page.getByLabel("Go ahead all the same").check();
+  await press("Save");
+  await expect.poll(row).toMatch(/25 d, the last 3.* of 1.5 MiB/);
+  await press("Remove the rule zigbee2mqtt/Office lamp");
+  await press("Remove");
+  await expect.poll(row).toBe("");
 });
 
 it("the check for clipping finds a box that scrolls, one that cuts, and one that sticks out", async () => {

@@ -5,7 +5,7 @@ import { Jangada } from "../../../clients/js/src/index.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { Admin } from "../../integration/clients/closed-node.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { brokenRules, clippedParts, DESK, launchBrowser, newPage, PHONE } from "./support.js";
+import { brokenRules, clippedParts, DESK, launchBrowser, newPage, PHONE, PLOT_SPY } from "./support.js";
 
 const profile = temporaryDirectory("pins");
 let browser: BrowserContext;
@@ -111,7 +111,63 @@ it("a shared address outlasts the login, and shows only what the grants allow", 
   await lists(".tile :is(strong, .no-plot)", Array(2).fill("You may not read this topic."));
 });
 
-it("says why a browser without storage cannot pin, and why a field cannot be charted", async () => {
+it("pins follow their user to another browser, also those of an older release, and reach no other user", async () => {
+  const admin = await Admin.close(node.url);
+  const [ana, rui] = [await admin.addUser("ana", "air"), await admin.addUser("rui", "air")];
+  const logIn = async ({ user, password }: typeof ana): Promise<void> => {
+    await browser.clearCookies();
+    await page.goto("about:blank");
+    await page.goto(node.url);
+    await page.getByLabel("User").fill(user);
+    await page.getByLabel("Password").fill(password);
+    await page.keyboard.press("Enter");
+  };
+  await page.goto(node.url);
+  await page.evaluate(`localStorage.setItem("jangada-pins / ana", '["air#battery"]')`);
+  await logIn(ana);
+  await click("Pin air co2");
+  await lists(PINNED, ["air battery", "air co2"]);
+  await page.evaluate("localStorage.clear()");
+  await logIn(rui);
+  await lists(".board h2", ["Suggested charts"]);
+  await logIn(ana);
+  await lists(PINNED, ["air battery", "air co2"]);
+});
+
+it("draws all rooms by name, a meter's bars and a plug's energy on one axis, where a dead sensor looks dead", async () => {
+  const report = (topic: string, hoursAgo: number, value: number) =>
+    fetch(`${node.url}/topic/messages?topic=${topic}`, {
+      ...{ method: "POST", body: String(value) },
+      headers: { "jangada-user-property": `jangada-time=${Date.now() - hoursAgo * 3_600_000}` },
+    });
+  for (let hours = 20; hours >= 0; hours -= 1) {
+    await report("room/hall", hours, 21);
+    if (hours >= 10) await report("room/cellar", hours, 9);
+  }
+  for (const [at, kWh] of [100, 103, 0, 2].entries()) await report("meter", 4 - at, kWh);
+  for (const [at, watts] of [2_000, 0].entries()) await report("plug", 3 - at, watts);
+  await page.addInitScript(PLOT_SPY);
+  await page.goto(`${node.url}/#/topics?topic=room/hall`);
+  await page.getByLabel("Lines").selectOption("room/+");
+  await page.getByLabel("Unit").fill("°C");
+  await click("Pin room/+");
+  await page.getByText("pinned to the first screen").waitFor();
+  await openShared("meter#?kind=counter&unit=kWh", "plug#?kind=state&unit=W");
+  await click("Add to my pins");
+  await lists(PINNED, ["room/+", "meter", "plug"]);
+  await lists(".legend strong", ["9 °C", "21 °C"]);
+  await expect
+    .poll(() => page.locator("li:has(> .overdue)").allTextContents())
+    .toEqual([expect.stringMatching(/^cellar 9 °C silent for 10(\.\d)? h$/)]);
+  await page.getByText("5 kWh in all").waitFor();
+  await page.getByText("2 values from 0 to 2000 W, 2 kWh").waitFor();
+  const axes = `plots.filter(({ root }) => root.closest(".board > .tiles")).map(({ scales: { x } }) => [x.min, x.max].join())`;
+  await expect.poll(() => page.evaluate(`[${axes}.length, new Set(${axes}).size]`)).toEqual([3, 1]);
+  expect([await brokenRules(page), await clippedParts(page), said]).toEqual([[], [], []]);
+});
+
+it("says why a visitor's browser without storage cannot pin, and why a field cannot be charted", async () => {
+  await (await Admin.close(node.url)).grant("@everyone", "air");
   await page.addInitScript(
     'Object.defineProperty(globalThis, "localStorage", { get() { throw new Error("denied"); } })',
   );

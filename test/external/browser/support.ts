@@ -30,10 +30,11 @@ export async function newPage(
 /** Keeps the page's last uPlot where a test can see it. */
 export const PLOT_SPY = `{
   let wrapped;
+  globalThis.plots = [];
   Object.defineProperty(globalThis, "uPlot", {
     get: () => wrapped,
     set(real) {
-      wrapped = new Proxy(real, { construct: (_, given) => (globalThis.plot = new real(...given)) });
+      wrapped = new Proxy(real, { construct: (_, given) => (plots[plots.length] = globalThis.plot = new real(...given)) });
     },
   });
 }`;

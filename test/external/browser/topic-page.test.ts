@@ -80,15 +80,11 @@ describe("the chart", () => {
   it("shows a sensor's stored history, and goes on live", async () => {
     for (const reading of ["20.5", "21", "unavailable", '"19.25"'])
       await client.publish("hall/temp", reading);
-    let step = "";
-    page.on("request", (request) => {
-      step = new URL(request.url()).searchParams.get("step") ?? step;
-    });
     await open("hall/temp");
     await draws([20.5, 21, 19.25]);
     await client.publish("hall/temp", "22");
     await draws([20.5, 21, 19.25, 22]);
-    const series = await fetch(`${home()}topic/series?topic=hall/temp&step=${step}`);
+    const series = await fetch(`${home()}topic/series?topic=hall/temp`);
     const { points } = (await series.json()) as { points: { time: number; mean: number }[] };
     expect(await page.evaluate("plot.data.slice(0, 2).map((column) => column.slice(1, -1))")).toEqual([
       points.map(({ time }) => time / 1_000),
@@ -375,7 +371,7 @@ describe.each([
     await page.locator(".tail a").first().click();
     await draws([1, 2]);
     await lists("h2", [topic]);
-    await lists(".chart option", [`["${tag}"]`]);
+    await lists(".chart .bar option", [`["${tag}"]`]);
     await judge();
     expect(said).toEqual([]);
   });

@@ -1,17 +1,16 @@
 /** What the dashboard's charts work out: the field to open on, the steps to ask for, the line, the pins, and what is an image. */
-import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { PINS_MAX, partsOf, pinOf } from "../../../clients/dashboard/src/pins.js";
-import { POINTS_MAX } from "../../../clients/dashboard/src/ranges.js";
+import { PINS_MAX, partsOf, pinOf, unitOf } from "../../../clients/dashboard/src/pins.js";
+import { axisOf, POINTS_MAX, RANGES } from "../../../clients/dashboard/src/ranges.js";
 import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
-import { readingLine, stateLine } from "../../../clients/dashboard/src/topic/lines.js";
 import {
-  type Charted,
-  type Point,
-  Series,
-  type SeriesSource,
-  type Span,
-} from "../../../clients/dashboard/src/topic/series.js";
+  barLine,
+  overdueAtMs,
+  readingLine,
+  stateLine,
+  type Vertex,
+} from "../../../clients/dashboard/src/topic/lines.js";
+import { chartedOf, type Point, type ReadSeries } from "../../../clients/dashboard/src/topic/series.js";
 import { byInterest, changingPaths } from "../../../common/changing-fields.js";
 import { numericFieldsOf, WHOLE } from "../../../common/fields.js";
 import { rasterOf } from "../../../common/raster.js";
@@ -31,121 +30,136 @@ it.each([
   expect(byInterest(payloads[0]!.keys(), changingPaths(payloads))[0]).toBe(field);
 });
 
-class Readings implements SeriesSource {
-  readonly asked: Span[] = [];
-  readonly all: (readonly [atMs: number, value: number])[];
+type Readings = readonly (readonly [atMs: number, value: number])[];
 
-  constructor(all: Readings["all"] = []) {
-    this.all = all;
+function pointsOf(all: Readings, stepMs = 10): Point[] {
+  const steps = new Map<number, number[]>();
+  for (const [atMs, value] of all) {
+    const time = atMs - (atMs % stepMs);
+    steps.set(time, [...(steps.get(time) ?? []), value]);
   }
-
-  get newest(): { id: string; timestamp: number } {
-    return { id: String(this.all.length), timestamp: this.all.at(-1)![0] };
-  }
-
-  oldestMs = async (): Promise<number | undefined> => this.all[0]?.[0];
-
-  async points(span: Span): Promise<Point[]> {
-    this.asked.push(span);
-    const steps = new Map<number, number[]>();
-    for (const [atMs, value] of this.all.filter(([at]) => at >= span.sinceMs && at < span.beforeMs)) {
-      const time = atMs - (atMs % span.stepMs);
-      steps.set(time, [...(steps.get(time) ?? []), value]);
-    }
-    return Array.from(steps, ([time, values]) => ({
-      time,
-      count: values.length,
-      min: Math.min(...values),
-      max: Math.max(...values),
-      mean: values.reduce((sum, value) => sum + value) / values.length,
-      last: values.at(-1)!,
-    }));
-  }
+  return Array.from(steps, ([time, values]) => ({
+    time,
+    count: values.length,
+    min: Math.min(...values),
+    max: Math.max(...values),
+    mean: values.reduce((sum, value) => sum + value) / values.length,
+    last: values.at(-1)!,
+  }));
 }
 
-const [MINUTE, DAY] = [60_000, 86_400_000];
+const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 
-describe("a live series", () => {
-  it("always equals one that is read anew, and has a bounded number of steps", async () => {
-    const readings = fc.array(fc.tuple(fc.constantFrom(0, 1, 900, MINUTE, 400 * DAY), fc.integer()), {
-      maxLength: 30,
-      size: "max",
-    });
-    await fc.assert(
-      fc.asyncProperty(readings, fc.constantFrom("1h", "30d", "all"), async (pauses, range) => {
-        const source = new Readings();
-        const series = new Series(source, range);
-        let nowMs = 100 * DAY;
-        for (const [pauseMs, value] of pauses) {
-          nowMs += pauseMs;
-          source.all.push([nowMs, value]);
-          const charted = await series.look(source.newest, nowMs);
-          expect(charted).toEqual(await new Series(source, range).look(source.newest, nowMs));
-          expect((charted.beforeMs - charted.sinceMs) / charted.stepMs).toBeLessThanOrEqual(POINTS_MAX + 2);
-        }
-      }),
-      { seed: 1, numRuns: 50 },
-    );
-  });
+describe("a chart's request", () => {
+  const subject = { topic: "m", field: WHOLE, kind: "reading", unit: "" } as const;
 
-  it("asks for nothing while the topic is quiet, then for the last step, and later loses what was removed", async () => {
-    const source = new Readings([
-      [DAY, 1],
-      [30 * DAY, 2],
-    ]);
-    const series = new Series(source, "all");
-    await series.look(source.newest, 30 * DAY);
-    await series.look(source.newest, 30 * DAY + 1_000);
-    source.all.push([30 * DAY + 2_000, 3]);
-    await series.look(source.newest, 30 * DAY + 2_000);
-    expect(source.asked.map(({ sinceMs }) => sinceMs)).toEqual([DAY, 30 * DAY]);
-    source.all.shift();
-    expect((await series.look(source.newest, 31 * DAY)).points.map(({ last }) => last)).toEqual([2, 3]);
+  it.each(["1h", "24h", "7d", "30d"] as const)(
+    "for %s has whole steps, and a bounded number",
+    async (range) => {
+      const nowMs = 100 * DAY + 1_234;
+      await chartedOf(
+        async (_, { since = "", step = "" }) => {
+          const [sinceMs, stepMs] = [Date.parse(since), Number.parseInt(step, 10)];
+          expect([sinceMs % stepMs, sinceMs <= nowMs - RANGES[range].ms]).toEqual([0, true]);
+          expect((nowMs - sinceMs) / stepMs).toBeLessThanOrEqual(POINTS_MAX + 1);
+          return { stepMs, points: [], skipped: 0 };
+        },
+        subject,
+        range,
+        nowMs,
+      );
+      expect.assertions(2);
+    },
+  );
+
+  it("for a week of a meter gives whole days, also the one in which the week begins", async () => {
+    const read: ReadSeries = async (_, { since = "", step }) => {
+      expect(step).toBe("1d");
+      const days = Array.from({ length: 9 }, (_, at) => [Date.parse(since) + at * DAY, at] as const);
+      return { stepMs: DAY, points: pointsOf(days, DAY), skipped: 0 };
+    };
+    const { lines } = await chartedOf(read, { ...subject, kind: "counter" }, "7d", 100 * DAY + HOUR);
+    expect(lines[0]!.points.map(({ time }) => time / DAY)).toEqual([93, 94, 95, 96, 97, 98, 99, 100]);
   });
 });
 
-describe("a line", () => {
-  const span = { sinceMs: 0, beforeMs: 1_000, stepMs: 10 };
-  const charted = async (all: Readings["all"]): Promise<Charted> => ({
-    ...span,
-    points: await new Readings(all).points(span),
+it("all charts of a screen get the shortest opening range, and one axis that ends now", () => {
+  const [dead, young] = [
+    { opening: "all", nowMs: 100 * DAY, firstMs: 70 * DAY },
+    { opening: "all", nowMs: 100 * DAY - 2_000, firstMs: 99 * DAY },
+  ] as const;
+  expect(axisOf(undefined, [dead, young])).toEqual({
+    range: "all",
+    sinceMs: 70 * DAY,
+    endMs: 100 * DAY + 3 * HOUR,
   });
+  const endMs = 100 * DAY + 2 * MINUTE;
+  expect(axisOf(undefined, [dead, { ...young, opening: "24h" }])).toEqual({
+    range: "24h",
+    sinceMs: endMs - DAY,
+    endMs,
+  });
+});
 
-  it("breaks at a silence, but not at a missed reading or between a few rare ones", async () => {
-    const breaksOf = async (times: number[]): Promise<number[]> =>
-      readingLine(await charted(times.map((time) => [time, 5]))).flatMap(({ time, point }) =>
+it("a value is overdue after five of its usual pauses, and a state only after twice its longest", () => {
+  const every = (pauseMs: number, count: number, stepMs: number, fromMs = 0) =>
+    pointsOf(
+      Array.from({ length: count }, (_, at) => [fromMs + at * pauseMs, 1]),
+      stepMs,
+    );
+  for (const stepMs of [1_000, HOUR])
+    expect(overdueAtMs(every(MINUTE, 600, stepMs), 0, false)).toBe(5 * MINUTE);
+  expect(overdueAtMs(every(MINUTE, 3, 1_000), 0, false)).toBe(Number.POSITIVE_INFINITY);
+  const door = [...every(MINUTE, 1, MINUTE), ...every(MINUTE, 40, MINUTE, 12 * HOUR)];
+  expect(overdueAtMs(door, 0, true)).toBe(DAY);
+});
+
+describe("a line", () => {
+  const span = { sinceMs: 0, endMs: 1_000, stepMs: 10 };
+  const shown = (line: readonly Vertex[]) => line.map(({ time, point }) => `${time}: ${point?.mean}`);
+
+  it("breaks at a silence, but not at a missed reading or between a few rare ones", () => {
+    const breaksOf = (times: number[]): number[] =>
+      readingLine(pointsOf(times.map((time) => [time, 5])), span).flatMap(({ time, point }) =>
         point ? [] : time,
       );
     const steady = Array.from({ length: 100 }, (_, at) => 10 * at);
-    expect(await breaksOf(steady.filter((time) => time !== 50 && (time < 300 || time >= 600)))).toEqual([
-      599,
-    ]);
-    expect(await breaksOf([0, 10, 20, 900])).toEqual([]);
+    expect(breaksOf(steady.filter((time) => time !== 50 && (time < 300 || time >= 600)))).toEqual([599]);
+    expect(breaksOf([0, 10, 20, 900])).toEqual([]);
   });
 
-  it("of a state shows a pulse that is shorter than a step, and holds to the end", async () => {
+  it("of a state shows a pulse that is shorter than a step, and holds to the end", () => {
     const line = stateLine(
-      await charted([
+      pointsOf([
         [0, 0],
         [501, 1],
         [502, 0],
       ]),
+      span,
     );
-    expect(line.map(({ time, point }) => `${time}: ${point?.mean}`)).toEqual([
-      "0: 0",
-      "500: 1",
-      "505: 0",
-      "1000: 0",
-    ]);
+    expect(shown(line)).toEqual(["0: 0", "500: 1", "505: 0", "1000: 0"]);
+  });
+
+  it("of a meter has the increase as a bar, beside that of another meter", () => {
+    const points = [{ ...pointsOf([[0, 103]])[0]!, increase: 3 }];
+    expect(shown(barLine(points, { ...span, stepMs: 4_000 }, 1, 2))).toEqual(["1700: 3", "3400: undefined"]);
   });
 });
 
 describe("the pins in an address", () => {
-  it.each([WHOLE, "a.b[0]", '["#&pin=x"]'])("bring back the field %s", (field) => {
+  it.each([WHOLE, "a.b[0]", '["#&pin=x"]', '["#?kind=state"]'])("bring back the field %s", (field) => {
     const topic = "a b/%23&?=é";
-    expect(routeOf(hashOf("topics", { pins: [pinOf(topic, field)] })).pins.map(partsOf)).toEqual([
-      { topic, field },
+    const meter = { kind: "counter", unit: "m³ #?&" } as const;
+    const pins = [pinOf(topic, field), pinOf(topic, field, meter)];
+    expect(routeOf(hashOf("topics", { pins })).pins.map(partsOf)).toEqual([
+      { topic, field, kind: "reading", unit: "" },
+      { topic, field, ...meter },
     ]);
+  });
+
+  it("have a unit only where the user or the field's name gives one", () => {
+    const pins = ["a#temperature", "a#temperature_F", "a#total.kWh", "a#NOW", "a#kWh#?unit=Wh"];
+    expect(pins.map((pin) => unitOf(partsOf(pin)))).toEqual(["", "°F", "kWh", "", "Wh"]);
   });
 
   it("are bounded, each once, and have a topic", () => {

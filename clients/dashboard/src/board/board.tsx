@@ -7,8 +7,9 @@ import { useRunAction } from "../notice.js";
 import { partsOf } from "../pins.js";
 import { mayReadTopic } from "../rights.js";
 import { hashOf, type Route, routeOf } from "../route.js";
-import { usePins } from "../topic/pinning.js";
+import { type OwnPins, usePins } from "../topic/pinning.js";
 import { RangeChoice } from "../topic/range-choice.js";
+import { useTimeAxis } from "../topic/time-axis.js";
 import { replaceHash, type ViewProps } from "../view.js";
 import { SUGGESTIONS_MAX, suggestionsOf } from "./suggestions.js";
 import { Tile } from "./tile.js";
@@ -37,11 +38,20 @@ interface BoardProps extends ViewProps {
   readonly children: VNode | null;
 }
 
-export function Board({ route, identity, rows, children }: BoardProps): VNode | null {
+export function Board(props: BoardProps): VNode | null {
+  const own = usePins();
+  return own?.pins ? <Tiles {...props} ownPins={own.pins} add={own.add} /> : null;
+}
+
+interface TilesProps extends BoardProps, Pick<OwnPins, "add"> {
+  readonly ownPins: readonly string[];
+}
+
+function Tiles({ route, identity, rows, children, ownPins, add }: TilesProps): VNode | null {
   const runAction = useRunAction();
-  const own = usePins(identity.user);
-  const isShared = useIsShared(route, own.pins);
-  const pins = isShared ? route.pins : own.pins;
+  const axis = useTimeAxis(route.range);
+  const isShared = useIsShared(route, ownPins);
+  const pins = isShared ? route.pins : ownPins;
   const found = useRef<readonly string[]>([]);
   found.current = suggestionsOf(rows, found.current).filter((pin) =>
     mayReadTopic(identity, partsOf(pin).topic),
@@ -52,12 +62,12 @@ export function Board({ route, identity, rows, children }: BoardProps): VNode | 
   const { range } = route;
   const link = new URL(hashOf("topics", { pins, range }), location.href).href;
   const keep = async (): Promise<void> => {
-    if (await own.add(...pins)) location.assign(hashOf("topics", { range }));
+    if (await add(...pins)) location.assign(hashOf("topics", { range }));
   };
   const tilesOf = (list: readonly string[]): VNode => (
     <ul class="tiles">
       {list.map((pin) => (
-        <Tile key={pin} pin={pin} range={range} identity={identity} />
+        <Tile key={pin} pin={pin} chosen={range} axis={axis} identity={identity} />
       ))}
     </ul>
   );
@@ -75,7 +85,7 @@ export function Board({ route, identity, rows, children }: BoardProps): VNode | 
           </button>
         )}
         <RangeChoice
-          range={range}
+          range={axis.range}
           onChoose={(chosen) => replaceHash(hashOf("topics", { ...route, range: chosen }))}
         />
       </div>

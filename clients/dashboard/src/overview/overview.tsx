@@ -38,7 +38,7 @@ export function ClusterView({ report: { answer, failure }, mayAct }: ClusterView
       )}
       {answer !== null && <Traffic report={answer} />}
       <Members nodes={[...(answer?.nodes ?? []), ...(answer?.edges ?? [])]} mayAct={mayAct} />
-      {answer?.retention !== undefined && <RetentionRules rules={answer.retention} />}
+      {answer?.retention !== undefined && <RetentionRules rules={answer.retention} mayAct={mayAct} />}
       {answer !== null && <NodeFigures report={answer} />}
       {answer !== null && <Rankings {...answer} />}
     </div>

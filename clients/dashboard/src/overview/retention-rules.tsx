@@ -1,11 +1,12 @@
 /** The retention rules, each with what it uses of its budget and how far back it reaches. */
 import type { VNode } from "preact";
 import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
-import { type Column, Grid } from "../grid.js";
+import { type Column, columnsFor, Grid } from "../grid.js";
 import { Name } from "../name.js";
 import { Prose } from "../prose.js";
 import { keptFor } from "../retention.js";
 import { hashOf } from "../route.js";
+import { RuleButton } from "./rule-dialog.js";
 import type { Report } from "./use-report.js";
 
 type Rule = NonNullable<Report["retention"]>[number];
@@ -43,18 +44,34 @@ const COLUMNS: readonly Column<Rule>[] = [
   { name: "When full", cell: ({ bytes, whenFull }) => (bytes === null ? null : whenFull) },
   { name: "Topics", isNumber: true, cell: ({ topics }) => formatNumber(topics) },
   { name: "Messages", isNumber: true, cell: ({ messages }) => formatNumber(messages) },
+  {
+    name: "Actions",
+    cell: ({ filter }) => (
+      <div class="line">
+        <RuleButton label="Edit" filter={filter} />
+        <RuleButton label="Remove" filter={filter} />
+      </div>
+    ),
+  },
 ];
 
-export function RetentionRules({ rules }: { readonly rules: readonly Rule[] }): VNode {
+export function RetentionRules({
+  rules,
+  mayAct,
+}: {
+  readonly rules: readonly Rule[];
+  readonly mayAct: boolean;
+}): VNode {
   return (
     <section class="card" aria-labelledby="retention-rules">
       <div class="bar">
         <h2 id="retention-rules">Retention rules</h2>
+        {mayAct && <RuleButton label="Add a rule" />}
       </div>
       {rules.length > 0 ? (
         <Grid
           caption="Retention rules"
-          columns={COLUMNS}
+          columns={columnsFor(mayAct, COLUMNS)}
           rows={rules}
           keyOf={({ filter }) => filter}
           empty=""

@@ -1,73 +1,121 @@
-/** The charts that a user has pinned in this browser, and the button that pins one. */
-import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
-import { HOME } from "../api.js";
+/** The charts that a user has pinned, and the button that pins one. The node keeps them; only a visitor's stay in the browser. */
+import { type Identity, JangadaError } from "@jangada/client";
+import { type ComponentChildren, createContext, type VNode } from "preact";
+import { useCallback, useContext, useState } from "preact/hooks";
+import type * as Api from "../answers.js";
+import { ask, HOME, read } from "../api.js";
 import { useRunAction } from "../notice.js";
-import { PINS_MAX, pinsIn } from "../pins.js";
+import { PINS_MAX, partsOf, pinOf, pinsIn } from "../pins.js";
+import { usePolled } from "../use-polled.js";
+import { turns } from "./requests.js";
 
 export interface OwnPins {
-  readonly pins: readonly string[];
+  /** `null` until they are known. */
+  readonly pins: readonly string[] | null;
   /** Resolves with whether they were stored. */
   readonly add: (...pins: readonly string[]) => Promise<boolean>;
-  readonly toggle: (pin: string) => void;
+  readonly remove: (pin: string) => Promise<boolean>;
 }
 
-function stored(key: string): readonly string[] {
+const LOOK_EVERY_MS = 5_000;
+/** So that no look overtakes a change. */
+const inTurn = turns();
+const PinsContext = createContext<OwnPins | null>(null);
+
+/** A proxy may serve several clusters under one origin. */
+const keyOf = ({ user }: Identity): string => `jangada-pins ${HOME.pathname} ${user ?? ""}`;
+const isVisitor = ({ open, user }: Identity): boolean => !open && user === null;
+
+/** A cluster with members of an older release keeps no pins. */
+function unlessOlder(error: unknown): null {
+  if (error instanceof JangadaError && ["not_found", "upgrade_pending"].includes(error.code)) return null;
+  throw error;
+}
+
+function pinsOfBrowser(identity: Identity): readonly string[] {
   try {
-    return pinsIn(JSON.parse(localStorage.getItem(key) ?? "[]"));
+    return pinsIn(JSON.parse(localStorage.getItem(keyOf(identity)) ?? "[]"));
   } catch {
     return [];
   }
 }
 
-function store(key: string, pins: readonly string[]): void {
+async function storeOnNode(identity: Identity, pins: readonly string[]): Promise<boolean> {
+  return !isVisitor(identity) && (await ask("PUT", "pins", { pins }).catch(unlessOlder)) !== null;
+}
+
+/** Those that an older release kept in this browser go to the node, unless that has some. */
+async function load(identity: Identity): Promise<readonly string[]> {
+  const kept = isVisitor(identity) ? null : (await read<Api.Pins>("pins").catch(unlessOlder))?.pins;
+  if (kept) return pinsIn(kept);
+  const pins = pinsOfBrowser(identity);
+  if (pins.length > 0) await storeOnNode(identity, pins).catch(() => false);
+  return pins;
+}
+
+async function store(identity: Identity, pins: readonly string[]): Promise<void> {
   if (pins.length > PINS_MAX) throw new Error(`at most ${PINS_MAX} charts can be pinned; unpin one first`);
+  if (await storeOnNode(identity, pins)) return;
   try {
-    localStorage.setItem(key, JSON.stringify(pins));
+    localStorage.setItem(keyOf(identity), JSON.stringify(pins));
   } catch {
     throw new Error("this browser does not let the page store its pins; allow site data for this address");
   }
-  // The browser tells only the other tabs.
-  dispatchEvent(new Event("storage"));
 }
 
-export function usePins(user: string | null): OwnPins {
+export function Pins({
+  identity,
+  children,
+}: {
+  readonly identity: Identity;
+  readonly children: ComponentChildren;
+}): VNode {
   const runAction = useRunAction();
-  // A proxy may serve several clusters under one origin.
-  const key = `jangada-pins ${HOME.pathname} ${user ?? ""}`;
-  const [, setChanges] = useState(0);
-  useEffect(() => {
-    const count = (): void => setChanges((changes) => changes + 1);
-    addEventListener("storage", count);
-    return () => removeEventListener("storage", count);
-  }, []);
-  const pins = stored(key);
-  const add: OwnPins["add"] = (...more) =>
-    runAction(
-      async () => store(key, [...new Set([...pins, ...more])]),
-      "pinned to the first screen of Topics",
-    );
-  const remove = (pin: string): Promise<boolean> =>
-    runAction(
-      async () =>
-        store(
-          key,
-          pins.filter((other) => other !== pin),
-        ),
-      "unpinned",
-    );
-  return { pins, add, toggle: (pin) => void (pins.includes(pin) ? remove(pin) : add(pin)) };
+  const [pins, setPins] = useState<OwnPins["pins"]>(null);
+  const show = (now: readonly string[]): void =>
+    setPins((before) => (String(before) === String(now) && before) || now);
+  const look = useCallback(
+    () => inTurn(async () => show(await load(identity))),
+    [identity.user, identity.open],
+  );
+  const { failure } = usePolled(look, LOOK_EVERY_MS);
+  // From the newest list, because another browser may have changed it.
+  const change = (edit: (before: readonly string[]) => readonly string[]) => (): Promise<void> =>
+    inTurn(async () => {
+      const after = edit(await load(identity));
+      await store(identity, after);
+      show(after);
+    });
+  const own: OwnPins = {
+    pins: pins ?? (failure === null ? null : []),
+    add: (...more) =>
+      runAction(
+        change((before) => [...new Set([...before, ...more])]),
+        "pinned to the first screen of Topics",
+      ),
+    remove: (pin) =>
+      runAction(
+        change((before) => before.filter((other) => other !== pin)),
+        "unpinned",
+      ),
+  };
+  return <PinsContext.Provider value={own}>{children}</PinsContext.Provider>;
 }
 
-export function PinButton({ pin, user }: { readonly pin: string; readonly user: string | null }): VNode {
-  const { pins, toggle } = usePins(user);
-  const label = pins.includes(pin) ? "Unpin" : "Pin";
+export const usePins = (): OwnPins | null => useContext(PinsContext);
+
+export function PinButton({ pin }: { readonly pin: string }): VNode | null {
+  const own = usePins();
+  if (own === null) return null;
+  const isPinned = own.pins?.includes(pin) === true;
+  const { topic, field } = partsOf(pin);
+  const label = isPinned ? "Unpin" : "Pin";
   return (
     <button
       type="button"
       class="small"
-      aria-label={`${label} ${pin.replace("#", " ")}`}
-      onClick={() => toggle(pin)}
+      aria-label={`${label} ${pinOf(topic, field).replace("#", " ")}`}
+      onClick={() => (isPinned ? own.remove(pin) : own.add(pin))}
     >
       {label}
     </button>

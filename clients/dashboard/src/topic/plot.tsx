@@ -1,122 +1,69 @@
-/** Draws a series with uPlot: a line of the means, in a band from the lowest to the highest value. */
-import type { VNode } from "preact";
+/** Draws lines with uPlot. A single line of readings has its means, in a band from the lowest to the highest value. */
 import { useMemo } from "preact/hooks";
 import type UPlot from "uplot";
-import { formatNumber, formatSpan } from "../../../../common/format.js";
+import type { Span } from "../ranges.js";
 import { formatClock } from "../time-of-day.js";
 import { axisOf, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
-import { isStateOf, readingLine, stateLine } from "./lines.js";
-import { cut, formatDay, formatMoment } from "./message.js";
-import type { Charted, Point } from "./series.js";
+import type { Vertex } from "./lines.js";
+import { formatDay } from "./message.js";
+import type { Point } from "./series.js";
 
-const SECONDS_MIN = 10;
-const VALUE_CHARACTERS_MAX = 24;
+/** As in dashboard.css. Further lines have the same colours, with dashes. */
+export const COLOURS = 8;
+const DASHES = [[], [8, 5], [2, 4]];
+export const LINES_MAX = COLOURS * DASHES.length;
+
 const DAY_SECONDS = 86_400;
-/** Pixels of the value axis: for each character of its longest label, and beside them. */
-const LABEL = { character: 7, margin: 16 } as const;
+/** Pixels of the value axis: for each character of its longest label, and beside them. Most charts have the least, so that their times line up. */
+const LABEL = { character: 7, margin: 16, charactersMin: 4 } as const;
+
+export interface Look {
+  readonly shape: "line" | "switch" | "steps" | "bars";
+  readonly lines: number;
+}
 
 /** Twelve digits hide the noise of a double's last ones. */
-const formatValue = (value: number): string => String(Number(value.toPrecision(12)));
+export const formatValue = (value: number): string => String(Number(value.toPrecision(12)));
 
-/** A mean needs one decimal more than its readings. */
-function formatMean({ mean, min, max }: Point): string {
-  const texts = [min, max].map(formatValue);
-  if (texts.join().includes("e")) return formatValue(mean);
-  return formatValue(
-    Number(mean.toFixed(1 + Math.max(...texts.map((text) => text.split(".")[1]?.length ?? 0)))),
+/** The two ends make the axis span the whole range, so that a silence at either end shows. */
+function tableOf(
+  given: readonly Vertex[],
+  { sinceMs, endMs }: Span,
+  figures: readonly (keyof Point)[],
+  between: 0 | null,
+): UPlot.AlignedData {
+  // What began before the axis, or lasts beyond it, is cut off there.
+  const first = Math.max(
+    0,
+    given.findLastIndex(({ time }) => time <= sinceMs),
   );
-}
-
-interface Reading {
-  readonly text: string;
-  readonly atMs: number;
-}
-
-interface PlotProps {
-  readonly charted: Charted | null;
-  /** The value in the newest message, as it was written. */
-  readonly current: Reading | undefined;
-  /** Shown while there is no point. */
-  readonly instead: string;
-}
-
-export function Plot({ charted, current, instead }: PlotProps): VNode {
-  const last = charted?.points.at(-1);
-  if (charted !== null && last !== undefined)
-    return <Drawn charted={charted} current={current ?? { text: formatValue(last.last), atMs: last.time }} />;
-  return (
-    <figure>
-      <Caption reading={current} summary="" />
-      <p class="no-plot">{instead}</p>
-    </figure>
-  );
-}
-
-/** The caption has the step under the pointer, or else the newest value. */
-function Drawn({ charted, current }: { readonly charted: Charted; readonly current: Reading }): VNode {
-  const { points, sinceMs, beforeMs, stepMs } = charted;
-  const { isState, line, data } = useMemo(() => {
-    const isState = isStateOf(points);
-    // The two ends make the axis span the whole range, so that a silence at either end shows.
-    const line = [
-      { time: sinceMs - 1, point: null },
-      ...(isState ? stateLine : readingLine)(charted),
-      { time: beforeMs + 1, point: null },
-    ];
-    const column = (sum: keyof Point): (number | null)[] => line.map(({ point }) => point?.[sum] ?? null);
-    const data: UPlot.AlignedData = [
-      line.map(({ time }) => time / 1_000),
-      column("mean"),
-      column("max"),
-      column("min"),
-    ];
-    return { isState, line, data };
-  }, [charted]);
-  const { place, pointedAt } = usePlot(isState, optionsOf, data);
-  const pointed = line[pointedAt]?.point;
-  return (
-    <figure>
-      {pointed ? (
-        <Caption
-          reading={{ text: formatMean(pointed), atMs: pointed.time }}
-          summary={`${summaryOf([pointed])} in ${formatSpan(stepMs)}`}
-        />
-      ) : (
-        <Caption reading={current} summary={summaryOf(points)} />
-      )}
-      <div ref={place} class="plot" aria-hidden="true" />
-    </figure>
-  );
-}
-
-function Caption({
-  reading,
-  summary,
-}: {
-  readonly reading: Reading | undefined;
-  readonly summary: string;
-}): VNode {
-  return (
-    <figcaption>
-      {reading !== undefined && (
-        <span>
-          <strong>{cut(reading.text, VALUE_CHARACTERS_MAX)}</strong> at{" "}
-          {formatMoment(reading.atMs).replace(/\.\d+$/, "")}
-        </span>
-      )}
-      <span>{summary}</span>
-    </figcaption>
-  );
-}
-
-function summaryOf(points: readonly Point[]): string {
-  const count = points.reduce((sum, point) => sum + point.count, 0);
-  if (count === 1) return "1 value";
-  const [lowest, highest] = [
-    Math.min(...points.map(({ min }) => min)),
-    Math.max(...points.map(({ max }) => max)),
+  const last = given.findIndex(({ time }) => time >= endMs);
+  const within = given.slice(first, last < 0 ? undefined : last + 1);
+  const line = [
+    { time: sinceMs - 1, point: null },
+    ...within.map(({ time, point }) => ({ time: Math.min(endMs, Math.max(sinceMs, time)), point })),
+    { time: endMs + 1, point: null },
   ];
-  return `${formatNumber(count)} values from ${formatValue(lowest)} to ${formatValue(highest)}`;
+  const columns = figures.map((figure) => line.map(({ point }) => point?.[figure] ?? between));
+  return [line.map(({ time }) => time / 1_000), ...columns];
+}
+
+export function usePlotOf(
+  lines: readonly { readonly vertices: readonly Vertex[] }[],
+  shape: Look["shape"],
+  span: Span,
+): Pick<ReturnType<typeof usePlot>, "place"> & { readonly pointedMs: number | null } {
+  const look = useMemo(() => ({ shape, lines: lines.length }), [shape, lines.length]);
+  const data = useMemo(() => {
+    const figures = lines.length === 1 ? (["mean", "max", "min"] as const) : (["mean"] as const);
+    return uPlot.join(
+      lines.map(({ vertices }) => tableOf(vertices, span, figures, shape === "bars" ? 0 : null)),
+    );
+  }, [lines]);
+  const { place, pointedAt } = usePlot(look, optionsOf, data);
+  const seconds = data[0][pointedAt];
+  // Half a millisecond makes up for the rounding of seconds.
+  return { place, pointedMs: seconds === undefined ? null : 1_000 * seconds + 0.5 };
 }
 
 /** A value between two breaks has no line, so it gets a dot also where the others are too dense for one. */
@@ -135,18 +82,33 @@ function timeLabels(moments: readonly number[], step: number): string[] {
   });
 }
 
-function optionsOf(element: HTMLElement, isState: boolean): PlotOptions {
+function seriesOf(element: HTMLElement, shape: Look["shape"], nth: number): UPlot.Series {
+  const stroke = colour(element, `--line-${1 + (nth % COLOURS)}`);
+  const line = { stroke, width: 1.5, dash: DASHES[Math.floor(nth / COLOURS)] ?? [] };
+  if (shape === "line") return { ...line, points: { size: 4, filter: lonePoints } };
+  const paths = uPlot.paths.stepped?.({ align: 1 });
+  const steps = { ...line, ...(paths && { paths }), points: { show: false, filter: lonePoints } };
+  return shape === "bars" ? { ...steps, width: 0, fill: stroke, fillTo: 0 } : steps;
+}
+
+const VALUE_SCALES: Partial<Record<Look["shape"], UPlot.Scale>> = {
+  switch: { range: [-0.1, 1.1] },
+  bars: { range: (_, min, max) => [Math.min(0, 1.05 * min), Math.max(0, 1.05 * max) || 1] },
+};
+
+function optionsOf(element: HTMLElement, { shape, lines }: Look): PlotOptions {
   const axis = axisOf(element);
-  const steps = isState ? uPlot.paths.stepped?.({ align: 1 }) : undefined;
+  const hasBand = shape === "line" && lines === 1;
   // Without a stroke, a spike of one step would be too thin to see.
   const bound: UPlot.Series = {
-    show: !isState,
+    show: hasBand,
     stroke: colour(element, "--band"),
     width: 1.5,
     points: { show: false },
   };
   const widthOf = (labels: readonly string[] | null): number =>
-    LABEL.margin + LABEL.character * Math.max(1, ...(labels ?? []).map(({ length }) => length));
+    LABEL.margin +
+    LABEL.character * Math.max(LABEL.charactersMin, ...(labels ?? []).map(({ length }) => length));
   return {
     height: element.clientHeight,
     cursor: { y: false, drag: { x: false } },
@@ -164,24 +126,15 @@ function optionsOf(element: HTMLElement, isState: boolean): PlotOptions {
         space: 22,
         size: (_, labels) => widthOf(labels),
         values: (_, values) => values.map(formatValue),
-        ...(isState && { incrs: [1] }),
+        ...(shape === "switch" && { incrs: [1] }),
       },
     ],
-    scales: {
-      x: timeScale(SECONDS_MIN),
-      ...(isState && { y: { range: [-0.1, 1.1] } }),
-    },
+    scales: { x: timeScale(0), y: VALUE_SCALES[shape] ?? {} },
     series: [
       {},
-      {
-        stroke: colour(element, "--line-1"),
-        width: 1.5,
-        points: isState ? { show: false, filter: lonePoints } : { size: 4, filter: lonePoints },
-        ...(steps && { paths: steps }),
-      },
-      bound,
-      { ...bound },
+      ...Array.from({ length: lines }, (_, nth) => seriesOf(element, shape, nth)),
+      ...(lines === 1 ? [bound, { ...bound }] : []),
     ],
-    bands: isState ? [] : [{ series: [2, 3], fill: colour(element, "--band") }],
+    bands: hasBand ? [{ series: [2, 3], fill: colour(element, "--band") }] : [],
   };
 }

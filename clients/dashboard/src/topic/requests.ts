@@ -2,7 +2,7 @@
 import { JangadaError } from "@jangada/client";
 import { ask, type RatedTopic } from "../api.js";
 import { lookAtLogin } from "../use-login.js";
-import { newestPage, type ReadPage, type Stored } from "./pages.js";
+import { newestPage, type Page, type ReadPage, type Stored } from "./pages.js";
 
 export const LOOK_EVERY_MS = 1_000;
 
@@ -26,11 +26,20 @@ export function queryOf(values: Readonly<Record<string, string | number>>): stri
     .join("&");
 }
 
+/** The node's time, to the second. */
+const nowMsOf = ({ headers }: Response): number => Date.parse(headers.get("date") ?? "") || Date.now();
+
 /** The routes of filters serve a single topic too, and give an empty page where it does not exist. */
-export function pagesOf(topic: string): ReadPage {
+export function pagesOf(
+  topic: string,
+): (...asked: Parameters<ReadPage>) => Promise<Page & { readonly nowMs: number }> {
   return async (route, query) => {
     const answer = await ask("GET", `${route}?${queryOf({ topic, ...query })}`);
-    return { ...(await answer.json()), position: answer.headers.get("jangada-position") ?? "" };
+    return {
+      ...(await answer.json()),
+      position: answer.headers.get("jangada-position") ?? "",
+      nowMs: nowMsOf(answer),
+    };
   };
 }
 
@@ -70,7 +79,7 @@ export function watcherOf(name: string): () => Promise<Sight> {
     // The topic's own route would put a 404 into the console each second while the topic does not exist.
     const query = queryOf({ prefix: name, limit: 1, consistency: "local" });
     const answer = await ask("GET", `topics?${query}`);
-    const nowMs = Date.parse(answer.headers.get("date") ?? "") || Date.now();
+    const nowMs = nowMsOf(answer);
     const { topics }: { topics: RatedTopic[] } = await answer.json();
     const info = topics.find((one) => one.name === name);
     looks += 1;

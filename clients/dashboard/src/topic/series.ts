@@ -1,71 +1,77 @@
-/** The points of a chart, kept up to date: the node sums the whole range once, and then only the last step. It has no I/O of its own. */
+/** Asks for the lines of a chart. The node keeps the sums of the past, so each look may ask for the whole range. It has no I/O of its own. */
 
+import { WHOLE } from "../../../../common/fields.js";
 import type * as Api from "../answers.js";
-import { RANGES, type Range, stepFor } from "../ranges.js";
+import type { Subject } from "../pins.js";
+import { barStepFor, RANGES, type Range, stepFor } from "../ranges.js";
 
 export type Point = Api.Series["points"][number];
 
-export interface Span {
-  readonly sinceMs: number;
-  readonly beforeMs: number;
-  readonly stepMs: number;
-}
-
-export interface Charted extends Span {
-  /** Oldest first. A step without a value has none. */
+export interface Line {
+  /** The levels of its topic that a `+` stands for. */
+  readonly name: string;
+  /** Oldest first. */
   readonly points: readonly Point[];
 }
 
-export interface SeriesSource {
-  points(span: Span): Promise<readonly Point[]>;
-  /** The time of the oldest kept message. */
-  oldestMs(): Promise<number | undefined>;
+export interface Charted {
+  readonly stepMs: number;
+  /** Those with a point. */
+  readonly lines: readonly Line[];
+  readonly warnings: readonly string[];
 }
 
-/** After this time the whole range is read again, so that the chart loses what retention has removed. */
-const RENEW_MS = 600_000;
+export type ReadSeries = (
+  path: string,
+  query: Record<string, string>,
+) => Promise<Api.Series | Api.SeriesList>;
 
-/** Its looks must not run at the same time. */
-export class Series {
-  readonly #source: SeriesSource;
-  readonly #range: Range;
-  #oldestMs = 0;
-  #renewedMs = Number.NEGATIVE_INFINITY;
-  #held: (Charted & { readonly newestId: string; readonly newestMs: number }) | null = null;
+export const hasLines = (topic: string): boolean => topic.includes("+");
 
-  constructor(source: SeriesSource, range: Range) {
-    this.#source = source;
-    this.#range = range;
+export async function chartedOf(
+  read: ReadSeries,
+  subject: Subject,
+  range: Range,
+  nowMs: number,
+): Promise<Charted> {
+  const { topic, field, kind } = subject;
+  const ask = async (more: Record<string, string>): Promise<Charted> => {
+    const query = { topic, ...(field !== WHOLE && { field }), ...(kind !== "reading" && { kind }), ...more };
+    const answer = await read(hasLines(topic) ? "series" : "topic/series", query);
+    const all = "series" in answer ? answer.series : [{ topic, ...answer }];
+    const lines = all.filter(({ points }) => points.length > 0);
+    return {
+      stepMs: answer.stepMs,
+      lines: lines.map((line) => ({ name: nameOf(line.topic, topic), points: line.points })),
+      warnings: "series" in answer ? [] : (answer.warnings ?? []),
+    };
+  };
+  if (kind !== "counter") {
+    if (range === "all") return ask({});
+    const [startMs, stepMs] = [Math.max(0, nowMs - RANGES[range].ms), stepFor(RANGES[range].ms)];
+    return ask({ since: new Date(startMs - (startMs % stepMs)).toISOString(), step: `${stepMs}ms` });
   }
+  const startMs = range === "all" ? (firstMsOf(await ask({})) ?? nowMs) : nowMs - RANGES[range].ms;
+  const [step, stepMs] = barStepFor(nowMs - startMs);
+  // The bar in which the range begins is to be whole, so the request begins within the one before.
+  const sinceMs = Math.max(0, startMs - stepMs);
+  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const bars = await ask({ since: new Date(sinceMs).toISOString(), step, zone });
+  const lines = bars.lines.map(({ name, points }) => ({
+    name,
+    points: points.filter(({ time }) => time > sinceMs),
+  }));
+  return { ...bars, lines: lines.filter(({ points }) => points.length > 0) };
+}
 
-  /** `nowMs` is the node's time, since a browser's clock may be wrong. */
-  async look(newest: { readonly id: string; readonly timestamp: number }, nowMs: number): Promise<Charted> {
-    if (nowMs - this.#renewedMs >= RENEW_MS) {
-      if (this.#range === "all") this.#oldestMs = (await this.#source.oldestMs()) ?? newest.timestamp;
-      this.#renewedMs = nowMs;
-      this.#held = null;
-    }
-    const span = this.#spanOf(newest.timestamp, nowMs);
-    const held = this.#held?.stepMs === span.stepMs ? this.#held : null;
-    // The same object saves drawing it again.
-    if (held?.newestId === newest.id && held.sinceMs === span.sinceMs) return held;
-    let points = held?.points.filter(({ time }) => time >= span.sinceMs) ?? [];
-    if (held?.newestId !== newest.id) {
-      const readMs = Math.min(held?.newestMs ?? 0, newest.timestamp);
-      const sinceMs = Math.max(span.sinceMs, readMs - (readMs % span.stepMs));
-      const fresh = await this.#source.points({ ...span, sinceMs });
-      points = [...points.filter(({ time }) => time < sinceMs), ...fresh];
-    }
-    this.#held = { ...span, points, newestId: newest.id, newestMs: newest.timestamp };
-    return this.#held;
-  }
+export function firstMsOf({ lines }: Charted): number | undefined {
+  return lines.length === 0 ? undefined : Math.min(...lines.map(({ points }) => points[0]?.time ?? 0));
+}
 
-  /** "All" ends at the newest message, or a short history would shrink to a dot once its device is silent. */
-  #spanOf(newestMs: number, nowMs: number): Span {
-    const isAll = this.#range === "all";
-    const endMs = isAll ? newestMs : Math.max(newestMs, nowMs);
-    const startMs = isAll ? Math.min(this.#oldestMs, endMs) : Math.max(0, endMs - RANGES[this.#range].ms);
-    const stepMs = stepFor(endMs - startMs);
-    return { sinceMs: startMs - (startMs % stepMs), beforeMs: endMs + 1, stepMs };
-  }
+function nameOf(topic: string, filter: string): string {
+  const levels = filter.split("/");
+  return topic
+    .split("/")
+    .filter((_, at) => levels[at] === "+")
+    .join("/");
 }

@@ -5,8 +5,8 @@ import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
 import { numericFieldsOf, WHOLE } from "../../../../common/fields.js";
 import type { RatedTopic } from "../api.js";
-import { pinOf } from "../pins.js";
-import { openingRange } from "../ranges.js";
+import { KINDS, type Kind, kindOf, pinOf, unitOf } from "../pins.js";
+import { LINES_OPENING, openingRange } from "../ranges.js";
 import { hashOf, type Route } from "../route.js";
 import { replaceHash, type ViewProps } from "../view.js";
 import { Chart } from "./chart.js";
@@ -15,6 +15,7 @@ import { countWithin, newestPage, type Stored } from "./pages.js";
 import { PinButton } from "./pinning.js";
 import { RangeChoice } from "./range-choice.js";
 import { inTurn, pagesOf, type Sight } from "./requests.js";
+import { useTimeAxis } from "./time-axis.js";
 
 const FIELDS_MAX = 1_000;
 const NAME_CHARACTERS_MAX = 80;
@@ -51,19 +52,54 @@ function usePaths(sample: readonly Fields[] | null, { current, previous }: Sight
   }, [sample, current, previous]);
 }
 
-interface TopicChartProps extends ViewProps {
+interface TopicChartProps extends Pick<ViewProps, "route"> {
   readonly info: RatedTopic;
   readonly sight: Sight;
 }
 
+const KIND_TITLES: Readonly<Record<Kind, string>> = {
+  reading: "readings",
+  counter: "a meter",
+  state: "a state",
+};
+const UNIT_CHARACTERS_MAX = 12;
+
+/** The filters that differ from a topic in one level. */
+function filtersAround(topic: string): string[] {
+  const levels = topic.split("/");
+  return levels.map((_, at) => levels.with(at, "+").join("/")).reverse();
+}
+
+interface ChoiceProps {
+  readonly label: string;
+  readonly value: string;
+  readonly options: readonly (readonly [value: string, text: string])[];
+  readonly onChoose: (value: string) => void;
+}
+
+function Choice({ label, value, options, onChoose }: ChoiceProps): VNode {
+  return (
+    <select aria-label={label} value={value} onInput={({ currentTarget }) => onChoose(currentTarget.value)}>
+      {options.map(([option, text]) => (
+        <option key={option} value={option}>
+          {cut(text, NAME_CHARACTERS_MAX)}
+        </option>
+      ))}
+    </select>
+  );
+}
+
 /** Shows nothing for a topic without numbers. */
-export function TopicChart({ route, identity, info, sight }: TopicChartProps): VNode | null {
+export function TopicChart({ route, info, sight }: TopicChartProps): VNode | null {
   const sample = useSample(info);
   const known = usePaths(sample, sight);
-  const [opening] = useState(openingRange(info.messages));
+  const [ownOpening] = useState(openingRange(info.messages));
+  const filters = filtersAround(info.name);
+  const lines = filters.includes(route.lines) ? route.lines : "";
+  const axis = useTimeAxis(route.range ?? (lines === "" ? ownOpening : LINES_OPENING));
   const field = route.field || known[0];
   if (field === undefined || sight.current === undefined) return null;
-  const range = route.range ?? opening;
+  const subject = { topic: lines || info.name, field, kind: kindOf(route.kind), unit: route.unit };
   const paths = [...new Set([...known, field])];
   const choose = (part: Partial<Route>): void => replaceHash(hashOf("topics", { ...route, ...part }));
   return (
@@ -71,28 +107,46 @@ export function TopicChart({ route, identity, info, sight }: TopicChartProps): V
       <div class="bar">
         <h3>Chart</h3>
         {(paths.length > 1 || field !== WHOLE) && (
-          <select
-            aria-label="Field"
+          <Choice
+            label="Field"
             value={field}
-            onInput={({ currentTarget }) => choose({ field: currentTarget.value })}
-          >
-            {paths.map((path) => (
-              <option key={path} value={path}>
-                {cut(path, NAME_CHARACTERS_MAX)}
-              </option>
-            ))}
-          </select>
+            options={paths.map((path) => [path, path])}
+            onChoose={(chosen) => choose({ field: chosen, kind: "", unit: "" })}
+          />
         )}
-        <PinButton pin={pinOf(info.name, field)} user={identity.user} />
-        <RangeChoice range={range} onChoose={(chosen) => choose({ range: chosen })} />
+        <PinButton pin={pinOf(subject.topic, field, subject)} />
+        <RangeChoice range={axis.range} onChoose={(chosen) => choose({ range: chosen })} />
       </div>
       <Chart
-        key={`${range} ${field}`}
-        field={field}
-        range={range}
+        {...{ subject, axis }}
+        opening={undefined}
         newest={sight.current}
         nowMs={sight.nowMs}
+        showsWarnings
       />
+      <div class="chart-options">
+        <Choice
+          label="Kind of value"
+          value={subject.kind}
+          options={KINDS.map((kind) => [kind, `as ${KIND_TITLES[kind]}`])}
+          onChoose={(kind) => choose({ kind, field })}
+        />
+        <Choice
+          label="Lines"
+          value={lines}
+          options={[["", "this topic"], ...filters.map((filter) => [filter, `all of ${filter}`] as const)]}
+          onChoose={(chosen) => choose({ lines: chosen, field })}
+        />
+        <input
+          aria-label="Unit"
+          placeholder={unitOf({ ...subject, unit: "" }) || "unit"}
+          size={5}
+          maxLength={UNIT_CHARACTERS_MAX}
+          autocapitalize="none"
+          value={route.unit}
+          onInput={({ currentTarget }) => choose({ unit: currentTarget.value, field })}
+        />
+      </div>
     </div>
   );
 }

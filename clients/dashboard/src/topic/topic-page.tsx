@@ -226,9 +226,7 @@ function SinglePage(shown: Shown): VNode {
           {info && figuresOf(info)}
         </State>
         {info?.retentionInForce && <RetentionLine {...info.retentionInForce} />}
-        {sight && info && (
-          <TopicChart key={sight.deletions} route={route} identity={identity} info={info} sight={sight} />
-        )}
+        {sight && info && <TopicChart key={sight.deletions} route={route} info={info} sight={sight} />}
         {sight && <Value sight={sight} form={form} setForm={setForm} mayWrite={writable !== undefined} />}
       </section>
       <Publish

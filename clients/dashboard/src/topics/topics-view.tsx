@@ -4,6 +4,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { Board } from "../board/board.js";
 import { mayManage } from "../rights.js";
 import { hashOf, type Route } from "../route.js";
+import { Pins } from "../topic/pinning.js";
 import { TopicPage } from "../topic/topic-page.js";
 import { replaceHash, type ViewProps } from "../view.js";
 import { FirstSteps } from "./first-steps.js";
@@ -16,7 +17,12 @@ import type { TreePage } from "./use-tree.js";
 
 export function TopicsView(props: ViewProps): VNode {
   const { sort, topic } = props.route;
-  return sort !== undefined && topic === "" ? <TopicList {...props} /> : <Explorer {...props} />;
+  if (sort !== undefined && topic === "") return <TopicList {...props} />;
+  return (
+    <Pins key={props.identity.user} identity={props.identity}>
+      <Explorer {...props} />
+    </Pins>
+  );
 }
 
 function Explorer({ route, identity }: ViewProps): VNode {

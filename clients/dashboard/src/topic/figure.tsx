@@ -1,0 +1,185 @@
+/** A chart with its caption: the newest value or the step under the pointer, and for several lines their names. */
+import type { VNode } from "preact";
+import { useMemo } from "preact/hooks";
+import { numberOf } from "../../../../common/fields.js";
+import { formatNumber, formatSpan } from "../../../../common/format.js";
+import { type Subject, unitOf } from "../pins.js";
+import type { Span } from "../ranges.js";
+import { barLine, isSwitch, overdueAtMs, readingLine, stateLine, type Vertex } from "./lines.js";
+import { cut, formatMoment } from "./message.js";
+import { COLOURS, formatValue, LINES_MAX, type Look, usePlotOf } from "./plot.js";
+import { type Charted, hasLines, type Line, type Point } from "./series.js";
+
+const VALUE_CHARACTERS_MAX = 24;
+const NAME_CHARACTERS_MAX = 60;
+
+interface Reading {
+  readonly text: string;
+  readonly atMs: number;
+}
+
+interface FigureProps {
+  readonly subject: Subject;
+  readonly charted: Charted | null;
+  readonly span: Span;
+  readonly nowMs: number;
+  /** The value in the newest message, as it was written. */
+  readonly current: Reading | undefined;
+  /** Shown while there is no point. */
+  readonly instead: string;
+}
+
+interface DrawnLine extends Line {
+  readonly vertices: readonly Vertex[];
+  readonly newest: Reading;
+  readonly overdueAtMs: number;
+}
+
+/** A mean needs one decimal more than its readings. */
+function formatMean({ mean, min, max }: Point): string {
+  const texts = [min, max].map(formatValue);
+  if (texts.join().includes("e")) return formatValue(mean);
+  return formatValue(
+    Number(mean.toFixed(1 + Math.max(...texts.map((text) => text.split(".")[1]?.length ?? 0)))),
+  );
+}
+
+/** A payload may bring its own unit, and a word needs none. */
+function withUnit(text: string, unit: string): string {
+  return cut(unit === "" || !/\d$/.test(text) ? text : `${text} ${unit}`, VALUE_CHARACTERS_MAX);
+}
+
+export function Figure(props: FigureProps): VNode {
+  const { subject, charted, current, nowMs, instead } = props;
+  if (charted !== null && charted.lines.length > 0) return <Drawn {...props} charted={charted} />;
+  const mayRest = subject.kind === "state" || [0, 1].includes(numberOf(current?.text ?? "") ?? 0);
+  const silentMs = charted === null || current === undefined || mayRest ? 0 : nowMs - current.atMs;
+  return (
+    <figure>
+      <figcaption>
+        {current && <Value reading={current} unit={unitOf(subject)} silentMs={silentMs} />}
+      </figcaption>
+      <p class="no-plot">{instead}</p>
+    </figure>
+  );
+}
+
+function lookOf({ kind }: Subject, { lines }: Charted): Look["shape"] {
+  if (kind === "counter") return "bars";
+  if (lines.every(({ points }) => isSwitch(points))) return "switch";
+  return kind === "state" ? "steps" : "line";
+}
+
+function drawnLines(
+  { stepMs, lines: all }: Charted,
+  shape: Look["shape"],
+  span: Span,
+  current?: Reading,
+): DrawnLine[] {
+  const lines = all.slice(0, LINES_MAX);
+  const isState = shape === "switch" || shape === "steps";
+  return lines.map((line, nth) => {
+    const { points } = line;
+    const { time = 0, last = 0 } = points.findLast(({ count }) => count > 0) ?? points[0] ?? {};
+    // A reading with a time of its own may have been stored much later.
+    const isOfLastStep = current !== undefined && current.atMs < time + stepMs;
+    const newest = isOfLastStep ? current : { text: current?.text ?? formatValue(last), atMs: time };
+    const dueMs = overdueAtMs(points, isOfLastStep ? current.atMs : time + stepMs, isState);
+    const stretch = { ...span, stepMs };
+    const vertices = isState
+      ? stateLine(points, { ...stretch, endMs: Math.min(span.endMs, dueMs) })
+      : shape === "bars"
+        ? barLine(points, stretch, nth, lines.length)
+        : readingLine(points, span);
+    return { ...line, vertices, newest, overdueAtMs: dueMs };
+  });
+}
+
+function Drawn({
+  subject,
+  charted,
+  span,
+  nowMs,
+  current,
+}: FigureProps & { readonly charted: Charted }): VNode {
+  const shape = useMemo(() => lookOf(subject, charted), [charted]);
+  // Not with each message: the newest one may not be among the points yet.
+  const lines = useMemo(() => drawnLines(charted, shape, span, current), [charted, span]);
+  const { place, pointedMs } = usePlotOf(lines, shape, span);
+  const unit = unitOf(subject);
+  const rows = lines.map(({ name, points, vertices, newest, overdueAtMs }) => {
+    const pointed = pointedMs === null ? null : vertices.findLast(({ time }) => time <= pointedMs)?.point;
+    const isCurrent =
+      current !== undefined && nowMs - current.atMs < nowMs - newest.atMs && nowMs <= overdueAtMs;
+    const shown = isCurrent ? current : newest;
+    const reading = pointed
+      ? { text: shape === "bars" ? formatValue(pointed.mean) : formatMean(pointed), atMs: pointed.time }
+      : shown;
+    const silentMs = !pointed && nowMs > overdueAtMs ? nowMs - newest.atMs : 0;
+    return { name, points, pointed, value: { reading, unit, silentMs } };
+  });
+  const [only] = hasLines(subject.topic) ? [] : rows;
+  const more = charted.lines.length - lines.length;
+  return (
+    <figure>
+      {only && (
+        <figcaption>
+          <Value {...only.value} />
+          <span>
+            {only.pointed
+              ? `${summaryOf([only.pointed], unit)} in ${formatSpan(charted.stepMs)}`
+              : summaryOf(only.points, unit)}
+          </span>
+        </figcaption>
+      )}
+      <div ref={place} class="plot" aria-hidden="true" />
+      {!only && (
+        <figcaption>
+          <ul class="legend">
+            {rows.map(({ name, value }, at) => (
+              <li key={name} data-line={at % COLOURS} data-dash={Math.floor(at / COLOURS)}>
+                <bdi>{cut(name, NAME_CHARACTERS_MAX)}</bdi> <Value {...value} isBrief />
+              </li>
+            ))}
+          </ul>
+          {more > 0 && <span>{formatNumber(more)} more topics are not drawn.</span>}
+        </figcaption>
+      )}
+    </figure>
+  );
+}
+
+interface ValueProps {
+  readonly reading: Reading;
+  readonly unit: string;
+  /** 0 unless the value is overdue. */
+  readonly silentMs: number;
+  readonly isBrief?: boolean;
+}
+
+function Value({ reading, unit, silentMs, isBrief = false }: ValueProps): VNode {
+  return (
+    <span class={silentMs > 0 ? "overdue" : undefined}>
+      <strong>{withUnit(reading.text, unit)}</strong>{" "}
+      {silentMs > 0 ? (
+        <em>silent for {formatSpan(silentMs)}</em>
+      ) : (
+        !isBrief && `at ${formatMoment(reading.atMs).replace(/\.\d+$/, "")}`
+      )}
+    </span>
+  );
+}
+
+function summaryOf(points: readonly Point[], unit: string): string {
+  const sum = (figure: keyof Point): number =>
+    points.reduce((total, point) => total + (point[figure] ?? 0), 0);
+  if (points[0]?.increase !== undefined) return `${withUnit(formatValue(sum("increase")), unit)} in all`;
+  const [lowest, highest] = [
+    Math.min(...points.map(({ min }) => min)),
+    Math.max(...points.map(({ max }) => max)),
+  ];
+  const values = `${formatNumber(sum("count"))} values from ${formatValue(lowest)} to ${withUnit(formatValue(highest), unit)}`;
+  const hasEnergy = points[0]?.integral !== undefined && /^k?W$/.test(unit);
+  const energy = hasEnergy ? `, ${formatNumber(sum("integral") / (unit === "W" ? 1_000 : 1))} kWh` : "";
+  return (sum("count") === 1 ? "1 value" : values) + energy;
+}
