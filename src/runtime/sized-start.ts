@@ -35,9 +35,9 @@ export function sizedStart(
     // With Node's four helper threads on few cores, the serving thread waits for a processor during each collection.
     "--v8-pool-size": Math.max(1, Math.min(4, cores - 1)),
   };
-  // By default glibc has a pool for each thread, and keeps even large buffers there when they are freed.
   const allocator = {
-    MALLOC_ARENA_MAX: "2",
+    // glibc's pools seldom shrink. Few of them need less memory, but one that the serving thread shares with the chores grows with each packing.
+    MALLOC_ARENA_MAX: totalBytes < SMALL_BYTES ? "2" : "16",
     // Larger buffers go back to the system at once. Each read of a socket takes 64 KiB, and mapping those adds a seventh to a publish's time.
     MALLOC_MMAP_THRESHOLD_: String(totalBytes < SMALL_BYTES ? 12 * KIB : 68 * KIB),
     MALLOC_TRIM_THRESHOLD_: String(2 * MIB),

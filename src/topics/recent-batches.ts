@@ -79,6 +79,9 @@ export const MESSAGE_OVERHEAD_BYTES = 160;
 /** Memory of a batch beside its messages. Also bounds the number of batches. */
 const BATCH_OVERHEAD_BYTES = 1_024;
 
+/** A subscriber that is further behind reads from the store. Without this limit, a slow topic would take hours to fill the budget with batches that nobody asks for. */
+const AGE_MS_MAX = 10_000;
+
 /** A kept batch, in a list that is linked from oldest to newest. */
 export interface Kept {
   readonly batch: DeliveryBatch;
@@ -86,6 +89,7 @@ export interface Kept {
   readonly trimmedThrough: number;
   readonly home: KeptBatches;
   readonly budget: RecentBatches;
+  readonly keptAtMs: number;
   /** Memory that its payloads are views of. */
   readonly buffers: readonly ArrayBufferLike[];
   /** Estimated size of one encoding. */
@@ -101,6 +105,7 @@ export interface Kept {
 /** The memory budget of all brokers' batches. Evicts the oldest first. */
 export class RecentBatches {
   readonly #bytesMax: number;
+  readonly #monotonicMs: () => number;
   #bytes = 0;
   #oldest: Kept | null = null;
   #newest: Kept | null = null;
@@ -110,7 +115,9 @@ export class RecentBatches {
    */
   readonly #holders = new Map<ArrayBufferLike, number>();
 
-  constructor(bytesMax: number) {
+  /** Without a clock, batches do not age. */
+  constructor(bytesMax: number, monotonicMs = (): number => 0) {
+    this.#monotonicMs = monotonicMs;
     this.#bytesMax = bytesMax;
   }
 
@@ -126,6 +133,7 @@ export class RecentBatches {
       trimmedThrough,
       home,
       budget: this,
+      keptAtMs: this.#monotonicMs(),
       buffers: buffersOf(batch),
       encodingBytes: encodingBytesOf(batch),
       bytes: 0,
@@ -140,7 +148,7 @@ export class RecentBatches {
     return kept;
   }
 
-  /** Recounts a batch with its current encodings, and evicts the oldest batches while over the limit. */
+  /** Recounts a batch with its current encodings, and evicts the oldest batches while over the limit or too old. */
   reweigh(kept: Kept): void {
     const bytes =
       BATCH_OVERHEAD_BYTES +
@@ -148,7 +156,9 @@ export class RecentBatches {
       kept.encodingBytes * kept.batch.encodings;
     this.#bytes += bytes - kept.bytes;
     kept.bytes = bytes;
-    while (this.#bytes > this.#bytesMax && this.#oldest !== null) this.#oldest.home.remove(this.#oldest);
+    const oldMs = kept.keptAtMs - AGE_MS_MAX;
+    while (this.#oldest !== null && (this.#bytes > this.#bytesMax || this.#oldest.keptAtMs < oldMs))
+      this.#oldest.home.remove(this.#oldest);
   }
 
   /** Only for `KeptBatches`, which has to drop the batch too. */

@@ -256,7 +256,7 @@ export class Flusher {
   constructor(options: FlusherOptions) {
     const { clock, limits } = options;
     this.options = options;
-    this.recent = new RecentBatches(limits.recentBatchBytesMax);
+    this.recent = new RecentBatches(limits.recentBatchBytesMax, () => clock.monotonicMs());
     this.timer = new FlushTimer({
       clock,
       delayMsMax: limits.flushDelayMsMax,

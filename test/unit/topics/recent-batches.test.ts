@@ -212,3 +212,10 @@ test("stalled subscribers hold nothing alive but what the recent batches may hol
   expect(alive).toBeLessThanOrEqual(10);
   expect(stalled.map(({ cursor }) => cursor)).toEqual(Array(20).fill(0));
 });
+
+test("a slow topic keeps only the batches of its last ten seconds", () => {
+  let nowMs = 0;
+  const [kept, budget] = [new KeptBatches(), new RecentBatches(1_000_000, () => nowMs)];
+  for (; nowMs < 100_000; nowMs += 1_000) kept.add(batch(nowMs, nowMs + 1), 0, budget);
+  expect(kept.nextStart(-1)).toBe(89_000);
+});
