@@ -120,7 +120,7 @@ export class LogClock implements Clock {
   logTime(): LogTime | null {
     if (!this.#isSet) return null;
     const [timeMs, offsetMs] = [this.nowMs(), this.#offsetMs];
-    return { timeMs, lagMs: Math.floor(this.#lagMs()), ...(offsetMs !== 0 && { offsetMs }) };
+    return { timeMs, lagMs: Math.floor(this.#unsettledMs()), ...(offsetMs !== 0 && { offsetMs }) };
   }
 
   /** The offset with which the dates would agree with the voters' clocks, and by how much it differs; `null` if none is needed. */
@@ -152,7 +152,7 @@ export class LogClock implements Clock {
     this.#advance(timeMs);
     if (this.#isSet) {
       // A node that has not learnt of the lag yet would make the time step over it.
-      if (lagMs > 0 || this.#lagMs() <= SLACK_MS) this.#timeMs = Math.max(this.#timeMs, timeMs);
+      if (lagMs > 0 || this.#unsettledMs() <= SLACK_MS) this.#timeMs = Math.max(this.#timeMs, timeMs);
       return;
     }
     this.#timeMs = Math.max(this.#options.applied().timeMs, timeMs);
@@ -184,7 +184,8 @@ export class LogClock implements Clock {
     const mayStep = (this.#mayStep || this.#timeMs < PLAUSIBLE_MS) && this.#options.leads();
     const stepMs = mayStep && behindMs > SLEWED_LAG_MS_MAX + SLACK_MS ? this.#stepTo(earliestMs) : 0;
     if (behindMs >= -SLACK_MS && latestMs - earliestMs <= SLEWED_LAG_MS_MAX) this.#mayStep = false;
-    this.#doubtMs = Math.max(0, Math.min(this.#doubtMs, Math.floor(latestMs - this.#timeMs)));
+    const missingMs = latestMs + Math.max(0, this.#errorMs()) - this.#timeMs;
+    this.#doubtMs = Math.max(0, Math.min(this.#doubtMs, Math.floor(missingMs)));
     return stepMs;
   }
 
@@ -240,6 +241,14 @@ export class LogClock implements Clock {
     const behindMs = earliestMs - this.#timeMs;
     if (knownMs === 0 && behindMs <= SLACK_MS) return 0;
     return Math.max(0, behindMs, Math.min(knownMs, latestMs - this.#timeMs));
+  }
+
+  /**
+   * The lag that others are told. A downtime that is left to a correction counts until that is applied: a former leader may have stepped
+   * over it, and its time would cut the running durations short.
+   */
+  #unsettledMs(): number {
+    return Math.max(this.#lagMs(), Math.min(this.#doubtMs, this.#errorMs()));
   }
 
   /** `heardMs` is a time that the caller is about to take. */

@@ -62,6 +62,24 @@ describe("a log clock", () => {
     expect(clock.resume(exactly(START_MS + HOUR_MS - 1_500))).toBe(0);
   });
 
+  it("takes no later time from a former leader while a downtime waits for its correction", () => {
+    const applied = () => ({ timeMs: appliedMs, lagMs });
+    const parts = {
+      clock: own,
+      uptimeMs: () => own.monotonicMs(),
+      leads: () => true,
+      onJump: () => undefined,
+    };
+    clock = new LogClock({ ...parts, applied, hasCalendar: () => true });
+    agree(START_MS - 6_000, START_MS + 4_000);
+    agree(START_MS + 4_000);
+    clock.heard({ timeMs: START_MS + 2_500, lagMs: 0 });
+    expect([clock.correction()?.stepMs, clock.logTime()]).toEqual([
+      4_000,
+      { timeMs: START_MS, lagMs: 4_000 },
+    ]);
+  });
+
   it("is the wall clock before there is a log", () => {
     appliedMs = 0;
     clock = create();
