@@ -11,7 +11,7 @@ export type Original = Pick<Delivery, "message" | "id">;
 
 export function letterOf(
   { message, id }: Original,
-  { attempt, reason }: Job,
+  { attempt, reason, isRedriven }: Job,
   calendar: CalendarView,
 ): BuryCommand["letter"] {
   const { topic, offset, timestampMs, payload, contentType, properties } = message;
@@ -23,7 +23,8 @@ export function letterOf(
     isTooLong ? originalOf(message, calendar).message.properties : properties,
   );
   const origin = ORIGIN.map((name, at) => [name, String(values[at])] as const);
-  const expiresAtMs = own.responseTopic === "" ? 0 : message.expiresAtMs;
+  // What was redriven has an expiry only if it is a request, or has been erased.
+  const expiresAtMs = own.responseTopic === "" && !isRedriven ? 0 : message.expiresAtMs;
   // A publisher's own property of that name must not pass for it.
   const hasExpiry = expiresAtMs !== 0 || own.userProperties.at(-1)?.[0] === EXPIRY;
   const expiry = hasExpiry ? [[EXPIRY, String(expiresAtMs && calendar.dateOf(expiresAtMs))] as const] : [];

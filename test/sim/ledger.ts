@@ -2,6 +2,7 @@
  * What the outside knows of the stream: which message was seen at which position and offset, by whomever. It never changes; an
  * identity stands at one place at most; positions and offsets have no holes.
  */
+import { readMessageProperties } from "../../src/commands/message-properties.js";
 import { BRIDGE_PUBLISHERS } from "../../src/state-machine/consumers/consumer-view.js";
 import type { Published, StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import type { World } from "./world.js";
@@ -43,6 +44,19 @@ export function identityOf({ contentType, payload }: Pick<StoredMessage, "conten
 
 export function isDeadLetter({ topic }: StoredMessage): boolean {
   return topic.name.startsWith("$dead/");
+}
+
+/** The topics and positions that a dead letter came from, also by way of other letters. */
+function originsOf(message: StoredMessage): (readonly [topic: string, position: number])[] {
+  const said = isDeadLetter(message) ? readMessageProperties(message.properties).userProperties : [];
+  return said.flatMap(([name, topic], at) =>
+    name === "jangada-topic" ? [[topic, Number.parseInt(said[at + 1]?.[1] ?? "", 10)] as const] : [],
+  );
+}
+
+/** Whether it is a dead letter that has to be erased. `deleted` has the length of the stream at each name's last deletion. */
+export function isFromDeleted(message: StoredMessage, deleted: ReadonlyMap<string, number>): boolean {
+  return originsOf(message).some(([topic, position]) => position <= (deleted.get(topic) ?? 0));
 }
 
 export function isFromBridge({ publisher }: Pick<Fact, "publisher">): boolean {
@@ -105,8 +119,8 @@ export class Ledger {
   readonly #ended = new Set<number>();
   /** By name, the offset after the last of a topic that ended. */
   readonly #pastOffsets = new Map<string, number>();
-  /** Names of topics that were deleted at some time. */
-  readonly deletedNames = new Set<string>();
+  /** Names of topics that were deleted at some time, with the length of the stream at the last. */
+  readonly deletedNames = new Map<string, number>();
   /** Positions of retained messages by topic id, empty ones among them. */
   readonly #retained = new Map<number, number[]>();
   readonly #refused = new Set<string>();
@@ -134,9 +148,24 @@ export class Ledger {
     return this.#byId.get(id);
   }
 
+  /** An erased letter names only its last origin, so one about another letter has to pass. */
+  #isErased(letter: StoredMessage): boolean {
+    const isOfLetter = originsOf(letter).some(([topic]) => topic.startsWith("$dead/"));
+    return letter.payload.length === 0 && (isOfLetter || isFromDeleted(letter, this.deletedNames));
+  }
+
   /** Somebody saw this message. */
   observe(who: string, message: StoredMessage): void {
     const fact = factOf(message);
+    const letter = this.at(fact.position);
+    if (letter !== undefined && this.#isErased(message)) {
+      const isIt = isSame(letter, { ...fact, id: letter.id, bytes: letter.bytes });
+      this.#world.check(
+        isIt,
+        () => `${who} has ${describe(fact)}, where ${describe(letter)} was seen before`,
+      );
+      return;
+    }
     // Every time: where it is read from may be another place than before.
     const isIntact =
       isOfMachine(message) ||
@@ -205,8 +234,9 @@ export class Ledger {
   }
 
   deleted(topic: TopicRef): void {
-    if (!this.#deleted.has(topic.id)) this.#deleted.set(topic.id, this.head);
-    this.deletedNames.add(topic.name);
+    if (this.#deleted.has(topic.id)) return;
+    this.#deleted.set(topic.id, this.head);
+    this.deletedNames.set(topic.name, this.head);
   }
 
   /** Not before it was empty for so long. */

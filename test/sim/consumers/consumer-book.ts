@@ -23,7 +23,7 @@ import {
 } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { AccessBook } from "../access-book.js";
-import { isDeadLetter, isFromBridge } from "../ledger.js";
+import { isDeadLetter, isFromBridge, isFromDeleted } from "../ledger.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
 import { ConsumerModel, dateIn, type Grant, type Moment, type Work } from "./consumer-model.js";
@@ -37,6 +37,7 @@ export class ConsumerBook implements Moment {
   version = 0;
   setsAside = false;
   readonly deletedTopics = new Set<number>();
+  readonly deletedNames = new Map<string, number>();
   /** By number, with the deleted ones: a node that lags may still deliver for them. */
   readonly #all = new Map<number, ConsumerModel>();
   readonly #live = new Map<number, ConsumerModel>();
@@ -97,8 +98,10 @@ export class ConsumerBook implements Moment {
     this.index = index;
     this.timeMs = Math.max(this.timeMs, envelope.timeMs);
     for (const effect of effects) {
-      if (effect.kind === "topic-deleted") this.deletedTopics.add(effect.topic.id);
-      else if (effect.kind === "append") this.#messages.push(...effect.messages);
+      if (effect.kind === "topic-deleted") {
+        this.deletedTopics.add(effect.topic.id);
+        this.deletedNames.set(effect.topic.name, this.#messages.length);
+      } else if (effect.kind === "append") this.#messages.push(...effect.messages);
     }
     this.#letters = this.#messages.slice(this.#head).filter(isDeadLetter);
     for (const model of this.#live.values()) model.expire();
@@ -176,14 +179,20 @@ export class ConsumerBook implements Moment {
       return;
     }
     const { original } = grant.work;
+    // A reader of dead letters gets an erased one, but a redrive must not bring it back as a job.
+    const isErased = grant.work.stored === original && this.#isErased(message, grant.work);
     const isSame =
-      hasBodyOf(message, original) &&
-      Buffer.compare(message.properties, original.properties) === 0 &&
+      (isErased ||
+        (hasBodyOf(message, original) && Buffer.compare(message.properties, original.properties) === 0)) &&
       message.topic.name === original.topic.name &&
       message.offset === original.offset &&
       grant.work.timesMs.has(message.timestampMs) &&
       namesPosition(id, original);
     this.world.check(isSame, () => `${what} otherwise than it was published at ${original.position}`);
+  }
+
+  #isErased({ payload }: StoredMessage, { stored }: Work): boolean {
+    return payload.length === 0 && isFromDeleted(stored, this.deletedNames);
   }
 
   #checkRight(user: string, { work, position }: Grant, since: number): void {
@@ -336,7 +345,8 @@ export class ConsumerBook implements Moment {
       return;
     }
     const letter = this.#letters.shift();
-    const isRight = letter?.topic.name === `$dead/${model.name}` && isLetterOf(letter, work);
+    const isRight =
+      letter?.topic.name === `$dead/${model.name}` && isLetterOf(letter, work, this.#isErased(letter, work));
     this.world.check(
       isRight,
       () => `consumer ${model.name} has no true dead letter of ${work.stored.position}`,
@@ -385,10 +395,14 @@ function namesPosition(eventId: string, { position }: StoredMessage): boolean {
   return eventId.startsWith(`${position}-`);
 }
 
-function isLetterOf(letter: StoredMessage, { original, attempts, reason, datesMs }: Work): boolean {
+function isLetterOf(
+  letter: StoredMessage,
+  { original, attempts, reason, datesMs }: Work,
+  isErased: boolean,
+): boolean {
   const said = new Map(readMessageProperties(letter.properties).userProperties);
   return (
-    hasBodyOf(letter, original) &&
+    (isErased || hasBodyOf(letter, original)) &&
     said.get("jangada-topic") === original.topic.name &&
     namesPosition(said.get("jangada-id") ?? "", original) &&
     said.get("jangada-offset") === String(original.offset) &&

@@ -8,6 +8,7 @@ import { readMessageProperties } from "../../../src/commands/message-properties.
 import { isBridge } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { Lease, StoredMessage } from "../../../src/state-machine/effects.js";
 import { filterMatches } from "../../../src/topic-names/topic-name.js";
+import { isFromDeleted } from "../ledger.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
 
@@ -60,6 +61,7 @@ export interface Moment {
   /** The rules of behaviour 7 are in force. */
   readonly setsAside: boolean;
   readonly deletedTopics: ReadonlySet<number>;
+  readonly deletedNames: ReadonlyMap<string, number>;
 }
 
 export class ConsumerModel {
@@ -107,6 +109,7 @@ export class ConsumerModel {
   }
 
   isOwed(work: Work): boolean {
+    if (work.stored !== work.original && isFromDeleted(work.stored, this.#now.deletedNames)) return false;
     return !work.isOptional && expiryOf(work) === 0 && !this.#now.deletedTopics.has(work.stored.topic.id);
   }
 
@@ -162,7 +165,11 @@ export class ConsumerModel {
       const expiresAtMs = expiryOf(work);
       const hasExpired = expiresAtMs !== 0 && expiresAtMs <= this.#now.timeMs;
       this.#now.world.check(
-        !this.#now.setsAside || work.stored === work.original || work.isOptional || hasExpired,
+        !this.#now.setsAside ||
+          work.stored === work.original ||
+          work.isOptional ||
+          hasExpired ||
+          isFromDeleted(work.stored, this.#now.deletedNames),
         () => `consumer ${this.name} loses the redriven ${work.stored.position} with its dead letters`,
       );
       this.#finish(work, "dropped");
