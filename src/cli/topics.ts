@@ -28,7 +28,7 @@ const options = {
     help: "ls: sort by messagesIn, bytesIn, messages or bytes, highest first",
   },
   yes: { kind: toggle(), help: "delete --prefix: really delete the topics, instead of only counting them" },
-  erase: { kind: toggle(), help: "delete: also erase the payloads now, and wait until all members have" },
+  erase: { kind: toggle(), help: "delete: also erase the payloads from all members' files now" },
   local: {
     kind: toggle(),
     help: "ls, show: use this node's own data, which works without a leader but may be out of date",
@@ -98,7 +98,7 @@ export const topics: CliCommand = {
   topics show NAME                show a topic's size and retention
   topics delete NAME              delete a topic with its messages
   topics delete --prefix PREFIX   count the topics that begin with PREFIX; --yes deletes them
-  topics erase                    erase the payloads of all deleted topics from the members' files now
+  topics erase                    erase the payloads of deleted topics from all members' files
   topics export NAME              print all its messages as JSON lines, which pub --records reads
 
 ${optionsHelp(options)}`,

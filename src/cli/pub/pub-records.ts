@@ -118,7 +118,9 @@ function* linesOf(body: Uint8Array): Generator<Line> {
     start += bytes.length;
     try {
       const timed = withOwnTime(bytes);
-      yield { bytes: timed, post: postOf(timed) };
+      const post = postOf(timed);
+      // The time may be just what makes its properties too long.
+      yield "unfit" in post ? { bytes, post: postOf(bytes) } : { bytes: timed, post };
     } catch (failure) {
       if (!(failure instanceof ClientFailure)) throw failure;
       yield { bytes, post: failure };

@@ -87,6 +87,7 @@ describe("numbers in queries", () => {
       "PATCH /topics/a/retained?expires",
       "PATCH /topics/a/retained?qos",
       "POST /consumers/a/pull?max",
+      "POST /erasure?through",
       "POST /topic/messages?expires",
       "POST /topic/messages?qos",
       "POST /topic/records?expires",

@@ -20,6 +20,7 @@ const CHANGES: readonly string[] = [
   "topics create t",
   "topics delete t",
   "topics delete --prefix t",
+  "topics erase",
   "retention set t --age 9y",
   "retention rm t",
   ...["add c t", "set c t", "pause c", "resume c", "seek c latest", "redrive c 1", "discard c 1"].map(
@@ -144,6 +145,8 @@ it.each(CHANGES)("%s obeys or refuses every flag, and one more argument", async 
   const ignored: string[] = [];
   for (const flag of flags) {
     if (HARMLESS.has(flag) || line.includes(`--${flag}`)) continue;
+    // The erasure follows a deletion, which is refused here.
+    if (flag === "erase" && line.startsWith("topics delete")) continue;
     // A patch is always retained.
     if (flag === "retain" && line.includes("--patch")) continue;
     if ((await attempt(line, ...withValue(line, flag))).sent === plain) ignored.push(flag);

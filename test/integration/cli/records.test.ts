@@ -129,6 +129,15 @@ describe("--records", () => {
     expect(seen).toHaveLength(1);
   });
 
+  it("publishes a record without its time if its properties leave no room for that", async () => {
+    const { url, seen } = await node((_request, response) => json(response, 201, { id: "1" }));
+    const record = { payload: "a", timestamp: 1.8e12, userProperties: [["a", "x".repeat(12_255)]] };
+    const { code } = await run(["pub", "t", "--records", "--url", url], {
+      input: `${JSON.stringify(record)}\n`,
+    });
+    expect([code, seen.length]).toEqual([0, 1]);
+  });
+
   it.each([
     ['{"payload":"","contentType":"application/x-ndjson"}', "its type is application/x-ndjson"],
     ['{"payload":"","contentType":"a\\nb"}', "its type, or a user property, has a control character"],

@@ -10,14 +10,15 @@ let node: TestNode;
 afterEach(() => node.close());
 
 /** Retention has its first round when a node starts. */
-async function restart(overrides: Parameters<typeof startTestNode>[0]): Promise<void> {
+async function restart(overrides: Parameters<typeof startTestNode>[0], once = false): Promise<void> {
   const { dataDir } = node;
   if (overrides?.retentionAgeMs !== undefined) await ageMessages(node, overrides.retentionAgeMs);
   await node.stop();
   node = await startTestNode({ ...overrides, dataDir });
   // A start with stricter settings postpones their removals.
   const applied = await fetch(`${node.url}/retention/apply`, { method: "POST" });
-  if (((await applied.json()) as { members: unknown[] }).members.length > 0) await restart(overrides);
+  const { members } = (await applied.json()) as { members: unknown[] };
+  if (members.length > 0 && !once) await restart(overrides);
 }
 
 function connect(clientId: string, clean: boolean): MqttClient {
@@ -122,7 +123,9 @@ describe("what is too much for the node", () => {
     node = await startTestNode(small);
     await away("me", "a");
     await publish(messages);
-    await restart({ ...small, sessionBacklogBytes: 1_000_000 });
+    // A second restart would lose the count of a round that came before it.
+    await restart({ ...small, sessionBacklogBytes: 1_000_000 }, true);
+    await expect.poll(lostInMetrics).toBeGreaterThan(0);
     const counted = await lostInMetrics();
     const { lost, received } = await comeBack("me", "n199");
     const missing = names.length - received.length;

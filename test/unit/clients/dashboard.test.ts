@@ -34,6 +34,9 @@ describe("an address", () => {
       consumer: name,
       search: name,
       field: name,
+      kind: "counter",
+      unit: name,
+      lines: name,
       pins: [`a${name}`],
     };
     expect(routeOf(hashOf("topics", open))).toEqual({ view: "topics", ...open });

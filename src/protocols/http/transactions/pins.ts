@@ -48,7 +48,7 @@ export const pinRoutes: readonly Route[] = [
       if (context.broker.behaviour < PINS_SINCE) throw new JangadaError("upgrade_pending");
       const payload = Buffer.from(JSON.stringify(body.pins));
       if (payload.length > BYTES_MAX)
-        throw new JangadaError("payload_too_large", `all pins together have at most ${BYTES_MAX} bytes`);
+        throw new JangadaError("invalid_request", `all pins together have at most ${BYTES_MAX} bytes`);
       await withinRate(context, login, 1, payload.length);
       const message = { payload, contentType: "application/json", expiresAtMs: 0, properties: NO_PROPERTIES };
       await submitted(

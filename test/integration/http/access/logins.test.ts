@@ -54,7 +54,16 @@ it("every route but the public ones refuses a client without a login or a right,
     "DELETE /delayed/all",
   ];
   expect(passed[403]?.sort()).toEqual(
-    [...open, ...incomplete, "GET /node", "GET /topics", "GET /tree", "GET /delayed"].sort(),
+    [
+      ...open,
+      ...incomplete,
+      "GET /node",
+      "GET /topics",
+      "GET /tree",
+      "GET /delayed",
+      "GET /pins",
+      "PUT /pins",
+    ].sort(),
   );
 });
 

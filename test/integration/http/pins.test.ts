@@ -1,0 +1,36 @@
+/** /pins on a real node, whose machine has to take the topic. */
+import { expect, it, onTestFinished } from "vitest";
+import { startTestNode } from "../../support/test-node.js";
+import { Admin } from "../clients/closed-node.js";
+
+it("keeps each user's pins apart, needs no grant, and lets nobody else write them", async () => {
+  const node = await startTestNode();
+  onTestFinished(() => node.close());
+  const ask = (route: string, login?: { user: string; password: string }, body?: object) => {
+    const [method = "", path] = route.split(" ");
+    const authorization = login && { authorization: `Basic ${btoa(`${login.user}:${login.password}`)}` };
+    const headers = { "content-type": "application/json", ...authorization };
+    return fetch(node.url + path, { method, headers, ...(body && { body: JSON.stringify(body) }) });
+  };
+  const pinsOf = async (login?: Parameters<typeof ask>[1]) => (await ask("GET /pins", login)).json();
+  await expect.poll(async () => (await ask("PUT /pins", undefined, { pins: ["shared"] })).status).toBe(204);
+  expect(await pinsOf()).toEqual({ pins: ["shared"] });
+
+  const admin = await Admin.close(node.url);
+  const [ana, rui] = [await admin.addUser("ana", "own/#"), await admin.addUser("rui", "own/#")];
+  await admin.grant("@everyone", "public");
+  expect((await ask("PUT /pins", ana, { pins: ["a#b"] })).status).toBe(204);
+  expect([await pinsOf(ana), await pinsOf(rui), await pinsOf()]).toEqual([
+    { pins: ["a#b"] },
+    { pins: null },
+    { pins: null },
+  ]);
+  const refused = [
+    await ask("PUT /pins", undefined, { pins: [] }),
+    await ask("PUT /pins", ana, { pins: ["x".repeat(40_000)] }),
+    await ask("POST /topic/messages?topic=$pins/ana&retain=true", ana, {}),
+    await ask("GET /topic/messages?topic=$pins/ana", rui),
+  ];
+  expect(refused.map(({ status }) => status)).toEqual([401, 400, 400, 403]);
+  expect(await pinsOf(ana)).toEqual({ pins: ["a#b"] });
+});
