@@ -14,9 +14,12 @@ const PLAIN_KEY = /^[\p{L}\p{N}_$@-]+$/u;
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 /** With three digits after it, a comma may also separate thousands. */
 const DECIMAL_COMMA = /^[+-]?(?:\d+,(?:\d\d?|\d{4,})|0,\d+)$/;
+/** Not `\p{L}`, which grows with each version of Unicode: all nodes must read the same number, because alarms depend on it. */
+const LETTER = String.raw`A-Za-z\xb5\xba\xc0-\u1fff\u2100-\u214f\u3040-\ud7a3`;
 /** Without a space only the usual units count, because `1A` or `0xFF` may be hexadecimal. */
-const WITH_UNIT =
-  /^([+-]?\d[\d.,]{0,30})(?: [\p{L}%°][\p{L}%°²³/]{0,7}|[%°]\p{L}{0,2}|[mk]?(?:V|Wh?|Hz)|mA|[hk]?Pa|lx|pp[mb]|dBm?|(?<=\.\d+)[ACF])$/u;
+const WITH_UNIT = new RegExp(
+  String.raw`^([+-]?\d[\d.,]{0,30})(?: [${LETTER}%°][${LETTER}%°²³/]{0,7}|[%°][${LETTER}]{0,2}|[mk]?(?:V|Wh?|Hz)|mA|[hk]?Pa|lx|pp[mb]|dBm?|(?<=\.\d+)[ACF])$`,
+);
 const STATES: ReadonlyMap<string, number> = new Map([
   ...["true", "on", "yes", "open", "opened", "online"].map((word) => [word, 1] as const),
   ...["false", "off", "no", "close", "closed", "offline"].map((word) => [word, 0] as const),

@@ -6,6 +6,7 @@
 import type { Login } from "./access/model.js";
 import type { AccessRules } from "./access/rules.js";
 import type { Command, Retention, RetentionChange, RetentionRule } from "./commands/command.js";
+import type { AlarmsView } from "./state-machine/alarms/alarms.js";
 import type { DelayedView } from "./state-machine/delays/delay-view.js";
 import type { CommandResult, Effect, StoredMessage, TopicRef } from "./state-machine/effects.js";
 import type { Session } from "./state-machine/sessions/session-view.js";
@@ -343,6 +344,8 @@ export interface Management {
   sessions(after: number, limit: number): readonly Session[];
   /** The delayed publishes that wait, of one topic or of all, in no particular order. They may be walked over several turns. */
   delayed(topic: string | null): Iterable<DelayedView>;
+  /** Another object after a snapshot was installed: do not keep it. */
+  readonly alarms: AlarmsView;
   /** Throws at an edge or a worker, which has to pass such requests on to its member. */
   retention(): RetentionControl;
   status(): NodeStatus;

@@ -40,6 +40,8 @@ export const ERROR_CODES = {
   job_not_found:
     "the consumer has no failing job and no dead letter with that id; `jangada consumer failing` and `jangada consumer dead` list them",
   too_many_consumers: "the limit of consumers is reached; remove some with `jangada consumer rm`",
+  alarm_not_found: "there is no alarm rule of that name; `jangada alarm ls` lists them",
+  too_many_alarms: "the limit of alarm rules is reached; remove some, or replace many by one with a wildcard",
   rule_not_found: "no retention rule has exactly this filter; `jangada retention ls` lists them",
   too_many_rules:
     "the limit of retention rules is reached; remove some, or replace many by one with a wildcard",

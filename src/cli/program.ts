@@ -8,6 +8,7 @@ import { access } from "./access/access.js";
 import { grant, revoke } from "./access/grant.js";
 import { issuer } from "./access/issuer.js";
 import { user } from "./access/user.js";
+import { alarm } from "./alarm.js";
 import { backup, recover, restore } from "./backup/commands.js";
 import type { CliCommand } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";
@@ -83,6 +84,7 @@ const COMMANDS: readonly CliCommand[] = [
   series,
   topics,
   retention,
+  alarm,
   consumer,
   delayed,
   sessions,

@@ -4,6 +4,7 @@
  * rest of the node imports them from here.
  */
 import type { AccessCommand, Actor } from "../state-machine/access/commands.js";
+import type { AlarmCommand } from "../state-machine/alarms/commands.js";
 import type { ConsumerCommand } from "../state-machine/consumers/commands.js";
 import type { DelayingCommand } from "../state-machine/delays/commands.js";
 import type { PresenceCommand } from "../state-machine/presence/commands.js";
@@ -15,6 +16,7 @@ import type { TopicCommand } from "../state-machine/topics/commands.js";
 import type { TransactionCommand } from "../state-machine/transactions/commands.js";
 
 export * from "../state-machine/access/commands.js";
+export * from "../state-machine/alarms/commands.js";
 export * from "../state-machine/consumers/commands.js";
 export * from "../state-machine/delays/commands.js";
 export * from "../state-machine/presence/commands.js";
@@ -36,6 +38,7 @@ export type Command = { readonly actor?: Actor } & (
   | RetentionCommand
   | ReplyCommand
   | TransactionCommand
+  | AlarmCommand
 );
 
 /** The fraction by which the log's time may run fast or slow to approach the wall clocks. */

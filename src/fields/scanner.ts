@@ -1,6 +1,8 @@
 /**
  * Finds the fields of a JSON payload. It is scanned, not parsed: parsing would round ids above 2^53, take many times the payload's memory
  * and time, and fail at the NaN or the closing NUL that firmware sends.
+ *
+ * Alarms are decided by it in the state machine, so another result for any payload needs a new behaviour.
  */
 import { ANALYSED_CHARACTERS_MAX, numberOf } from "../../common/fields.js";
 import { limits } from "../limits/limits.js";
@@ -59,7 +61,8 @@ export function holds(payload: Uint8Array, condition: Condition): boolean | null
   return compared(textAt(payload, condition.path), condition);
 }
 
-function compared(text: string | null, wanted: Condition): boolean | null {
+/** As `holds`, for the text that `textAt` has found. */
+export function compared(text: string | null, wanted: Condition): boolean | null {
   if (text === null) return null;
   const { operator, number: limit } = wanted;
   const number = limit === null ? null : numberOf(text);

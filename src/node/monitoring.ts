@@ -1,6 +1,7 @@
 /** Wires the overview to the core, the edges and the peers. Nothing is decided here. */
 
 import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../limits/limits.js";
+import { registerAlarmMetrics } from "../overview/alarm-metrics.js";
 import { nodeCeiling, stateCeilings } from "../overview/ceilings.js";
 import { ClientFinder } from "../overview/clients/finder.js";
 import { NodeClients } from "../overview/clients/node-clients.js";
@@ -106,6 +107,7 @@ export function startMonitoring(
   serving.brokers.onPublish = (messages) => meters.applied(messages);
   registerLagGauge(metrics, overview.lags, clock, roleOf(links) === "member");
   registerConsumerMetrics(metrics, () => machine().consumers.all(), overview.lags, clock);
+  registerAlarmMetrics(metrics, () => machine().alarms);
   return {
     meters,
     overview,

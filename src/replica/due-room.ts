@@ -1,5 +1,5 @@
 /**
- * Finds room on the disks for what becomes due: delayed messages, wills, the ends of presences. The machine cannot look at a disk, so
+ * Finds room on the disks for what becomes due: delayed messages, wills, alarms, the ends of presences. The machine cannot look at a disk, so
  * the leader marks each entry for which it has none. The mark holds for that entry alone, so none is left over or missing after a restart.
  */
 import type { Command } from "../commands/command.js";
@@ -74,7 +74,7 @@ export class DueRoom {
     if (isWaiting)
       logger.warn(
         { code: "disk_full" },
-        "delayed messages, wills or ends of presences are due, and wait for room on the disk; delete topics, or cancel messages with jangada delayed clear",
+        "delayed messages, wills, alarms or ends of presences are due, and wait for room on the disk; delete topics, or cancel messages with jangada delayed clear",
       );
     else if (isLeader()) logger.info({}, "nothing that is due waits for room any more");
   }

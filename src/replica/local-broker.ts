@@ -26,6 +26,7 @@ import {
 import { assertInvariant, JangadaError, PAUSED } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { StallSensor } from "../runtime/stall-sensor.js";
+import type { AlarmsView } from "../state-machine/alarms/alarms.js";
 import { REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
 import type { DelayedView } from "../state-machine/delays/delay-view.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
@@ -327,6 +328,10 @@ export class LocalBroker implements Broker, Management {
 
   readiness(): Readiness {
     return this.#options.readiness();
+  }
+
+  get alarms(): AlarmsView {
+    return this.#options.replica.machine.alarms;
   }
 
   retention(): RetentionControl {

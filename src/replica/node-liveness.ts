@@ -56,7 +56,7 @@ export class NodeLiveness {
   /** On the monotonic clock. */
   #tickedMs = Number.NEGATIVE_INFINITY;
   /** Set while a due time is nearer than the periods can tell. */
-  #alarm: { readonly dueMs: number; readonly cancel: Cancel } | null = null;
+  #wakeUp: { readonly dueMs: number; readonly cancel: Cancel } | null = null;
   #timer: RestingTimer | null = null;
   #isStopped = false;
 
@@ -107,7 +107,7 @@ export class NodeLiveness {
   stop(): void {
     this.#isStopped = true;
     this.#timer?.stop();
-    this.#alarm?.cancel();
+    this.#wakeUp?.cancel();
   }
 
   /** The MQTT address of another live node, for redirecting clients; `null` if none is known. */
@@ -170,7 +170,7 @@ export class NodeLiveness {
     if (dueMs === 0 || this.#isTicking || this.#isStopped || !isLeader()) return;
     const waitMs = Math.max(dueMs - clock.nowMs(), this.#tickedMs + TICK_GAP_MS - clock.monotonicMs());
     if (waitMs > 0) {
-      if (waitMs < 2 * PERIOD_MS) this.#setAlarm(dueMs, waitMs);
+      if (waitMs < 2 * PERIOD_MS) this.#setWakeUp(dueMs, waitMs);
       return;
     }
     this.#isTicking = true;
@@ -180,13 +180,13 @@ export class NodeLiveness {
     });
   }
 
-  #setAlarm(dueMs: number, waitMs: number): void {
-    if (this.#alarm !== null && this.#alarm.dueMs <= dueMs) return;
-    this.#alarm?.cancel();
+  #setWakeUp(dueMs: number, waitMs: number): void {
+    if (this.#wakeUp !== null && this.#wakeUp.dueMs <= dueMs) return;
+    this.#wakeUp?.cancel();
     const cancel = this.#options.clock.after(Math.ceil(waitMs), () => {
-      this.#alarm = null;
+      this.#wakeUp = null;
       this.#tickWhenDue();
     });
-    this.#alarm = { dueMs, cancel };
+    this.#wakeUp = { dueMs, cancel };
   }
 }

@@ -3,6 +3,7 @@
 import type { Command } from "../commands/command.js";
 import type { StateSize } from "../limits/limits.js";
 import { ACCESS } from "./access/rules/feature.js";
+import { ALARMS } from "./alarms/rules/feature.js";
 import { CONSUMERS } from "./consumers/rules/feature.js";
 import { DELAYS } from "./delays/rules/feature.js";
 import type { CommandRules, Feature, StoredName } from "./feature.js";
@@ -22,6 +23,8 @@ import { TRANSACTIONS } from "./transactions/rules/feature.js";
 const TABLE = [
   STREAM,
   TOPICS,
+  // It publishes when it settles, so it comes before shares and consumers, which hand messages out when they do.
+  ALARMS,
   SESSIONS,
   SHARES,
   ACCESS,

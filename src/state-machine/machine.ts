@@ -8,6 +8,7 @@ import type { AccessRules } from "../access/rules.js";
 import type { Command, Envelope } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import type { GivenMemory, StateSize } from "../limits/limits.js";
+import type { AlarmsView } from "./alarms/alarms.js";
 import { applyCommand } from "./apply-command.js";
 import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE } from "./behaviour.js";
 import type { Consumer } from "./consumers/consumer-view.js";
@@ -282,6 +283,7 @@ export class Machine {
   skip(index: number): void {
     this.#advance(index);
     this.#state.consumers.leaderChanged(this.#state.timeMs);
+    this.#state.alarms.deafened();
   }
 
   #advance(index: number): void {
@@ -351,7 +353,7 @@ export class Machine {
     return known === undefined || known.owner.incarnation !== incarnation ? [] : [...known.sessions];
   }
 
-  /** When the next will, session expiry, delayed publish, or end of a lease or a presence is due; 0 for none. It takes effect with the first envelope from then on. */
+  /** When the next will, session expiry, delayed publish, alarm, or end of a lease or a presence is due; 0 for none. It takes effect with the first envelope from then on. */
   nextDueMs(hasRoom = true): number {
     let dueMs = 0;
     for (const { nextDueMs, dueNeedsRoom } of FEATURES)
@@ -418,6 +420,10 @@ export class Machine {
 
   get retention(): Pick<RetentionRules, "size" | "current" | "get" | "uses" | "isRefusing"> {
     return this.#state.retention;
+  }
+
+  get alarms(): AlarmsView {
+    return this.#state.alarms;
   }
 
   get consumers(): ConsumersView {

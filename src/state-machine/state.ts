@@ -4,6 +4,7 @@ import { AccessRules } from "../access/rules.js";
 import { SLEW } from "../commands/command.js";
 import { limits, TOPIC_AT_WORK_BYTES } from "../limits/limits.js";
 import { AccessRecords } from "./access/access-records.js";
+import { Alarms } from "./alarms/alarms.js";
 import { ROOM_SINCE } from "./behaviour.js";
 import { Consumers } from "./consumers/consumers.js";
 import { Delays } from "./delays/delays.js";
@@ -71,6 +72,7 @@ export class State {
   readonly presences = new Presences((ms) => this.stretched(ms));
   readonly retention = new RetentionRules();
   readonly calendar = new Calendar();
+  readonly alarms: Alarms = new Alarms(this);
   /** The version of the rules in force (behaviour.ts); it only grows. */
   behaviour = 1;
   /** The log's time: never moves backwards. */
@@ -83,7 +85,7 @@ export class State {
   streamTag = "";
   /** Oldest first. */
   formerTags: readonly FormerTag[] = [];
-  /** Number that the next share, pass over retained messages, presence, retention rule, consumer, revision of one, or incarnation of an edge gets. */
+  /** Number that the next share, pass over retained messages, presence, retention rule, part of an alarm, consumer, revision of one, or incarnation of an edge gets. */
   nextSource = 1;
   /** Counted by this process, and no part of the state. */
   readonly counters = { willsPublished: 0, willsDropped: 0 };
@@ -147,7 +149,7 @@ export class State {
       sessionMemory: this.sessions.memoryBytes + this.passes.memoryBytes + this.shares.memoryBytes,
       keyMemory: this.idempotency.memoryBytes,
       consumerMemory: this.consumers.memoryBytes,
-      ruleMemory: COSTS.accessRule * this.access.size,
+      ruleMemory: COSTS.accessRule * this.access.size + this.alarms.memoryBytes,
     };
   }
 

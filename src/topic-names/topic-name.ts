@@ -52,13 +52,14 @@ export function isTopicName(name: string): boolean {
   return isPlausible(name) && !isWildcard(name) && (!name.startsWith("$") || bridgeOf(name) !== null);
 }
 
-/** Whether a topic of this name may exist: one that clients publish to, or one of dead letters, of a client's comings and goings or of a user's pins, which they only read. */
+/** Whether a topic of this name may exist: one that clients publish to, or one of dead letters, of an alarm, of a client's comings and goings or of a user's pins, which they only read. */
 export function isStoredName(name: string): boolean {
   return (
     isTopicName(name) ||
     consumerOfDeadTopic(name) !== null ||
     isOwnTopic(name, CLIENTS_PREFIX) ||
-    isPinsTopic(name)
+    isPinsTopic(name) ||
+    isAlarmTopic(name)
   );
 }
 
@@ -80,6 +81,13 @@ export function pinsTopicOf(user: string): string {
 
 export function isPinsTopic(name: string): boolean {
   return isOwnTopic(name, PINS_PREFIX);
+}
+
+export const ALARMS_PREFIX = "$alarms/";
+
+/** `$alarms/RULE/TOPIC`. */
+export function isAlarmTopic(name: string): boolean {
+  return name.startsWith(ALARMS_PREFIX) && levels(name) > 2 && isPlausible(name) && !isWildcard(name);
 }
 
 function isOwnTopic(name: string, prefix: string): boolean {

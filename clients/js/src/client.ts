@@ -2,6 +2,7 @@
 /** The client of a node or cluster: publishes, subscribes and reads history, with failover between nodes. */
 import { Access, Grants, Issuers, Limits } from "./access.js";
 import { type Query, topicPath } from "./address.js";
+import { Alarms } from "./alarms.js";
 import { type Attempts, ask } from "./ask.js";
 import { type ConsumeOptions, consume, type Job } from "./consume.js";
 import { Consumers } from "./consumers.js";
@@ -118,6 +119,8 @@ export class Jangada {
   readonly topics: Topics;
   /** The retention rules: set, list, delete, why. */
   readonly retention: RetentionRules;
+  /** The alarm rules. Alarms themselves are messages under `$alarms/`. */
+  readonly alarms: Alarms;
   /** Consumers, including webhooks and bridges, and their failed jobs. */
   readonly consumers: Consumers;
   /** The delayed messages and schedules that wait. */
@@ -151,6 +154,7 @@ export class Jangada {
     const send: Send = this.#ask;
     this.topics = new Topics(send);
     this.retention = new RetentionRules(send);
+    this.alarms = new Alarms(send);
     this.consumers = new Consumers(send);
     this.delayed = new DelayedMessages(send);
     this.users = new Users(send, this.#lifetime, options.user);

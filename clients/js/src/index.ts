@@ -16,6 +16,17 @@ export type {
   UserLimits,
   WhyOptions,
 } from "./access.js";
+export type {
+  Alarm,
+  AlarmChange,
+  AlarmMessage,
+  AlarmRule,
+  AlarmSettings,
+  Alarms,
+  AlarmTopic,
+  ListAlarmOptions,
+  SetAlarmOptions,
+} from "./alarms.js";
 export {
   type ClientOptions,
   Jangada,

@@ -47,6 +47,8 @@ export const STATUS_BY_CODE = {
   retention_full: 507,
   too_many_rules: 507,
   rule_not_found: 404,
+  too_many_alarms: 507,
+  alarm_not_found: 404,
   idempotency_conflict: 409,
   unsupported_media_type: 415,
   not_acceptable: 406,

@@ -3,7 +3,13 @@ import { ADMINS, type Login } from "../../access/model.js";
 import type { Rights } from "../../access/rights.js";
 import type { AccessRules } from "../../access/rules.js";
 import { limits } from "../../limits/limits.js";
-import { CLIENTS_PREFIX, DEAD_PREFIX, isConsumerName, isTopicFilter } from "../../topic-names/topic-name.js";
+import {
+  ALARMS_PREFIX,
+  CLIENTS_PREFIX,
+  DEAD_PREFIX,
+  isConsumerName,
+  isTopicFilter,
+} from "../../topic-names/topic-name.js";
 import type { SessionOwner } from "../effects.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
@@ -217,8 +223,11 @@ export function problemOfFilter(filter: string): string | null {
   const quoted = JSON.stringify(filter.slice(0, 200));
   if (!isTopicFilter(filter))
     return `${quoted} is not a topic filter: '#' only as the last level, '+' only as a whole level, at most 1024 bytes`;
-  if (filter.startsWith("$") && !filter.startsWith(DEAD_PREFIX) && !filter.startsWith(CLIENTS_PREFIX))
-    return `${quoted} names no stored topics: of the names under '$', a consumer reads only $dead/ and $clients/`;
+  if (
+    filter.startsWith("$") &&
+    ![ALARMS_PREFIX, DEAD_PREFIX, CLIENTS_PREFIX].some((prefix) => filter.startsWith(prefix))
+  )
+    return `${quoted} names no stored topics: of the names under '$', a consumer reads only $alarms/, $dead/ and $clients/`;
   return null;
 }
 

@@ -47,8 +47,23 @@ export const RECORD_VERSION_PAGED = 8;
 
 export const META_KEY = "m";
 
-/** Kinds of numbered records: topics, retained messages, idempotency keys, sessions, their progress, shares with their members and chunks, ended topics, the hashes of their names, delayed publishes, consumers, presences, retention rules. */
-export type NumberedKind = "v" | "c" | "d" | "t" | "e" | "f" | "r" | "i" | "s" | "p" | "g" | "m" | "q" | "k";
+/** Kinds of numbered records: topics, retained messages, idempotency keys, sessions, their progress, shares with their members and chunks, ended topics, the hashes of their names, delayed publishes, consumers, presences, retention rules, alarms. */
+export type NumberedKind =
+  | "v"
+  | "c"
+  | "d"
+  | "t"
+  | "e"
+  | "f"
+  | "r"
+  | "i"
+  | "s"
+  | "p"
+  | "g"
+  | "m"
+  | "q"
+  | "k"
+  | "w";
 
 /** Wide enough for 36^8 (about 2.8 * 10^12) numbers, so that keys sort as their numbers do. */
 const NUMBER_WIDTH = 8;

@@ -30,7 +30,7 @@ interface Placed {
 
 export type CalendarView = Pick<
   Calendar,
-  "offsetMs" | "placed" | "dateOf" | "logTimeOf" | "cutoffOf" | "setBackMs"
+  "offsetMs" | "placed" | "dateOf" | "logTimeOf" | "cutoffOf" | "setBackMs" | "runningSince"
 >;
 export type Dates = Pick<Calendar, "dateOf">;
 
@@ -95,6 +95,16 @@ export class Calendar {
     if (before === undefined || era === undefined) return 0;
     const backMs = before.offsetMs - era.offsetMs;
     return nowMs - era.fromMs < backMs ? backMs : 0;
+  }
+
+  /** For how long the cluster has run since that time of the log, and how much of that without a stop. Short stops are not known. */
+  runningSince(sinceMs: number, nowMs: number): { readonly totalMs: number; readonly unbrokenMs: number } {
+    const later = this.#eras.slice(
+      lowerBound(this.#eras.length, (i) => (this.#eras[i]?.fromMs ?? 0) > sinceMs),
+    );
+    const stops = later.filter(({ idleMs }) => idleMs >= IDLE_MS_MIN);
+    const totalMs = stops.reduce((ms, { idleMs }) => ms - idleMs, nowMs - sinceMs);
+    return { totalMs, unbrokenMs: nowMs - (stops.at(-1)?.fromMs ?? sinceMs) };
   }
 
   /** The log's time moves on. The first call begins an era, so that a clock which was wrong from the start can be taken back too. */

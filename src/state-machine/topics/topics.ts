@@ -4,6 +4,7 @@
  */
 
 import { firstIndex, firstIndexFrom } from "../../../common/search.js";
+import type { AlarmedTopic } from "../alarms/alarms.js";
 import type { TopicRef } from "../effects.js";
 import { newTopicCost, topicCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
@@ -29,7 +30,7 @@ export interface Topic extends TopicRef, RuledTopic {
 }
 
 /** The mutable state of a topic. Every change must be followed by `Topics.touch`. */
-export interface TopicState extends Topic {
+export interface TopicState extends Topic, AlarmedTopic {
   retention: Retention;
   nextOffset: number;
   newestPosition: number;
@@ -214,6 +215,7 @@ function topicState(id: number, fields: TopicRecord): TopicState {
     user,
     changed: false,
     ruleMatch: null,
+    alarmMatch: null,
   };
 }
 

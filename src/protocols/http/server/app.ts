@@ -12,6 +12,7 @@ import { ERROR_CODES, JangadaError } from "../../../errors.js";
 import { limits, memoryBounds } from "../../../limits/limits.js";
 import { givenMemory } from "../../../runtime/given-memory.js";
 import { RunCache } from "../../../series/run-cache.js";
+import { alarmRoutes } from "../alarms/alarms.js";
 import { AnswerText } from "../answer-text.js";
 import { type HttpContext, loginOf, originProblem } from "../context.js";
 import { refuseUnread } from "../linger.js";
@@ -81,6 +82,7 @@ const ROUTES: readonly Route[] = [
   ...treeRoutes,
   deleteTopicsRoute,
   ...retentionRoutes,
+  ...alarmRoutes,
   ...historyRoutes.map(atEdgesToo),
   ...retainedRoutes.map(atEdgesToo),
   atEdgesToo(transactionRoute),
@@ -344,6 +346,7 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
     tree: { selections: new Selections(edge.broker, clock), values: new LastValues(edge.broker) },
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
+    startedMs: clock.monotonicMs(),
     largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },
     // The time of an edge's page is mostly the way to its member and back.
     pastReads: new PastReads(broker, clock, edge.member?.isWorker === false ? limits.httpReadsAtOnce : 1),

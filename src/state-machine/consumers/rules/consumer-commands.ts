@@ -1,7 +1,8 @@
 /** Applies the commands about consumers. */
 
 import { limits } from "../../../limits/limits.js";
-import { CONSUMERS_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
+import { ALARMS_PREFIX } from "../../../topic-names/topic-name.js";
+import { ALARMS_SINCE, CONSUMERS_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
 import {
   type CommandResult,
   DONE,
@@ -73,7 +74,10 @@ export function withConsumer<Kind extends Exclude<ConsumerCommand, PutConsumerCo
   };
 }
 
-export function sinceOfPut({ settings: { workers, hasOwnRetries, giveUpMs } }: PutConsumerCommand): number {
+export function sinceOfPut({
+  settings: { filters, workers, hasOwnRetries, giveUpMs },
+}: PutConsumerCommand): number {
+  if (filters.some((filter) => filter.startsWith(ALARMS_PREFIX))) return ALARMS_SINCE;
   return (workers ?? hasOwnRetries ?? giveUpMs) === undefined ? CONSUMERS_SINCE : SET_ASIDE_SINCE;
 }
 

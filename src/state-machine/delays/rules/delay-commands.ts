@@ -165,6 +165,7 @@ export function publishWaiting(
     receipt: null,
     onBehalfOf: login.user,
     isOwed: true,
+    isWill: state.delays.wills.has(waiting.key),
   };
   return applyPublish(state, command, effects).kind === "published" ? "published" : "refused";
 }

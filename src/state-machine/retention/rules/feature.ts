@@ -4,12 +4,12 @@ import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import { MEASURE_BUDGETS_CODEC, REMOVE_RETENTION_CODEC, SET_RETENTION_CODEC } from "../codec.js";
 import type { RetentionCommand } from "../commands.js";
 import { ruleCost } from "../retention-rules.js";
-import { applyChange, applyMeasure } from "./rule-commands.js";
+import { applyChange, applyMeasure, sinceOfSet } from "./rule-commands.js";
 
 export const RETENTION = {
   commands: {
     "set-retention": {
-      since: () => RETENTION_RULES_SINCE,
+      since: sinceOfSet,
       codec: SET_RETENTION_CODEC,
       right: isAdmin,
       growth: {

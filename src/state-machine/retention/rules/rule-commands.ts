@@ -1,13 +1,27 @@
 /** Setting and removing retention rules. */
 import { limits } from "../../../limits/limits.js";
-import { CLIENTS_PREFIX, DEAD_PREFIX, isTopicFilter } from "../../../topic-names/topic-name.js";
-import { RETENTION_RULES_SINCE } from "../../behaviour.js";
+import {
+  ALARMS_PREFIX,
+  CLIENTS_PREFIX,
+  DEAD_PREFIX,
+  isTopicFilter,
+} from "../../../topic-names/topic-name.js";
+import { ALARMS_SINCE, RETENTION_RULES_SINCE } from "../../behaviour.js";
 import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
-import type { MeasureBudgetsCommand, RetentionChange, RetentionRule } from "../commands.js";
+import type {
+  MeasureBudgetsCommand,
+  RetentionChange,
+  RetentionRule,
+  SetRetentionCommand,
+} from "../commands.js";
 import type { RetentionRules } from "../retention-rules.js";
 
-const STORED_PREFIXES = [DEAD_PREFIX, CLIENTS_PREFIX, "$SYS/"];
+const STORED_PREFIXES = [ALARMS_PREFIX, DEAD_PREFIX, CLIENTS_PREFIX, "$SYS/"];
+
+export function sinceOfSet({ rule }: SetRetentionCommand): number {
+  return rule.filter.startsWith(ALARMS_PREFIX) ? ALARMS_SINCE : RETENTION_RULES_SINCE;
+}
 
 /** The result that the change would have. */
 export function checkChange(
@@ -17,7 +31,8 @@ export function checkChange(
   }: { readonly behaviour: number; readonly retention: Pick<RetentionRules, "get" | "size"> },
   change: RetentionChange,
 ): CommandResult {
-  if (behaviour < RETENTION_RULES_SINCE) return UPGRADE_PENDING;
+  if (behaviour < (change.kind === "set-retention" ? sinceOfSet(change) : RETENTION_RULES_SINCE))
+    return UPGRADE_PENDING;
   const { filter } = change.kind === "set-retention" ? change.rule : change;
   if (!isTopicFilter(filter)) return { kind: "failed", code: "invalid_filter" };
   const isKnown = retention.get(filter) !== undefined;

@@ -183,5 +183,6 @@ export function publishOf(will: Will, publisher: number, nowMs: number): Publish
     publisher,
     receipt: null,
     isOwed: true,
+    isWill: true,
   };
 }

@@ -64,7 +64,7 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
   const topic = state.topics.byName(name);
   if (topic === undefined) {
     if (!write.autoCreate) return;
-    needs.grow("lasting", newTopicCost(name));
+    needs.grow("lasting", newTopicCost(name) + state.alarms.costOfTopic(name));
     demandTopic(state, name, needs);
   }
   checkShares(state, write, topic, needs);

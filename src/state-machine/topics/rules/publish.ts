@@ -29,7 +29,9 @@ import { createTopic } from "./topic-commands.js";
 /** About what a message takes on disk beside its body. */
 const RECORD_BYTES = 16;
 
-export type Publishing = PublishCommand & Charged & Pick<TopicWrite, "isOwed">;
+export type Publishing = PublishCommand &
+  Charged &
+  Pick<TopicWrite, "isOwed"> & { readonly isWill?: boolean };
 
 export function applyPublish(state: State, command: Publishing, effects: EffectList): CommandResult {
   const refusal = state.retention.mayRefuse ? refusalOfBudgets(state, needsOf(state, command)) : null;
@@ -139,7 +141,7 @@ function append(
   messages: readonly OutgoingMessage[],
   retained: OutgoingMessage | undefined,
   effects: EffectList,
-  command: PublishCommand,
+  command: Publishing,
 ): Published {
   const { publisher } = command;
   assertInvariant(messages.length > 0, "a publish without messages was committed");
@@ -168,6 +170,7 @@ function append(
       state.retained.set(stored, clientOf(state, publisher), chargedUser(state, command));
     state.shares.assign(stored, effects);
     state.consumers.offer(stored);
+    if (state.alarms.size > 0) state.alarms.offer(topic, stored, command.isWill === true);
     position += 1;
     offset += 1;
     bytes += RECORD_BYTES + bodyBytes(message);

@@ -94,6 +94,7 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
   state.idempotency.forgetTopic(topic.id);
   state.shares.forgetTopic(topic.id);
   state.consumers.forgetTopic(topic.ref);
+  state.alarms.topicGone(topic, true);
   state.topics.delete(topic);
   effects.topicDeleted(topic.ref);
   return DONE;
@@ -120,6 +121,7 @@ export function applyEndTopics(state: State, command: EndTopicsCommand, effects:
     // An expired retained message may still take room.
     state.retained.delete(id);
     state.shares.forgetTopic(id);
+    state.alarms.topicGone(topic, false);
     const forgotten = state.pastTopics.add(topic);
     if (forgotten !== null && state.behaviour >= FORGOTTEN_NAMES_SINCE)
       state.forgottenNames.add(forgotten.name, forgotten.newestPosition);

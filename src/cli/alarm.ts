@@ -1,0 +1,191 @@
+/** `jangada alarm`: the rules that tell when a topic falls silent or has a wrong value. */
+import { type Alarm, type AlarmRule, Alarms, type AlarmTopic } from "../../clients/js/src/alarms.js";
+import { formatSpan, quoted } from "../../common/format.js";
+import { printable, toggle } from "../config/kinds.js";
+import { ConfigError } from "../errors.js";
+import { jsonOption, report } from "./access/api.js";
+import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "./base/command.js";
+import { counted, note, oneLine, print, table } from "./base/output.js";
+import { askedVerb, type Verbs } from "./base/verbs.js";
+import { explained } from "./consumers/api.js";
+import { askAt } from "./remote/http.js";
+import { logIn, nodeOptions } from "./remote/log-in.js";
+
+const options = {
+  silent: {
+    kind: printable("TIME"),
+    help: "set: raise an alarm for a topic without a message for so long, such as 2h",
+  },
+  when: {
+    kind: printable("CONDITION"),
+    help: "set: raise an alarm while this holds, such as 'temperature > -15'",
+  },
+  for: {
+    kind: printable("TIME"),
+    help: "set: how long --when has to hold; mute: for how long, or 0 to end it",
+  },
+  until: {
+    kind: printable("CONDITION"),
+    help: "set: clear the alarm only when this holds, such as 'temperature < -17'",
+  },
+  where: repeatable(
+    printable("CONDITION"),
+    "set: only the messages that meet this, such as 'id = 7'; may be repeated",
+  ),
+  "dry-run": { kind: toggle(), help: "set: only tell which alarms would be raised now" },
+  json: jsonOption,
+  ...nodeOptions,
+};
+
+type AlarmOptions = Given<typeof options>;
+
+const verbs: Verbs<AlarmOptions, Alarms> = {
+  command: "alarm",
+  words: new Map([
+    ["set", { takes: ["ALARM", "FILTER"], run: set }],
+    ["ls", { takes: ["[ALARM]"], run: list }],
+    ["rm", { takes: ["ALARM"], run: remove }],
+    ["mute", { takes: ["ALARM"], run: mute }],
+    ["forget", { takes: ["ALARM", "TOPIC"], run: forget }],
+  ]),
+  onlyWith: {
+    silent: ["set"],
+    when: ["set"],
+    for: ["set", "mute"],
+    until: ["set"],
+    where: ["set"],
+    "dry-run": ["set"],
+  },
+};
+
+export const alarm: CliCommand = {
+  name: "alarm",
+  usage: "alarm set|ls|rm|mute|forget [ALARM]",
+  summary: "be told of a silent topic or a wrong value",
+  options,
+  verbs,
+  details: () => `Subcommands:
+  alarm set ALARM FILTER    add a rule for each topic of the filter, or replace it whole
+  alarm ls [ALARM]          list the rules, and the topics that are raised or cannot be read
+  alarm rm ALARM            remove a rule, and clear its alarms
+  alarm mute ALARM          raise nothing for the time of --for
+  alarm forget ALARM TOPIC  stop watching a topic until its next message
+
+Raising and clearing each publish one message to $alarms/ALARM/TOPIC. Follow them with
+jangada sub '$alarms/#', or pass them on with a webhook: jangada consumer add --help.
+
+  jangada alarm set quiet 'zigbee2mqtt/+' --silent 2h
+  jangada alarm set freezer 'shops/+/freezer' --when 'temperature > -15' --for 10m
+
+${optionsHelp(options)}`,
+  async run(argv) {
+    const { options: given, positionals } = readArguments(argv, options, [
+      [["if", "above", "below", "threshold"], "did you mean --when, as in --when 'temperature > 8'?"],
+      [["timeout", "absent", "quiet"], "did you mean --silent?"],
+      [
+        ["to", "notify", "webhook"],
+        "a webhook carries alarms on: jangada consumer add NAME '$alarms/#' --to URL --body payload",
+      ],
+    ]);
+    const { verb, args } = askedVerb(verbs, positionals, given);
+    if (verb.run === set && (given.silent ?? given.when) === undefined)
+      throw new ConfigError("alarm set needs --silent or --when");
+    if (verb.run === mute && given.for === undefined)
+      throw new ConfigError("alarm mute needs --for, such as --for 8h");
+    const base = await logIn(given);
+    await verb.run(new Alarms((asked) => askAt(base, asked)), args, given).catch((failure: unknown) => {
+      throw explained(failure, base, "alarms");
+    });
+    return 0;
+  },
+};
+
+/** As the arguments of `alarm set` after the name, so that a replaced rule can be put back. */
+function ruleWords({ filter, silent, when, for: lasting, until, where }: AlarmRule): string {
+  const flags = [
+    ["silent", silent],
+    ["when", when],
+    ["for", lasting],
+    ["until", until],
+    ...where.map((one) => ["where", one]),
+  ];
+  return [
+    quoted(filter),
+    ...flags.flatMap(([flag, value]) => (value ? [`--${flag} ${quoted(value)}`] : [])),
+  ].join(" ");
+}
+
+async function set(
+  alarms: Alarms,
+  [name = "", filter = ""]: readonly string[],
+  given: AlarmOptions,
+): Promise<void> {
+  const { silent, when, for: lasting, until, where, "dry-run": dryRun } = given;
+  const change = await alarms.set(name, { filter, silent, when, for: lasting, until, where }, { dryRun });
+  const { rule, previous, topics, raised, waiting, raisedTopics, warnings } = change;
+  const [words, before] = [ruleWords(rule), previous && ruleWords(previous)];
+  const soon = waiting > 0 ? `, and ${waiting} will be if the condition lasts` : "";
+  await report(given, change, [
+    `${dryRun ? "dry run: would set" : "set"} ${name} ${words}`,
+    ...(before === null || before === words ? [] : [`in place of ${before}`]),
+    `${counted(topics, "topic")} watched; ${raised} ${dryRun ? "would be raised" : "raised"} now${soon}`,
+    ...raisedTopics.map((topic) => ["raised", topic]),
+    ...(raised > raisedTopics.length ? [`and ${raised - raisedTopics.length} more`] : []),
+  ]);
+  for (const warning of warnings) note(`warning: ${oneLine(warning)}`);
+}
+
+const ruleRow = (rule: Alarm): string[] => [
+  rule.name,
+  ...[rule.watched, rule.raised, rule.unreadable].map(String),
+  rule.mutedUntil === null ? "-" : formatSpan(rule.mutedUntil - Date.now()),
+  ruleWords(rule),
+];
+
+function topicRow(rule: Alarm, { topic, state, since, value, unreadable }: AlarmTopic): string[] {
+  const states = [...(state === "normal" ? [] : [state]), ...(unreadable ? ["unreadable"] : [])];
+  return [
+    rule.name,
+    states.join(", "),
+    since === null ? "-" : formatSpan(Math.max(0, Date.now() - since)),
+    String(value ?? "-"),
+    topic,
+  ];
+}
+
+const ALL_TOPICS = 100_000;
+
+async function list(alarms: Alarms, [name]: readonly string[], given: AlarmOptions): Promise<void> {
+  const rules = name === undefined ? await alarms.list() : [await alarms.get(name, { limit: ALL_TOPICS })];
+  if (given.json === true) return print(rules.map((rule) => `${JSON.stringify(rule)}\n`).join(""));
+  const rows = rules.flatMap((rule) => rule.topics.map((topic) => topicRow(rule, topic)));
+  await print(table(["name", "watched", "raised", "unreadable", "muted", "rule"], rules.map(ruleRow)));
+  if (rows.length > 0) await print(`\n${table(["name", "state", "for", "value", "topic"], rows)}`);
+  for (const rule of rules) {
+    if (!rule.complete)
+      note(`warning: setting ${rule.name} has not finished; if it was interrupted, set it again`);
+    if (name === undefined && rule.topics.length < Math.max(rule.raised + rule.waiting, rule.unreadable))
+      note(`for all topics of ${rule.name}: jangada alarm ls ${rule.name}`);
+  }
+}
+
+async function remove(alarms: Alarms, [name = ""]: readonly string[], given: AlarmOptions): Promise<void> {
+  const rule = await alarms.get(name, { limit: 0 });
+  await alarms.delete(name);
+  await report(given, rule, [`removed ${name} ${ruleWords(rule)}`]);
+}
+
+async function mute(alarms: Alarms, [name = ""]: readonly string[], given: AlarmOptions): Promise<void> {
+  const rule = await alarms.mute(name, given.for ?? "");
+  const until = rule.mutedUntil && new Date(rule.mutedUntil).toISOString();
+  await report(given, rule, [until ? `${name} is muted until ${until}` : `${name} is not muted`]);
+}
+
+async function forget(
+  alarms: Alarms,
+  [name = "", topic = ""]: readonly string[],
+  given: AlarmOptions,
+): Promise<void> {
+  await alarms.forget(name, topic);
+  await report(given, { name, topic }, [`${name} has forgotten ${topic}, until its next message`]);
+}

@@ -1,0 +1,140 @@
+/** Alarm rules as requests write them and as answers show them. */
+import * as z from "zod";
+import type { Broker } from "../../../broker.js";
+import type { AlarmSettings } from "../../../commands/command.js";
+import { formatDurationMs, readDuration } from "../../../config/units.js";
+import { JangadaError } from "../../../errors.js";
+import { jsonValueOf } from "../../../state-machine/alarms/alarm-message.js";
+import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.js";
+import { problemOfAlarm } from "../../../state-machine/alarms/criteria.js";
+import { refuseDoubt } from "../../duration-rules.js";
+import { timestamp } from "../message/envelope.js";
+import { count, type Json } from "../routes/route.js";
+
+const DURATION_RULE = 'a duration with a unit, such as "90s", "10m" or "2h"';
+
+export const duration = z.string(`expected ${DURATION_RULE}`).max(100);
+const condition = z.string('expected one condition, such as "temperature > -15"').min(1, "is empty");
+
+export const alarmBody = z
+  .strictObject({
+    filter: z.string("expected a topic filter, such as shops/+/freezer"),
+    silent: duration.nullish().describe("Raises an alarm for a topic without a message for so long."),
+    when: condition.nullish().describe("In place of `silent`: raises an alarm while this condition holds."),
+    for: duration.nullish().describe("How long `when` has to hold."),
+    until: condition
+      .nullish()
+      .describe("Clears the alarm. Left out, it is cleared when `when` does not hold."),
+    where: z
+      .union([condition, z.array(condition)])
+      .nullish()
+      .describe("Only messages that meet all of these count."),
+  })
+  .meta({ id: "AlarmSettings" });
+
+const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
+
+/** Throws `invalid_request`. */
+export function durationMsOf(field: string, written: string): number {
+  const ms = /^0+[a-z]*$/.test(written) ? 0 : readDuration(written, {}, refuseDoubt(`${field}: ${written}`));
+  if (ms === undefined) throw invalid(`${field}: expected ${DURATION_RULE}`);
+  return ms;
+}
+
+/** Throws `invalid_request`. */
+export function settingsOf(name: string, body: z.output<typeof alarmBody>): AlarmSettings {
+  const { filter, silent = null, when = null, for: lasting = null, until, where } = body;
+  if (silent === null && when === null)
+    throw invalid('a rule needs silent, such as "2h", or when, such as "t > 8"');
+  if (silent !== null && when !== null) throw invalid("a rule has silent or when; set two rules for both");
+  if (silent !== null && lasting !== null) throw invalid("for goes with when; silent is a duration itself");
+  const forMs = silent === null ? durationMsOf("for", lasting ?? "0") : durationMsOf("silent", silent);
+  const settings = { filter, where: [where ?? []].flat(), when: when ?? "", until: until ?? "", forMs };
+  const problem = problemOfAlarm(name, settings);
+  if (problem !== null) throw invalid(problem);
+  return settings;
+}
+
+export const settingsSchema = z
+  .object({
+    name: z.string(),
+    filter: z.string(),
+    silent: z.string().nullable(),
+    when: z.string().nullable(),
+    for: z.string().nullable(),
+    until: z.string().nullable(),
+    where: z.array(z.string()),
+  })
+  .meta({ id: "AlarmRule" });
+
+export function settingsJson(name: string, settings: AlarmSettings): Json<typeof settingsSchema> {
+  const { filter, where, when, until, forMs } = settings;
+  const lasting = forMs === 0 ? null : formatDurationMs(forMs);
+  const [silent, wait] = when === "" ? [lasting, null] : [null, lasting];
+  return { name, filter, silent, when: when || null, for: wait, until: until || null, where };
+}
+
+const watchSchema = z
+  .object({
+    topic: z.string(),
+    state: z
+      .enum(["raised", "waiting", "normal"])
+      .describe('"waiting": `when` holds, but not for long enough yet.'),
+    since: timestamp.nullable().describe("When the silence or the condition began."),
+    value: z.union([z.number(), z.string()]).nullable(),
+    unreadable: z.boolean().describe("The last message had no value that the rule can compare."),
+  })
+  .meta({ id: "AlarmTopic" });
+
+export const alarmSchema = settingsSchema
+  .extend({
+    mutedUntil: timestamp.nullable(),
+    complete: z
+      .boolean()
+      .describe(
+        "False if setting the rule was interrupted before it watched all present topics: set it again.",
+      ),
+    watched: count,
+    raised: count,
+    waiting: count,
+    unreadable: count,
+    topics: z
+      .array(watchSchema)
+      .describe("The raised ones, then the unreadable ones, then those that wait; at most `limit`."),
+  })
+  .meta({ id: "Alarm" });
+
+type Clocks = Pick<Broker, "calendar" | "nowMs">;
+
+export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<typeof alarmSchema> {
+  const { name, settings, criteria, counts, mutedUntilMs, watches } = rule;
+  const { raised, unreadable } = counts;
+  // Under a rule about silence every topic waits.
+  const waiting = criteria.when === null ? 0 : counts.waiting;
+  const listed = new Set<Watch>();
+  const list = (total: number, isWanted: (watch: Watch) => boolean): void => {
+    let left = total;
+    for (const watch of watches.values()) {
+      if (left === 0 || listed.size >= limit) return;
+      if (!isWanted(watch)) continue;
+      listed.add(watch);
+      left -= 1;
+    }
+  };
+  list(raised, ({ phase }) => phase === "raised");
+  list(unreadable, ({ isUnreadable }) => isUnreadable);
+  list(waiting, ({ phase }) => phase === "waiting");
+  return {
+    ...settingsJson(name, settings),
+    mutedUntil: mutedUntilMs > broker.nowMs() ? broker.calendar.dateOf(mutedUntilMs) : null,
+    complete: rule.isComplete,
+    ...{ watched: watches.size, raised, waiting, unreadable },
+    topics: Array.from(listed, ({ topic, phase, sinceMs, value, isUnreadable }) => ({
+      topic,
+      state: phase,
+      since: phase === "normal" ? null : broker.calendar.dateOf(sinceMs),
+      value: jsonValueOf(value),
+      unreadable: isUnreadable,
+    })),
+  };
+}

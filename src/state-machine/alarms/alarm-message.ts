@@ -1,0 +1,87 @@
+/** The messages under `$alarms/`. Their bytes are replicated results, so nothing here may depend on a locale or a version of Unicode. */
+import type { Condition } from "../../fields/syntax.js";
+import { ALARMS_PREFIX, isAlarmTopic } from "../../topic-names/topic-name.js";
+import { hashText } from "../hash.js";
+import type { Watch } from "./alarm-rule.js";
+
+/** "raised", or why the alarm is cleared. */
+export type Change = "raised" | "ended" | "forgotten" | "removed";
+
+/** A topic near the limits of a name leaves no room for the prefix. Its alarm has it in the payload. */
+export function alarmTopicOf(rule: string, topic: string): string {
+  const name = `${ALARMS_PREFIX}${rule}/${topic}`;
+  return isAlarmTopic(name) ? name : `${ALARMS_PREFIX}${rule}/~${hashText(topic).toString(36)}`;
+}
+
+/** A number if the text is one that JSON keeps exactly. */
+export function jsonValueOf(value: string): number | string | null {
+  return value === "" ? null : /^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?$/.test(value) ? Number(value) : value;
+}
+
+export function payloadOf(watch: Watch, change: Change, since: number): string {
+  const { rule, topic, value } = watch;
+  const isRaised = change === "raised";
+  return JSON.stringify({
+    state: isRaised ? "raised" : "cleared",
+    text: `${rule.name}${isRaised ? "" : " is cleared"}: ${sentenceOf(watch, change)}.`,
+    topic,
+    value: isRaised || change === "ended" ? jsonValueOf(value) : null,
+    since,
+  });
+}
+
+export function isRaising(payload: string): boolean {
+  return payload.startsWith('{"state":"raised"');
+}
+
+const RELATIONS: Readonly<Record<Condition["operator"], string>> = {
+  "=": "",
+  "!=": "other than ",
+  "<": "below ",
+  "<=": "at most ",
+  ">": "above ",
+  ">=": "at least ",
+};
+
+function sentenceOf(watch: Watch, change: Change): string {
+  const { criteria, settings } = watch.rule;
+  const { when, until } = criteria;
+  const [topic, value] = [inert(watch.topic), inert(watch.value) || "empty"];
+  if (change === "forgotten") return `${topic} is no longer watched`;
+  if (change === "removed") return `the rule for ${topic} was removed`;
+  if (when === null)
+    return change === "ended"
+      ? `${topic} reports again`
+      : `${topic} has been silent for ${spelled(settings.forMs)}`;
+  const { path } = change === "ended" ? (until ?? when) : when;
+  const field = inert(path.map((step) => (typeof step === "string" ? step : step.text)).join("."));
+  const subject = field === "" ? topic : `${field} on ${topic}`;
+  const excess = RELATIONS[when.operator] + inert(when.text);
+  const isSaid = when.operator === "=";
+  if (change === "ended" || (isSaid && settings.forMs === 0)) return `${subject} is ${value}`;
+  if (settings.forMs === 0) return `${subject} is ${value}, which is ${excess}`;
+  return `${subject} has been ${excess} for ${spelled(settings.forMs)}${isSaid ? "" : `, and is ${value}`}`;
+}
+
+const UNITS = [
+  ["day", 86_400_000],
+  ["hour", 3_600_000],
+  ["minute", 60_000],
+] as const;
+
+function spelled(ms: number): string {
+  const [unit, size] = UNITS.find(([, step]) => ms % step === 0) ?? ["second", 1_000];
+  return `${ms / size} ${unit}${ms === size ? "" : "s"}`;
+}
+
+/** From an ASCII sign to its twin of full width. */
+const WIDENING = 0xfee0;
+
+/** Chats make mentions, links and pictures of these signs, and templates make code of them. A device chooses its topic and its value. */
+function inert(text: string): string {
+  return text
+    .replace(/[\p{Cc}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu, " ")
+    .replace(/[<>@[\]{}`&]|:(?=\/\/)|(?<=www)\./gi, (sign) =>
+      String.fromCharCode(sign.charCodeAt(0) + WIDENING),
+    );
+}

@@ -1,0 +1,84 @@
+/**
+ * The records of alarms. All take their numbers from one counter, and a byte after the version tells their kind.
+ *
+ *     w/0        0 turn hearing                  while there is a rule
+ *     w/NUMBER   1 name settings revision isComplete mutedUntilMs
+ *                2 rule topic phase sinceMs heardMs turn value isUnreadable
+ *                3 topic count [payload]...
+ */
+import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import { AlarmRule, PHASES, Watch } from "./alarm-rule.js";
+import { readSettings, writeSettings } from "./codec.js";
+
+export const ALARM_RECORD_VERSION = 8;
+export const RECORD_KINDS = ["hearing", "rule", "watch", "unsent"] as const;
+
+/** The messages for one topic under `$alarms/` that wait for their turn or for room, oldest first. */
+export interface Unsent {
+  readonly number: number;
+  readonly topic: string;
+  readonly payloads: string[];
+}
+
+export type Stored = AlarmRule | Watch | Unsent;
+
+export function writeKind(writer: ByteWriter, kind: (typeof RECORD_KINDS)[number]): void {
+  writer.byte(ALARM_RECORD_VERSION);
+  writer.byte(RECORD_KINDS.indexOf(kind));
+}
+
+export function writeStored(writer: ByteWriter, item: Stored): void {
+  if (item instanceof Watch) {
+    writeKind(writer, "watch");
+    writer.varint(item.rule.number);
+    writer.text(item.topic);
+    writer.byte(PHASES.indexOf(item.phase));
+    writer.varint(item.sinceMs);
+    writer.varint(item.heardMs);
+    writer.varint(item.turn);
+    writer.text(item.value);
+    writer.byte(Number(item.isUnreadable));
+  } else if (item instanceof AlarmRule) {
+    writeKind(writer, "rule");
+    writer.text(item.name);
+    writeSettings(writer, item.settings);
+    writer.varint(item.revision);
+    writer.byte(Number(item.isComplete));
+    writer.varint(item.mutedUntilMs);
+  } else {
+    writeKind(writer, "unsent");
+    writer.text(item.topic);
+    writer.texts(item.payloads);
+  }
+}
+
+export function readRule(number: number, reader: ByteReader): AlarmRule {
+  const rule = new AlarmRule(number, reader.text(), readSettings(reader));
+  rule.revision = reader.varint();
+  rule.isComplete = reader.flag();
+  rule.mutedUntilMs = reader.varint();
+  return rule;
+}
+
+export interface WatchRecord extends Omit<Watch, "rule" | "previous" | "next"> {
+  readonly rule: number;
+}
+
+export function readWatch(number: number, reader: ByteReader): WatchRecord {
+  return {
+    number,
+    rule: reader.varint(),
+    topic: reader.text(),
+    phase: reader.oneOf(PHASES),
+    sinceMs: reader.varint(),
+    heardMs: reader.varint(),
+    turn: reader.varint(),
+    value: reader.text(),
+    isUnreadable: reader.flag(),
+  };
+}
+
+export function readUnsent(number: number, reader: ByteReader): Unsent {
+  return { number, topic: reader.text(), payloads: reader.list(() => reader.text()) };
+}

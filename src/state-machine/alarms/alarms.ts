@@ -1,0 +1,393 @@
+/**
+ * The alarm rules, and the state of each topic under each. They see every message as it is applied, so all nodes raise and clear the
+ * same alarms at the same entry. Since behaviour 8.
+ */
+import { filterMatches } from "../../topic-names/topic-name.js";
+import { TopicTrie } from "../../topic-names/topic-trie.js";
+import type { StoredMessage } from "../effects.js";
+import type { RecordBatch } from "../records/record-batch.js";
+import { corrupt, numberOf, openRecord, recordKey, type StateRecord } from "../records/records.js";
+import type { Dates } from "../stream/calendar.js";
+import { alarmTopicOf, type Change, payloadOf } from "./alarm-message.js";
+import * as records from "./alarm-records.js";
+import { AlarmRule, Watch } from "./alarm-rule.js";
+import type { AlarmSettings, LastReading, Reading } from "./commands.js";
+import { raisedCost, ruleCost, unsentCost, watchCost } from "./costs.js";
+import { Criteria, isSameKind, keptValue } from "./criteria.js";
+import { Hearing } from "./hearing.js";
+
+/** A topic remembers its rules. Topics with the same rules share one of these. */
+export interface AlarmMatch {
+  readonly rules: readonly AlarmRule[];
+  isStale: boolean;
+}
+
+export interface AlarmedTopic {
+  readonly name: string;
+  alarmMatch: AlarmMatch | null;
+}
+
+interface Host {
+  readonly timeMs: number;
+  readonly lagMs: number;
+  readonly calendar: Dates;
+  takeSource(): number;
+}
+
+const HEARING_KEY = recordKey("w", 0);
+/** Beyond these, the changes of an alarm that flaps within one entry cancel each other. Its last state is always sent. */
+const UNSENT_PER_TOPIC_MAX = 8;
+/** A stop of the cluster that falls between two entries goes unnoticed. So they follow within a tenth of the shortest wait. */
+const BEATS = { perWait: 10, msMin: 1_000, msMax: 60_000 } as const;
+
+export class Alarms {
+  /** See footprint.ts. */
+  memoryBytes = 0;
+  /** As of the last envelope; 0 for never. */
+  nextDueMs = 0;
+  readonly #host: Host;
+  /** By name, oldest first. */
+  readonly #rules = new Map<string, AlarmRule>();
+  readonly #trie = new TopicTrie<AlarmRule>();
+  /** By the numbers of their rules. */
+  readonly #matches = new Map<string, AlarmMatch>();
+  /** By topic, oldest first. */
+  readonly #unsent = new Map<string, records.Unsent>();
+  #hearing = new Hearing();
+  #turn = 0;
+  readonly #changed = new Set<records.Stored>();
+  readonly #removed: number[] = [];
+  #isHearingChanged = false;
+  #loading = {
+    rules: [] as AlarmRule[],
+    watches: [] as records.WatchRecord[],
+    unsent: [] as records.Unsent[],
+  };
+
+  constructor(host: Host) {
+    this.#host = host;
+  }
+
+  get size(): number {
+    return this.#rules.size;
+  }
+
+  /** Until the last rule has gone, and its last message. */
+  get isInUse(): boolean {
+    return this.size > 0 || this.#unsent.size > 0 || this.nextDueMs !== 0;
+  }
+
+  get changedCount(): number {
+    return this.#changed.size + this.#removed.length;
+  }
+
+  get(name: string): AlarmRule | undefined {
+    return this.#rules.get(name);
+  }
+
+  all(): Iterable<AlarmRule> {
+    return this.#rules.values();
+  }
+
+  /** What the watches of a new topic will take. */
+  costOfTopic(name: string): number {
+    if (this.size === 0) return 0;
+    const unwatched = [...this.#trie.match(name)].filter(({ watches }) => !watches.has(name));
+    return unwatched.reduce((bytes, rule) => bytes + watchCost(name) + raisedCost(rule.name, name), 0);
+  }
+
+  /** A rule that is replaced keeps the alarms which it could have raised itself, so that a new threshold does not repeat them. */
+  set(name: string, settings: AlarmSettings): void {
+    if (this.size === 0) this.#hearing.lastMs = this.#host.timeMs;
+    const rule = this.get(name) ?? new AlarmRule(this.#host.takeSource(), name, settings);
+    const old = rule.settings;
+    const isKept = isSameKind(old, settings);
+    for (const watch of rule.watches.values()) {
+      if (!isKept || !filterMatches(settings.filter, watch.topic)) this.forget(watch, "forgotten");
+      else if (watch.phase === "waiting" && old.when !== settings.when) this.#move(watch, "normal");
+    }
+    if (this.#rules.has(name)) this.#count(rule, -1);
+    rule.settings = settings;
+    rule.criteria = new Criteria(settings);
+    rule.revision = this.#host.takeSource();
+    rule.isComplete = false;
+    this.#rules.set(name, rule);
+    this.#count(rule, 1);
+    this.touch(rule);
+  }
+
+  remove(rule: AlarmRule): void {
+    for (const watch of rule.watches.values()) this.forget(watch, "removed");
+    this.#count(rule, -1);
+    this.#rules.delete(rule.name);
+    this.#drop(rule);
+    if (this.size > 0) return;
+    this.#hearing = new Hearing();
+    this.#turn = 0;
+  }
+
+  touch(item: records.Stored): void {
+    this.#changed.add(item);
+  }
+
+  /** A will is no sign of life. */
+  offer(topic: AlarmedTopic, message: StoredMessage, isWill: boolean): void {
+    for (const rule of this.#rulesOf(topic)) {
+      const reading = isWill && rule.criteria.when === null ? null : rule.criteria.read(message);
+      if (reading !== null) this.#take(this.#watchOf(rule, topic.name), reading);
+    }
+  }
+
+  /** `isCurrent` is false if the topic has had another message since. */
+  takeLast(rule: AlarmRule, reading: LastReading, isCurrent: boolean): void {
+    const isKnown = rule.watches.has(reading.topic);
+    if (isKnown && (!isCurrent || rule.criteria.when === null)) return;
+    const watch = this.#watchOf(rule, reading.topic);
+    if (isCurrent || rule.criteria.when === null)
+      this.#take(watch, reading, isCurrent ? reading.dueSinceMs : 0);
+  }
+
+  forget(watch: Watch, change: Extract<Change, "forgotten" | "removed">): void {
+    const { rule, topic } = watch;
+    if (watch.phase === "raised") this.#send(watch, change);
+    this.#move(watch, "normal");
+    rule.remove(watch);
+    this.memoryBytes -= watchCost(topic) + raisedCost(rule.name, topic);
+    this.#drop(watch);
+  }
+
+  /** After retention has ended a topic, only a watch with nothing to tell goes with it. */
+  topicGone(topic: AlarmedTopic, isDeleted: boolean): void {
+    for (const rule of this.size === 0 ? [] : this.#rulesOf(topic)) {
+      const watch = rule.watches.get(topic.name);
+      if (watch !== undefined && (isDeleted || watch.phase === "normal")) this.forget(watch, "forgotten");
+    }
+  }
+
+  /** Begins an envelope. */
+  advance(): void {
+    if (this.size > 0) this.#hear().advance(this.#host.timeMs, this.nextDueMs, this.#host.lagMs > 0);
+  }
+
+  /** The cluster takes no messages from now until the next envelope. */
+  deafened(): void {
+    if (this.size > 0) this.#hear().isDeaf = true;
+  }
+
+  /** The clients of a node have to come back. */
+  nodeLost(): void {
+    if (this.size > 0) this.#hear().disturbed();
+  }
+
+  /** Raises the alarms that are due, until so many topics have unsent messages. */
+  raiseDue(unsentMax: number): void {
+    for (const rule of this.#rules.values()) {
+      while (rule.first !== null && this.#dueMsOf(rule.first) <= this.#host.timeMs) {
+        if (this.#unsent.size >= unsentMax) return;
+        this.#raise(rule.first);
+      }
+    }
+  }
+
+  takeUnsent(): records.Unsent | undefined {
+    const [unsent] = this.#unsent.values();
+    if (unsent === undefined) return undefined;
+    this.#unsent.delete(unsent.topic);
+    for (const payload of unsent.payloads) this.memoryBytes -= unsentCost(payload);
+    this.#drop(unsent);
+    return unsent;
+  }
+
+  /** Ends an envelope. */
+  schedule(): void {
+    let dueMs = this.#unsent.size > 0 ? 1 : Number.POSITIVE_INFINITY;
+    for (const { first, settings } of this.#rules.values()) {
+      if (first === null) continue;
+      const beatMs = settings.forMs === 0 ? BEATS.msMax : Math.floor(settings.forMs / BEATS.perWait);
+      const nextBeatMs = this.#hearing.lastMs + Math.min(Math.max(beatMs, BEATS.msMin), BEATS.msMax);
+      dueMs = Math.min(dueMs, this.#dueMsOf(first), nextBeatMs);
+    }
+    this.nextDueMs = Number.isFinite(dueMs) ? dueMs : 0;
+  }
+
+  writeChanges(out: RecordBatch): void {
+    if (this.#isHearingChanged) this.#writeHearing(out);
+    this.#isHearingChanged = false;
+    out.drain(this.#removed, (number) => out.remove(recordKey("w", number)));
+    for (const item of this.#changed) {
+      if (out.isFull) return;
+      if (!out.isDropped) write(out, item);
+      this.#changed.delete(item);
+    }
+  }
+
+  writeAll(out: RecordBatch): void {
+    if (this.size > 0) this.#writeHearing(out);
+    for (const rule of this.all()) for (const item of [rule, ...rule.watches.values()]) write(out, item);
+    for (const unsent of this.#unsent.values()) write(out, unsent);
+  }
+
+  /** See `Loader.take`. */
+  take({ key, value }: StateRecord, waits: (bytes: number) => void): boolean {
+    if (!key.startsWith("w/")) return false;
+    const number = numberOf("w", key);
+    const reader = openRecord(value, records.ALARM_RECORD_VERSION);
+    const kind = reader.oneOf(records.RECORD_KINDS);
+    if (kind === "rule") this.#loading.rules.push(records.readRule(number, reader));
+    else if (kind === "watch") this.#loading.watches.push(records.readWatch(number, reader));
+    else if (kind === "unsent") this.#loading.unsent.push(records.readUnsent(number, reader));
+    else {
+      this.#turn = reader.varint();
+      this.#hearing.read(reader);
+    }
+    reader.end();
+    waits(watchCost("") + value.length);
+    return true;
+  }
+
+  /** After the last record. Throws `FatalError` `store_corrupt`. */
+  loaded(): void {
+    const { rules, watches, unsent } = this.#loading;
+    this.#loading = { rules: [], watches: [], unsent: [] };
+    const byNumber = new Map(rules.sort(inOrder).map((rule) => [rule.number, rule]));
+    for (const rule of rules) {
+      this.#rules.set(rule.name, rule);
+      this.#count(rule, 1);
+    }
+    const found = watches.sort(inOrder).map(({ rule: number, phase, isUnreadable, ...fields }) => {
+      const rule = byNumber.get(number);
+      if (rule === undefined) throw corrupt(`a watched topic has no alarm rule ${number}`);
+      const watch = Object.assign(this.#watchOf(rule, fields.topic, fields.number), fields);
+      rule.markUnreadable(watch, isUnreadable);
+      return { watch, phase };
+    });
+    for (const { watch, phase } of found.sort((a, b) => a.watch.turn - b.watch.turn))
+      this.#move(watch, phase);
+    for (const one of unsent.sort(inOrder)) {
+      this.#unsent.set(one.topic, one);
+      for (const payload of one.payloads) this.memoryBytes += unsentCost(payload);
+    }
+    this.#changed.clear();
+    this.#isHearingChanged = false;
+    this.schedule();
+  }
+
+  #rulesOf(topic: AlarmedTopic): readonly AlarmRule[] {
+    if (topic.alarmMatch?.isStale === false) return topic.alarmMatch.rules;
+    const rules = [...this.#trie.match(topic.name)].sort(inOrder);
+    const key = rules.map(({ number }) => number).join();
+    topic.alarmMatch = this.#matches.get(key) ?? { rules, isStale: false };
+    this.#matches.set(key, topic.alarmMatch);
+    return rules;
+  }
+
+  #watchOf(rule: AlarmRule, topic: string, number?: number): Watch {
+    const known = rule.watches.get(topic);
+    if (known !== undefined) return known;
+    const watch = new Watch(number ?? this.#host.takeSource(), rule, topic);
+    rule.add(watch);
+    this.memoryBytes += watchCost(topic) + raisedCost(rule.name, topic);
+    this.touch(watch);
+    return watch;
+  }
+
+  #take(watch: Watch, { verdict, value }: Reading, dueSinceMs = 0): void {
+    const { rule } = watch;
+    const isSilence = rule.criteria.when === null;
+    const [isUnreadable, isRaised] = [verdict === "unreadable", watch.phase === "raised"];
+    const isTelling =
+      verdict === "holds" || (isRaised ? verdict === "ends" : isUnreadable && watch.phase === "normal");
+    if (isTelling || isUnreadable !== watch.isUnreadable) {
+      if (isTelling) watch.value = keptValue(value);
+      rule.markUnreadable(watch, isUnreadable);
+      this.touch(watch);
+    }
+    if (isRaised && (isSilence || verdict === "ends")) this.#send(watch, "ended");
+    if (isSilence || (verdict === "holds" && watch.phase === "normal")) this.#begin(watch, dueSinceMs);
+    else if (watch.phase !== "normal" && (verdict === "ends" || (verdict === "between" && !isRaised)))
+      this.#move(watch, "normal");
+  }
+
+  #begin(watch: Watch, dueSinceMs: number): void {
+    const { settings, mutedUntilMs } = watch.rule;
+    const { timeMs } = this.#host;
+    watch.sinceMs = dueSinceMs || timeMs;
+    watch.heardMs = this.#hearing.nowMs;
+    watch.turn = this.#turn++;
+    this.#move(watch, "waiting");
+    if ((dueSinceMs !== 0 || settings.forMs === 0) && mutedUntilMs <= timeMs) this.#raise(watch);
+  }
+
+  #raise(watch: Watch): void {
+    this.#move(watch, "raised");
+    this.#send(watch, "raised");
+  }
+
+  /** A raised alarm counts among the topics and the retained messages. */
+  #move(watch: Watch, phase: Watch["phase"]): void {
+    const sign = Number(watch.phase === "raised") - Number(phase === "raised");
+    if (sign !== 0) this.memoryBytes += sign * raisedCost(watch.rule.name, watch.topic);
+    watch.rule.move(watch, phase);
+    this.touch(watch);
+  }
+
+  #dueMsOf({ rule, heardMs }: Watch): number {
+    return Math.max(1, rule.mutedUntilMs, this.#hearing.endOf(heardMs, rule.settings.forMs));
+  }
+
+  #send(watch: Watch, change: Change): void {
+    const { calendar, timeMs } = this.#host;
+    const topic = alarmTopicOf(watch.rule.name, watch.topic);
+    const unsent = this.#unsent.get(topic) ?? { number: this.#host.takeSource(), topic, payloads: [] };
+    this.#unsent.set(topic, unsent);
+    this.touch(unsent);
+    if (unsent.payloads.length >= UNSENT_PER_TOPIC_MAX) {
+      this.memoryBytes -= unsentCost(unsent.payloads.pop() ?? "");
+      return;
+    }
+    const payload = payloadOf(watch, change, calendar.dateOf(change === "raised" ? watch.sinceMs : timeMs));
+    unsent.payloads.push(payload);
+    this.memoryBytes += unsentCost(payload);
+  }
+
+  #count(rule: AlarmRule, sign: 1 | -1): void {
+    if (sign === 1) this.#trie.add(rule.settings.filter, rule);
+    else this.#trie.remove(rule.settings.filter, rule);
+    this.memoryBytes += sign * ruleCost(rule.name, rule.settings);
+    for (const match of this.#matches.values()) Object.assign(match, { rules: [], isStale: true });
+    this.#matches.clear();
+    this.#isHearingChanged = true;
+  }
+
+  #drop(item: records.Stored): void {
+    this.#changed.delete(item);
+    this.#removed.push(item.number);
+  }
+
+  #hear(): Hearing {
+    this.#isHearingChanged = true;
+    return this.#hearing;
+  }
+
+  #writeHearing(out: RecordBatch): void {
+    if (this.size === 0) {
+      out.remove(HEARING_KEY);
+      return;
+    }
+    records.writeKind(out.writer, "hearing");
+    out.writer.varint(this.#turn);
+    this.#hearing.write(out.writer);
+    out.put(HEARING_KEY);
+  }
+}
+
+function inOrder(one: { readonly number: number }, other: { readonly number: number }): number {
+  return one.number - other.number;
+}
+
+function write(out: RecordBatch, item: records.Stored): void {
+  records.writeStored(out.writer, item);
+  out.put(recordKey("w", item.number));
+}
+
+export type AlarmsView = Pick<Alarms, "size" | "get" | "all">;

@@ -1,0 +1,104 @@
+/**
+ * The bytes of the commands about alarms, after their code.
+ *
+ *     set      name filter count [where]... when until forMs
+ *     watch    name revision count [topic position dueSinceMs verdict value]... isLast
+ *     remove   name
+ *     mute     name forMs
+ *     forget   name topic
+ */
+import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import {
+  type AlarmSettings,
+  type ForgetTopicCommand,
+  type MuteAlarmCommand,
+  type RemoveAlarmCommand,
+  type SetAlarmCommand,
+  VERDICTS,
+  type WatchTopicsCommand,
+} from "./commands.js";
+
+const FIRST_BYTE = 0x88;
+
+export function writeSettings(writer: ByteWriter, settings: AlarmSettings): void {
+  writer.text(settings.filter);
+  writer.texts(settings.where);
+  writer.text(settings.when);
+  writer.text(settings.until);
+  writer.varint(settings.forMs);
+}
+
+export function readSettings(reader: ByteReader): AlarmSettings {
+  return {
+    filter: reader.text(),
+    where: reader.texts(),
+    when: reader.text(),
+    until: reader.text(),
+    forMs: reader.varint(),
+  };
+}
+
+export const SET_ALARM_CODEC: CommandCodec<SetAlarmCommand> = {
+  code: [FIRST_BYTE, 1],
+  write(writer, { name, settings }) {
+    writer.text(name);
+    writeSettings(writer, settings);
+  },
+  read: (reader) => ({ kind: "set-alarm", name: reader.text(), settings: readSettings(reader) }),
+};
+
+export const WATCH_TOPICS_CODEC: CommandCodec<WatchTopicsCommand> = {
+  code: [FIRST_BYTE, 2],
+  write(writer, { name, revision, readings, isLast }) {
+    writer.text(name);
+    writer.varint(revision);
+    writer.varint(readings.length);
+    for (const { topic, position, dueSinceMs, verdict, value } of readings) {
+      writer.text(topic);
+      writer.varint(position);
+      writer.varint(dueSinceMs);
+      writer.byte(VERDICTS.indexOf(verdict));
+      writer.text(value);
+    }
+    writer.byte(Number(isLast));
+  },
+  read: (reader) => ({
+    kind: "watch-topics",
+    name: reader.text(),
+    revision: reader.varint(),
+    readings: reader.list(() => ({
+      topic: reader.text(),
+      position: reader.varint(),
+      dueSinceMs: reader.varint(),
+      verdict: reader.oneOf(VERDICTS),
+      value: reader.text(),
+    })),
+    isLast: reader.flag(),
+  }),
+};
+
+export const REMOVE_ALARM_CODEC: CommandCodec<RemoveAlarmCommand> = {
+  code: [FIRST_BYTE, 3],
+  write: (writer, { name }) => writer.text(name),
+  read: (reader) => ({ kind: "remove-alarm", name: reader.text() }),
+};
+
+export const MUTE_ALARM_CODEC: CommandCodec<MuteAlarmCommand> = {
+  code: [FIRST_BYTE, 4],
+  write(writer, { name, forMs }) {
+    writer.text(name);
+    writer.varint(forMs);
+  },
+  read: (reader) => ({ kind: "mute-alarm", name: reader.text(), forMs: reader.varint() }),
+};
+
+export const FORGET_TOPIC_CODEC: CommandCodec<ForgetTopicCommand> = {
+  code: [FIRST_BYTE, 5],
+  write(writer, { name, topic }) {
+    writer.text(name);
+    writer.text(topic);
+  },
+  read: (reader) => ({ kind: "forget-topic", name: reader.text(), topic: reader.text() }),
+};

@@ -1,0 +1,24 @@
+/** The memory of alarms; see footprint.ts. */
+import { COSTS, newTopicCost, textCost } from "../footprint.js";
+import type { AlarmSettings } from "./commands.js";
+import { VALUE_CHARACTERS_MAX } from "./criteria.js";
+
+/** A condition is kept as text, and as a path with up to one step for two characters. */
+export function ruleCost(name: string, { filter, where, when, until }: AlarmSettings): number {
+  const conditions = [...where, when, until].reduce((bytes, text) => bytes + 8 * textCost(text), 0);
+  return COSTS.alarmRule + textCost(name) + 2 * textCost(filter) + conditions;
+}
+
+export function watchCost(topic: string): number {
+  return COSTS.watch + textCost(topic) + VALUE_CHARACTERS_MAX;
+}
+
+/** The topic and the retained message of an alarm. Nothing can refuse them once it is due, so they count from the start. */
+export function raisedCost(name: string, topic: string): number {
+  const message = COSTS.retained + COSTS.leaf + COSTS.branch + 250;
+  return newTopicCost(topic) + message + 2 * (name.length + textCost(topic));
+}
+
+export function unsentCost(payload: string): number {
+  return COSTS.watch + 2 * textCost(payload);
+}

@@ -1,0 +1,105 @@
+/** The conditions of an alarm rule, and what they make of a message. The scanner thus decides replicated results. */
+import { compared, holds, textAt } from "../../fields/scanner.js";
+import { CONDITION_RULE, type Condition, parseCondition } from "../../fields/syntax.js";
+import { limits } from "../../limits/limits.js";
+import { CLIENTS_PREFIX, isConsumerName, isTopicFilter } from "../../topic-names/topic-name.js";
+import type { StoredMessage } from "../effects.js";
+import type { AlarmSettings, Reading } from "./commands.js";
+
+export const NO_READING: Reading = Object.freeze({ verdict: "none", value: "" });
+
+export const VALUE_CHARACTERS_MAX = 64;
+/** The cluster's other topics carry alarms or their dead letters, by which rules would set each other off. */
+const WATCHED_PREFIXES = [CLIENTS_PREFIX, "$SYS/broker/connection/"];
+
+function conditionOf(name: string, text: string): Condition {
+  const quoted = JSON.stringify(text.slice(0, 200));
+  return parseCondition(
+    text,
+    (cause) => new SyntaxError(`${name}: ${quoted} ${cause}; expected ${CONDITION_RULE}`),
+  );
+}
+
+export class Criteria {
+  /** `null` in a rule about silence. */
+  readonly when: Condition | null;
+  readonly until: Condition | null;
+  readonly #where: readonly Condition[];
+
+  /** Throws unless `problemOfAlarm` has passed the settings. */
+  constructor({ where, when, until }: AlarmSettings) {
+    this.#where = where.map((text) => conditionOf("where", text));
+    this.when = when === "" ? null : conditionOf("when", when);
+    this.until = until === "" ? null : conditionOf("until", until);
+  }
+
+  /** `null` for a message that the rule passes over. One that deletes a retained message is no report. */
+  read({ payload, retain }: Pick<StoredMessage, "payload" | "retain">): Reading | null {
+    const { when, until } = this;
+    if (retain && payload.length === 0) return null;
+    for (const condition of this.#where) if (holds(payload, condition) !== true) return null;
+    if (when === null) return NO_READING;
+    const text = textAt(payload, when.path);
+    const isMet = compared(text, when);
+    if (isMet === true) return { verdict: "holds", value: text ?? "" };
+    const ending = until === null ? text : textAt(payload, until.path);
+    const isOver = until === null ? isMet === false || null : compared(ending, until);
+    if (isOver === true) return { verdict: "ends", value: ending ?? "" };
+    return {
+      verdict: isMet === false ? "between" : isOver === false ? "none" : "unreadable",
+      value: text ?? "",
+    };
+  }
+}
+
+/** A copy, since a part of a string keeps the whole alive. Half a character would not come back from a record as it was. */
+export function keptValue(value: string): string {
+  return Array.from(value.slice(0, VALUE_CHARACTERS_MAX).toWellFormed()).join("");
+}
+
+export function isSameSettings(one: AlarmSettings, other: AlarmSettings): boolean {
+  const { filter, when, until, forMs } = other;
+  return (
+    isSameKind(one, other) &&
+    one.filter === filter &&
+    one.when === when &&
+    one.until === until &&
+    one.forMs === forMs
+  );
+}
+
+/** Both are about silence or both about a condition, and they look at the same messages. */
+export function isSameKind(one: AlarmSettings, other: AlarmSettings): boolean {
+  return (
+    (one.when === "") === (other.when === "") && JSON.stringify(one.where) === JSON.stringify(other.where)
+  );
+}
+
+/** Why there can be no such rule; `null` if there can. */
+export function problemOfAlarm(name: string, settings: AlarmSettings): string | null {
+  const { filter, where, when, until, forMs } = settings;
+  if (!isConsumerName(name))
+    return "an alarm's name has 1 to 128 letters, digits, '.', '_' and '-', and begins with a letter or a digit";
+  if (!isTopicFilter(filter))
+    return "filter: '#' stands only as the last level and '+' only as a whole level, in 1 to 1024 bytes";
+  if (filter.startsWith("$") && !WATCHED_PREFIXES.some((prefix) => filter.startsWith(prefix)))
+    return `filter: of the names under '$', a rule watches only ${WATCHED_PREFIXES.join(" and ")}, so that no alarm can set off another`;
+  if (where.length > limits.alarmWheresMax) return `where: at most ${limits.alarmWheresMax} conditions`;
+  if (forMs > limits.alarmMsMax) return "a rule waits for ten years at most";
+  if (when === "" && until !== "") return "until goes with when; a silence ends with the next message";
+  if (when === "" && forMs < 1_000) return "silent: at least 1s";
+  try {
+    return isBackwards(new Criteria(settings))
+      ? `until: ${JSON.stringify(until)} points the same way as when; it says when all is well again, as in when "t > 8" and until "t < 6"`
+      : null;
+  } catch (error) {
+    if (error instanceof SyntaxError) return error.message;
+    throw error;
+  }
+}
+
+function isBackwards({ when, until }: Criteria): boolean {
+  if (when === null || until === null || JSON.stringify(when.path) !== JSON.stringify(until.path))
+    return false;
+  return when.operator[0] === until.operator[0] && (/^[<>]/.test(when.operator) || when.text === until.text);
+}

@@ -1,0 +1,139 @@
+/** Changing alarm rules, and publishing their alarms. */
+import { limits } from "../../../limits/limits.js";
+import { filterMatches, isStoredName } from "../../../topic-names/topic-name.js";
+import { ALARMS_SINCE } from "../../behaviour.js";
+import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import type { State } from "../../state.js";
+import { NO_PROPERTIES } from "../../topics/commands.js";
+import { applyPublish } from "../../topics/rules/publish.js";
+import { createTopic } from "../../topics/rules/topic-commands.js";
+import { NO_RETENTION } from "../../topics/topic-records.js";
+import { isRaising } from "../alarm-message.js";
+import type { AlarmRule } from "../alarm-rule.js";
+import type {
+  ForgetTopicCommand,
+  MuteAlarmCommand,
+  SetAlarmCommand,
+  WatchTopicsCommand,
+} from "../commands.js";
+import { isSameSettings, problemOfAlarm } from "../criteria.js";
+
+/** Bounds the pause of one envelope; the other alarms wait for the next. */
+const SENT_PER_ENVELOPE_MAX = 256;
+const ENCODER = new TextEncoder();
+
+export function applySet({ behaviour, alarms }: State, { name, settings }: SetAlarmCommand): CommandResult {
+  if (behaviour < ALARMS_SINCE) return UPGRADE_PENDING;
+  const detail = problemOfAlarm(name, settings);
+  if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
+  const present = alarms.get(name);
+  if (present === undefined && alarms.size >= limits.alarmRulesMax)
+    return { kind: "failed", code: "too_many_alarms" };
+  if (present === undefined || !isSameSettings(present.settings, settings)) alarms.set(name, settings);
+  return DONE;
+}
+
+export function withRule<Command extends { readonly name: string }>(
+  apply: (state: State, rule: AlarmRule, command: Command) => CommandResult,
+): (state: State, command: Command) => CommandResult {
+  return (state, command) => {
+    if (state.behaviour < ALARMS_SINCE) return UPGRADE_PENDING;
+    const rule = state.alarms.get(command.name);
+    return rule === undefined ? { kind: "failed", code: "alarm_not_found" } : apply(state, rule, command);
+  };
+}
+
+/** Readings for an earlier revision do nothing: whoever changed the rule sends its own. */
+export function applyWatch(
+  { alarms, topics }: State,
+  rule: AlarmRule,
+  command: WatchTopicsCommand,
+): CommandResult {
+  if (command.revision !== rule.revision || rule.isComplete) return DONE;
+  const { filter } = rule.settings;
+  for (const reading of command.readings) {
+    const topic = topics.byName(reading.topic);
+    // A rule for one topic also tells if that never has a message.
+    if (
+      topic === undefined
+        ? reading.topic !== filter || !isStoredName(filter)
+        : !filterMatches(filter, topic.name)
+    )
+      continue;
+    const isCurrent = reading.position === (topic?.newestPosition ?? 0);
+    alarms.takeLast(rule, { ...reading, topic: topic?.name ?? filter }, isCurrent);
+  }
+  rule.isComplete = command.isLast;
+  alarms.touch(rule);
+  return DONE;
+}
+
+export function applyRemove({ alarms }: State, rule: AlarmRule): CommandResult {
+  alarms.remove(rule);
+  return DONE;
+}
+
+export function applyMute(state: State, rule: AlarmRule, { forMs }: MuteAlarmCommand): CommandResult {
+  rule.mutedUntilMs = forMs === 0 ? 0 : state.timeMs + state.stretched(Math.min(forMs, limits.alarmMsMax));
+  state.alarms.touch(rule);
+  return DONE;
+}
+
+export function applyForget(
+  { alarms }: State,
+  rule: AlarmRule,
+  { topic }: ForgetTopicCommand,
+): CommandResult {
+  const watch = rule.watches.get(topic);
+  if (watch === undefined)
+    return { kind: "failed", code: "topic_not_found", detail: "the rule does not watch this topic" };
+  alarms.forget(watch, "forgotten");
+  return DONE;
+}
+
+/** Runs after the commands, so that a message in this envelope still comes in time. A full disk refuses messages, which is no silence. */
+export function sendAlarms(state: State, effects: EffectList): void {
+  const { alarms } = state;
+  if (!alarms.isInUse) return;
+  if (effects.lacksRoom) alarms.deafened();
+  else alarms.raiseDue(SENT_PER_ENVELOPE_MAX);
+  for (let sent = 0; !effects.lacksRoom && sent < SENT_PER_ENVELOPE_MAX; ) {
+    const unsent = alarms.takeUnsent();
+    if (unsent === undefined) break;
+    for (const payload of unsent.payloads) send(state, unsent.topic, payload, effects);
+    sent += unsent.payloads.length;
+  }
+  alarms.schedule();
+}
+
+function send(state: State, name: string, text: string, effects: EffectList): void {
+  const { topics } = state;
+  // Made here, because no command may make such a topic. It may pass the ceiling of topics, since an alarm must not get lost.
+  const present = topics.byName(name);
+  const topic = present ?? createTopic(state, name, NO_RETENTION);
+  if (present === undefined) effects.topicCreated(topic.ref);
+  const payload = ENCODER.encode(text);
+  const publish = (retain: boolean): CommandResult =>
+    applyPublish(
+      state,
+      {
+        ...{ kind: "publish", topic: name, autoCreate: false, isOwed: true },
+        ...{ idempotency: null, publisher: 0, receipt: null },
+        messages: [
+          {
+            payload,
+            contentType: "application/json",
+            qos: 1,
+            retain,
+            expiresAtMs: 0,
+            properties: NO_PROPERTIES,
+          },
+        ],
+      },
+      effects,
+    );
+  if (isRaising(text) && publish(true).kind === "published") return;
+  // The alarm is cleared, or retained messages are at their ceiling.
+  state.retained.delete(topic.id);
+  publish(false);
+}
