@@ -63,7 +63,7 @@ const SLOW_APART = [
 /** They type the commands of the manual into a shell, and most of their time is the start of programs: `npm run suite pages`. */
 const PAGES = [
   "test/integration/docs/{access,bridges,consumers,device-certificates,fleet,home-assistant,pages,recipes,tls-recipes,webhooks}.test.ts",
-  "test/integration/docs/{logins,requests,schedules,transactions}.test.ts",
+  "test/integration/docs/{alarms,logins,requests,schedules,transactions}.test.ts",
   "test/integration/access/tokens-page.test.ts",
   "test/integration/backup/pages.test.ts",
   "test/integration/cli/manual.test.ts",

@@ -1,4 +1,4 @@
-/** Consumers and delayed messages in a restored backup, a recovered member and a copied directory. */
+/** Consumers, delayed messages and alarms in a restored backup, a recovered member and a copied directory. */
 import { cpSync } from "node:fs";
 import { Webhook } from "standardwebhooks";
 import { expect, it } from "vitest";
@@ -147,3 +147,19 @@ it.each(WAYS)("a %s node goes on with pulls, dead letters and delayed messages",
   expect(lamp.map(({ payload }) => payload)).toEqual(["0", "1"]);
   expect(new Date(lamp[1]!.timestamp).getTime()).toBeGreaterThanOrEqual(due);
 });
+
+it.each(WAYS)(
+  "a %s node repeats no alarm, clears it, and raises a silence that began before",
+  async (_, way) => {
+    const { original, replace } = await begin(way);
+    await expect.poll(() => ask(original, "PUT /alarms/hot", { filter: "t", when: "> 8" })).toBeDefined();
+    await ask(original, "POST /topics/t/messages", 9);
+    await ask(original, "PUT /alarms/quiet", { filter: "t", silent: "2s" });
+    const node = await replace();
+    const states = async (rule: string) =>
+      (await records(node, `$alarms/${rule}/t`)).map(({ payload = "" }) => JSON.parse(payload).state);
+    await expect.poll(() => states("quiet")).toEqual(["raised"]);
+    for (const value of [10, 1]) await ask(node, "POST /topics/t/messages", value);
+    expect(await states("hot")).toEqual(["raised", "cleared"]);
+  },
+);

@@ -23,6 +23,7 @@ const CHANGES: readonly string[] = [
   "topics erase",
   "retention set t --age 9y",
   "retention rm t",
+  ...["set a t --when >1", "rm a", "mute a --for 1h", "forget a t"].map((verb) => `alarm ${verb}`),
   ...["add c t", "set c t", "pause c", "resume c", "seek c latest", "redrive c 1", "discard c 1"].map(
     (verb) => `consumer ${verb}`,
   ),

@@ -66,6 +66,8 @@ it("has every route of the contract", () => {
       ...["GET /retention/preview", "POST /retention/apply"],
       ...["GET /delayed", "DELETE /delayed", "DELETE /delayed/all"],
       ...["GET /presence/clients", "PUT /presence/clients"],
+      ...["GET /alarms", "POST /alarms/{name}/mute", "POST /alarms/{name}/forget"],
+      ...["GET", "PUT", "DELETE"].map((method) => `${method} /alarms/{name}`),
       "GET /consumers",
       ...["GET", "PUT", "PATCH", "DELETE"].map((method) => `${method} /consumers/{name}`),
       ...["pull", "ack", "redrive", "discard", "rotate"].map((act) => `POST /consumers/{name}/${act}`),
@@ -233,6 +235,8 @@ it("says which reads may be local", () => {
     parameters.some(({ name, in: place }) => name === "consistency" && place === "query"),
   );
   expect(readsWith.map(([method, path]) => `${method} ${path}`).sort()).toEqual([
+    "get /alarms",
+    "get /alarms/{name}",
     "get /cluster",
     "get /consumers",
     "get /consumers/{name}",

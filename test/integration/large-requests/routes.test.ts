@@ -65,6 +65,7 @@ async function filled(stage: Stage): Promise<Filled> {
     await put(`/consumers/c${at}`, { filters: times(64, (nth) => long(nth, 999)) });
   for (const filter of [NAME, ...times(sample(5, 200), (at) => long(at, 1_000))])
     await put(`/retention?filter=${filter}`, { age: "1d" });
+  await put(`/alarms/${NAME}`, { filter: `${NAME}/#`, when: "!= 1" });
   await send("publisher", [
     ...times(8, () => retain(NAME, PAYLOAD)),
     ...times(7, (at) => retain(`${NAME}/${at}`, PAYLOAD)),

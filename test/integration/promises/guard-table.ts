@@ -41,6 +41,13 @@ const onConsumer =
     return { given: { name }, body };
   };
 
+const onAlarm =
+  (bodyOf?: (name: string) => unknown): Row =>
+  async ({ api, name }) => {
+    await api.do(`PUT /alarms/${name}`, { filter: name, when: "> 1" });
+    return { given: { name }, body: bodyOf?.(name) };
+  };
+
 const onLetter: Row = async ({ api, name }) => {
   await api.add(name, { ackWaitSeconds: 3_600 });
   await api.bury(name, "1");
@@ -100,6 +107,10 @@ export const CHANGES: Readonly<Record<string, Row>> = {
     return { given: { filter: name } };
   },
   applyRetention: () => ({ leavesNoTrace: true }),
+  setAlarm: ({ name }) => ({ given: { name }, body: { filter: name, when: "> 1" } }),
+  removeAlarm: onAlarm(),
+  muteAlarm: onAlarm(() => ({ for: "1h" })),
+  forgetAlarmTopic: onAlarm((topic) => ({ topic })),
   cancelDelayed: onDelay,
   clearDelayed: onDelay,
   putConsumer: ({ name }) => ({ given: { name }, body: { filters: [name] } }),

@@ -15,6 +15,7 @@ import type {
 import { ACK_OUTCOMES, ENDPOINT_STATES } from "../../../src/commands/command.js";
 import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
+import { VERDICTS } from "../../../src/state-machine/alarms/commands.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 import { withSchedules } from "./arbitrary-delays.js";
 
@@ -336,6 +337,39 @@ const retentionCommand: fc.Arbitrary<Command> = fc.oneof(
   }),
 );
 
+const alarmCommand: fc.Arbitrary<Command> = fc.oneof(
+  fc.record({
+    kind: fc.constant("set-alarm"),
+    name: text,
+    settings: fc.record({
+      filter: text,
+      where: fc.array(text, few),
+      when: text,
+      until: text,
+      forMs: safeNumber,
+    }),
+  }),
+  fc.record({
+    kind: fc.constant("watch-topics"),
+    name: text,
+    revision: safeNumber,
+    readings: fc.array(
+      fc.record({
+        topic: text,
+        position: safeNumber,
+        dueSinceMs: safeNumber,
+        verdict: fc.constantFrom(...VERDICTS),
+        value: text,
+      }),
+      few,
+    ),
+    isLast: fc.boolean(),
+  }),
+  fc.record({ kind: fc.constant("remove-alarm"), name: text }),
+  fc.record({ kind: fc.constant("mute-alarm"), name: text, forMs: safeNumber }),
+  fc.record({ kind: fc.constant("forget-topic"), name: text, topic: text }),
+);
+
 const heldJob = fc.record({ tag: text, consumer: safeNumber, job: safeNumber, lease: safeNumber });
 const versions = fc.option(fc.array(fc.record({ position: safeNumber, tag: text }), few));
 
@@ -386,6 +420,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: fc.record({ kind: fc.constant("reply"), topic: text, message: outgoingMessage }), weight: 1 },
   { arbitrary: accessCommand, weight: 2 },
   { arbitrary: retentionCommand, weight: 3 },
+  { arbitrary: alarmCommand, weight: 5 },
   { arbitrary: fc.record({ kind: fc.constant("delete-topic"), topic: text }), weight: 1 },
   {
     arbitrary: fc.record(

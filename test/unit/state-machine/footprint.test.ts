@@ -28,6 +28,7 @@ const close = (n: number): Command => ({
 });
 
 const NONE = new Machine();
+const ALL_WRONG = { filter: "#", where: [], when: "!= 1", until: "", forMs: 0 };
 
 const LOADS: Record<string, (n: number) => Command[]> = {
   topics: (n) => [publish(name(n))],
@@ -74,6 +75,12 @@ const LOADS: Record<string, (n: number) => Command[]> = {
     n === 0
       ? ["a", "b", "c", "d"].map((it) => put(NONE, it, { order: it < "c" ? "none" : "topic" }))
       : [publish(`jobs/${n % 100}`)],
+  "raised alarms": (n) => [
+    ...(n === 0 ? ["a", "b"] : []).map(
+      (rule): Command => ({ kind: "set-alarm", name: rule, settings: ALL_WRONG }),
+    ),
+    publishOf(name(n), "a wrong value"),
+  ],
   presences: (n) => [holdOf(name(n), n + 1)],
   "holders of one presence": (n) => [holdOf("one", n + 1)],
   "messages of a share": (n) =>
@@ -105,6 +112,7 @@ function filled(load: (n: number) => Command[]): { machine: Machine; stores: unk
   for (let from = 0; from < COUNT; from += 500)
     driver.apply(...decoded(Array.from({ length: 500 }, (_, at) => load(from + at)).flat()));
   const { machine } = driver;
+  while (machine.nextDueMs() === 1) driver.apply({ kind: "tick" });
   machine.takeChanges();
   const table = new TopicTable((id) => machine.topicById(id)?.ref, 0);
   const index = new GrowingIndex();
@@ -149,6 +157,8 @@ describe.each(Object.entries(LOADS))("the memory of %s", (title, load) => {
     for (const { topic, key } of driver.machine.delayed()) driver.apply({ kind: "cancel-delay", topic, key });
     for (const { number: consumer } of [...driver.machine.consumers.all()])
       driver.apply({ kind: "delete-consumer", consumer });
+    for (const { name: rule } of [...driver.machine.alarms.all()])
+      driver.apply({ kind: "remove-alarm", name: rule });
     for (let hold = 1; hold <= 50; hold += 1) driver.apply({ kind: "release-presence", hold });
     // Displaced connections are remembered for a while, for their last words. A transaction's key belongs to no topic, and goes by age.
     driver.timeMs += title === "keys of transactions" ? 25 * 3_600_000 : 60_000;

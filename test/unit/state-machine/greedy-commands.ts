@@ -152,6 +152,28 @@ export class Greedy {
       kind: "set-retention",
       rule: { filter: `r/${this.#next()}`, bytes: 1e9, whenFull: "refuse" },
     }),
+    // Its alarms are never due within a test: they are the cluster's messages, which the room of their watches has paid for.
+    "set-alarm": () => ({
+      kind: "set-alarm",
+      name: "quiet",
+      settings: { filter: "t/new/#", where: [], when: "", until: "", forMs: 1e9 + this.#next() },
+    }),
+    "watch-topics": () => ({
+      kind: "watch-topics",
+      name: "quiet",
+      revision: this.#machine.alarms.get("quiet")?.revision ?? 0,
+      readings: Array.from(this.#machine.allTopics(), ({ name: topic }) => ({
+        topic,
+        position: 0,
+        dueSinceMs: 0,
+        verdict: "none",
+        value: "",
+      })),
+      isLast: false,
+    }),
+    "forget-topic": null,
+    "mute-alarm": null,
+    "remove-alarm": null,
     "adopt-behaviour": null,
     "admit-edge": null,
     "cancel-delay": null,

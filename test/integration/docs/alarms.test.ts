@@ -1,0 +1,45 @@
+/** The commands of docs/alarms.md in one shell. Mocks stand in for ntfy, a chat and Home Assistant, and read a request as those document it. */
+import { expect, it } from "vitest";
+import { parse } from "yaml";
+import { type Call, receiver } from "../../support/endpoints.js";
+import { readText } from "../../tidy/source.js";
+import { commandsIn } from "./doc-commands.js";
+import { Shell } from "./shell.js";
+
+const PAGE = readText("docs/alarms.md");
+const automation = parse(/```yaml\n(.*?)```/s.exec(PAGE)![1]!);
+
+/** The notification that a request leads to. */
+const SERVICES: Record<string, (call: Call, json: Record<string, string>) => string | undefined> = {
+  "/YOUR-TOPIC"({ path }, json) {
+    const query = new URLSearchParams(path.split("?")[1]);
+    return query.get("tpl") === "1"
+      ? query.get("m")?.replace(/\{\{\.(\w+)\}\}/g, (_, name) => json[name]!)
+      : undefined;
+  },
+  "/services/YOUR-HOOK": ({ headers }, json) =>
+    headers["content-type"] === "application/json" ? json["text"] : undefined,
+  [`/api/webhook/${automation.triggers[0].webhook_id}`]: ({ headers }, json) =>
+    headers["content-type"]?.includes("json")
+      ? automation.actions[0].data.message.replace(
+          /\{\{ trigger\.json\.(\w+) \}\}/g,
+          (_: string, name: string) => json[name],
+        )
+      : undefined,
+};
+
+it("the commands work, and each recipe shows the sentence, in which a device's words stay text", {
+  timeout: 120_000,
+}, async () => {
+  const [shell, mock] = [await Shell.open(), await receiver()];
+  const commands = commandsIn(PAGE).map(({ text }) => text.replace(/https?:\/\/[^/]+/, mock.url));
+  const recipesEnd = commands.findLastIndex((text) => text.includes(mock.url)) + 1;
+  expect(await shell.type(commands.slice(0, recipesEnd))).toMatch(/leak +raised .* true +house\/cellar/);
+  await shell.type([`npx jangada pub 'house/<!channel> {{.topic}}' '{"water_leak": true}'`]);
+  await expect.poll(() => mock.calls).toHaveLength(3);
+  const shown = mock.calls.map((call) =>
+    SERVICES[call.path.split("?")[0]!]?.(call, JSON.parse(String(call.body))),
+  );
+  expect(shown).toEqual(Array(3).fill("leak: water_leak on house/＜!channel＞ ｛｛.topic｝｝ is true."));
+  expect(await shell.type(commands.slice(recipesEnd))).toContain("removed leak");
+});

@@ -1,0 +1,130 @@
+/** Alarms at a real node: the routes, the client, the command line and the rights. */
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { eventually } from "../../support/eventually.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { jangada } from "../cli/in-process.js";
+import { Admin } from "../clients/closed-node.js";
+
+let node: TestNode;
+let client: Jangada;
+beforeAll(async () => {
+  node = await startTestNode();
+  client = new Jangada(node.url);
+  await eventually(() => client.alarms.set("first", { filter: "none", when: "> 1" }));
+});
+afterAll(() => node.close());
+
+const said = (line: string) => jangada(line, { JANGADA_URL: node.url });
+
+async function alarmsOf(name: string): Promise<string[]> {
+  const page = await (await fetch(`${node.url}/messages?topic=$alarms/${name}/%23`)).json();
+  return (page as { messages: { payload: string }[] }).messages.map(({ payload }) => {
+    const { state, topic } = JSON.parse(payload);
+    return `${state} ${topic}`;
+  });
+}
+
+it.each<[object, RegExp, string?]>([
+  [{ filter: "a" }, /needs silent.* or when/],
+  [{ silent: "1h" }, /filter/],
+  [{ filter: "a/#/b", silent: "1h" }, /filter: '#'/],
+  [{ filter: "$alarms/#", when: "state = raised" }, /no alarm can set off another/],
+  [{ filter: "$dead/#", silent: "1h" }, /no alarm can set off another/],
+  [{ filter: "a", silent: "1h", when: "t > 1" }, /set two rules/],
+  [{ filter: "a", silent: "1h", for: "1m" }, /for goes with when/],
+  [{ filter: "a", silent: "1h", until: "t > 1" }, /until goes with when/],
+  [{ filter: "a", silent: "120" }, /silent: expected a duration with a unit/],
+  [{ filter: "a", silent: 120 }, /silent.*duration with a unit/],
+  [{ filter: "a", silent: "1M" }, /silent: 1M/],
+  [{ filter: "a", silent: "0s" }, /at least 1s/],
+  [{ filter: "a", silent: "99y" }, /ten years/],
+  [{ filter: "a", when: "t > warm" }, /when: .* needs a number/],
+  [{ filter: "a", when: "t > 1 and t < 5" }, /several comparisons/],
+  [{ filter: "a", when: "t" }, /when: .* is malformed/],
+  [{ filter: "a", when: "t > 8", until: "t > 6" }, /points the same way/],
+  [{ filter: "a", when: "t > 8", where: ["id ="] }, /where: .* has no value/],
+  [{ filter: "a", when: "t > 8", duration: "1m" }, /duration/],
+  [{ filter: "a", silent: "1h" }, /an alarm's name/, "a%2Fb"],
+])("refuses %j, and names the cause", async (body, cause, name = "bad") => {
+  const request = {
+    method: "PUT",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(body),
+  };
+  const answer = await fetch(`${node.url}/alarms/${name}`, request);
+  expect([answer.status, await answer.json()]).toMatchObject([400, { detail: expect.stringMatching(cause) }]);
+});
+
+it("judges the topics that are there, and tells before what it would raise", async () => {
+  await Promise.all(
+    Array.from({ length: 600 }, (_, n) => client.publish(`shops/${n}/freezer`, { t: n === 7 ? -3 : -20 })),
+  );
+  await client.publish("shops/8/freezer", { temp: 0 }, { retain: true });
+  await client.publish("shops/9/oven", { t: 200 });
+  const rule = { filter: "shops/+/freezer", when: "t > -15" };
+  const found = { topics: 600, raised: 1, unreadable: 1, raisedTopics: ["shops/7/freezer"] };
+  expect(await client.alarms.set("warm", rule, { dryRun: true })).toMatchObject({
+    ...found,
+    warnings: [expect.stringContaining("1 of 600")],
+  });
+  await expect(client.alarms.get("warm")).rejects.toMatchObject({ code: "alarm_not_found" });
+  expect(await client.alarms.set("warm", { ...rule, for: "1h" })).toMatchObject({ raised: 0, waiting: 1 });
+  expect(await client.alarms.set("warm", rule)).toMatchObject({ ...found, previous: { for: "1h" } });
+  expect((await client.alarms.get("warm")).topics).toMatchObject([
+    { topic: "shops/7/freezer", state: "raised", value: -3 },
+    { topic: "shops/8/freezer", state: "normal", unreadable: true },
+  ]);
+  expect(await (await fetch(`${node.url}/metrics`)).text()).toContain(
+    'jangada_alarm_raised_topics{rule="warm"} 1',
+  );
+
+  expect(await client.alarms.set("warm", { ...rule, when: "t > -10" })).toMatchObject({ raised: 1 });
+  await client.alarms.forget("warm", "shops/7/freezer");
+  expect(await client.alarms.set("warm", { ...rule, when: "t > -10" })).toMatchObject({
+    topics: 599,
+    raised: 0,
+  });
+  expect(await alarmsOf("warm")).toEqual(["raised shops/7/freezer", "cleared shops/7/freezer"]);
+});
+
+it("raises a silence by itself, also of a topic that never had a message, and at once if it has lasted", async () => {
+  await client.publish("quiet/a", "1");
+  expect((await said("alarm set never quiet/b --silent 1s")).out).toBe(
+    "set never quiet/b --silent 1s\n1 topic watched; 0 raised now\n",
+  );
+  await expect.poll(() => alarmsOf("never")).toEqual(["raised quiet/b"]);
+  expect((await said("alarm set quiet quiet/+ --silent 1s")).out).toContain(
+    "1 raised now\nraised\tquiet/a\n",
+  );
+  expect((await said("alarm ls quiet")).out).toMatch(/\nquiet +raised +\S+ m?s +- +quiet\/a\n$/);
+  expect((await said("alarm mute quiet --for 8h")).out).toContain("is muted until");
+  expect((await said("alarm mute quiet --for 0")).out).toContain("is not muted");
+  expect((await said("alarm rm quiet")).out).toBe("removed quiet quiet/+ --silent 1s\n");
+  expect(await alarmsOf("quiet")).toEqual(["raised quiet/a", "cleared quiet/a"]);
+});
+
+it("shows an alarm by grants, and lets nobody write one", async () => {
+  const closed = await startTestNode();
+  onTestFinished(() => closed.close());
+  const admin = await Admin.close(closed.url);
+  const [root, shop, all] = [
+    admin.account,
+    await admin.addUser("shop", "$alarms/+/s/1"),
+    await admin.addUser("all", "#"),
+  ].map((account) => new Jangada(closed.url, account)) as [Jangada, Jangada, Jangada];
+  await eventually(() => root.alarms.set("hot", { filter: "s/+", when: "> 8" }));
+  for (const topic of ["s/1", "s/2"]) await all.publish(topic, "9");
+  expect(await shop.retained("$alarms/hot/s/1")).toBeDefined();
+  const refused = [
+    shop.retained("$alarms/hot/s/2"),
+    all.retained("$alarms/hot/s/1"),
+    all.alarms.list(),
+    root.publish("$alarms/hot/s/1", "", { retain: true }),
+    root.publish("$alarms/hot/s/1", "x", { delay: "1s" }),
+  ];
+  expect(await Promise.all(refused.map((call) => call.catch(({ code }) => code)))).toEqual([
+    ...Array(3).fill("not_authorized"),
+    ...Array(2).fill("invalid_topic"),
+  ]);
+});

@@ -1,0 +1,460 @@
+/** Alarms in the machine. A name in brackets is that of a public report about the same trouble in another system. */
+import { describe, expect, it } from "vitest";
+import type { AlarmSettings, Command, LastReading } from "../../../src/commands/command.js";
+import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { limits } from "../../../src/limits/limits.js";
+import { ALARMS_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { Applied } from "../../../src/state-machine/effects.js";
+import { Chance } from "../../sim/chance.js";
+import { sample } from "../../support/effort.js";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
+import { put } from "../consumers/script.js";
+import { readGolden } from "../golden/read-golden.js";
+import { appended, Driver, START_MS } from "./driver.js";
+import { setRule } from "./retention-script.js";
+import { close, open, TICK, willOf } from "./session-script.js";
+
+const [MINUTE, HOUR] = [60_000, 3_600_000];
+
+const set = (name: string, settings: Partial<AlarmSettings>): Command => ({
+  kind: "set-alarm",
+  name,
+  settings: { filter: "d/+", where: [], when: "", until: "", forMs: 0, ...settings },
+});
+const QUIET = set("quiet", { forMs: 2 * HOUR });
+const WARM = set("warm", { when: "t > -15", until: "t < -17", forMs: 10 * MINUTE });
+const HOT = set("hot", { when: "t > 8" });
+const reports = (t: unknown, topic = "d/1") => publishOf(topic, JSON.stringify({ t }));
+const mute = (name: string, forMs: number): Command => ({ kind: "mute-alarm", name, forMs });
+
+class Cluster extends Driver {
+  readonly sent: {
+    name: string;
+    atMs: number;
+    state: string;
+    text: string;
+    topic: string;
+    value: unknown;
+    since: number;
+  }[] = [];
+  entries = 0;
+  lacksRoom = false;
+  lagMs = 0;
+  #told = 0;
+
+  constructor(...commands: Command[]) {
+    super();
+    this.apply({ kind: "adopt-behaviour", behaviour: ALARMS_SINCE }, ...commands);
+  }
+
+  override applyEnvelope(envelope: Parameters<Driver["applyEnvelope"]>[0]): Applied {
+    const applied = super.applyEnvelope({
+      ...envelope,
+      lagMs: this.lagMs,
+      ...(this.lacksRoom && { lacksRoom: true }),
+    });
+    this.entries += 1;
+    for (const { topic, payload } of appended(applied))
+      if (topic.name.startsWith("$alarms/"))
+        this.sent.push({
+          name: topic.name,
+          atMs: this.timeMs,
+          ...JSON.parse(Buffer.from(payload).toString()),
+        });
+    return applied;
+  }
+
+  /** With the ticks of a healthy leader. */
+  pass(ms: number): this {
+    const endMs = this.timeMs + ms;
+    for (
+      let dueMs = this.machine.nextDueMs();
+      dueMs !== 0 && dueMs <= endMs;
+      dueMs = this.machine.nextDueMs()
+    ) {
+      this.timeMs = Math.max(this.timeMs, dueMs);
+      this.apply(TICK);
+    }
+    this.timeMs = endMs;
+    return this;
+  }
+
+  stopFor(ms: number): this {
+    this.checkpoint();
+    this.restart();
+    this.timeMs += ms;
+    this.skip();
+    this.apply(TICK);
+    return this;
+  }
+
+  /** What was published since the last call, after these commands. */
+  news(...commands: Command[]): string[] {
+    if (commands.length > 0) this.apply(...commands);
+    const fresh = this.sent.slice(this.#told);
+    this.#told = this.sent.length;
+    return fresh.map(({ state, topic }) => `${state} ${topic}`);
+  }
+
+  get retained(): string[] {
+    return this.machine.retainedMatching(["$alarms/#"], this.timeMs).map(({ topic }) => topic.name);
+  }
+}
+
+describe("a silence", () => {
+  it("is raised at its time, retained, and cleared by the next message", () => {
+    const cluster = new Cluster(QUIET, reports(1), reports(1, "d/2"), reports(1, "other"));
+    cluster.pass(HOUR).apply(reports(1, "d/2"));
+    expect(cluster.pass(HOUR - 1).news()).toEqual([]);
+    expect(cluster.pass(1).news()).toEqual(["raised d/1"]);
+    expect(cluster.retained).toEqual(["$alarms/quiet/d/1"]);
+    expect(cluster.news(reports(1))).toEqual(["cleared d/1"]);
+    expect(cluster.retained).toEqual([]);
+    expect(cluster.sent).toMatchObject([
+      { text: "quiet: d/1 has been silent for 2 hours.", value: null, since: START_MS },
+      { text: "quiet is cleared: d/1 reports again.", since: START_MS + 2 * HOUR },
+    ]);
+  });
+
+  it("is raised again after it was cleared (PerformanceMonitor 2166)", () => {
+    const cluster = new Cluster(QUIET, reports(1));
+    cluster
+      .pass(3 * HOUR)
+      .stopFor(1)
+      .apply(reports(1));
+    expect(cluster.pass(9 * HOUR).news()).toEqual(["raised d/1", "cleared d/1", "raised d/1"]);
+  });
+
+  it("is not ended by a will, or by the deletion of a retained message (rtlamr2mqtt 200)", () => {
+    const cluster = new Cluster(
+      QUIET,
+      set("gone", { when: "= will" }),
+      open("c", { will: willOf("d/1") }),
+      reports(1),
+    );
+    cluster.pass(3 * HOUR).apply(close(1, 1, { withWill: true }), publishOf("d/1", "", {}, { retain: true }));
+    expect(cluster.retained).toEqual(["$alarms/quiet/d/1", "$alarms/gone/d/1"]);
+  });
+
+  it("is ended by a message that reports a fault (uptime-kuma 5639)", () => {
+    const cluster = new Cluster(QUIET, HOT);
+    for (let hour = 0; hour < 9; hour += 1) cluster.pass(HOUR).apply(reports(9));
+    expect(cluster.sent).toMatchObject([{ name: "$alarms/hot/d/1" }]);
+  });
+
+  it("outlasts a topic that retention has ended, but not one that is forgotten or deleted", () => {
+    const cluster = new Cluster(QUIET, reports(1), reports(1, "d/2"), reports(1, "d/3"));
+    const { id, newestPosition } = cluster.machine.topicByName("d/1")!;
+    cluster.apply(
+      { kind: "end-topics", topics: [{ id, newestPosition }] },
+      { kind: "delete-topic", topic: "d/2" },
+    );
+    expect(cluster.machine.topicByName("d/1")).toBeUndefined();
+    expect(cluster.pass(3 * HOUR).news()).toEqual(["raised d/1", "raised d/3"]);
+    expect(cluster.news({ kind: "forget-topic", name: "quiet", topic: "d/3" })).toEqual(["cleared d/3"]);
+    expect(cluster.pass(9 * HOUR).news()).toEqual([]);
+  });
+
+  it("counts only the messages of its sensor", () => {
+    const cluster = new Cluster(set("quiet", { forMs: HOUR, where: ["t = 7"] }), reports(7));
+    for (let n = 0; n < 4; n += 1) cluster.pass(20 * MINUTE).apply(reports(8));
+    expect(cluster.news()).toEqual(["raised d/1"]);
+  });
+
+  it("of 10,000 devices is published in small portions", () => {
+    const cluster = new Cluster(QUIET, ...Array.from({ length: 10_000 }, (_, n) => reports(1, `d/${n}`)));
+    cluster.pass(2 * HOUR - 1).timeMs += 1;
+    expect(cluster.news(TICK)).toHaveLength(256);
+    expect(new Set(cluster.pass(0).news()).size).toBe(10_000 - 256);
+  });
+});
+
+describe("a condition", () => {
+  it("that rests on one report is raised when its time is up", () => {
+    const cluster = new Cluster(WARM, reports(-12.5)).pass(HOUR);
+    expect(cluster.sent).toMatchObject([
+      {
+        atMs: START_MS + 10 * MINUTE,
+        text: "warm: t on d/1 has been above -15 for 10 minutes, and is -12.5.",
+        value: -12.5,
+        since: START_MS,
+      },
+    ]);
+  });
+
+  it("does not flap near its threshold (signoz 2811, grafana 87226)", () => {
+    const cluster = new Cluster(WARM);
+    for (const t of [-14, -16, -14, -16]) cluster.pass(6 * MINUTE).apply(reports(t));
+    expect(cluster.news()).toEqual([]);
+    for (const t of [-14, -14, -16, -14, -17, -14]) cluster.pass(HOUR).apply(reports(t));
+    expect(cluster.news()).toEqual(["raised d/1"]);
+    expect(cluster.news(reports(-18))).toEqual(["cleared d/1"]);
+  });
+
+  it("is not cleared by missing data, or by a value that cannot be read (kibana 146219)", () => {
+    const cluster = new Cluster(HOT, reports(9), reports("n/a", "d/2")).pass(99 * HOUR);
+    expect(cluster.news(reports(null), publishOf("d/1", "{"), publishOf("d/1", ""))).toEqual(["raised d/1"]);
+    expect(cluster.machine.alarms.get("hot")?.counts).toMatchObject({ raised: 1, unreadable: 2 });
+    expect(cluster.news(reports("3,5"))).toEqual(["cleared d/1"]);
+    expect(cluster.machine.alarms.get("hot")?.counts).toMatchObject({ raised: 0, unreadable: 1 });
+  });
+
+  it("says in other words that it is over (maintenant 67)", () => {
+    const cluster = new Cluster(HOT, reports(9), reports(3));
+    expect(cluster.sent.map(({ text }) => text)).toEqual([
+      "hot: t on d/1 is 9, which is above 8.",
+      "hot is cleared: t on d/1 is 3.",
+    ]);
+  });
+
+  it("that flaps in one batch ends in its last state, after few messages (kibana 49412)", () => {
+    const flapping = Array.from({ length: 1_001 }, (_, n) => reports(n % 2 === 0 ? 9 : 1));
+    const cluster = new Cluster(HOT, ...flapping);
+    expect(cluster.news()).toEqual(
+      Array.from({ length: 7 }, (_, n) => (n % 2 === 0 ? "raised d/1" : "cleared d/1")),
+    );
+    expect(cluster.retained).toHaveLength(1);
+  });
+
+  it("asks for no entry while all is well", () => {
+    expect(new Cluster(WARM, reports(-20)).pass(9 * HOUR).entries).toBe(1);
+  });
+
+  it("keeps what a device wrote as text, and fits the longest topic", () => {
+    const [topic, long] = ["d/<!channel> @all", `d/${"x".repeat(1_022)}`];
+    const value = `[a](http://www.b.c) {{x}}\n\u202e${"y".repeat(900)}`;
+    const cluster = new Cluster(
+      set("odd", { when: "t != ok" }),
+      reports(value, topic),
+      reports("\ud800", long),
+    );
+    expect(cluster.sent[0]).toMatchObject({ topic, value: value.slice(0, 64) });
+    expect(cluster.sent[0]?.text).not.toMatch(/[<>@[\]{}\n\u202e]|:\/\/|www\./);
+    expect(cluster.sent[1]).toMatchObject({
+      name: expect.stringMatching(/^\$alarms\/odd\/~\w+$/),
+      topic: long,
+      value: "\ufffd",
+    });
+  });
+
+  it("reaches a consumer in the same entry", () => {
+    const cluster = new Cluster(HOT);
+    cluster.apply(put(cluster.machine, "phone", { filters: ["$alarms/#"] }));
+    const consumer = cluster.machine.consumers.byName("phone")!.number;
+    cluster.apply({ kind: "pull", consumer, pull: 1, max: 5, waitMs: 9_000 }, { kind: "node-up", mqtt: "" });
+    expect(cluster.apply(reports(9)).effects.map(({ kind }) => kind)).toContain("leased");
+  });
+});
+
+describe("trouble in the cluster", () => {
+  const troubles: Record<string, (cluster: Cluster) => unknown> = {
+    "a stop of a week": (cluster) => cluster.stopFor(168 * HOUR),
+    "a leap of the clock, or a sleep"(cluster) {
+      cluster.timeMs += 9_000 * HOUR;
+      cluster.apply(TICK);
+    },
+    "a full disk"(cluster) {
+      cluster.lacksRoom = true;
+      for (let n = 0; n < 600; n += 1, cluster.timeMs += 30_000) cluster.apply(TICK);
+      cluster.lacksRoom = false;
+      cluster.apply(TICK);
+    },
+  };
+
+  it.each(Object.entries(troubles))("is no silence, and does not start the time anew: %s", (_, trouble) => {
+    const cluster = new Cluster(QUIET, reports(1)).pass(HOUR);
+    trouble(cluster);
+    expect(cluster.pass(HOUR - 1).news()).toEqual([]);
+    expect(cluster.pass(1).news()).toEqual(["raised d/1"]);
+  });
+
+  it("lets time that runs fast count for its true length", () => {
+    const cluster = new Cluster(QUIET, reports(1));
+    cluster.lagMs = HOUR;
+    expect(cluster.pass(2.1 * HOUR).news()).toEqual([]);
+    expect(cluster.pass(MINUTE).news()).toEqual(["raised d/1"]);
+  });
+
+  it("gives the devices of a lost node five minutes, and at most fifteen if it fails again and again", () => {
+    const [once, often] = [0, 1].map(() => new Cluster(QUIET, reports(1)).pass(2 * HOUR - MINUTE)) as [
+      Cluster,
+      Cluster,
+    ];
+    const lose = (cluster: Cluster) => {
+      cluster.applyFrom("2", { kind: "node-up", mqtt: "" });
+      cluster.apply({ kind: "node-down", node: "2", incarnation: 1 });
+    };
+    lose(once);
+    for (let n = 0; n < 30; n += 1, often.pass(MINUTE)) lose(often);
+    const lateMs = [once.pass(HOUR), often].map(({ sent }) => sent[0]!.atMs - START_MS - 2 * HOUR);
+    expect(lateMs).toEqual([4 * MINUTE, 15 * MINUTE]);
+  });
+
+  it("repeats no alarm, and loses neither its beginning nor its end (uptime-kuma 4085, simplemonitor 560, shinken 230)", () => {
+    const cluster = new Cluster(WARM, reports(0)).pass(MINUTE).stopFor(HOUR).pass(HOUR).stopFor(HOUR);
+    cluster.apply(reports(0));
+    cluster.pass(HOUR).stopFor(HOUR).apply(reports(-20));
+    expect(cluster.sent).toMatchObject([{ state: "raised", since: START_MS }, { state: "cleared" }]);
+  });
+
+  it("takes no retained message for a new report (home-assistant.io 40043)", () => {
+    const cluster = new Cluster(QUIET, publishOf("d/1", "1", {}, { retain: true })).pass(3 * HOUR);
+    expect(cluster.stopFor(MINUTE).pass(HOUR).news()).toEqual(["raised d/1"]);
+  });
+
+  it("holds messages back while the disk is full", () => {
+    const cluster = new Cluster(HOT);
+    cluster.lacksRoom = true;
+    expect(cluster.news(reports(9))).toEqual([]);
+    cluster.lacksRoom = false;
+    expect(cluster.stopFor(1).news()).toEqual(["raised d/1"]);
+  });
+});
+
+describe("a rule", () => {
+  it("that is muted raises what is still wrong afterwards, and repeats nothing (uptime-kuma 7148)", () => {
+    const cluster = new Cluster(HOT, reports(9), reports(9, "d/2"), mute("hot", HOUR));
+    cluster.apply(reports(1, "d/2"), reports(9, "d/3"), reports(9, "d/4"), reports(1, "d/4"));
+    expect(cluster.pass(HOUR - 1).news()).toEqual(["raised d/1", "raised d/2", "cleared d/2"]);
+    expect(cluster.pass(1).news()).toEqual(["raised d/3"]);
+  });
+
+  it("that is changed keeps the alarms which still hold, and one that is removed clears them", () => {
+    const cluster = new Cluster(HOT, reports(9), reports(20, "d/2"), set("hot", { when: "t > 10" }));
+    const last = (topic: string, verdict: LastReading["verdict"], position: number) => ({
+      topic,
+      verdict,
+      position,
+      value: "1",
+      dueSinceMs: 0,
+    });
+    const { revision } = cluster.machine.alarms.get("hot")!;
+    const watch = (readings: LastReading[], of = revision): Command => ({
+      kind: "watch-topics",
+      name: "hot",
+      revision: of,
+      readings,
+      isLast: false,
+    });
+    cluster.news();
+    expect(
+      cluster.news(watch([last("d/1", "ends", 1)], revision - 1), watch([last("d/2", "ends", 1)])),
+    ).toEqual([]);
+    expect(cluster.news(watch([last("d/1", "ends", 1), last("d/2", "holds", 2)]))).toEqual(["cleared d/1"]);
+    expect(cluster.news({ kind: "remove-alarm", name: "hot" })).toEqual(["cleared d/2"]);
+    cluster.checkpoint();
+    expect(cluster.records().filter(({ key }) => key.startsWith("w/"))).toEqual([]);
+  });
+
+  it("waits for its behaviour, as do consumers and retention rules of alarms", () => {
+    const driver = new Driver();
+    driver.apply({ kind: "adopt-behaviour", behaviour: ALARMS_SINCE - 1 });
+    for (const command of [
+      QUIET,
+      put(driver.machine, "c", { filters: ["$alarms/#"] }),
+      setRule("$alarms/#"),
+    ]) {
+      expect(driver.machine.supports(command)).toBe(false);
+      expect(driver.result(command)).toMatchObject({ code: "upgrade_pending" });
+    }
+  });
+
+  it("may be replaced at the limit of rules, and not added", () => {
+    const cluster = new Cluster(
+      ...Array.from({ length: limits.alarmRulesMax }, (_, n) => set(`r${n}`, { when: "> 1" })),
+    );
+    expect(cluster.apply(HOT, set("r0", { when: "> 2" })).results).toMatchObject([
+      { code: "too_many_alarms" },
+      { kind: "done" },
+    ]);
+  });
+});
+
+it.each(Array.from({ length: sample(10, 300) }, (_, n) => n + 1))(
+  "a node that restarts all the time decides like one that runs on, with seed %i",
+  (seed) => {
+    const chance = new Chance(seed);
+    const [running, restarting] = [new Cluster(), new Cluster()];
+    const name = () => chance.pick(["a", "b", "c"]);
+    const topic = () => `${chance.pick(["d", "e"])}/${chance.whole(0, 3)}`;
+    const settings = (): Partial<AlarmSettings> => ({
+      filter: chance.pick(["d/+", "#", "d/1"]),
+      ...chance.pick([
+        { forMs: 4_000 },
+        { forMs: 9_000 },
+        { when: "t > 5" },
+        { when: "t > 5", until: "t < 3", forMs: 2_000 },
+      ]),
+    });
+    const commands: (() => Command)[] = [
+      ...Array(12).fill(() => reports(chance.pick([1, 4, 9, "é\ud800"]), topic())),
+      () => set(name(), settings()),
+      () => (chance.of(0.3) ? { kind: "remove-alarm", name: name() } : mute(name(), chance.pick([0, 3_000]))),
+      () =>
+        chance.of(0.5)
+          ? { kind: "forget-topic", name: name(), topic: topic() }
+          : { kind: "delete-topic", topic: topic() },
+    ];
+    for (let step = 0; step < 300; step += 1) {
+      const batch = Array.from({ length: chance.whole(1, 6) }, () => chance.pick(commands)());
+      const [ms, isLost, lacksRoom] = [chance.pick([0, 300, 2_500]), chance.of(0.05), chance.of(0.05)];
+      for (const cluster of [running, restarting]) {
+        cluster.lacksRoom = false;
+        cluster.pass(ms).lacksRoom = lacksRoom;
+        cluster.apply(...batch);
+        if (isLost) cluster.skip();
+      }
+      restarting.checkpoint();
+      restarting.restart();
+      const [one, other] = [running, restarting].map(({ machine }) => [
+        machine.stateHash(),
+        machine.size,
+        machine.nextDueMs(),
+      ]);
+      expect(other).toEqual(one);
+    }
+    expect(restarting.sent).toEqual(running.sent);
+    expect(running.sent.length).toBeGreaterThan(50);
+    const states = new Map<string, string>();
+    for (const { name, state } of running.sent) {
+      expect(state).not.toBe(states.get(name) ?? "cleared");
+      states.set(name, state);
+    }
+    expect(running.retained.sort()).toEqual(
+      [...states].flatMap(([name, state]) => (state === "raised" ? name : [])).sort(),
+    );
+  },
+);
+
+describe("the formats", () => {
+  const golden = readGolden("alarms-v8.txt");
+  const reading = {
+    topic: "d/é",
+    position: 300,
+    dueSinceMs: START_MS,
+    verdict: "holds",
+    value: "9",
+  } as const;
+
+  it.each<[string, Command]>([
+    ["set", set("warm", { where: ["id = 7"], when: "t > 8", until: "t < 6", forMs: 300 })],
+    ["watch", { kind: "watch-topics", name: "warm", revision: 2, readings: [reading], isLast: true }],
+    ["remove", { kind: "remove-alarm", name: "warm" }],
+    ["mute", mute("warm", 300)],
+    ["forget", { kind: "forget-topic", name: "warm", topic: "d/1" }],
+  ])("keep the bytes of %s", (name, command) => {
+    expect(Buffer.from(encodeEnvelope(envelopeOf(command)))).toEqual(golden.get(name));
+    expect(decodeEnvelope(golden.get(name)!).commands).toEqual([command]);
+  });
+
+  it("keep the bytes of the records", () => {
+    const cluster = new Cluster(HOT);
+    cluster.lacksRoom = true;
+    cluster.apply(reports(9));
+    cluster.checkpoint();
+    const records = cluster.records().filter(({ key }) => key.startsWith("w/"));
+    expect(records.map(({ key, value }) => [key, Buffer.from(value)])).toEqual(
+      [...golden].filter(([key]) => key.startsWith("w/")),
+    );
+  });
+});
