@@ -158,9 +158,10 @@ const ALL_TOPICS = 100_000;
 async function list(alarms: Alarms, [name]: readonly string[], given: AlarmOptions): Promise<void> {
   const rules = name === undefined ? await alarms.list() : [await alarms.get(name, { limit: ALL_TOPICS })];
   if (given.json === true) return print(rules.map((rule) => `${JSON.stringify(rule)}\n`).join(""));
+  if (rules.length === 0) return print("there are no alarm rules\n");
   const rows = rules.flatMap((rule) => rule.topics.map((topic) => topicRow(rule, topic)));
   await print(table(["name", "watched", "raised", "unreadable", "muted", "rule"], rules.map(ruleRow)));
-  if (rows.length > 0) await print(`\n${table(["name", "state", "for", "value", "topic"], rows)}`);
+  await print(table(["name", "state", "for", "value", "topic"], rows));
   for (const rule of rules) {
     if (!rule.complete)
       note(`warning: setting ${rule.name} has not finished; if it was interrupted, set it again`);
@@ -170,9 +171,10 @@ async function list(alarms: Alarms, [name]: readonly string[], given: AlarmOptio
 }
 
 async function remove(alarms: Alarms, [name = ""]: readonly string[], given: AlarmOptions): Promise<void> {
-  const rule = await alarms.get(name, { limit: 0 });
+  // Read first, so that the output can put a rule back. The removal tells of any failure.
+  const rule = await alarms.get(name, { limit: 0 }).catch(() => null);
   await alarms.delete(name);
-  await report(given, rule, [`removed ${name} ${ruleWords(rule)}`]);
+  await report(given, rule ?? { name }, [`removed ${name} ${rule === null ? "" : ruleWords(rule)}`]);
 }
 
 async function mute(alarms: Alarms, [name = ""]: readonly string[], given: AlarmOptions): Promise<void> {

@@ -54,7 +54,7 @@ export class State {
   readonly subscriptionsMax: number;
   readonly willBytesMax: number;
   readonly holdings = new Holdings();
-  readonly topics = new Topics(this.holdings);
+  readonly topics: Topics = new Topics(this.holdings, (name, sign) => this.alarms.named(name, sign));
   readonly pastTopics = new PastTopics();
   readonly forgottenNames = new ForgottenNames();
   readonly retained: RetainedMessages;
@@ -138,6 +138,11 @@ export class State {
   /** The date of the present envelope. */
   get dateMs(): number {
     return this.timeMs + this.calendar.offsetMs;
+  }
+
+  /** The fraction by which the log's time may be running fast. */
+  get slew(): number {
+    return this.lagMs > 0 ? SLEW : 0;
   }
 
   get memoryParts(): MemoryParts {

@@ -32,7 +32,9 @@ const VALUES = [
   "src/access/",
   "src/commands/command.ts",
   "src/state-machine/behaviour.ts",
-  "src/state-machine/alarms/*.ts",
+  ...["alarms", "alarm-message", "alarm-rule", "criteria", "hearing"].map(
+    (name) => `src/state-machine/alarms/${name}.ts`,
+  ),
   "src/state-machine/delays/delay-view.ts",
   "src/commands/message-properties.ts",
   "src/state-machine/consumers/consumer-view.ts",

@@ -68,7 +68,8 @@ export function askAt(base: URL, asked: Request): Promise<unknown> {
 export async function askOnce(base: URL, asked: Request): Promise<unknown> {
   const { method, path, query, headers = {}, body, answerMsMax } = asked;
   const parts: RequestParts = { method, headers, ...(body !== undefined && { body }) };
-  return jsonOf(await requestOnce(addressAt(base, path, query), parts, answerMsMax));
+  const answer = await requestOnce(addressAt(base, path, query), parts, answerMsMax);
+  return answer.length === 0 && method !== "GET" ? undefined : jsonOf(answer);
 }
 
 /** Runs any request, and again after the wait that the node asks for. Throws the last failure. */

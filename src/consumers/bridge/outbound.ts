@@ -1,8 +1,10 @@
 /** Sends a bridge's open jobs over one connection, in their order and many at a time. */
+
 import { limits } from "../../limits/limits.js";
 import type { Cancel } from "../../runtime/clock.js";
 import type { Consumer, Job } from "../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf, type StoredMessage } from "../../state-machine/effects.js";
+import { ALARMS_PREFIX } from "../../topic-names/topic-name.js";
 import { judge, readJobs } from "../job-reader.js";
 import { ackOf, type ConsumerParts } from "../parts.js";
 import type { Answers } from "./answers.js";
@@ -383,7 +385,8 @@ export class Outbound {
       payload,
       contentType,
       qos: 1,
-      retain,
+      // The other broker would keep a raised alarm for ever, since the message that clears it is not retained.
+      retain: retain && !topic.name.startsWith(ALARMS_PREFIX),
       properties,
       expirySeconds,
     };

@@ -2,7 +2,7 @@
  * The records of alarms. All take their numbers from one counter, and a byte after the version tells their kind.
  *
  *     w/0        0 turn hearing                  while there is a rule
- *     w/NUMBER   1 name settings revision isComplete mutedUntilMs
+ *     w/NUMBER   1 name settings revision isComplete setMs mutedUntilMs
  *                2 rule topic phase sinceMs heardMs turn value isUnreadable
  *                3 topic count [payload]...
  */
@@ -45,6 +45,7 @@ export function writeStored(writer: ByteWriter, item: Stored): void {
     writeSettings(writer, item.settings);
     writer.varint(item.revision);
     writer.byte(Number(item.isComplete));
+    writer.varint(item.setMs);
     writer.varint(item.mutedUntilMs);
   } else {
     writeKind(writer, "unsent");
@@ -57,6 +58,7 @@ export function readRule(number: number, reader: ByteReader): AlarmRule {
   const rule = new AlarmRule(number, reader.text(), readSettings(reader));
   rule.revision = reader.varint();
   rule.isComplete = reader.flag();
+  rule.setMs = reader.varint();
   rule.mutedUntilMs = reader.varint();
   return rule;
 }

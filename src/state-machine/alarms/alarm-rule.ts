@@ -16,7 +16,7 @@ export class Watch {
   /** When the silence or the condition began, by the log's time and by `Hearing`. */
   sinceMs = 0;
   heardMs = 0;
-  /** Its place in the queue, by which a load restores the order. */
+  /** Orders those that began at the same time; 0 if it began before its rule. */
   turn = 0;
   /** The last value that met the condition or could not be read, or the one that ended the alarm. */
   value = "";
@@ -31,6 +31,11 @@ export class Watch {
   }
 }
 
+/** The order of the queue, which a load must find again. */
+export function inQueue(one: Watch, other: Watch): number {
+  return one.heardMs - other.heardMs || one.turn - other.turn || other.number - one.number;
+}
+
 export class AlarmRule {
   readonly number: number;
   readonly name: string;
@@ -40,7 +45,8 @@ export class AlarmRule {
   revision: number;
   /** All topics that were there when it was set are watched. */
   isComplete = false;
-  /** By the log's time. */
+  /** Both by the log's time. */
+  setMs = 0;
   mutedUntilMs = 0;
   readonly watches = new Map<string, Watch>();
   readonly counts = { normal: 0, waiting: 0, raised: 0, unreadable: 0 };
@@ -78,7 +84,7 @@ export class AlarmRule {
     watch.isUnreadable = isUnreadable;
   }
 
-  /** A watch that waits goes to the end of the queue. */
+  /** A live reading belongs at the end of the queue. Those of the past come newest first, and so belong near its beginning. */
   move(watch: Watch, phase: Phase): void {
     if (watch.phase === "waiting") this.#join(watch.previous, watch.next);
     watch.previous = null;
@@ -89,8 +95,10 @@ export class AlarmRule {
       watch.phase = phase;
     }
     if (phase !== "waiting") return;
-    this.#join(this.#last, watch);
-    this.#last = watch;
+    let next = this.#last === null || inQueue(this.#last, watch) < 0 ? null : this.#first;
+    while (next !== null && inQueue(next, watch) < 0) next = next.next;
+    this.#join(next === null ? this.#last : next.previous, watch);
+    this.#join(watch, next);
   }
 
   #join(previous: Watch | null, next: Watch | null): void {

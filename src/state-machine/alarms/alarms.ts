@@ -5,16 +5,17 @@
 import { filterMatches } from "../../topic-names/topic-name.js";
 import { TopicTrie } from "../../topic-names/topic-trie.js";
 import type { StoredMessage } from "../effects.js";
+import { COSTS } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, numberOf, openRecord, recordKey, type StateRecord } from "../records/records.js";
 import type { Dates } from "../stream/calendar.js";
 import { alarmTopicOf, type Change, payloadOf } from "./alarm-message.js";
 import * as records from "./alarm-records.js";
-import { AlarmRule, Watch } from "./alarm-rule.js";
+import { AlarmRule, inQueue, Watch } from "./alarm-rule.js";
 import type { AlarmSettings, LastReading, Reading } from "./commands.js";
 import { raisedCost, ruleCost, unsentCost, watchCost } from "./costs.js";
 import { Criteria, isSameKind, keptValue } from "./criteria.js";
-import { Hearing } from "./hearing.js";
+import { GRACE_MS, Hearing } from "./hearing.js";
 
 /** A topic remembers its rules. Topics with the same rules share one of these. */
 export interface AlarmMatch {
@@ -29,7 +30,8 @@ export interface AlarmedTopic {
 
 interface Host {
   readonly timeMs: number;
-  readonly lagMs: number;
+  readonly slew: number;
+  readonly topics: { names(): Iterable<string>; isNew(name: string): boolean };
   readonly calendar: Dates;
   takeSource(): number;
 }
@@ -45,6 +47,9 @@ export class Alarms {
   memoryBytes = 0;
   /** As of the last envelope; 0 for never. */
   nextDueMs = 0;
+  /** The last start, change of leader, lost node or long gap that this process knows of. No part of the state, which has it only for present rules. */
+  troubleMs = 0;
+  #seenMs = 0;
   readonly #host: Host;
   /** By name, oldest first. */
   readonly #rules = new Map<string, AlarmRule>();
@@ -89,11 +94,27 @@ export class Alarms {
     return this.#rules.values();
   }
 
-  /** What the watches of a new topic will take. */
-  costOfTopic(name: string): number {
+  /** What a name that is not known yet adds. */
+  costOfName(name: string): number {
     if (this.size === 0) return 0;
-    const unwatched = [...this.#trie.match(name)].filter(({ watches }) => !watches.has(name));
-    return unwatched.reduce((bytes, rule) => bytes + watchCost(name) + raisedCost(rule.name, name), 0);
+    let bytes = 0;
+    for (const rule of this.#trie.match(name))
+      if (!rule.watches.has(name)) bytes += watchCost(rule.name, name);
+    return bytes;
+  }
+
+  /** What the known names without a watch add to a rule. */
+  costOfRule(name: string, filter: string): number {
+    const watches = this.get(name)?.watches;
+    let bytes = 0;
+    for (const topic of this.#host.topics.names())
+      if (filterMatches(filter, topic) && !watches?.has(topic)) bytes += watchCost(name, topic);
+    return bytes;
+  }
+
+  /** A topic has come or gone, or is expected. */
+  named(name: string, sign: 1 | -1): void {
+    this.memoryBytes += sign * this.costOfName(name);
   }
 
   /** A rule that is replaced keeps the alarms which it could have raised itself, so that a new threshold does not repeat them. */
@@ -101,24 +122,27 @@ export class Alarms {
     if (this.size === 0) this.#hearing.lastMs = this.#host.timeMs;
     const rule = this.get(name) ?? new AlarmRule(this.#host.takeSource(), name, settings);
     const old = rule.settings;
-    const isKept = isSameKind(old, settings);
+    const [isKept, criteria] = [isSameKind(old, settings), new Criteria(settings)];
     for (const watch of rule.watches.values()) {
       if (!isKept || !filterMatches(settings.filter, watch.topic)) this.forget(watch, "forgotten");
-      else if (watch.phase === "waiting" && old.when !== settings.when) this.#move(watch, "normal");
+      else if (watch.phase === "waiting" && !criteria.stillHolds(rule.criteria, watch.value))
+        this.#move(watch, "normal");
     }
-    if (this.#rules.has(name)) this.#count(rule, -1);
+    if (this.#rules.has(name)) this.#retire(rule);
+    this.memoryBytes += this.costOfRule(name, settings.filter);
     rule.settings = settings;
-    rule.criteria = new Criteria(settings);
+    rule.criteria = criteria;
     rule.revision = this.#host.takeSource();
+    rule.setMs = this.#host.timeMs;
     rule.isComplete = false;
     this.#rules.set(name, rule);
-    this.#count(rule, 1);
+    this.#index(rule, 1);
     this.touch(rule);
   }
 
   remove(rule: AlarmRule): void {
     for (const watch of rule.watches.values()) this.forget(watch, "removed");
-    this.#count(rule, -1);
+    this.#retire(rule);
     this.#rules.delete(rule.name);
     this.#drop(rule);
     if (this.size > 0) return;
@@ -143,8 +167,7 @@ export class Alarms {
     const isKnown = rule.watches.has(reading.topic);
     if (isKnown && (!isCurrent || rule.criteria.when === null)) return;
     const watch = this.#watchOf(rule, reading.topic);
-    if (isCurrent || rule.criteria.when === null)
-      this.#take(watch, reading, isCurrent ? reading.dueSinceMs : 0);
+    if (isCurrent || rule.criteria.when === null) this.#take(watch, reading, isCurrent ? reading : undefined);
   }
 
   forget(watch: Watch, change: Extract<Change, "forgotten" | "removed">): void {
@@ -152,7 +175,7 @@ export class Alarms {
     if (watch.phase === "raised") this.#send(watch, change);
     this.#move(watch, "normal");
     rule.remove(watch);
-    this.memoryBytes -= watchCost(topic) + raisedCost(rule.name, topic);
+    if (this.#host.topics.isNew(topic)) this.memoryBytes -= watchCost(rule.name, topic);
     this.#drop(watch);
   }
 
@@ -166,17 +189,22 @@ export class Alarms {
 
   /** Begins an envelope. */
   advance(): void {
-    if (this.size > 0) this.#hear().advance(this.#host.timeMs, this.nextDueMs, this.#host.lagMs > 0);
+    const { timeMs, slew } = this.#host;
+    if (timeMs - this.#seenMs > 2 * BEATS.msMax) this.troubleMs = timeMs;
+    this.#seenMs = timeMs;
+    if (this.size > 0) this.#hear().advance(timeMs, this.nextDueMs, slew);
   }
 
   /** The cluster takes no messages from now until the next envelope. */
   deafened(): void {
+    this.#seenMs = 0;
     if (this.size > 0) this.#hear().isDeaf = true;
   }
 
-  /** The clients of a node have to come back. */
-  nodeLost(): void {
-    if (this.size > 0) this.#hear().disturbed();
+  /** Some clients have had to come back since then. */
+  disturbed(atMs = this.#host.timeMs): void {
+    this.troubleMs = Math.max(this.troubleMs, atMs);
+    if (this.size > 0) this.#hear().disturbed(GRACE_MS, atMs);
   }
 
   /** Raises the alarms that are due, until so many topics have unsent messages. */
@@ -241,7 +269,7 @@ export class Alarms {
       this.#hearing.read(reader);
     }
     reader.end();
-    waits(watchCost("") + value.length);
+    waits(COSTS.watch + value.length);
     return true;
   }
 
@@ -252,8 +280,9 @@ export class Alarms {
     const byNumber = new Map(rules.sort(inOrder).map((rule) => [rule.number, rule]));
     for (const rule of rules) {
       this.#rules.set(rule.name, rule);
-      this.#count(rule, 1);
+      this.#index(rule, 1);
     }
+    if (this.size > 0) for (const name of this.#host.topics.names()) this.named(name, 1);
     const found = watches.sort(inOrder).map(({ rule: number, phase, isUnreadable, ...fields }) => {
       const rule = byNumber.get(number);
       if (rule === undefined) throw corrupt(`a watched topic has no alarm rule ${number}`);
@@ -261,8 +290,7 @@ export class Alarms {
       rule.markUnreadable(watch, isUnreadable);
       return { watch, phase };
     });
-    for (const { watch, phase } of found.sort((a, b) => a.watch.turn - b.watch.turn))
-      this.#move(watch, phase);
+    for (const { watch, phase } of found.sort((a, b) => inQueue(a.watch, b.watch))) this.#move(watch, phase);
     for (const one of unsent.sort(inOrder)) {
       this.#unsent.set(one.topic, one);
       for (const payload of one.payloads) this.memoryBytes += unsentCost(payload);
@@ -286,12 +314,12 @@ export class Alarms {
     if (known !== undefined) return known;
     const watch = new Watch(number ?? this.#host.takeSource(), rule, topic);
     rule.add(watch);
-    this.memoryBytes += watchCost(topic) + raisedCost(rule.name, topic);
+    if (this.#host.topics.isNew(topic)) this.memoryBytes += watchCost(rule.name, topic);
     this.touch(watch);
     return watch;
   }
 
-  #take(watch: Watch, { verdict, value }: Reading, dueSinceMs = 0): void {
+  #take(watch: Watch, { verdict, value }: Reading, past?: LastReading): void {
     const { rule } = watch;
     const isSilence = rule.criteria.when === null;
     const [isUnreadable, isRaised] = [verdict === "unreadable", watch.phase === "raised"];
@@ -303,19 +331,19 @@ export class Alarms {
       this.touch(watch);
     }
     if (isRaised && (isSilence || verdict === "ends")) this.#send(watch, "ended");
-    if (isSilence || (verdict === "holds" && watch.phase === "normal")) this.#begin(watch, dueSinceMs);
+    if (isSilence || (verdict === "holds" && watch.phase === "normal")) this.#begin(watch, past);
     else if (watch.phase !== "normal" && (verdict === "ends" || (verdict === "between" && !isRaised)))
       this.#move(watch, "normal");
   }
 
-  #begin(watch: Watch, dueSinceMs: number): void {
+  #begin(watch: Watch, past?: LastReading): void {
     const { settings, mutedUntilMs } = watch.rule;
     const { timeMs } = this.#host;
-    watch.sinceMs = dueSinceMs || timeMs;
-    watch.heardMs = this.#hearing.nowMs;
-    watch.turn = this.#turn++;
+    watch.sinceMs = past?.sinceMs ?? timeMs;
+    watch.heardMs = Math.max(0, this.#hearing.nowMs - Math.max(0, timeMs - (past?.countedFromMs ?? timeMs)));
+    watch.turn = past === undefined ? ++this.#turn : 0;
     this.#move(watch, "waiting");
-    if ((dueSinceMs !== 0 || settings.forMs === 0) && mutedUntilMs <= timeMs) this.#raise(watch);
+    if (settings.forMs === 0 && mutedUntilMs <= timeMs) this.#raise(watch);
   }
 
   #raise(watch: Watch): void {
@@ -332,7 +360,7 @@ export class Alarms {
   }
 
   #dueMsOf({ rule, heardMs }: Watch): number {
-    return Math.max(1, rule.mutedUntilMs, this.#hearing.endOf(heardMs, rule.settings.forMs));
+    return Math.max(1, rule.mutedUntilMs, this.#hearing.endOf(heardMs, rule.settings.forMs, rule.setMs));
   }
 
   #send(watch: Watch, change: Change): void {
@@ -350,7 +378,12 @@ export class Alarms {
     this.memoryBytes += unsentCost(payload);
   }
 
-  #count(rule: AlarmRule, sign: 1 | -1): void {
+  #retire(rule: AlarmRule): void {
+    this.memoryBytes -= this.costOfRule(rule.name, rule.settings.filter);
+    this.#index(rule, -1);
+  }
+
+  #index(rule: AlarmRule, sign: 1 | -1): void {
     if (sign === 1) this.#trie.add(rule.settings.filter, rule);
     else this.#trie.remove(rule.settings.filter, rule);
     this.memoryBytes += sign * ruleCost(rule.name, rule.settings);
@@ -390,4 +423,4 @@ function write(out: RecordBatch, item: records.Stored): void {
   out.put(recordKey("w", item.number));
 }
 
-export type AlarmsView = Pick<Alarms, "size" | "get" | "all">;
+export type AlarmsView = Pick<Alarms, "size" | "get" | "all" | "troubleMs">;

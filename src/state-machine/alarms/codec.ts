@@ -2,7 +2,7 @@
  * The bytes of the commands about alarms, after their code.
  *
  *     set      name filter count [where]... when until forMs
- *     watch    name revision count [topic position dueSinceMs verdict value]... isLast
+ *     watch    name revision troubleMs count [topic position sinceMs countedFromMs verdict value]... isLast
  *     remove   name
  *     mute     name forMs
  *     forget   name topic
@@ -51,14 +51,16 @@ export const SET_ALARM_CODEC: CommandCodec<SetAlarmCommand> = {
 
 export const WATCH_TOPICS_CODEC: CommandCodec<WatchTopicsCommand> = {
   code: [FIRST_BYTE, 2],
-  write(writer, { name, revision, readings, isLast }) {
+  write(writer, { name, revision, troubleMs, readings, isLast }) {
     writer.text(name);
     writer.varint(revision);
+    writer.varint(troubleMs);
     writer.varint(readings.length);
-    for (const { topic, position, dueSinceMs, verdict, value } of readings) {
+    for (const { topic, position, sinceMs, countedFromMs, verdict, value } of readings) {
       writer.text(topic);
       writer.varint(position);
-      writer.varint(dueSinceMs);
+      writer.varint(sinceMs);
+      writer.varint(countedFromMs);
       writer.byte(VERDICTS.indexOf(verdict));
       writer.text(value);
     }
@@ -68,10 +70,12 @@ export const WATCH_TOPICS_CODEC: CommandCodec<WatchTopicsCommand> = {
     kind: "watch-topics",
     name: reader.text(),
     revision: reader.varint(),
+    troubleMs: reader.varint(),
     readings: reader.list(() => ({
       topic: reader.text(),
       position: reader.varint(),
-      dueSinceMs: reader.varint(),
+      sinceMs: reader.varint(),
+      countedFromMs: reader.varint(),
       verdict: reader.oneOf(VERDICTS),
       value: reader.text(),
     })),

@@ -37,8 +37,9 @@ export interface LastReading extends Reading {
   readonly topic: string;
   /** The topic's newest position. If a message has come since, that one counts. */
   readonly position: number;
-  /** The message's time if the alarm is due already; else 0. */
-  readonly dueSinceMs: number;
+  /** The message's time, and the same moved on by the time for which the cluster has been down since. */
+  readonly sinceMs: number;
+  readonly countedFromMs: number;
 }
 
 /** One page of the topics that a rule found when it was set. */
@@ -47,6 +48,9 @@ export interface WatchTopicsCommand {
   readonly name: string;
   /** Of the rule by which the readings were judged. */
   readonly revision: number;
+  /** See `Alarms.troubleMs`. */
+  readonly troubleMs: number;
+  /** Newest first, also from one page to the next. */
   readonly readings: readonly LastReading[];
   readonly isLast: boolean;
 }

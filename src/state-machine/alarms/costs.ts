@@ -9,11 +9,12 @@ export function ruleCost(name: string, { filter, where, when, until }: AlarmSett
   return COSTS.alarmRule + textCost(name) + 2 * textCost(filter) + conditions;
 }
 
-export function watchCost(topic: string): number {
-  return COSTS.watch + textCost(topic) + VALUE_CHARACTERS_MAX;
+/** One name under one rule. It counts from when the name is known, since nothing can refuse the message that makes the watch. */
+export function watchCost(rule: string, topic: string): number {
+  return COSTS.watch + textCost(topic) + VALUE_CHARACTERS_MAX + raisedCost(rule, topic);
 }
 
-/** The topic and the retained message of an alarm. Nothing can refuse them once it is due, so they count from the start. */
+/** The part of `watchCost` that is set aside for the topic and the retained message of the alarm. */
 export function raisedCost(name: string, topic: string): number {
   const message = COSTS.retained + COSTS.leaf + COSTS.branch + 250;
   return newTopicCost(topic) + message + 2 * (name.length + textCost(topic));

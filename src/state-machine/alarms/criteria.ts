@@ -33,6 +33,12 @@ export class Criteria {
     this.until = until === "" ? null : conditionOf("until", until);
   }
 
+  /** Whether a value that met the `when` of an earlier revision meets this one. */
+  stillHolds({ when: before }: Criteria, value: string): boolean {
+    const { when } = this;
+    return when === null || (before !== null && isSameField(before, when) && judged(value, when) === true);
+  }
+
   /** `null` for a message that the rule passes over. One that deletes a retained message is no report. */
   read({ payload, retain }: Pick<StoredMessage, "payload" | "retain">): Reading | null {
     const { when, until } = this;
@@ -40,16 +46,30 @@ export class Criteria {
     for (const condition of this.#where) if (holds(payload, condition) !== true) return null;
     if (when === null) return NO_READING;
     const text = textAt(payload, when.path);
-    const isMet = compared(text, when);
+    const isMet = judged(text, when);
     if (isMet === true) return { verdict: "holds", value: text ?? "" };
     const ending = until === null ? text : textAt(payload, until.path);
-    const isOver = until === null ? isMet === false || null : compared(ending, until);
+    const isOver = until === null ? isMet === false || null : judged(ending, until);
     if (isOver === true) return { verdict: "ends", value: ending ?? "" };
     return {
       verdict: isMet === false ? "between" : isOver === false ? "none" : "unreadable",
       value: text ?? "",
     };
   }
+}
+
+/** What firmware sends for a value that it does not have. */
+const NO_VALUE = /^(?:null|-?nan|)$/i;
+
+/** A missing value is neither equal to another nor unequal, unless the condition names it. */
+function judged(text: string | null, condition: Condition): boolean | null {
+  return text !== null && NO_VALUE.test(text) && !NO_VALUE.test(condition.text)
+    ? null
+    : compared(text, condition);
+}
+
+function isSameField(one: Condition, other: Condition): boolean {
+  return JSON.stringify(one.path) === JSON.stringify(other.path);
 }
 
 /** A copy, since a part of a string keeps the whole alive. Half a character would not come back from a record as it was. */
@@ -99,7 +119,6 @@ export function problemOfAlarm(name: string, settings: AlarmSettings): string | 
 }
 
 function isBackwards({ when, until }: Criteria): boolean {
-  if (when === null || until === null || JSON.stringify(when.path) !== JSON.stringify(until.path))
-    return false;
+  if (when === null || until === null || !isSameField(when, until)) return false;
   return when.operator[0] === until.operator[0] && (/^[<>]/.test(when.operator) || when.text === until.text);
 }

@@ -5,7 +5,6 @@
  */
 import type { ByteReader } from "../../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import { SLEW } from "../../commands/command.js";
 
 /** A tick that is later than this shows that the leader stood still. */
 const LATE_MS = 1_000;
@@ -30,8 +29,8 @@ export class Hearing {
     return this.lastMs - this.#deafMs;
   }
 
-  /** `owedMs` is 0 if no entry was owed. While the log's time `lags`, it may run fast. */
-  advance(timeMs: number, owedMs: number, lags: boolean): void {
+  /** `owedMs` is 0 if no entry was owed. The log's time may have run fast by the fraction `slew`. */
+  advance(timeMs: number, owedMs: number, slew: number): void {
     const { lastMs, isDeaf } = this;
     const lateMs = owedMs === 0 ? 0 : timeMs - Math.max(owedMs, lastMs);
     this.lastMs = timeMs;
@@ -39,19 +38,20 @@ export class Hearing {
     if (isDeaf || lateMs > LATE_MS) {
       this.#deafMs += timeMs - lastMs;
       this.disturbed(isDeaf ? GRACE_MS : Math.min(GRACE_MS, GRACE_PER_LATE_MS * lateMs));
-    } else if (lags) this.#deafMs += Math.floor(SLEW * timeMs) - Math.floor(SLEW * lastMs);
+    } else this.#deafMs += Math.floor(slew * timeMs) - Math.floor(slew * lastMs);
   }
 
   /** Some clients have lost their connections. */
-  disturbed(graceMs = GRACE_MS): void {
-    this.#troubleMs = this.lastMs;
-    this.#graceEndsMs = Math.max(this.#graceEndsMs, this.lastMs + graceMs);
+  disturbed(graceMs = GRACE_MS, atMs = this.lastMs): void {
+    this.#troubleMs = Math.max(this.#troubleMs, atMs);
+    this.#graceEndsMs = Math.max(this.#graceEndsMs, atMs + graceMs);
   }
 
   /** The log's time at which a wait ends that began at `fromMs` of this clock. */
-  endOf(fromMs: number, lengthMs: number): number {
+  endOf(fromMs: number, lengthMs: number, ruleSetMs: number): number {
     const endMs = fromMs + lengthMs + this.#deafMs;
-    return Math.max(endMs, Math.min(this.#graceEndsMs, this.#troubleMs + lengthMs, endMs + HELD_MS_MAX));
+    const latestMs = Math.max(endMs, ruleSetMs) + HELD_MS_MAX;
+    return Math.max(endMs, Math.min(this.#graceEndsMs, this.#troubleMs + lengthMs, latestMs));
   }
 
   write(writer: ByteWriter): void {

@@ -1,5 +1,6 @@
 /** The memory of the retained messages that the machine writes; see footprint.ts. */
 import { clientTopicOf } from "../../topic-names/topic-name.js";
+import type { Alarms } from "../alarms/alarms.js";
 import { COSTS, newTopicCost } from "../footprint.js";
 import type { RetainedMessages } from "../topics/retained.js";
 import type { Topics } from "../topics/topics.js";
@@ -9,14 +10,26 @@ export const MESSAGE_COST = COSTS.retained + COSTS.leaf + COSTS.branch + 200;
 
 /** 0 if the message only takes the place of an earlier one. */
 export function announcementCost(
-  { topics, retained }: { readonly topics: Topics; readonly retained: RetainedMessages },
+  {
+    topics,
+    retained,
+    alarms,
+  }: {
+    readonly alarms: Pick<Alarms, "costOfName">;
+    readonly topics: Topics;
+    readonly retained: RetainedMessages;
+  },
   clientId: string,
   user: string,
 ): number {
   const name = clientTopicOf(clientId);
   const topic = topics.byName(name);
   if (topic !== undefined && retained.bytesOf(topic.id) > 0) return 0;
-  return (topic === undefined ? newTopicCost(name) : 0) + MESSAGE_COST + announcedBytes(clientId, user);
+  return (
+    (topic === undefined ? newTopicCost(name) + alarms.costOfName(name) : 0) +
+    MESSAGE_COST +
+    announcedBytes(clientId, user)
+  );
 }
 
 export function announcedBytes(clientId: string, user: string): number {

@@ -30,7 +30,7 @@ interface Placed {
 
 export type CalendarView = Pick<
   Calendar,
-  "offsetMs" | "placed" | "dateOf" | "logTimeOf" | "cutoffOf" | "setBackMs" | "runningSince"
+  "offsetMs" | "placed" | "dateOf" | "logTimeOf" | "cutoffOf" | "setBackMs" | "downtimeSince"
 >;
 export type Dates = Pick<Calendar, "dateOf">;
 
@@ -97,14 +97,12 @@ export class Calendar {
     return nowMs - era.fromMs < backMs ? backMs : 0;
   }
 
-  /** For how long the cluster has run since that time of the log, and how much of that without a stop. Short stops are not known. */
-  runningSince(sinceMs: number, nowMs: number): { readonly totalMs: number; readonly unbrokenMs: number } {
+  /** For how long the cluster has been down since that time of the log. Short stops are not known. */
+  downtimeSince(sinceMs: number): number {
     const later = this.#eras.slice(
       lowerBound(this.#eras.length, (i) => (this.#eras[i]?.fromMs ?? 0) > sinceMs),
     );
-    const stops = later.filter(({ idleMs }) => idleMs >= IDLE_MS_MIN);
-    const totalMs = stops.reduce((ms, { idleMs }) => ms - idleMs, nowMs - sinceMs);
-    return { totalMs, unbrokenMs: nowMs - (stops.at(-1)?.fromMs ?? sinceMs) };
+    return later.reduce((sum, { idleMs }) => sum + (idleMs >= IDLE_MS_MIN ? idleMs : 0), 0);
   }
 
   /** The log's time moves on. The first call begins an era, so that a clock which was wrong from the start can be taken back too. */

@@ -97,7 +97,7 @@ it("raises a silence by itself, also of a topic that never had a message, and at
   expect((await said("alarm set quiet quiet/+ --silent 1s")).out).toContain(
     "1 raised now\nraised\tquiet/a\n",
   );
-  expect((await said("alarm ls quiet")).out).toMatch(/\nquiet +raised +\S+ m?s +- +quiet\/a\n$/);
+  expect((await said("alarm ls quiet")).out).toMatch(/\nquiet +raised +\S+ m?s +- +quiet\/a\n/);
   expect((await said("alarm mute quiet --for 8h")).out).toContain("is muted until");
   expect((await said("alarm mute quiet --for 0")).out).toContain("is not muted");
   expect((await said("alarm rm quiet")).out).toBe("removed quiet quiet/+ --silent 1s\n");

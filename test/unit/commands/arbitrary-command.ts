@@ -353,11 +353,13 @@ const alarmCommand: fc.Arbitrary<Command> = fc.oneof(
     kind: fc.constant("watch-topics"),
     name: text,
     revision: safeNumber,
+    troubleMs: safeNumber,
     readings: fc.array(
       fc.record({
         topic: text,
         position: safeNumber,
-        dueSinceMs: safeNumber,
+        sinceMs: safeNumber,
+        countedFromMs: safeNumber,
         verdict: fc.constantFrom(...VERDICTS),
         value: text,
       }),

@@ -199,6 +199,17 @@ describe("a condition", () => {
     expect(cluster.machine.alarms.get("hot")?.counts).toMatchObject({ raised: 0, unreadable: 1 });
   });
 
+  it("of equality takes a missing value for no answer, unless it names that", () => {
+    const cluster = new Cluster(
+      set("leak", { when: "t = true" }),
+      set("code", { when: "t != 0", filter: "d/2" }),
+      reports(true),
+    );
+    cluster.apply(set("lost", { when: "t = null", filter: "d/3" }), reports(null, "d/3"));
+    cluster.apply(reports(null), reports(""), publishOf("d/2", '{"t":NaN}'));
+    expect(cluster.news()).toEqual(["raised d/1", "raised d/3"]);
+  });
+
   it("says in other words that it is over (maintenant 67)", () => {
     const cluster = new Cluster(HOT, reports(9), reports(3));
     expect(cluster.sent.map(({ text }) => text)).toEqual([
@@ -326,13 +337,15 @@ describe("a rule", () => {
       verdict,
       position,
       value: "1",
-      dueSinceMs: 0,
+      sinceMs: START_MS,
+      countedFromMs: START_MS,
     });
     const { revision } = cluster.machine.alarms.get("hot")!;
     const watch = (readings: LastReading[], of = revision): Command => ({
       kind: "watch-topics",
       name: "hot",
       revision: of,
+      troubleMs: 0,
       readings,
       isLast: false,
     });
@@ -344,6 +357,41 @@ describe("a rule", () => {
     expect(cluster.news({ kind: "remove-alarm", name: "hot" })).toEqual(["cleared d/2"]);
     cluster.checkpoint();
     expect(cluster.records().filter(({ key }) => key.startsWith("w/"))).toEqual([]);
+  });
+
+  it("counts the time that has passed before it, and gives devices time after a start", () => {
+    const cluster = new Cluster(...["d/1", "d/2", "d/3"].map((topic) => reports(1, topic))).pass(9 * HOUR);
+    cluster.apply(QUIET);
+    const nowMs = cluster.timeMs;
+    const readings = [1, 1.5, 9].map((hours, at): LastReading => {
+      const sinceMs = nowMs - hours * HOUR;
+      return {
+        topic: `d/${at + 1}`,
+        position: at + 1,
+        verdict: "none",
+        value: "",
+        sinceMs,
+        countedFromMs: sinceMs,
+      };
+    });
+    const { revision } = cluster.machine.alarms.get("quiet")!;
+    cluster.apply({
+      kind: "watch-topics",
+      name: "quiet",
+      revision,
+      troubleMs: nowMs - MINUTE,
+      readings,
+      isLast: true,
+    });
+    expect(
+      cluster.pass(2 * HOUR).sent.map(({ topic, atMs }) => `${topic} ${(atMs - nowMs) / MINUTE}`),
+    ).toEqual(["d/3 4", "d/2 30", "d/1 60"]);
+  });
+
+  it("with a new threshold goes on waiting for a value that breaks both", () => {
+    const cluster = new Cluster(WARM, reports(0), reports(-14, "d/2")).pass(9 * MINUTE);
+    cluster.apply(set("warm", { when: "t > -10", forMs: 10 * MINUTE }));
+    expect(cluster.pass(MINUTE).news()).toEqual(["raised d/1"]);
   });
 
   it("waits for its behaviour, as do consumers and retention rules of alarms", () => {
@@ -389,6 +437,25 @@ it.each(Array.from({ length: sample(10, 300) }, (_, n) => n + 1))(
     const commands: (() => Command)[] = [
       ...Array(12).fill(() => reports(chance.pick([1, 4, 9, "é\ud800"]), topic())),
       () => set(name(), settings()),
+      () => {
+        const [rule, last] = [running.machine.alarms.get(name()), running.machine.topicByName(topic())];
+        const sinceMs = running.timeMs - chance.pick([0, 300, 2_500, 9_000]);
+        const reading = {
+          topic: last?.name ?? "d/1",
+          position: last?.newestPosition ?? 0,
+          verdict: "holds",
+          value: "9",
+        } as const;
+        const readings = [{ ...reading, sinceMs, countedFromMs: sinceMs }];
+        return {
+          kind: "watch-topics",
+          name: rule?.name ?? "a",
+          revision: rule?.revision ?? 0,
+          troubleMs: 0,
+          readings,
+          isLast: false,
+        };
+      },
       () => (chance.of(0.3) ? { kind: "remove-alarm", name: name() } : mute(name(), chance.pick([0, 3_000]))),
       () =>
         chance.of(0.5)
@@ -431,14 +498,18 @@ describe("the formats", () => {
   const reading = {
     topic: "d/é",
     position: 300,
-    dueSinceMs: START_MS,
+    sinceMs: START_MS,
+    countedFromMs: START_MS + 1,
     verdict: "holds",
     value: "9",
   } as const;
 
   it.each<[string, Command]>([
     ["set", set("warm", { where: ["id = 7"], when: "t > 8", until: "t < 6", forMs: 300 })],
-    ["watch", { kind: "watch-topics", name: "warm", revision: 2, readings: [reading], isLast: true }],
+    [
+      "watch",
+      { kind: "watch-topics", name: "warm", revision: 2, troubleMs: 5, readings: [reading], isLast: true },
+    ],
     ["remove", { kind: "remove-alarm", name: "warm" }],
     ["mute", mute("warm", 300)],
     ["forget", { kind: "forget-topic", name: "warm", topic: "d/1" }],

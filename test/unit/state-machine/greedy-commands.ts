@@ -162,10 +162,12 @@ export class Greedy {
       kind: "watch-topics",
       name: "quiet",
       revision: this.#machine.alarms.get("quiet")?.revision ?? 0,
+      troubleMs: 0,
       readings: Array.from(this.#machine.allTopics(), ({ name: topic }) => ({
         topic,
         position: 0,
-        dueSinceMs: 0,
+        sinceMs: this.#machine.timeMs,
+        countedFromMs: this.#machine.timeMs,
         verdict: "none",
         value: "",
       })),

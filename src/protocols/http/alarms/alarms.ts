@@ -1,9 +1,11 @@
 /** /alarms: the rules that tell when a topic falls silent or has a wrong value. */
+import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import type { AlarmSettings, LastReading } from "../../../commands/command.js";
 import { JangadaError } from "../../../errors.js";
 import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.js";
 import { isSameKind, isSameSettings } from "../../../state-machine/alarms/criteria.js";
+import { GRACE_MS } from "../../../state-machine/alarms/hearing.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { managed } from "../context.js";
 import { flag } from "../request/query.js";
@@ -26,8 +28,10 @@ import {
   settingsOf,
   settingsSchema,
 } from "./alarm-json.js";
-import { lastReadings } from "./last-readings.js";
+import { type Survey, survey } from "./last-readings.js";
 
+/** One entry publishes the alarms of so many. */
+const PAGE_TOPICS = 250;
 const NAMED_MAX = 100;
 const LISTED_MAX = 100_000;
 
@@ -52,22 +56,6 @@ const changeSchema = z
   })
   .meta({ id: "AlarmChange" });
 
-class Tally {
-  topics = 0;
-  raised = 0;
-  waiting = 0;
-  unreadable = 0;
-  readonly raisedTopics: string[] = [];
-
-  add({ topic, verdict, dueSinceMs }: LastReading, wasRaised: boolean): void {
-    const isRaised = dueSinceMs !== 0 || (wasRaised && verdict !== "ends");
-    this.topics += 1;
-    this.waiting += Number(verdict === "holds" && !isRaised);
-    this.unreadable += Number(verdict === "unreadable");
-    if (isRaised && ++this.raised <= NAMED_MAX) this.raisedTopics.push(topic);
-  }
-}
-
 type Figures = Pick<
   Json<typeof changeSchema>,
   "topics" | "raised" | "waiting" | "unreadable" | "raisedTopics"
@@ -79,26 +67,78 @@ function figuresOf(rule: AlarmRule, { broker }: RouteContext): Figures {
   return { topics: watched, raised, waiting, unreadable, raisedTopics };
 }
 
-async function predicted(
-  context: RouteContext,
-  settings: AlarmSettings,
-  previous: AlarmRule | undefined,
-): Promise<Figures> {
-  const kept = previous && isSameKind(previous.settings, settings) ? previous.watches : null;
-  const tally = new Tally();
-  for await (const page of lastReadings(context, settings))
-    for (const reading of page) tally.add(reading, kept?.get(reading.topic)?.phase === "raised");
-  return { ...tally };
+/** Whether the silence or the condition had lasted long enough at that time. */
+function isOverdue(
+  { when, forMs }: AlarmSettings,
+  { verdict, countedFromMs }: LastReading,
+  nowMs: number,
+): boolean {
+  return (when === "" || verdict === "holds") && countedFromMs + forMs <= nowMs;
 }
 
-function warningsOf({ when }: AlarmSettings, { topics, unreadable }: Figures): string[] {
-  const warnings: string[] = [];
-  if (topics === 0) warnings.push("No topic matches yet. Each is watched from its first message on.");
-  if (unreadable > 0)
-    warnings.push(
-      `The last message of ${unreadable} of ${topics} topics has no value for ${JSON.stringify(when)}. Check the name of the field.`,
-    );
-  return warnings;
+function isInGrace({ broker }: RouteContext, { forMs }: AlarmSettings): boolean {
+  return broker.alarms.troubleMs + Math.min(forMs, GRACE_MS) > broker.nowMs();
+}
+
+function predicted(
+  context: RouteContext,
+  settings: AlarmSettings,
+  { readings }: Survey,
+  previous?: AlarmRule,
+): Figures {
+  const kept = previous && isSameKind(previous.settings, settings) ? previous.watches : null;
+  const nowMs = isInGrace(context, settings) ? 0 : context.broker.nowMs();
+  const isRaised = (it: LastReading): boolean =>
+    isOverdue(settings, it, nowMs) || (it.verdict !== "ends" && kept?.get(it.topic)?.phase === "raised");
+  const raised = readings.filter(isRaised);
+  return {
+    topics: readings.length,
+    raised: raised.length,
+    waiting: readings.filter((it) => it.verdict === "holds" && !isRaised(it)).length,
+    unreadable: readings.filter(({ verdict }) => verdict === "unreadable").length,
+    raisedTopics: raised.slice(0, NAMED_MAX).map(({ topic }) => topic),
+  };
+}
+
+function warningsOf(
+  context: RouteContext,
+  settings: AlarmSettings,
+  { topics, unreadable }: Figures,
+  found: Survey,
+): string[] {
+  const nowMs = context.broker.nowMs();
+  const spared = isInGrace(context, settings)
+    ? found.readings.filter((it) => isOverdue(settings, it, nowMs)).length
+    : 0;
+  return [
+    topics + found.passedOver === 0 && "No topic matches yet. Each is watched from its first message on.",
+    unreadable > 0 &&
+      `The last message of ${unreadable} of ${topics} topics has no value for ${JSON.stringify(settings.when)}. Check the name of the field.`,
+    found.passedOver > 0 &&
+      `Topics whose last message does not meet where are watched from the first one that does: ${found.passedOver}. A rule without a wildcard watches its topic at once.`,
+    spared > 0 &&
+      `The cluster has just started or lost a node, so devices get up to five minutes to report before they are raised. Overdue topics: ${spared}.`,
+  ].filter((warning) => warning !== false);
+}
+
+/** Sets the rule, and then gives it the last readings of its topics. */
+async function set(
+  context: RouteContext,
+  request: IncomingMessage,
+  name: string,
+  settings: AlarmSettings,
+): Promise<Survey> {
+  await managed(context, request, { kind: "set-alarm", name, settings });
+  // Another request may have changed the rule again.
+  const { revision, settings: current } = ruleOf(context, name);
+  const found = await survey(context, current);
+  const { troubleMs } = context.broker.alarms;
+  for (let from = 0, isLast = false; !isLast; from += PAGE_TOPICS) {
+    const readings = found.readings.slice(from, from + PAGE_TOPICS);
+    isLast = readings.length < PAGE_TOPICS;
+    await managed(context, request, { kind: "watch-topics", name, revision, troubleMs, readings, isLast });
+  }
+  return found;
 }
 
 function ruleOf({ broker }: RouteContext, name: string): AlarmRule {
@@ -169,21 +209,13 @@ export const alarmRoutes: readonly Route[] = [
       const previous = present ? settingsJson(name, present.settings) : null;
       // Setting a rule again changes nothing, and so does not bring back the topics that were forgotten.
       const isSet = present?.isComplete === true && isSameSettings(present.settings, settings);
-      if (!dryRun && !isSet) {
-        await managed(context, request, { kind: "set-alarm", name, settings });
-        // Another request may have changed the rule again.
-        const { revision, settings: current } = ruleOf(context, name);
-        const watch = (readings: readonly LastReading[], isLast: boolean): Promise<unknown> =>
-          managed(context, request, { kind: "watch-topics", name, revision, readings, isLast });
-        for await (const page of lastReadings(context, current))
-          if (page.length > 0) await watch(page, false);
-        await watch([], true);
-      }
+      let found: Survey = { readings: [], passedOver: 0 };
+      if (!isSet) found = await (dryRun ? survey(context, settings) : set(context, request, name, settings));
       const figures =
         dryRun && !isSet
-          ? await predicted(context, settings, present)
+          ? predicted(context, settings, found, present)
           : figuresOf(ruleOf(context, name), context);
-      return { dryRun, rule, previous, ...figures, warnings: warningsOf(settings, figures) };
+      return { dryRun, rule, previous, ...figures, warnings: warningsOf(context, settings, figures, found) };
     },
   }),
 

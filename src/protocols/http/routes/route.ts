@@ -55,8 +55,6 @@ export interface RouteContext extends HttpContext {
   readonly rankings: Readonly<Record<"topics" | "sessions" | "clients", Ranking>>;
   readonly tree: { readonly selections: Selections; readonly values: LastValues };
   readonly backups: { running: number };
-  /** On the monotonic clock. */
-  readonly startedMs: number;
   /** Each route has its own, unless its `atOnce` is unlimited. */
   readonly turns: RequestQueue | null;
   /** Large bodies are worked on one at a time. Acknowledgements must not wait behind an import until their leases end. */

@@ -346,7 +346,6 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
     tree: { selections: new Selections(edge.broker, clock), values: new LastValues(edge.broker) },
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
-    startedMs: clock.monotonicMs(),
     largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },
     // The time of an edge's page is mostly the way to its member and back.
     pastReads: new PastReads(broker, clock, edge.member?.isWorker === false ? limits.httpReadsAtOnce : 1),

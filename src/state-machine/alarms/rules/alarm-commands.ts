@@ -45,11 +45,12 @@ export function withRule<Command extends { readonly name: string }>(
 
 /** Readings for an earlier revision do nothing: whoever changed the rule sends its own. */
 export function applyWatch(
-  { alarms, topics }: State,
+  { alarms, topics, timeMs }: State,
   rule: AlarmRule,
   command: WatchTopicsCommand,
 ): CommandResult {
   if (command.revision !== rule.revision || rule.isComplete) return DONE;
+  alarms.disturbed(Math.min(command.troubleMs, timeMs));
   const { filter } = rule.settings;
   for (const reading of command.readings) {
     const topic = topics.byName(reading.topic);
@@ -94,9 +95,9 @@ export function applyForget(
 /** Runs after the commands, so that a message in this envelope still comes in time. A full disk refuses messages, which is no silence. */
 export function sendAlarms(state: State, effects: EffectList): void {
   const { alarms } = state;
-  if (!alarms.isInUse) return;
   if (effects.lacksRoom) alarms.deafened();
-  else alarms.raiseDue(SENT_PER_ENVELOPE_MAX);
+  if (!alarms.isInUse) return;
+  if (!effects.lacksRoom) alarms.raiseDue(SENT_PER_ENVELOPE_MAX);
   for (let sent = 0; !effects.lacksRoom && sent < SENT_PER_ENVELOPE_MAX; ) {
     const unsent = alarms.takeUnsent();
     if (unsent === undefined) break;

@@ -1,5 +1,4 @@
 /** Alarms. */
-import { filterMatches } from "../../../topic-names/topic-name.js";
 import { ALARMS_SINCE } from "../../behaviour.js";
 import { type Feature, type GrowthRules, isAdmin, NO_GROWTH } from "../../feature.js";
 import {
@@ -9,8 +8,8 @@ import {
   SET_ALARM_CODEC,
   WATCH_TOPICS_CODEC,
 } from "../codec.js";
-import type { AlarmCommand, SetAlarmCommand, WatchTopicsCommand } from "../commands.js";
-import { raisedCost, ruleCost, watchCost } from "../costs.js";
+import type { AlarmCommand, AlarmSettings, SetAlarmCommand } from "../commands.js";
+import { ruleCost } from "../costs.js";
 import {
   applyForget,
   applyMute,
@@ -21,26 +20,12 @@ import {
   withRule,
 } from "./alarm-commands.js";
 
-/** It asks for the room of all present topics, since each gets its watch with its next message. */
 const SET_GROWTH: GrowthRules<SetAlarmCommand> = {
   disk: () => "takes",
-  check({ alarms, topics }, { name, settings }, needs) {
-    const present = alarms.get(name);
-    let bytes = ruleCost(name, settings) - (present === undefined ? 0 : ruleCost(name, present.settings));
-    for (const topic of topics.all()) {
-      if (!filterMatches(settings.filter, topic.name) || present?.watches.has(topic.name)) continue;
-      bytes += watchCost(topic.name) + raisedCost(name, topic.name);
-    }
-    needs.grow("lasting", bytes);
-  },
-};
-
-const WATCH_GROWTH: GrowthRules<WatchTopicsCommand> = {
-  disk: () => "takes",
-  check({ alarms }, { name, readings }, needs) {
-    const watches = alarms.get(name)?.watches;
-    for (const { topic } of readings)
-      if (watches?.has(topic) === false) needs.grow("lasting", watchCost(topic) + raisedCost(name, topic));
+  check({ alarms }, { name, settings }, needs) {
+    const bytesOf = (of: AlarmSettings): number => ruleCost(name, of) + alarms.costOfRule(name, of.filter);
+    const present = alarms.get(name)?.settings;
+    needs.grow("lasting", bytesOf(settings) - (present === undefined ? 0 : bytesOf(present)));
   },
 };
 
@@ -57,7 +42,8 @@ export const ALARMS = {
     "watch-topics": {
       ...MANAGED,
       codec: WATCH_TOPICS_CODEC,
-      growth: WATCH_GROWTH,
+      // Setting the rule has asked for the memory of these topics.
+      growth: { ...NO_GROWTH, disk: () => "takes" },
       apply: withRule(applyWatch),
     },
     "remove-alarm": { ...MANAGED, codec: REMOVE_ALARM_CODEC, apply: withRule(applyRemove) },

@@ -54,6 +54,7 @@ function memoryOfOpen(
     (known === undefined ? sessionCost(clientId) : 0) +
     moreGrants +
     chargedWillBytes(will) +
+    (will !== null && state.topics.isNew(will.topic) ? state.alarms.costOfName(will.topic) : 0) +
     (isAnnounced ? announcementCost(state, clientId, login.user) : 0);
   const isNewlyKept = expirySeconds > 0 && known?.isKept !== true;
   if (isNewlyKept) return { kind: "lasting", bytes };

@@ -64,7 +64,7 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
   const topic = state.topics.byName(name);
   if (topic === undefined) {
     if (!write.autoCreate) return;
-    needs.grow("lasting", newTopicCost(name) + state.alarms.costOfTopic(name));
+    needs.grow("lasting", newTopicCost(name));
     demandTopic(state, name, needs);
   }
   checkShares(state, write, topic, needs);
@@ -86,9 +86,10 @@ export function checkShares(
   needs.grow("passing", COSTS.sharedHeld * write.messages.length * shares.countFor(write.topic, topic?.ref));
 }
 
-export function demandTopic({ topics, topicsMax: max }: State, topic: string, needs: Needs): void {
-  if (topics.isNew(topic))
-    needs.demands.push({ pool: "topics", more: 1, used: topics.size + topics.expectedCount, max, topic });
+export function demandTopic({ topics, alarms, topicsMax: max }: State, topic: string, needs: Needs): void {
+  if (!topics.isNew(topic)) return;
+  needs.grow("lasting", alarms.costOfName(topic));
+  needs.demands.push({ pool: "topics", more: 1, used: topics.size + topics.expectedCount, max, topic });
 }
 
 function demandRetained(
