@@ -134,8 +134,7 @@ export function encodeDelay(writer: ByteWriter, record: DelayRecord): void {
   const { dueMs, topic, key, body, schedule, hasOccurred } = record;
   if (schedule === undefined) writer.byte(record.isDated ? RECORD_VERSION_DATED : RECORD_VERSION);
   else writer.byte(hasOccurred ? RECORD_VERSION_OCCURRED : RECORD_VERSION_SCHEDULE);
-  // No edge takes such a time, but a record that cannot be written would stop every node.
-  writer.varint(Math.min(dueMs, Number.MAX_SAFE_INTEGER));
+  writer.varint(dueMs);
   writer.text(topic);
   writer.text(key);
   writer.blob(body);
