@@ -48,7 +48,7 @@ const LISTS = [
   ...["/topics", "/retained?topic=%23", "/delayed", "/consumers", "/sessions"].map(
     (path) => `${path}${path.includes("?") ? "&" : "?"}limit=1000`,
   ),
-  ...["/retention", "/presence/clients", "/access", "/cluster"],
+  ...["/retention", "/alarms", "/presence/clients", "/access", "/cluster"],
 ];
 /** These change with time, or with the cluster's own upkeep. */
 const MOVING =
