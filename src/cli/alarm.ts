@@ -90,6 +90,10 @@ ${optionsHelp(options)}`,
     const { verb, args } = askedVerb(verbs, positionals, given);
     if (verb.run === set && (given.silent ?? given.when) === undefined)
       throw new ConfigError("alarm set needs --silent or --when");
+    if ([given.when, given.until].some((condition) => condition !== undefined && !/[<=>]/.test(condition)))
+      throw new ConfigError(
+        "a condition needs a comparison, in quotes so that the shell leaves it alone: --when 'temperature > -15'",
+      );
     if (verb.run === mute && given.for === undefined)
       throw new ConfigError("alarm mute needs --for, such as --for 8h");
     const base = await logIn(given);

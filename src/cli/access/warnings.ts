@@ -1,9 +1,11 @@
 /** Warnings about changes that are valid but probably unintended. */
+
 import { covers, expand, overlap } from "../../access/filters.js";
 import { ADMINS, ANONYMOUS, BUILT_IN_GROUPS, EVERYONE, type Right, USERS } from "../../access/model.js";
 import { suggestion } from "../../config/nearest.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";
+import { mayHaveLostItsDollar, QUOTING_HINT } from "../base/shell-slips.js";
 import { isRefusal } from "../remote/identity.js";
 import { isOpen } from "../remote/node-facts.js";
 import { ANSWERS, call, findUser, grantsTo, grantWords, usersOf } from "./api.js";
@@ -73,7 +75,7 @@ export async function* ofUnknownName(base: URL, name: string): AsyncIterable<str
 
 export function ofFilter({ to, rights, filter }: GivenGrant): readonly string[] {
   const mistakes: readonly (readonly [boolean, string])[] = [
-    [/^\/(#$|broker\/)/.test(filter), "for $SYS topics put the filter in single quotes: '$SYS/#'"],
+    [mayHaveLostItsDollar(filter), QUOTING_HINT],
     [
       /(^|[/.])(\*+|>)($|[/.])/.test(filter),
       "* and > are plain characters; the wildcards are + (one level) and # (all below)",

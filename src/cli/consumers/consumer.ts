@@ -1,4 +1,5 @@
 /** `jangada consumer`: manages the named cursors that workers pull from, or that the cluster pushes. */
+
 import { consumerPath } from "../../../clients/js/src/pulling.js";
 import type { Advice } from "../../config/flags.js";
 import { oneOf, text, time, toggle } from "../../config/kinds.js";
@@ -7,6 +8,7 @@ import { textOf } from "../../runtime/http-request.js";
 import { jsonOption, report } from "../access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.js";
 import { note, print } from "../base/output.js";
+import { mayHaveLostItsDollar, QUOTING_HINT } from "../base/shell-slips.js";
 import { askedVerb, type Verb, type Verbs } from "../base/verbs.js";
 import { described, rowsOf } from "../remote/answers.js";
 import {
@@ -181,6 +183,7 @@ async function add(
   [name = "", ...filters]: readonly string[],
   given: ConsumerOptions,
 ): Promise<void> {
+  if (filters.some(mayHaveLostItsDollar)) note(`warning: ${QUOTING_HINT}`);
   const parts = withJson("PUT", { filters, from: given.from, ...(await bodyOf(given)) });
   const url = address(base, consumerPath(name));
   const { head, body } = await withRetryAfter(() => open(url, parts, SILENCE_MS_MAX));

@@ -7,6 +7,7 @@ import { ConfigError } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { endWithin, note, oneLine, print } from "../base/output.js";
+import { mayHaveLostItsDollar, QUOTING_HINT } from "../base/shell-slips.js";
 import { explained } from "../consumers/api.js";
 import { address, nodeUrl } from "../remote/http.js";
 import { actAs } from "../remote/identity.js";
@@ -122,9 +123,7 @@ ${LETTERS_HELP}`,
       throw new ConfigError(
         "flag --from: earliest, or the id of an event; without it, what is published from now on",
       );
-    if (process.stderr.isTTY && filters.some((filter) => /^\/(#$|broker\/)/.test(filter))) {
-      note("for $SYS topics put the filter in single quotes: '$SYS/#'");
-    }
+    if (process.stderr.isTTY && filters.some(mayHaveLostItsDollar)) note(QUOTING_HINT);
     const ended = new AbortController();
     const stop = (): void => {
       ended.abort();

@@ -104,6 +104,12 @@ it("raises a silence by itself, also of a topic that never had a message, and at
   expect(await alarmsOf("quiet")).toEqual(["raised quiet/a", "cleared quiet/a"]);
 });
 
+it("notices the slips of a shell, and a topic that never had a message", async () => {
+  await expect(said("alarm set slip t --when temperature")).rejects.toThrow(/in quotes/);
+  expect((await said("alarm set slip frezer --when '> 1'")).notes).toContain("no message yet");
+  expect((await said("consumer add slip /#")).notes).toContain("'$alarms/#'");
+});
+
 it("shows an alarm by grants, and lets nobody write one", async () => {
   const closed = await startTestNode();
   onTestFinished(() => closed.close());

@@ -112,6 +112,8 @@ function warningsOf(
     : 0;
   return [
     topics + found.passedOver === 0 && "No topic matches yet. Each is watched from its first message on.",
+    found.readings.some(({ topic, position }) => topic === settings.filter && position === 0) &&
+      "This topic has had no message yet. Check its name.",
     unreadable > 0 &&
       `The last message of ${unreadable} of ${topics} topics has no value for ${JSON.stringify(settings.when)}. Check the name of the field.`,
     found.passedOver > 0 &&
