@@ -54,7 +54,9 @@ export class State {
   readonly subscriptionsMax: number;
   readonly willBytesMax: number;
   readonly holdings = new Holdings();
-  readonly topics: Topics = new Topics(this.holdings, (name, sign) => this.alarms.named(name, sign));
+  readonly topics: Topics = new Topics(this.holdings, (name, user, sign) =>
+    this.alarms.named(name, user, sign),
+  );
   readonly pastTopics = new PastTopics();
   readonly forgottenNames = new ForgottenNames();
   readonly retained: RetainedMessages;
@@ -148,13 +150,16 @@ export class State {
   get memoryParts(): MemoryParts {
     return {
       topicMemory:
-        this.topics.memoryBytes + TOPIC_AT_WORK_BYTES * this.topics.size + this.retention.memoryBytes,
+        this.topics.memoryBytes +
+        TOPIC_AT_WORK_BYTES * this.topics.size +
+        this.retention.memoryBytes +
+        this.alarms.memoryBytes,
       retainedMemory: this.retained.memoryBytes + this.presences.memoryBytes,
       delayMemory: this.delays.memoryBytes + this.delays.reservedBytes,
       sessionMemory: this.sessions.memoryBytes + this.passes.memoryBytes + this.shares.memoryBytes,
       keyMemory: this.idempotency.memoryBytes,
       consumerMemory: this.consumers.memoryBytes,
-      ruleMemory: COSTS.accessRule * this.access.size + this.alarms.memoryBytes,
+      ruleMemory: COSTS.accessRule * this.access.size,
     };
   }
 

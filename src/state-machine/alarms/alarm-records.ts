@@ -3,8 +3,8 @@
  *
  *     w/0        0 turn hearing                  while there is a rule
  *     w/NUMBER   1 name settings revision isComplete setMs mutedUntilMs
- *                2 rule topic phase sinceMs heardMs turn value isUnreadable
- *                3 topic count [payload]...
+ *                2 rule topic user phase sinceMs heardMs turn value isUnreadable
+ *                3 topic user count [payload]...
  */
 import type { ByteReader } from "../../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../../commands/codec/byte-writer.js";
@@ -18,6 +18,7 @@ export const RECORD_KINDS = ["hearing", "rule", "watch", "unsent"] as const;
 export interface Unsent {
   readonly number: number;
   readonly topic: string;
+  readonly user: string;
   readonly payloads: string[];
 }
 
@@ -33,6 +34,7 @@ export function writeStored(writer: ByteWriter, item: Stored): void {
     writeKind(writer, "watch");
     writer.varint(item.rule.number);
     writer.text(item.topic);
+    writer.text(item.user);
     writer.byte(PHASES.indexOf(item.phase));
     writer.varint(item.sinceMs);
     writer.varint(item.heardMs);
@@ -50,6 +52,7 @@ export function writeStored(writer: ByteWriter, item: Stored): void {
   } else {
     writeKind(writer, "unsent");
     writer.text(item.topic);
+    writer.text(item.user);
     writer.texts(item.payloads);
   }
 }
@@ -72,6 +75,7 @@ export function readWatch(number: number, reader: ByteReader): WatchRecord {
     number,
     rule: reader.varint(),
     topic: reader.text(),
+    user: reader.sharedText(),
     phase: reader.oneOf(PHASES),
     sinceMs: reader.varint(),
     heardMs: reader.varint(),
@@ -82,5 +86,10 @@ export function readWatch(number: number, reader: ByteReader): WatchRecord {
 }
 
 export function readUnsent(number: number, reader: ByteReader): Unsent {
-  return { number, topic: reader.text(), payloads: reader.list(() => reader.text()) };
+  return {
+    number,
+    topic: reader.text(),
+    user: reader.sharedText(),
+    payloads: reader.list(() => reader.text()),
+  };
 }

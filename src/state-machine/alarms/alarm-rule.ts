@@ -11,6 +11,8 @@ export class Watch {
   readonly number: number;
   readonly rule: AlarmRule;
   readonly topic: string;
+  /** The one that made the topic; see holdings.ts. */
+  readonly user: string;
   /** Changed by `AlarmRule.move`. */
   phase: Phase = "normal";
   /** When the silence or the condition began, by the log's time and by `Hearing`. */
@@ -24,7 +26,8 @@ export class Watch {
   previous: Watch | null = null;
   next: Watch | null = null;
 
-  constructor(number: number, rule: AlarmRule, topic: string) {
+  constructor(number: number, rule: AlarmRule, topic: string, user: string) {
+    this.user = user;
     this.number = number;
     this.rule = rule;
     this.topic = topic;

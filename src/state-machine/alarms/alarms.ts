@@ -6,6 +6,7 @@ import { filterMatches } from "../../topic-names/topic-name.js";
 import { TopicTrie } from "../../topic-names/topic-trie.js";
 import type { StoredMessage } from "../effects.js";
 import { COSTS } from "../footprint.js";
+import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, numberOf, openRecord, recordKey, type StateRecord } from "../records/records.js";
 import type { Dates } from "../stream/calendar.js";
@@ -31,7 +32,12 @@ export interface AlarmedTopic {
 interface Host {
   readonly timeMs: number;
   readonly slew: number;
-  readonly topics: { names(): Iterable<string>; isNew(name: string): boolean };
+  readonly topics: {
+    names(): Iterable<string>;
+    userOf(name: string): string | undefined;
+    byName(name: string): { readonly user: string } | undefined;
+  };
+  readonly holdings: Pick<Holdings, "count">;
   readonly calendar: Dates;
   takeSource(): number;
 }
@@ -96,25 +102,17 @@ export class Alarms {
 
   /** What a name that is not known yet adds. */
   costOfName(name: string): number {
-    if (this.size === 0) return 0;
-    let bytes = 0;
-    for (const rule of this.#trie.match(name))
-      if (!rule.watches.has(name)) bytes += watchCost(rule.name, name);
-    return bytes;
+    return this.#notWatching(name).reduce((bytes, rule) => bytes + watchCost(rule.name, name), 0);
   }
 
   /** What the known names without a watch add to a rule. */
   costOfRule(name: string, filter: string): number {
-    const watches = this.get(name)?.watches;
-    let bytes = 0;
-    for (const topic of this.#host.topics.names())
-      if (filterMatches(filter, topic) && !watches?.has(topic)) bytes += watchCost(name, topic);
-    return bytes;
+    return this.#unwatched(name, filter).reduce((bytes, topic) => bytes + watchCost(name, topic), 0);
   }
 
   /** A topic has come or gone, or is expected. */
-  named(name: string, sign: 1 | -1): void {
-    this.memoryBytes += sign * this.costOfName(name);
+  named(name: string, user: string, sign: 1 | -1): void {
+    for (const rule of this.#notWatching(name)) this.#charge(user, watchCost(rule.name, name), sign);
   }
 
   /** A rule that is replaced keeps the alarms which it could have raised itself, so that a new threshold does not repeat them. */
@@ -128,21 +126,20 @@ export class Alarms {
       else if (watch.phase === "waiting" && !criteria.stillHolds(rule.criteria, watch.value))
         this.#move(watch, "normal");
     }
-    if (this.#rules.has(name)) this.#retire(rule);
-    this.memoryBytes += this.costOfRule(name, settings.filter);
+    if (this.#rules.has(name)) this.#install(rule, -1);
     rule.settings = settings;
     rule.criteria = criteria;
     rule.revision = this.#host.takeSource();
     rule.setMs = this.#host.timeMs;
     rule.isComplete = false;
     this.#rules.set(name, rule);
-    this.#index(rule, 1);
+    this.#install(rule, 1);
     this.touch(rule);
   }
 
   remove(rule: AlarmRule): void {
     for (const watch of rule.watches.values()) this.forget(watch, "removed");
-    this.#retire(rule);
+    this.#install(rule, -1);
     this.#rules.delete(rule.name);
     this.#drop(rule);
     if (this.size > 0) return;
@@ -175,7 +172,8 @@ export class Alarms {
     if (watch.phase === "raised") this.#send(watch, change);
     this.#move(watch, "normal");
     rule.remove(watch);
-    if (this.#host.topics.isNew(topic)) this.memoryBytes -= watchCost(rule.name, topic);
+    this.#chargeWatch(watch, -1);
+    this.#chargeName(rule, topic, 1);
     this.#drop(watch);
   }
 
@@ -282,11 +280,15 @@ export class Alarms {
       this.#rules.set(rule.name, rule);
       this.#index(rule, 1);
     }
-    if (this.size > 0) for (const name of this.#host.topics.names()) this.named(name, 1);
+    const { topics } = this.#host;
+    if (this.size > 0) for (const name of topics.names()) this.named(name, topics.userOf(name) ?? "", 1);
     const found = watches.sort(inOrder).map(({ rule: number, phase, isUnreadable, ...fields }) => {
       const rule = byNumber.get(number);
       if (rule === undefined) throw corrupt(`a watched topic has no alarm rule ${number}`);
-      const watch = Object.assign(this.#watchOf(rule, fields.topic, fields.number), fields);
+      const watch = Object.assign(
+        this.#add(new Watch(fields.number, rule, fields.topic, fields.user)),
+        fields,
+      );
       rule.markUnreadable(watch, isUnreadable);
       return { watch, phase };
     });
@@ -309,12 +311,18 @@ export class Alarms {
     return rules;
   }
 
-  #watchOf(rule: AlarmRule, topic: string, number?: number): Watch {
-    const known = rule.watches.get(topic);
-    if (known !== undefined) return known;
-    const watch = new Watch(number ?? this.#host.takeSource(), rule, topic);
-    rule.add(watch);
-    if (this.#host.topics.isNew(topic)) this.memoryBytes += watchCost(rule.name, topic);
+  #watchOf(rule: AlarmRule, topic: string): Watch {
+    const { topics } = this.#host;
+    return (
+      rule.watches.get(topic) ??
+      this.#add(new Watch(this.#host.takeSource(), rule, topic, topics.byName(topic)?.user ?? ""))
+    );
+  }
+
+  #add(watch: Watch): Watch {
+    this.#chargeName(watch.rule, watch.topic, -1);
+    watch.rule.add(watch);
+    this.#chargeWatch(watch, 1);
     this.touch(watch);
     return watch;
   }
@@ -351,11 +359,11 @@ export class Alarms {
     this.#send(watch, "raised");
   }
 
-  /** A raised alarm counts among the topics and the retained messages. */
   #move(watch: Watch, phase: Watch["phase"]): void {
-    const sign = Number(watch.phase === "raised") - Number(phase === "raised");
-    if (sign !== 0) this.memoryBytes += sign * raisedCost(watch.rule.name, watch.topic);
+    const isRecounted = (watch.phase === "raised") !== (phase === "raised");
+    if (isRecounted) this.#chargeWatch(watch, -1);
     watch.rule.move(watch, phase);
+    if (isRecounted) this.#chargeWatch(watch, 1);
     this.touch(watch);
   }
 
@@ -366,7 +374,12 @@ export class Alarms {
   #send(watch: Watch, change: Change): void {
     const { calendar, timeMs } = this.#host;
     const topic = alarmTopicOf(watch.rule.name, watch.topic);
-    const unsent = this.#unsent.get(topic) ?? { number: this.#host.takeSource(), topic, payloads: [] };
+    const unsent = this.#unsent.get(topic) ?? {
+      number: this.#host.takeSource(),
+      topic,
+      user: watch.user,
+      payloads: [],
+    };
     this.#unsent.set(topic, unsent);
     this.touch(unsent);
     if (unsent.payloads.length >= UNSENT_PER_TOPIC_MAX) {
@@ -378,9 +391,42 @@ export class Alarms {
     this.memoryBytes += unsentCost(payload);
   }
 
-  #retire(rule: AlarmRule): void {
-    this.memoryBytes -= this.costOfRule(rule.name, rule.settings.filter);
-    this.#index(rule, -1);
+  #notWatching(name: string): readonly AlarmRule[] {
+    return this.size === 0 ? [] : [...this.#trie.match(name)].filter(({ watches }) => !watches.has(name));
+  }
+
+  #unwatched(rule: string, filter: string): readonly string[] {
+    const watches = this.get(rule)?.watches;
+    const names: string[] = [];
+    for (const name of this.#host.topics.names())
+      if (filterMatches(filter, name) && !watches?.has(name)) names.push(name);
+    return names;
+  }
+
+  /** To the user of the watched topic, who could otherwise take the memory of all through an administrator's rule. */
+  #charge(user: string, bytes: number, sign: 1 | -1): void {
+    this.memoryBytes += sign * bytes;
+    this.#host.holdings.count(user, sign).topicMemory += sign * bytes;
+  }
+
+  /** For a name without a watch, if it is known. */
+  #chargeName(rule: AlarmRule, name: string, sign: 1 | -1): void {
+    const user = this.#host.topics.userOf(name);
+    if (user !== undefined) this.#charge(user, watchCost(rule.name, name), sign);
+  }
+
+  /** A raised alarm counts among the topics and the retained messages. */
+  #chargeWatch({ rule, topic, user, phase }: Watch, sign: 1 | -1): void {
+    this.#charge(
+      user,
+      watchCost(rule.name, topic) - (phase === "raised" ? raisedCost(rule.name, topic) : 0),
+      sign,
+    );
+  }
+
+  #install(rule: AlarmRule, sign: 1 | -1): void {
+    for (const name of this.#unwatched(rule.name, rule.settings.filter)) this.#chargeName(rule, name, sign);
+    this.#index(rule, sign);
   }
 
   #index(rule: AlarmRule, sign: 1 | -1): void {

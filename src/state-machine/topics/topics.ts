@@ -53,10 +53,10 @@ export class Topics {
   /** The missing topics that wills and delayed publishes will make. Each counts to the first user that named it. */
   readonly #expected = new Map<string, { readonly user: string; count: number }>();
 
-  readonly #onName: (name: string, sign: 1 | -1) => void;
+  readonly #onName: (name: string, user: string, sign: 1 | -1) => void;
 
   /** `onName` hears of each name that comes to or goes from `names`. */
-  constructor(holdings: Holdings, onName: (name: string, sign: 1 | -1) => void) {
+  constructor(holdings: Holdings, onName: (name: string, user: string, sign: 1 | -1) => void) {
     this.#onName = onName;
     this.#holdings = holdings;
   }
@@ -69,6 +69,11 @@ export class Topics {
   *names(): Iterable<string> {
     yield* this.#byName.keys();
     yield* this.#expected.keys();
+  }
+
+  /** The user to whom one of `names` counts. */
+  userOf(name: string): string | undefined {
+    return (this.#byName.get(name) ?? this.#expected.get(name))?.user;
   }
 
   /** Whether the topic neither exists nor is expected. */
@@ -85,7 +90,7 @@ export class Topics {
     } else if (sign === 1 && !this.#byName.has(name)) {
       this.#expected.set(name, { user, count: 1 });
       this.#holdings.count(user, 1).topics += 1;
-      this.#onName(name, 1);
+      this.#onName(name, user, 1);
     }
   }
 
@@ -196,14 +201,14 @@ export class Topics {
     const holding = this.#holdings.count(user, sign);
     holding.topics += sign;
     holding.topicMemory += sign * newTopicCost(name);
-    this.#onName(name, sign);
+    this.#onName(name, user, sign);
   }
 
   #endExpectation(name: string): void {
     const expected = this.#expected.get(name);
     if (expected === undefined) return;
     this.#expected.delete(name);
-    this.#onName(name, -1);
+    this.#onName(name, expected.user, -1);
     this.#holdings.count(expected.user, -1).topics -= 1;
   }
 }

@@ -11,6 +11,7 @@ import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-com
 import { put } from "../consumers/script.js";
 import { readGolden } from "../golden/read-golden.js";
 import { appended, Driver, START_MS } from "./driver.js";
+import { PLAIN, RULES } from "./greedy-commands.js";
 import { setRule } from "./retention-script.js";
 import { close, open, TICK, willOf } from "./session-script.js";
 
@@ -392,6 +393,18 @@ describe("a rule", () => {
     const cluster = new Cluster(WARM, reports(0), reports(-14, "d/2")).pass(9 * MINUTE);
     cluster.apply(set("warm", { when: "t > -10", forMs: 10 * MINUTE }));
     expect(cluster.pass(MINUTE).news()).toEqual(["raised d/1"]);
+  });
+
+  it("counts its topics and their alarms to the user that made them", () => {
+    const cluster = new Cluster(RULES, HOT, QUIET);
+    const actor = { revision: cluster.machine.access.revision, login: PLAIN };
+    cluster.apply({ ...reports(9), actor }, { ...reports(1, "d/2"), actor });
+    expect([...cluster.machine.holdings.all()]).toMatchObject([{ user: "plain", topics: 3, retained: 1 }]);
+    expect(cluster.machine.holdings.of("plain").topicMemory).toBeGreaterThan(9_000);
+    cluster.apply({ kind: "remove-alarm", name: "hot" }, { kind: "remove-alarm", name: "quiet" });
+    for (const { name: topic } of [...cluster.machine.allTopics()])
+      cluster.apply({ kind: "delete-topic", topic });
+    expect([...cluster.machine.holdings.all()]).toEqual([]);
   });
 
   it("waits for its behaviour, as do consumers and retention rules of alarms", () => {

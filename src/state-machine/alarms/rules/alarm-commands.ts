@@ -9,6 +9,7 @@ import { applyPublish } from "../../topics/rules/publish.js";
 import { createTopic } from "../../topics/rules/topic-commands.js";
 import { NO_RETENTION } from "../../topics/topic-records.js";
 import { isRaising } from "../alarm-message.js";
+import type { Unsent } from "../alarm-records.js";
 import type { AlarmRule } from "../alarm-rule.js";
 import type {
   ForgetTopicCommand,
@@ -101,24 +102,24 @@ export function sendAlarms(state: State, effects: EffectList): void {
   for (let sent = 0; !effects.lacksRoom && sent < SENT_PER_ENVELOPE_MAX; ) {
     const unsent = alarms.takeUnsent();
     if (unsent === undefined) break;
-    for (const payload of unsent.payloads) send(state, unsent.topic, payload, effects);
+    for (const payload of unsent.payloads) send(state, unsent, payload, effects);
     sent += unsent.payloads.length;
   }
   alarms.schedule();
 }
 
-function send(state: State, name: string, text: string, effects: EffectList): void {
+function send(state: State, { topic: name, user }: Unsent, text: string, effects: EffectList): void {
   const { topics } = state;
   // Made here, because no command may make such a topic. It may pass the ceiling of topics, since an alarm must not get lost.
   const present = topics.byName(name);
-  const topic = present ?? createTopic(state, name, NO_RETENTION);
+  const topic = present ?? createTopic(state, name, NO_RETENTION, user);
   if (present === undefined) effects.topicCreated(topic.ref);
   const payload = ENCODER.encode(text);
   const publish = (retain: boolean): CommandResult =>
     applyPublish(
       state,
       {
-        ...{ kind: "publish", topic: name, autoCreate: false, isOwed: true },
+        ...{ kind: "publish", topic: name, autoCreate: false, isOwed: true, onBehalfOf: user },
         ...{ idempotency: null, publisher: 0, receipt: null },
         messages: [
           {
