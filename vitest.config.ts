@@ -39,7 +39,7 @@ const SLOW = [
   "test/integration/sse/slow-readers.test.ts",
   "test/integration/webhooks/processes.test.ts",
   "test/sim/delays/{full-disks,schedules}.test.ts",
-  "test/sim/{callers,edges,modes,presence,retention-rules,shrink,sim,sim-of-many,transactions,users,work}.test.ts",
+  "test/sim/{alarms,callers,edges,modes,presence,retention-rules,shrink,sim,sim-of-many,transactions,users,work}.test.ts",
   "test/unit/clients/update-pace.test.ts",
   "test/unit/cluster/log/{disk,snapshot}-faults.test.ts",
   "test/unit/cluster/transport/strangers.test.ts",

@@ -10,6 +10,7 @@ import type { Envelope } from "../../src/commands/command.js";
 import { decodeEnvelope } from "../../src/commands/envelope/decode.js";
 import { type Applied, LATE } from "../../src/state-machine/effects.js";
 import { Machine } from "../../src/state-machine/machine.js";
+import { AlarmBook } from "./alarms/alarm-book.js";
 import { ConsumerBook } from "./consumers/consumer-book.js";
 import { DelayBook } from "./delays/delay-book.js";
 import { RoomBook } from "./delays/room-book.js";
@@ -40,6 +41,7 @@ export class History {
   readonly room: RoomBook;
   readonly presences: PresenceBook;
   readonly rules: RuleBook;
+  readonly alarms: AlarmBook;
   readonly edges: EdgeBook;
   readonly voters: Set<NodeId>;
   readonly learners = new Set<NodeId>();
@@ -71,6 +73,7 @@ export class History {
     this.delays = new DelayBook(world, this.time, this.book.access, ceilings.delayedMessagesMax);
     this.presences = new PresenceBook(world, this.time);
     this.rules = new RuleBook(world, profile);
+    this.alarms = new AlarmBook(world, this.time, this.machine, profile.alarmWaitMs);
     this.room = new RoomBook(world);
     this.#clients = new ClientBook(world, this.machine, this.book);
     this.#transactions = new TransactionBook(world);
@@ -121,6 +124,7 @@ export class History {
     if (data.byteLength === 0) {
       this.machine.skip(index);
       this.consumers.leaderChanged();
+      this.alarms.leaderChanged();
     } else {
       const envelope = decodeEnvelope(data.slice());
       const { behaviour } = this.machine;
@@ -142,6 +146,7 @@ export class History {
     this.presences.applied(envelope, applied);
     this.#clients.applied(envelope, applied);
     this.rules.applied(envelope, applied);
+    this.alarms.applied(envelope, applied, proposal);
     this.edges.applied(envelope, applied);
   }
 

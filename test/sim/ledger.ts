@@ -26,6 +26,7 @@ const ID_PREFIX = "sim/";
 /** The identity of every message of a schedule begins with this. The delay book checks how often it comes. */
 export const REPEATED = "later-again-";
 export const CLIENTS = "$clients/";
+export const ALARMS = "$alarms/";
 
 /** A message carries its identity where the broker does not look. */
 export function contentTypeOf(id: string): string {
@@ -63,7 +64,7 @@ export function isFromBridge({ publisher }: Pick<Fact, "publisher">): boolean {
   return publisher > BRIDGE_PUBLISHERS;
 }
 
-/** The machine writes the messages of presences and of `$clients/`: JSON, or nothing. Their books check the bodies. */
+/** The machine writes the messages of presences, of alarms and of `$clients/`: JSON, or nothing. Their books check the bodies. */
 function isOfMachine({ contentType, payload }: StoredMessage): boolean {
   return contentType === "" ? payload.byteLength === 0 : contentType === "application/json";
 }
@@ -261,7 +262,7 @@ export class Ledger {
     return expiresAtMs > 0 || this.isDeleted(topicId);
   }
 
-  /** The last retained message of each topic that there is, by topic name; an empty one takes it away. Without `$clients/`. */
+  /** The last retained message of each topic that there is, by topic name; an empty one takes it away. Without the machine's own. */
   retained(): Map<string, number> {
     const state = `${this.head}/${this.#deleted.size}`;
     if (this.#retainedNow.state !== state) this.#retainedNow = { state, last: this.#lastRetained() };
@@ -271,7 +272,8 @@ export class Ledger {
   #lastRetained(): Map<string, number> {
     const last = new Map<string, number>();
     for (const { topic, topicId, retain, bytes, position } of this.facts) {
-      if (!retain || this.#deleted.has(topicId) || topic.startsWith(CLIENTS)) continue;
+      if (!retain || this.#deleted.has(topicId) || [CLIENTS, ALARMS].some((it) => topic.startsWith(it)))
+        continue;
       if (bytes === 0) last.delete(topic);
       else last.set(topic, position);
     }

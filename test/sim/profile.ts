@@ -55,6 +55,8 @@ export interface Profile {
   readonly ceilings: { readonly jobsMax: number; readonly delayedMessagesMax: number };
   /** Whether values are edited, and workers publish, in transactions. Short runs have them only where a test or a hunt asks. */
   readonly hasTransactions: boolean;
+  /** The shortest wait of the alarm rules; 0 for a run without alarms. Short runs have them only where a test or a hunt asks. */
+  readonly alarmWaitMs: number;
   /** Whether the cluster is closed, with users whose rights come and go. The other clients then work by grants to `@anonymous`. */
   readonly hasUsers: boolean;
   /** Whether clients are also served by edges and workers. */
@@ -217,6 +219,12 @@ function retentionAgeOf(chance: Chance): number {
   return chance.of(0.15) ? chance.pick([50, 500]) : DAY_MS;
 }
 
+/** A wait of up to five minutes begins anew after an outage. Only a longer one shows whether the outage itself was counted. */
+function alarmWaitOf(chance: Chance, length: Length): number {
+  if (length === "short" || chance.of(0.6)) return 0;
+  return chance.of(0.1) ? 360_000 : chance.pick([1_000, 1_000, 3_000]);
+}
+
 function roamersOf(chance: Chance): Pick<Profile, "roamers" | "members"> {
   return { roamers: chance.pick([0, 1, 1, 2]), members: chance.pick([0, 0, 0, 2, 3]) };
 }
@@ -310,6 +318,7 @@ export function profileOf(
     hasFullDisks: chance.stream("full disks").of(length === "short" ? 0.05 : 0.2),
     packetIds: chance.stream("packet identifiers").pick([31, 65_535]),
     hasTransactions: length === "long" && chance.stream("transactions").of(0.5),
+    alarmWaitMs: alarmWaitOf(chance.stream("alarms"), length),
     retentionBytes: chance.of(0.25) ? chance.whole(300, 3_000) : PLENTY,
     topicRetention: chance.stream("topic retention").of(0.15),
     hasRules: length === "long" && chance.stream("retention rules").of(0.3),

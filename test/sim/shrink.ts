@@ -62,6 +62,7 @@ class Shrinking {
     const attempts: readonly Partial<Profile>[] = [
       { hasEdges: false },
       { hasUsers: false },
+      { alarmWaitMs: 0 },
       { clients: 0 },
       { roamers: 0 },
       { members: 0 },

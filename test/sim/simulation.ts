@@ -2,6 +2,7 @@
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { isEdge } from "../../src/state-machine/effects.js";
+import { Fleet } from "./alarms/fleet.js";
 import { BridgeOperator } from "./bridge/bridge-operator.js";
 import { OtherBroker } from "./bridge/other-broker.js";
 import { SimEndpoint } from "./consumers/sim-endpoint.js";
@@ -16,7 +17,7 @@ import { Edges } from "./feed/edges.js";
 import { Group } from "./group.js";
 import { History } from "./history.js";
 import { inspect } from "./inspect.js";
-import { Ledger } from "./ledger.js";
+import { ALARMS, Ledger } from "./ledger.js";
 import type { Life } from "./life.js";
 import { Lulls } from "./lull/lulls.js";
 import { Nemesis } from "./nemesis.js";
@@ -128,6 +129,7 @@ class Simulation {
   readonly #delayer: SimDelayer | null;
   readonly #tabs: SimTabs | null;
   readonly #lulls: Lulls;
+  readonly #fleet: Fleet | null;
 
   constructor({ mode = "both", leftOut = [], seams = SOUND, ...options }: RunOptions) {
     const { seed, nodes, length, profile: given, print } = options;
@@ -169,9 +171,13 @@ class Simulation {
     const doors = world.chance.stream("doors");
     const door = (): Life | null => (serving().length === 0 ? null : doors.pick(serving()));
     this.#publishers = named("p", profile.publishers).map((name) => new Publisher(name, setting, door));
-    this.#subscribers = named("s", profile.subscribers).map(
-      (name) => new SimSubscriber(name, setting, serving),
-    );
+    const stage = { setting, group: this.#group, edges: this.#edges };
+    this.#fleet = profile.alarmWaitMs > 0 ? new Fleet(stage, serving) : null;
+    this.#fleet?.start();
+    this.#subscribers = [
+      ...named("s", profile.subscribers).map((name) => new SimSubscriber(name, setting, serving)),
+      ...(this.#fleet === null ? [] : [new SimSubscriber("pager", setting, serving, [`${ALARMS}#`])]),
+    ];
     const admitting = (): Life[] =>
       serving().filter(({ broker }) => broker.access.isClosed === profile.hasUsers);
     const edges = (): Life[] => admitting().filter(({ id }) => isEdge(id));
@@ -192,7 +198,7 @@ class Simulation {
     this.#members = named("m", profile.members).map((name) => new Roamer(name, setting, admitting, share));
     const movers = named("v", profile.movers).map((name) => new Mover(name, setting, admitting));
     const writers = named("h", profile.writers).map((name) => new Writer(name, setting, serving));
-    this.#lulls = new Lulls({ setting, group: this.#group, edges: this.#edges }, { movers, writers });
+    this.#lulls = new Lulls(stage, { movers, writers });
     this.#clients = [
       ...movers,
       ...writers,
@@ -228,8 +234,10 @@ class Simulation {
     await this.#lulls.play();
     await this.#edgeChangesMember();
     await this.#edgeIsForgotten();
+    await this.#fleet?.raisesWhatIsPlanted();
     await this.#restartsAll();
     await this.#comesRight();
+    await this.#fleet?.stir();
     await bootsWithWrongClocks({ setting: this.#setting, group: this.#group, edges: this.#edges });
   }
 

@@ -38,13 +38,15 @@ export class SimSubscriber {
   #slowUntilMs = 0;
   #snapshotsBefore = 0;
 
-  /** `nodes`: those that serve now. */
-  constructor(name: string, setting: Setting, nodes: () => readonly Life[]) {
+  /** `nodes`: those that serve now. Without `filters` it chooses some. */
+  constructor(name: string, setting: Setting, nodes: () => readonly Life[], filters?: readonly string[]) {
     this.name = name;
     this.#setting = setting;
     this.#chance = setting.world.chance.stream(`subscriber ${name}`);
     this.#nodes = nodes;
-    this.#filters = new FilterSet(this.#chance.pick(FILTERS).map((filter) => ({ filter, qos: 1 as const })));
+    this.#filters = new FilterSet(
+      (filters ?? this.#chance.pick(FILTERS)).map((filter) => ({ filter, qos: 1 as const })),
+    );
     this.#live();
   }
 

@@ -117,6 +117,14 @@ export interface Counts {
   "removed by a rule's last": number;
   "removed by a rule's budget": number;
   "refused by a rule": number;
+  "silences raised": number;
+  "excesses raised": number;
+  "alarms cleared": number;
+  "alarms older than their rule": number;
+  "alarms put off by trouble": number;
+  "values between thresholds": number;
+  "unreadable values under an alarm": number;
+  "planted alarms": number;
   "edges admitted": number;
   "edges admitted anew": number;
   "edges forgotten": number;
@@ -211,6 +219,14 @@ export const NO_COUNTS: Readonly<Counts> = {
   "removed by a rule's last": 0,
   "removed by a rule's budget": 0,
   "refused by a rule": 0,
+  "silences raised": 0,
+  "excesses raised": 0,
+  "alarms cleared": 0,
+  "alarms older than their rule": 0,
+  "alarms put off by trouble": 0,
+  "values between thresholds": 0,
+  "unreadable values under an alarm": 0,
+  "planted alarms": 0,
   "edges admitted": 0,
   "edges admitted anew": 0,
   "edges forgotten": 0,

@@ -8,6 +8,7 @@ import {
 import { SET_ASIDE_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { Chance } from "../chance.js";
+import { ALARMS } from "../ledger.js";
 import type { Life } from "../life.js";
 import type { Setting } from "../setting.js";
 import { ALWAYS, PASSING } from "../sim-user.js";
@@ -84,9 +85,9 @@ export class SimOperator {
 
   #settings(user: string): ConsumerSettings {
     const chance = this.#chance;
-    const { whimMs } = this.#setting.profile;
+    const { whimMs, alarmWaitMs } = this.#setting.profile;
     return {
-      filters: chance.pick(FILTERS),
+      filters: alarmWaitMs > 0 && chance.of(0.3) ? [`${ALARMS}#`] : chance.pick(FILTERS),
       user,
       order: chance.pick(["none", "topic"]),
       maxOpen: chance.pick([2, 5, 1_000]),

@@ -15,6 +15,10 @@ export class RoomBook {
     this.#world = world;
   }
 
+  get isEveryDiskFull(): boolean {
+    return [...this.#disks.values()].every((sinceMs) => sinceMs() !== null);
+  }
+
   watch(node: string, fullSinceMs: () => number | null): void {
     this.#disks.set(node, fullSinceMs);
   }

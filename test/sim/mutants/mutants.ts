@@ -1,5 +1,6 @@
 /** The bugs that are planted by changing the built program. Each breaks a different rule. */
 
+import { ALARMS } from "./alarm-mutants.js";
 import { BRIDGES } from "./bridge-mutants.js";
 import { FEED } from "./feed-mutants.js";
 import {
@@ -580,6 +581,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REQUESTS,
   ...RETENTION,
   ...TRANSACTIONS,
+  ...ALARMS,
   ...FEED,
   ...PROMISES,
 ];

@@ -1,0 +1,288 @@
+/**
+ * Alarms as docs/alarms.md describes them, in a model that shares no code with the product. What a message or a command changes at
+ * once is owed, and has to be published in that order. Any other message has to raise an alarm whose time is up, by true time.
+ */
+import type { AlarmSettings, Command, Envelope, LastReading } from "../../../src/commands/command.js";
+import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Machine } from "../../../src/state-machine/machine.js";
+import { filterMatches } from "../../../src/topic-names/topic-name.js";
+import { ALARMS } from "../ledger.js";
+import type { Proposal } from "../order/proposals.js";
+import { PRECISION_MS, type TimeBook } from "../time/time-book.js";
+import type { World } from "../world.js";
+import { Outages } from "./outages.js";
+
+export const SENSORS = "sensors/";
+/** The waits of a run's rules differ by up to this. */
+export const WAITS_DIFFER_MS = 2_000;
+const GRACE_MS = 300_000;
+const CHANGES_MAX = 8;
+
+/** A silence or an excess that is under way. */
+interface Episode {
+  /** By true time: when it began, and when its rule learnt of it. */
+  readonly beganMs: number;
+  readonly foundMs: number;
+  /** The last that was too high. */
+  value: number | null;
+  isRaised: boolean;
+}
+
+interface Rule {
+  readonly name: string;
+  settings: AlarmSettings;
+  /** The machine's number for these settings; `null` until the end of their envelope. */
+  revision: number | null;
+  isComplete: boolean;
+  /** By true time. */
+  setMs: number;
+  /** By the log's time. */
+  mutedUntilMs: number;
+  readonly episodes: Map<string, Episode>;
+}
+
+interface Report {
+  readonly position: number;
+  /** By true time. */
+  readonly sentMs: number;
+  /** `null` if there is none to read. */
+  readonly value: number | null;
+}
+
+export class AlarmBook {
+  readonly outages = new Outages();
+  readonly rules = new Map<string, Rule>();
+  /** When a new leader or the loss of a node was last committed. */
+  troubledMs = 0;
+  readonly #world: World;
+  readonly #time: TimeBook;
+  readonly #machine: Machine;
+  /** While an alarm waits, an entry is due within a tenth of the wait. A stall or a step shows only if that comes a second late. */
+  readonly #unnoticedMs: number;
+  readonly #gains: { readonly atMs: number; readonly ms: number }[] = [];
+  #lagMs = 0;
+  readonly #last = new Map<string, Report>();
+  /** By topic under `$alarms/`, each as its state and its value. */
+  readonly #owed = new Map<string, string[]>();
+  #processes: readonly string[] = [];
+  /** When the present envelope was proposed, and the last that lost a node. */
+  #proposedMs = 0;
+  #lostMs = Number.NEGATIVE_INFINITY;
+
+  constructor(world: World, time: TimeBook, machine: Machine, waitMs: number) {
+    this.#world = world;
+    this.#time = time;
+    this.#machine = machine;
+    this.#unnoticedMs = Math.max(1_000, (waitMs + WAITS_DIFFER_MS) / 10) + 1_000;
+  }
+
+  /** The topics under `$alarms/`, sorted. */
+  get raised(): string[] {
+    return [...this.rules.values()]
+      .flatMap(({ name, episodes }) =>
+        [...episodes].flatMap(([topic, { isRaised }]) => (isRaised ? [alarmOf(name, topic)] : [])),
+      )
+      .sort();
+  }
+
+  /** The log has an entry without an envelope. */
+  leaderChanged(): void {
+    this.troubledMs = this.#world.nowMs;
+  }
+
+  /** The machine and the time book have seen the envelope. */
+  applied({ commands, lacksRoom }: Envelope, { results, effects }: Applied, { atMs }: Proposal): void {
+    this.#proposedMs = atMs;
+    this.outages.committed();
+    this.#noteLostNodes();
+    const { lagMs } = this.#machine;
+    if (lagMs < this.#lagMs) this.#gains.push({ atMs: this.#world.nowMs, ms: this.#lagMs - lagMs });
+    this.#lagMs = lagMs;
+    const ended = effects.flatMap((effect) => (effect.kind === "topic-ended" ? [effect.topic] : []));
+    for (const [at, command] of commands.entries()) {
+      if (command.kind !== "end-topics") this.#command(command, results[at]!);
+      else
+        for (const { id, name } of ended)
+          if (command.topics.some((it) => it.id === id)) this.#last.delete(name);
+    }
+    for (const rule of this.rules.values()) rule.revision ??= this.#machine.alarms.get(rule.name)!.revision;
+    for (const message of effects.flatMap((effect) => (effect.kind === "append" ? effect.messages : []))) {
+      if (!message.topic.name.startsWith(ALARMS)) continue;
+      this.#check(lacksRoom !== true, () => `${message.topic.name} is published without room`);
+      this.#published(message);
+    }
+    if (lacksRoom) return;
+    for (const [alarm, owed] of this.#owed) this.#check(owed.length === 0, () => `${alarm} lacks ${owed}`);
+    const retained = this.#machine.retainedMatching([`${ALARMS}#`], 0).map(({ topic }) => topic.name);
+    this.#check(
+      String(retained.sort()) === String(this.raised),
+      () => `[${retained}] are retained where [${this.raised}] are raised`,
+    );
+  }
+
+  #noteLostNodes(): void {
+    const processes = this.#machine.nodesUp().map(({ node, incarnation }) => `${node}/${incarnation}`);
+    if (this.#processes.some((process) => !processes.includes(process))) {
+      this.#lostMs = Math.max(this.#lostMs, this.#proposedMs);
+      this.troubledMs = this.#world.nowMs;
+    }
+    this.#processes = processes;
+  }
+
+  #command(command: Command, result: CommandResult): void {
+    const rule = "name" in command ? this.rules.get(command.name) : undefined;
+    if (command.kind === "publish" && result.kind === "published" && command.topic.startsWith(SENSORS))
+      for (const [nth, message] of command.messages.entries())
+        this.#reported(command.topic, result.firstPosition + nth, message);
+    if (result.kind !== "done") return;
+    if (command.kind === "set-alarm") this.#set(command.name, command.settings);
+    else if (command.kind === "delete-topic") {
+      this.#last.delete(command.topic);
+      for (const each of this.rules.values()) this.#end(each, command.topic);
+    } else if (rule !== undefined) this.#manage(rule, command);
+  }
+
+  #set(name: string, settings: AlarmSettings): void {
+    const rule = this.rules.get(name);
+    const anew = { settings, revision: null, isComplete: false, setMs: this.#proposedMs };
+    if (rule === undefined) this.rules.set(name, { name, ...anew, mutedUntilMs: 0, episodes: new Map() });
+    if (rule === undefined || JSON.stringify(rule.settings) === JSON.stringify(settings)) return;
+    const isOtherKind = (rule.settings.when === "") !== (settings.when === "");
+    for (const [topic, { isRaised, value }] of rule.episodes) {
+      const isOutdated = !isRaised && value !== null && value <= thresholdOf(settings.when);
+      if (isOtherKind || isOutdated || !filterMatches(settings.filter, topic)) this.#end(rule, topic);
+    }
+    Object.assign(rule, anew);
+  }
+
+  #manage(rule: Rule, command: Command): void {
+    if (command.kind === "forget-topic") this.#end(rule, command.topic);
+    else if (command.kind === "mute-alarm")
+      rule.mutedUntilMs = command.forMs === 0 ? 0 : this.#time.begins("a muting", command.forMs);
+    else if (command.kind === "remove-alarm") {
+      for (const topic of rule.episodes.keys()) this.#end(rule, topic);
+      this.rules.delete(rule.name);
+    } else if (command.kind === "watch-topics" && command.revision === rule.revision && !rule.isComplete) {
+      for (const reading of command.readings) this.#found(rule, reading);
+      rule.isComplete = command.isLast;
+    }
+  }
+
+  #reported(topic: string, position: number, message: Pick<StoredMessage, "payload" | "retain">): void {
+    const text = Buffer.from(message.payload).toString();
+    const value = Number.parseFloat(/"t":(\d+)/.exec(text)?.[1] ?? "");
+    const report = { position, sentMs: this.#proposedMs, value: Number.isNaN(value) ? null : value };
+    this.#last.set(topic, report);
+    if (text === "" && message.retain) return;
+    for (const rule of this.rules.values()) {
+      if (!filterMatches(rule.settings.filter, topic)) continue;
+      if (rule.settings.when !== "") this.#judge(rule, topic, report);
+      else {
+        this.#end(rule, topic);
+        this.#begin(rule, topic, null, report.sentMs);
+      }
+    }
+  }
+
+  /** A rule that is being set finds a topic. The book judges the last message itself, unless retention has taken it. */
+  #found(rule: Rule, { topic, position, verdict }: LastReading): void {
+    const last = this.#last.get(topic);
+    const isCurrent = position === last?.position;
+    if (rule.settings.when !== "") {
+      if (isCurrent && verdict !== "none") this.#judge(rule, topic, last);
+    } else if (!rule.episodes.has(topic) && (last !== undefined || topic === rule.settings.filter))
+      this.#begin(rule, topic, null, isCurrent ? last.sentMs : rule.setMs);
+  }
+
+  #judge(rule: Rule, topic: string, { value, sentMs }: Report): void {
+    const { counts } = this.#world;
+    const { when, until } = rule.settings;
+    const episode = rule.episodes.get(topic);
+    if (value === null) counts["unreadable values under an alarm"] += Number(episode?.isRaised === true);
+    else if (value > thresholdOf(when)) {
+      if (episode === undefined) this.#begin(rule, topic, value, sentMs);
+      else episode.value = value;
+    } else if (episode?.isRaised && until !== "" && value >= thresholdOf(until))
+      counts["values between thresholds"] += 1;
+    else this.#end(rule, topic, value);
+  }
+
+  #begin(rule: Rule, topic: string, value: number | null, beganMs: number): void {
+    const isRaised = rule.settings.forMs === 0 && rule.mutedUntilMs <= this.#machine.timeMs;
+    rule.episodes.set(topic, { beganMs, foundMs: this.#proposedMs, value, isRaised });
+    if (isRaised) this.#owe(rule, topic, `raised ${value}`);
+  }
+
+  #end(rule: Rule, topic: string, value: number | null = null): void {
+    if (rule.episodes.get(topic)?.isRaised) this.#owe(rule, topic, `cleared ${value}`);
+    rule.episodes.delete(topic);
+  }
+
+  #owe({ name }: Rule, topic: string, change: string): void {
+    const owed = this.#owed.get(alarmOf(name, topic)) ?? [];
+    this.#owed.set(alarmOf(name, topic), owed);
+    if (owed.length < CHANGES_MAX) owed.push(change);
+    else owed.pop();
+  }
+
+  #published({ topic: { name: alarm }, payload, retain }: StoredMessage): void {
+    const { state, topic, value } = JSON.parse(Buffer.from(payload).toString());
+    const change = `${state} ${value}`;
+    const name = alarm.split("/")[1]!;
+    this.#world.tell("alarm", `${alarm} ${change}`);
+    const counted = value === null ? "silences raised" : "excesses raised";
+    this.#world.counts[state === "raised" ? counted : "alarms cleared"] += 1;
+    this.#check(
+      alarm === alarmOf(name, topic) && retain === (state === "raised"),
+      () => `${alarm} has ${change} of ${topic}, ${retain ? "" : "not "}retained`,
+    );
+    const owed = this.#owed.get(alarm)?.shift();
+    const rule = this.rules.get(name);
+    const episode = rule?.episodes.get(topic);
+    const due = owed ?? (episode?.isRaised === false ? `raised ${episode.value}` : "nothing");
+    this.#check(change === due, () => `${alarm} has ${change} where ${due} is due`);
+    if (owed === undefined && rule !== undefined && episode !== undefined) this.#raise(alarm, rule, episode);
+  }
+
+  #raise(alarm: string, { settings: { forMs }, mutedUntilMs }: Rule, episode: Episode): void {
+    const { nowMs, counts } = this.#world;
+    const { beganMs, foundMs } = episode;
+    const troubleMs = Math.max(this.#lostMs, this.outages.leaderlessMs(this.#proposedMs));
+    episode.isRaised = true;
+    if (beganMs < foundMs) counts["alarms older than their rule"] += 1;
+    if (beganMs < troubleMs) counts["alarms put off by trouble"] += 1;
+    this.#check(mutedUntilMs <= this.#machine.timeMs, () => `${alarm} is raised while it is muted`);
+    // Short outages from before a rule are not on record. Only the grace below makes up for them.
+    const deafMs = Math.round(this.outages.totalMs(foundMs, this.#unnoticedMs));
+    const earlyMs = Math.round(beganMs + forMs + deafMs - nowMs);
+    this.#check(
+      earlyMs <= this.#slackSince(beganMs),
+      () => `${alarm} is raised ${earlyMs} ms early; the cluster could not hear for ${deafMs} ms`,
+    );
+    this.#check(
+      troubleMs + Math.min(forMs, GRACE_MS) - nowMs <= this.#slackSince(troubleMs),
+      () => `${alarm} is raised ${Math.round(nowMs - troubleMs)} ms after trouble, and waits ${forMs} ms`,
+    );
+  }
+
+  /** The log's time gains on true time when it makes up a lag, and may step at any time once a majority's clocks are wrong. */
+  #slackSince(sinceMs: number): number {
+    const gainedMs = this.#gains.reduce((sum, { atMs, ms }) => sum + (atMs >= sinceMs ? ms : 0), 0);
+    return (
+      PRECISION_MS + Math.min(this.#unnoticedMs, this.#time.isTrue ? gainedMs : Number.POSITIVE_INFINITY)
+    );
+  }
+
+  #check(isTrue: boolean, otherwise: () => string): void {
+    this.#world.check(isTrue, () => `alarms: ${otherwise()}`);
+  }
+}
+
+export function alarmOf(rule: string, topic: string): string {
+  return `${ALARMS}${rule}/${topic}`;
+}
+
+/** The simulated conditions are `t > NUMBER` and `t < NUMBER`. */
+function thresholdOf(condition: string): number {
+  return Number(condition.split(" ")[2]);
+}

@@ -1,0 +1,146 @@
+/**
+ * Sensors and their operator. In the calm at the end, each sensor gets one habit, and one mishap may strike. Then exactly the
+ * planted silences and excesses have to be raised.
+ */
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { filterMatches } from "../../../src/topic-names/topic-name.js";
+import type { Chance } from "../chance.js";
+import type { Life } from "../life.js";
+import { MISHAPS, type Stage, strike } from "../lull/mishaps.js";
+import { alarmOf, WAITS_DIFFER_MS } from "./alarm-book.js";
+import { AlarmOperator, RULES, TOPICS, UNUSED } from "./alarm-operator.js";
+import { HABITS, type Habit, Sensor } from "./sensor.js";
+
+const PATIENCE_MS = 30_000;
+const RETRY_MS = 250;
+/** An alarm comes within this of its time. */
+const LATE_MS = 1_000;
+/** What follows from the habit that is left out depends on how soon its second report comes. */
+const PLANTED = HABITS.filter(({ first, later }) => first === "low" || later !== "between");
+
+export class Fleet {
+  readonly #stage: Stage;
+  readonly #chance: Chance;
+  readonly #operator: AlarmOperator;
+  readonly #sensors: readonly Sensor[];
+  readonly #serving: () => readonly Life[];
+  #isPlanted = false;
+
+  constructor(stage: Stage, serving: () => readonly Life[]) {
+    const { setting } = stage;
+    this.#stage = stage;
+    this.#serving = serving;
+    this.#chance = setting.world.chance.stream("fleet");
+    this.#operator = new AlarmOperator(setting, serving);
+    this.#sensors = TOPICS.map((topic) => new Sensor(topic, setting, serving));
+  }
+
+  start(): void {
+    const { setting, group } = this.#stage;
+    setting.history.alarms.outages.watch(setting, group);
+    for (const part of [this.#operator, ...this.#sensors]) part.start();
+  }
+
+  /** New waits begin, for the next fault to run into. */
+  async stir(): Promise<void> {
+    for (const sensor of this.#sensors) await this.#stores(sensor, "low");
+    for (const sensor of this.#sensors.slice(2)) await this.#stores(sensor, "high");
+  }
+
+  async raisesWhatIsPlanted(): Promise<void> {
+    const { setting, group } = this.#stage;
+    const { world, history } = setting;
+    if (world.violation !== null) return;
+    for (const node of group.members) node.upgrade();
+    await this.#until("the upgrade is complete", () => history.machine.behaviour === NEWEST_BEHAVIOUR);
+    await this.#allServe();
+    for (const name of RULES) await this.#until(`${name} is set`, () => this.#operator.completes(name));
+    this.#isPlanted = true;
+    const habits = new Map<string, Habit>();
+    for (const sensor of this.#sensors) {
+      const habit = this.#chance.pick(PLANTED);
+      habits.set(sensor.topic, habit);
+      await this.#stores(sensor, habit.first);
+      this.#keepsUp(sensor, habit);
+    }
+    await this.#mishap();
+    await this.#allAreDue();
+    const planted = this.#plantedBy(habits);
+    const { raised } = history.alarms;
+    world.counts["planted alarms"] += planted.length;
+    world.check(
+      String(raised) === String(planted),
+      () => `alarms: [${raised}] are raised at the end, where [${planted}] are planted`,
+    );
+    this.#isPlanted = false;
+  }
+
+  #keepsUp(sensor: Sensor, habit: Habit): void {
+    const { world, profile } = this.#stage.setting;
+    world.after(profile.alarmWaitMs / 3, () => {
+      if (!this.#isPlanted || habit.later === null) return;
+      sensor.report([habit.later]);
+      this.#keepsUp(sensor, habit);
+    });
+  }
+
+  async #mishap(): Promise<void> {
+    const { world, strokes } = this.#stage.setting;
+    const luck = strokes.next("a");
+    if (luck === null || world.violation !== null) return;
+    await world.runUntil(world.nowMs + luck.between(0, 1_000));
+    const mishap = luck.pick([...MISHAPS, "outage"] as const);
+    await world.runUntil(world.nowMs + strike(mishap, this.#stage, luck.pick(this.#serving()), luck));
+    await this.#allServe();
+  }
+
+  /** Trouble puts every alarm off. The log's time may run 5% slow, and 5% of it may not count. */
+  async #allAreDue(): Promise<void> {
+    const { world, profile, history } = this.#stage.setting;
+    const waitMs = (profile.alarmWaitMs + WAITS_DIFFER_MS) / 0.9 + LATE_MS;
+    const fromMs = world.nowMs;
+    const isOver = (): boolean => world.nowMs >= Math.max(fromMs, history.alarms.troubledMs) + waitMs;
+    await this.#until("the cluster is without trouble", isOver, waitMs + PATIENCE_MS);
+  }
+
+  #plantedBy(habits: ReadonlyMap<string, Habit>): string[] {
+    const planted: string[] = [];
+    for (const { name, settings } of this.#stage.setting.history.alarms.rules.values()) {
+      const { filter, when } = settings;
+      if (filter === UNUSED && when === "") planted.push(alarmOf(name, UNUSED));
+      for (const [topic, { first, later }] of habits) {
+        const isWrong = when === "" ? later === null : first === "high";
+        if (isWrong && filterMatches(filter, topic)) planted.push(alarmOf(name, topic));
+      }
+    }
+    return planted.sort();
+  }
+
+  async #stores(sensor: Sensor, level: Habit["first"]): Promise<void> {
+    let isStored = false;
+    await this.#until(`a report of ${sensor.topic} is stored`, () => {
+      if (!isStored) sensor.report([level], () => (isStored = true));
+      return isStored;
+    });
+  }
+
+  async #allServe(): Promise<void> {
+    const { group, edges } = this.#stage;
+    await this.#until(
+      "every process serves",
+      () =>
+        group.members.every(({ isServing }) => isServing) &&
+        edges.difference === null &&
+        this.#serving().every(({ broker }) => broker.readiness().ready),
+    );
+  }
+
+  /** Asks seldom, because `isDone` may send something. */
+  async #until(what: string, isDone: () => boolean, patienceMs = PATIENCE_MS): Promise<void> {
+    const { world } = this.#stage.setting;
+    for (const endMs = world.nowMs + patienceMs; world.violation === null && !isDone(); ) {
+      world.check(world.nowMs < endMs, () => `alarms: not within ${patienceMs} ms: ${what}`);
+      await world.runUntil(world.nowMs + RETRY_MS);
+    }
+  }
+}

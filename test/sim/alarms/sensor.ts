@@ -1,0 +1,90 @@
+/** A device that reports a value on a topic of its own, through any member or edge. It keeps each habit for a while. */
+import type { Chance } from "../chance.js";
+import type { Life } from "../life.js";
+import { publishOf } from "../order/writer.js";
+import type { Setting } from "../setting.js";
+
+/** "between" lies between the thresholds of every rule with `until`. "erased" deletes the retained message. */
+const VALUES = {
+  low: [0, 5],
+  between: [8, 10],
+  high: [13, 20],
+  nearby: [6, 7, 11, 12],
+  unreadable: ['"n/a"', "null", "{}"],
+  erased: [null],
+} as const;
+type Level = keyof typeof VALUES;
+const LEVELS = Object.keys(VALUES) as Level[];
+
+/** It reports `first`, and from then on `later` or nothing. */
+export interface Habit {
+  readonly first: "low" | "high";
+  readonly later: Level | null;
+}
+
+/** Without a later report, a high value is that of a door which tells only its changes. */
+export const HABITS: readonly Habit[] = (["low", "high"] as const).flatMap((first) =>
+  ([first, "between", "unreadable", null] as const).map((later) => ({ first, later })),
+);
+
+export class Sensor {
+  readonly topic: string;
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #serving: () => readonly Life[];
+  #later: Level | null = null;
+  #number = 0;
+
+  constructor(topic: string, setting: Setting, serving: () => readonly Life[]) {
+    this.topic = topic;
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream(topic);
+    this.#serving = serving;
+  }
+
+  /** It lives through the hostile time, and then falls silent. */
+  start(): void {
+    const { world, profile } = this.#setting;
+    const chance = this.#chance;
+    world.after(chance.around(Math.min(profile.alarmWaitMs / 2, profile.hostileMs / 50)), () => {
+      if (world.nowMs >= profile.hostileMs) return;
+      if (chance.of(0.15)) {
+        const { first, later } = chance.pick(HABITS);
+        this.#later = later;
+        this.report([first]);
+      } else if (chance.of(0.05)) this.report(this.#burst());
+      else if (this.#later !== null) this.report([this.#later]);
+      this.start();
+    });
+  }
+
+  report(levels: readonly Level[], onStored = (): void => undefined): void {
+    const { world, ledger } = this.#setting;
+    const lives = this.#serving();
+    if (lives.length === 0) return;
+    const life = this.#chance.pick(lives);
+    const values = levels.map((level) => this.#chance.pick<unknown>(VALUES[level]));
+    // The payload is also the message's identity.
+    const ids = values.map((value) => `{"t":${value},"of":"${this.topic} ${++this.#number}"}`);
+    const messages = ids.map((id, nth) => ({
+      ...publishOf(this.topic, id).messages[0]!,
+      ...(levels[nth] === "erased" ? { payload: new Uint8Array(0) } : { retain: this.#chance.of(0.1) }),
+    }));
+    const submit = (): void =>
+      life.submit({ ...publishOf(this.topic, ""), messages }, (result) => {
+        if (result.kind !== "published") return;
+        ledger.acknowledged(ids, result);
+        onStored();
+      });
+    world.tell(this.topic, `reports ${values.join(" ")} at ${life.id}`);
+    world.after(0, submit, life.scope);
+  }
+
+  /** Any values, or so many changes in one batch that not all are published. */
+  #burst(): Level[] {
+    const chance = this.#chance;
+    return chance.of(0.15)
+      ? Array.from({ length: chance.whole(8, 12) }, (_, nth) => (nth % 2 === 0 ? "high" : "low"))
+      : Array.from({ length: chance.whole(1, 3) }, () => chance.pick(LEVELS));
+  }
+}

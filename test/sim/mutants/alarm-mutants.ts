@@ -1,0 +1,113 @@
+/** The bugs that are planted in alarms. */
+import type { Profile } from "../profile.js";
+import { type Conditions, type Edit, edit, type Mutant, withLulls } from "./mutant.js";
+
+const FEATURE = "dist/src/state-machine/alarms";
+const UNDUE = /alarms: .* is due/;
+
+/** Sensors and their operator, with few other clients. */
+export function withAlarms(more: Partial<Profile> = {}): Conditions {
+  return withLulls(
+    { count: 0 },
+    {
+      alarmWaitMs: 1_000,
+      hasOldBuilds: false,
+      tabs: 0,
+      movers: 0,
+      writers: 0,
+      hostileMs: 10_000,
+      snapshotLogBytes: 6_000,
+      checkpointPeriodMs: 100,
+      ...more,
+    },
+  );
+}
+
+function planted(
+  name: string,
+  rule: string,
+  edits: readonly Edit[],
+  shows: RegExp,
+  more: Partial<Profile> = {},
+): Mutant {
+  return { name: `alarms: ${name}`, rule, nodes: 1, conditions: withAlarms(more), edits, shows };
+}
+
+export const ALARMS: readonly Mutant[] = [
+  planted(
+    "downtime counts as silence",
+    "time in which the cluster could not hear is no silence",
+    edit(`${FEATURE}/hearing.js`, "this.#deafMs += timeMs - lastMs;", ""),
+    /could not hear for [1-9]/,
+    // A shorter wait begins anew after each outage.
+    { alarmWaitMs: 360_000 },
+  ),
+  {
+    ...planted(
+      "a new leader goes unnoticed",
+      "time without a leader is no silence",
+      edit("dist/src/state-machine/machine.js", "this.#state.alarms.deafened();", ""),
+      /ms (early|after trouble)/,
+      { strokeMs: 1_000 },
+    ),
+    nodes: 3,
+  },
+  planted(
+    "a frozen leader goes unnoticed",
+    "time in which the cluster could not hear is no silence",
+    edit(`${FEATURE}/hearing.js`, "lateMs > LATE_MS", "false"),
+    /ms early/,
+    { alarmWaitMs: 3_000 },
+  ),
+  planted(
+    "the devices of a lost node get no time",
+    "devices get time to come back",
+    edit(`${FEATURE}/alarms.js`, "this.#hear().disturbed(GRACE_MS, atMs);", ";"),
+    /after trouble/,
+    { hasEdges: true },
+  ),
+  planted(
+    "a watch's change is not stored",
+    "each change is published once, whichever nodes die",
+    edit(
+      `${FEATURE}/alarms.js`,
+      "watch.rule.move(watch, phase);\n        this.touch(watch);",
+      'watch.rule.move(watch, phase);\n        if (phase !== "raised") this.touch(watch);',
+    ),
+    /\$alarms\/|another state/,
+  ),
+  planted(
+    "an unreadable value clears",
+    "a value that cannot be read neither raises nor clears",
+    edit(`${FEATURE}/criteria.js`, "isMet === false || null", "isMet !== true"),
+    UNDUE,
+  ),
+  planted(
+    "a value between the thresholds clears",
+    "with until, an alarm stays until that holds",
+    edit(`${FEATURE}/criteria.js`, '? "between"', '? "ends"'),
+    UNDUE,
+  ),
+  planted(
+    "a muted rule raises what has waited",
+    "a muted rule raises nothing",
+    edit(`${FEATURE}/alarms.js`, "Math.max(1, rule.mutedUntilMs, ", "Math.max(1, "),
+    /while it is muted/,
+  ),
+  planted(
+    "a cleared alarm stays retained",
+    "an alarm is retained while it is raised",
+    edit(`${FEATURE}/rules/alarm-commands.js`, "state.retained.delete(topic.id);", ""),
+    /are retained where/,
+  ),
+  planted(
+    "a condition is raised only by another message",
+    "one message is enough",
+    edit(
+      `${FEATURE}/alarms.js`,
+      "while (rule.first !== null && ",
+      "while (rule.criteria.when === null && rule.first !== null && ",
+    ),
+    /are planted/,
+  ),
+];
