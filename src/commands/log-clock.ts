@@ -152,7 +152,9 @@ export class LogClock implements Clock {
     this.#advance(timeMs);
     if (this.#isSet) {
       // A node that has not learnt of the lag yet would make the time step over it.
-      if (lagMs > 0 || this.#unsettledMs() <= SLACK_MS) this.#timeMs = Math.max(this.#timeMs, timeMs);
+      // It may still have that of an earlier downtime, which matters to the leader, whose time goes into the log.
+      const hasLearnt = lagMs > 0 && !this.#options.leads();
+      if (hasLearnt || this.#unsettledMs() <= lagMs + SLACK_MS) this.#timeMs = Math.max(this.#timeMs, timeMs);
       return;
     }
     this.#timeMs = Math.max(this.#options.applied().timeMs, timeMs);

@@ -74,6 +74,8 @@ describe("a log clock", () => {
     agree(START_MS - 6_000, START_MS + 4_000);
     agree(START_MS + 4_000);
     clock.heard({ timeMs: START_MS + 2_500, lagMs: 0 });
+    // This one still has the smaller lag of an earlier downtime.
+    clock.heard({ timeMs: START_MS + 2_500, lagMs: 1_500 });
     expect([clock.correction()?.stepMs, clock.logTime()]).toEqual([
       4_000,
       { timeMs: START_MS, lagMs: 4_000 },
