@@ -18,6 +18,7 @@ await launch("campaign", {
   ),
   sessions: here("sessions", "kept sessions, QoS 2 and wills while nodes, edges and workers die"),
   delays: here("delays", "100,000 delayed messages while leaders die and all nodes restart"),
+  alarms: here("alarms", "silences and excesses of 2,000 devices through faults and a restore; needs Linux"),
   presence: here("presence", "tabs and devices that hold presences while nodes are killed and frozen"),
   webhooks: here(
     "webhooks",
