@@ -87,7 +87,9 @@ class Soak {
     this.isFinished = true;
     this.campaign.log("all features are checked");
     if (this.#plan.seconds < 60 * CLOSED_MINUTES_MIN) return;
+    this.campaign.log("all members boot with wrong clocks, which takes a minute or two");
     for (const { feature } of this.#features) await feature.close?.();
+    this.campaign.log("all disks become full");
     await waitForRoom(await this.#stageFor("full-disk", this.#random));
     this.campaign.log("delayed messages have waited for room on full disks");
   }

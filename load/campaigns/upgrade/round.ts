@@ -12,6 +12,7 @@ import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
 import { Campaign, type Violation } from "../harness/campaign.js";
 import { countInLogs, WORKER_FLAGS } from "../harness/edges.js";
 import { stopCleanly } from "../harness/node-ends.js";
+import { Alarms } from "./alarms.js";
 import { ConsumersAndDelays } from "./consumers.js";
 import { admitMortal, Crowd } from "./crowd.js";
 import { OpenJobs } from "./open-jobs.js";
@@ -186,6 +187,8 @@ class Round {
     await rules.begin();
     const transactions = new Transactions(this.#cluster);
     await transactions.begin();
+    const alarms = new Alarms(this.#cluster);
+    await alarms.begin();
     for (const edge of order === "edges-first" ? this.#cluster.edges : []) {
       await this.#replace(edge, false);
       await transactions.expectRefusal(edge);
@@ -198,8 +201,7 @@ class Round {
       await this.#replace(node, step === killedAt);
       if (left.size > 0) {
         await consumers.tryMidway(node);
-        await rules.expectRefusal(node);
-        await transactions.expectRefusal(node);
+        for (const feature of [rules, transactions, alarms]) await feature.expectRefusal(node);
         this.#options.log(`  ${await presence.expectNothing(node)}`);
         await this.#crowd.waitForProgress(BETWEEN);
         await patchAtAll(this.#cluster);
@@ -213,18 +215,15 @@ class Round {
       }
     }
     if (order === "edges-last") {
-      await rules.expectRefusal(await this.#cluster.leader());
-      await transactions.expectRefusal(await this.#cluster.leader());
+      for (const feature of [rules, transactions, alarms])
+        await feature.expectRefusal(await this.#cluster.leader());
       await this.#replaceLastEdges();
     }
     const behaviour = await adoptedBehaviour(this.#cluster.nodes);
     if (behaviour === null)
       this.#crowd.report("the group adopted no behaviour, though all its members know one");
     else this.#options.log(`  all nodes are replaced, and the group works by behaviour ${behaviour}`);
-    await consumers.use();
-    await presence.use();
-    await rules.use();
-    await transactions.use();
+    for (const feature of [consumers, presence, rules, transactions, alarms]) await feature.use();
     await patchAtAll(this.#cluster);
     await openJobs.release();
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
@@ -234,7 +233,7 @@ class Round {
     await this.#crowd.stopLoad();
     await this.#crowd.check();
     // The schedules end first, because the check of the delays waits until none is left.
-    for (const feature of [transactions, consumers, presence, rules, openJobs])
+    for (const feature of [transactions, consumers, presence, rules, alarms, openJobs])
       this.#options.log(`  ${await feature.check()}`);
   }
 

@@ -1,0 +1,85 @@
+/**
+ * A sensor that falls silent, a freezer that gets warm, and a rule that comes and goes. Each waits for its alarm before it goes on, so the
+ * messages are known whatever a fault delays. Each comes once and not early, no other comes, and the raised ones are retained.
+ */
+import type { HistoryRecord } from "../../../lib/http-client.js";
+import { SLOTS } from "../site.js";
+import { counterIn, type Feature, type Stage } from "../stage.js";
+import { expectWaited } from "../timetable.js";
+
+const FILTER = "$alarms/+/alarms/#";
+const WAIT_MS = 2_000;
+const RULES = {
+  quiet: { filter: "alarms/quiet/+", silent: `${WAIT_MS}ms` },
+  warm: { filter: "alarms/warm/+", when: "t > -15", for: `${WAIT_MS}ms`, until: "t < -17" },
+  // It must raise nothing, also when the members boot with clocks that are a year ahead.
+  patient: { filter: "alarms/#", silent: "30d" },
+} as const;
+const PASSING = { filter: "alarms/passing/+", when: "t > -15" } as const;
+
+/** The state and the value of a message, and the time that has to pass before it. */
+type Expected = readonly [change: string, waitMs: number];
+
+export async function begin(stage: Stage): Promise<Feature> {
+  await stage.grant(stage.login.name, ["read"], FILTER);
+  for (const [name, rule] of Object.entries(RULES)) await stage.manage("PUT", `/alarms/${name}`, rule);
+  /** By the alarm's topic. */
+  const due = new Map<string, { readonly sinceMs: number; readonly left: Expected[] }>();
+  const raised = new Set<string>();
+  await stage.follow(FILTER, (payload, topic) => {
+    const { state, value } = JSON.parse(payload) as { state: string; value: number | null };
+    const { sinceMs = 0, left = [] } = due.get(topic) ?? {};
+    const [change = "nothing", waitMs = 0] = left.shift() ?? [];
+    if (change === `${state} ${value}`) expectWaited(stage.report, `${topic} was ${state}`, sinceMs, waitMs);
+    else stage.report("phantom", `${topic} has ${payload} in place of ${change}`);
+    if (state === "raised") raised.add(topic);
+    else raised.delete(topic);
+  });
+  const work: Record<string, number> = {};
+  const alarmOf = (rule: string) => {
+    const count = counterIn(work, `changes of ${rule}`);
+    return async (cause: () => Promise<unknown>, ...left: Expected[]): Promise<void> => {
+      due.set(`$alarms/${rule}/alarms/${rule}/1`, { sinceMs: performance.now(), left });
+      await cause();
+      await stage.until(`the alarm of ${rule} changes`, () => left.length === 0);
+      count();
+    };
+  };
+  let readings = 0;
+  const read = (rule: string, t: number | string): Promise<void> =>
+    stage.publish(`alarms/${rule}/1`, JSON.stringify({ t, number: readings++ }));
+
+  const [quiet, warm, passing] = [alarmOf("quiet"), alarmOf("warm"), alarmOf("passing")];
+  stage.repeat(300, (number) => {
+    const cleared: Expected[] = number === 0 ? [] : [["cleared null", 0]];
+    return quiet(() => read("quiet", 0), ...cleared, ["raised null", WAIT_MS]);
+  });
+  stage.repeat(300, async () => {
+    await warm(() => read("warm", -10), ["raised -10", WAIT_MS]);
+    for (const decoy of [-16, "error", -9]) await read("warm", decoy);
+    await warm(() => read("warm", -20), ["cleared -20", 0]);
+  });
+  stage.repeat(1_500, async () => {
+    await read("passing", -10);
+    await passing(() => stage.manage("PUT", "/alarms/passing", PASSING), ["raised -10", 0]);
+    await stage.manage("POST", "/alarms/passing/mute", { for: "1h" });
+    await passing(() => stage.remove("/alarms/passing"), ["cleared null", 0]);
+  });
+  return {
+    work: () => work,
+    async check() {
+      for (const node of SLOTS.map((slot) => stage.nodeAt(slot))) {
+        const { messages } = await stage.ask<{ messages: HistoryRecord[] }>(
+          ["GET", `/retained?topic=${encodeURIComponent(FILTER)}`],
+          () => stage.http(node),
+        );
+        const retained = messages.map(({ topic }) => topic);
+        if (String(retained) !== String([...raised].sort()))
+          stage.report(
+            "wrong_answer",
+            `node ${node.id} retains [${retained}], but [${[...raised]}] are raised`,
+          );
+      }
+    },
+  };
+}
