@@ -38,6 +38,7 @@ export const OUT_OF_REACH: readonly string[] = [
   ],
   ...["change-access", "create-topic", "update-topic", "delete-topic", "set-retention", "remove-retention"],
   ...["put-consumer", "delete-consumer", "steer-job", "announce-clients", "displace-session"],
+  ...["mute-alarm", "forget-topic"],
   // Webhooks and bridges, which an administrator sets up.
   ...["claim-push", "report-push", "receive"],
 ];
@@ -163,6 +164,20 @@ async function buryJobs({ greedy, manage }: Scene): Promise<void> {
   });
 }
 
+/** An administrator sets the rules, but the user decides how many topics they watch, and how often an alarm changes. */
+async function raiseAlarms({ greedy, manage }: Scene): Promise<void> {
+  const topics = (nth: number): Request =>
+    transaction((at) => ({ topic: `greedy/${nth}/${at}/${"aaaaaaa/".repeat(110)}`, payload: "1" }));
+  await greedy.flood(1, topics);
+  await manage("PUT", "/alarms/high", { filter: "greedy/#", when: "> 0" });
+  await manage("PUT", "/alarms/quiet", { filter: "greedy/#", silent: "10s" });
+  await greedy.flood(100, (nth) => publish(`greedy/${nth}`, "1\n0\n".repeat(5_000), "", BATCH_BODY));
+  await greedy.fill(30, (nth) => topics(1 + nth));
+  // All topics fall silent together, and then all alarms of one rule are cleared at once.
+  await delay(25_000);
+  await manage("DELETE", "/alarms/high");
+}
+
 function logOutOften({ greedy }: Scene): Promise<void> {
   return inParallel(1_000, 48, async () => {
     const { host, port, login } = greedy.address("http");
@@ -243,5 +258,6 @@ export const TRIES = {
     run: ({ greedy }) => greedy.flood(400, (nth) => publish(`$reply/${nth}`, LARGE)),
   },
   jobs: { kinds: ["pull", "ack", "fill", "fill-lanes", "bury"], run: buryJobs },
+  alarms: { kinds: ["set-alarm", "watch-topics", "remove-alarm"], run: raiseAlarms },
   logouts: { kinds: ["log-out"], run: logOutOften },
 } as const satisfies Record<string, Try>;
