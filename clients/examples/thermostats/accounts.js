@@ -25,11 +25,8 @@ export function authenticate({ user, password }) {
     return { user, grants: grants(user, ["target", "reboot"], ["reading", "status"]) };
   const customer = PEOPLE.get(user);
   if (customer === undefined) return null;
-  const own = grants(
-    `${customer}/+`,
-    ["reading", "status", "target", "alarm", "report"],
-    ["target", "reboot"],
-  );
+  const own = grants(`${customer}/+`, ["reading", "status", "target", "report"], ["target", "reboot"]);
+  own.push({ right: "read", filter: `$alarms/offline/customers/${customer}/#` });
   return { user, grants: own, expiresIn: 8 * 3_600 };
 }
 

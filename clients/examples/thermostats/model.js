@@ -2,14 +2,13 @@
 import { z } from "zod";
 
 /**
- * A thermostat writes `reading` and `status`, its customer `target` and `reboot`, and the back end `alarm` and `report`.
+ * A thermostat writes `reading` and `status`, its customer `target` and `reboot`, and the back end `report`.
  * @param {string} thermostat A customer and a room, as in "bakery/shop".
- * @param {"reading" | "status" | "target" | "reboot" | "alarm" | "report"} kind
+ * @param {"reading" | "status" | "target" | "reboot" | "report"} kind
  */
 export const topicOf = (thermostat, kind) => `customers/${thermostat}/${kind}`;
 
 /** @param {string} topic */
 export const thermostatOf = (topic) => topic.split("/").slice(1, 3).join("/");
 
-export const Status = z.enum(["online", "offline"]);
 export const Target = z.object({ celsius: z.number().min(5).max(30) });

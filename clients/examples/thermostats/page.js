@@ -38,16 +38,17 @@ try {
 
 /** @param {string} user */
 async function follow(user) {
-  const messages = jangada.subscribe("customers/#", {
+  const messages = jangada.subscribe(["customers/#", "$alarms/offline/#"], {
     retained: true,
     onConnection: ({ state }) => tell(state === "open" ? `You are ${user}.` : "Reconnecting…"),
   });
   for await (const message of messages) {
-    const [, customer, room = "", kind = ""] = message.topic.split("/");
+    // An alarm's topic ends with the topic that it is about.
+    const [customer, room = "", kind = ""] = message.topic.split("/").slice(-3);
     const path = `customers/${customer}/${room}`;
     const show = cards.get(path) ?? addCard(path, room);
     cards.set(path, show);
-    show(kind, message);
+    show(message.topic.startsWith("$alarms/") ? "alarm" : kind, message);
   }
 }
 
@@ -105,9 +106,10 @@ function addCard(path, room) {
 
   /** @type {(kind: string, message: import("jangada").TopicMessage) => void} */
   return (kind, message) => {
-    const { celsius, heating, since, min, max } = fieldsOf(message);
+    const { celsius, heating, state, since, min, max } = fieldsOf(message);
     if (kind === "status") write(".status", message.text());
-    if (kind === "alarm") write(".alarm", since ? `Offline since ${new Date(since).toLocaleString()}` : "");
+    if (kind === "alarm")
+      write(".alarm", state === "raised" ? `Offline since ${new Date(since).toLocaleString()}` : "");
     if (kind === "report")
       write(".report", max === undefined ? "" : `Last day: ${degrees(min)} to ${degrees(max)}`);
     if (kind === "reading") {

@@ -1,5 +1,5 @@
 /** The back end: the offline alarm and the nightly report. It keeps no state, so it can restart or run in several copies. */
-import { Status, thermostatOf, topicOf } from "./model.js";
+import { thermostatOf, topicOf } from "./model.js";
 
 /** @typedef {import("jangada").Jangada} Jangada */
 /** @typedef {import("jangada").Job} Job */
@@ -10,33 +10,26 @@ export const NIGHTLY = "jobs/nightly";
 export const keepReadings = (jangada) => jangada.retention.set(topicOf("+/+", "reading"), { age: "31d" });
 
 /**
- * Makes what the service needs, which is safe to repeat, and starts its workers. They end when the client closes.
+ * Makes what the service needs, which is safe to repeat, and starts its worker, which ends when the client closes.
  * @param {Jangada} jangada An administrator's client.
  * @param {{ alarmAfter?: string }} options
  */
 export async function startService(jangada, { alarmAfter = "10s" } = {}) {
   await keepReadings(jangada);
-  await jangada.consumers.set("status", { filters: [topicOf("+/+", "status")], order: "topic" });
+  await jangada.alarms.set("offline", {
+    filter: topicOf("+/+", "status"),
+    when: "= offline",
+    for: alarmAfter,
+  });
   await jangada.consumers.set("nightly", { filters: [NIGHTLY] });
   await jangada.publish(NIGHTLY, "", { cron: "0 3 * * *", zone: "Europe/Lisbon", key: "nightly" });
-
-  void work(jangada.consume("status", { schema: Status }), (job) => setAlarm(job, alarmAfter));
-  void work(jangada.consume("nightly"), (job) => writeReports(jangada, job));
+  void work(jangada);
 }
 
-/**
- * The alarm waits in the broker as a delayed message. A thermostat that returns replaces it, by its key, with an empty
- * message, which also clears an alarm that has gone off.
- * @param {import("jangada").Checked<Job, "online" | "offline">} job
- * @param {string} alarmAfter
- */
-function setAlarm(job, alarmAfter) {
-  const alarm = { topic: topicOf(thermostatOf(job.topic), "alarm"), key: "offline", retain: true };
-  const message =
-    job.value === "offline"
-      ? { payload: { since: job.publishedAt }, delay: alarmAfter }
-      : { payload: "", delay: 0 };
-  return job.done({ publish: [{ ...alarm, ...message }] });
+/** @param {Jangada} jangada */
+async function work(jangada) {
+  for await (const job of jangada.consume("nightly"))
+    await writeReports(jangada, job).catch((reason) => job.retry({ reason }));
 }
 
 /**
@@ -56,13 +49,4 @@ async function writeReports(jangada, job) {
     });
   }
   await job.done();
-}
-
-/**
- * @template {Job} Each
- * @param {AsyncIterable<Each>} jobs
- * @param {(job: Each) => Promise<unknown>} handle
- */
-async function work(jobs, handle) {
-  for await (const job of jobs) await handle(job).catch((reason) => job.retry({ reason }));
 }

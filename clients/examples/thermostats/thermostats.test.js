@@ -62,22 +62,21 @@ test("a customer gets nothing of another", async () => {
 test("an alarm goes off when a thermostat stays away, and ends when it returns", async () => {
   await startService(broker.client, { alarmAfter: "100ms" });
   const thermostat = await plugIn("bakery/shop");
-  const alarm = () => broker.client.retained("customers/bakery/shop/alarm");
+  const alarms = await logIn("ana").subscribe("$alarms/#");
   thermostat.unplug();
-  await expect.poll(alarm).toBeDefined();
+  expect((await alarms.next()).value?.json()).toMatchObject({ state: "raised" });
   await thermostat.plugIn();
-  await expect.poll(alarm).toBeUndefined();
+  expect((await alarms.next()).value?.json()).toMatchObject({ state: "cleared" });
 });
 
 test("a thermostat that returns in time raises no alarm", async () => {
   await startService(broker.client, { alarmAfter: "1h" });
   const thermostat = await plugIn("bakery/shop");
-  const nextDue = async () => (await broker.client.delayed.list("customers/#").next()).value?.due ?? 0;
+  const rule = () => broker.client.alarms.get("offline");
   thermostat.unplug();
-  await expect.poll(nextDue).toBeGreaterThan(Date.now() + 3_000_000);
+  await expect.poll(rule).toMatchObject({ waiting: 1, raised: 0 });
   await thermostat.plugIn();
-  await expect.poll(nextDue).toBe(0);
-  expect(await broker.client.retained("customers/bakery/shop/alarm")).toBeUndefined();
+  await expect.poll(rule).toMatchObject({ waiting: 0, raised: 0 });
 });
 
 test("the nightly job reports the day's range", async () => {

@@ -119,11 +119,13 @@ it("two tabs edit one target, and neither undoes the other", async () => {
 it("a reboot is answered and raises no alarm, but a pulled plug does", async () => {
   const page = await tabOf("rui");
   const [lobby, spa] = [cardOf(page, "lobby"), cardOf(page, "spa")];
-  const history = (kind: string) => () =>
-    asPage(page, `Array.fromAsync(jangada.history("customers/hotel/lobby/${kind}"), (it) => it.text())`);
+  const history = (filter: string, part: string) => () =>
+    asPage(page, `Array.fromAsync(jangada.history("${filter}"), (it) => it.${part})`);
   await lobby.getByRole("button", { name: "Reboot" }).click();
   await text(lobby, ".said").toBe("Rebooting, back in 2 seconds.");
-  await expect.poll(history("status"), PATIENCE).toEqual(["online", "offline", "online"]);
+  await expect
+    .poll(history("customers/hotel/lobby/status", "text()"), PATIENCE)
+    .toEqual(["online", "offline", "online"]);
 
   app.write("hotel/spa");
   await text(spa, ".status").toBe("offline");
@@ -132,7 +134,7 @@ it("a reboot is answered and raises no alarm, but a pulled plug does", async () 
   await text(spa, ".alarm", ALARM).toMatch(/^Offline since /);
   expect(await brokenRules(page)).toEqual([]);
   // The lobby's alarm would have been due before the spa's.
-  expect(await history("alarm")()).toEqual(["", ""]);
+  expect(await history("$alarms/#", "json().topic")()).toEqual(["customers/hotel/spa/status"]);
   app.write("hotel/spa");
   await text(spa, ".alarm").toBe("");
   await text(spa, ".status").toBe("online");
@@ -150,9 +152,10 @@ it("one customer sees nothing of the other, even by asking the broker", async ()
     `request("customers/hotel/spa/reboot")`,
     `request("customers/bakery/shop/reboot", "", { reply: "customers/hotel/spa/reading" })`,
     `publish("customers/hotel/spa/target", { celsius: 5 }, { retain: true })`,
-    `publish("customers/bakery/shop/alarm", "", { retain: true })`,
+    `subscribe("$alarms/offline/customers/hotel/#")`,
+    `alarms.mute("offline", "1h")`,
     `createTicket("customers/hotel/#")`,
-    `consume("status").next()`,
+    `consume("nightly").next()`,
     `users.list().next()`,
   ];
   for (const call of calls) {
