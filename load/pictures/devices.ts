@@ -3,7 +3,7 @@
 export type Reading = readonly [topic: string, payload: string | object];
 
 export const METER = "tele/meter/SENSOR";
-/** Its battery has been empty for the last days. */
+/** It began to thaw, and has been silent for the last days. */
 export const DEAD = "cellar/freezer";
 export const CAMERA = "frigate/porch/snapshot";
 export const zigbee = (device: string): string => `zigbee2mqtt/${device}`;

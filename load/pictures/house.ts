@@ -1,4 +1,4 @@
-/** A node with the traffic of a house: devices, users, workers, a webhook, a bridge and delayed messages. */
+/** A node with the traffic of a house: devices, users, workers, a webhook, a bridge, alarm rules and delayed messages. */
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -9,7 +9,7 @@ import { type Account, Administrator, basic } from "../lib/accounts.js";
 import type { Pulled } from "../lib/consumer-api.js";
 import { type Server, startServer } from "../lib/server.js";
 import { delay, seededRandom } from "../lib/support.js";
-import { CAMERA, readingsAt, zigbee } from "./devices.js";
+import { CAMERA, DEAD, readingsAt, zigbee } from "./devices.js";
 import { publish, writePast } from "./past.js";
 
 /** What the pictures open. */
@@ -44,6 +44,13 @@ export const LONG: Names = {
   refused: long("pump"),
   consumer: long("reports"),
   bridge: long("headquarters"),
+};
+
+/** Only the freezer's is raised. The rooms' lamps and doors have no temperature, which makes them unreadable. */
+const ALARM_RULES = {
+  freezer: { filter: DEAD, when: "temperature_C > -15", until: "temperature_C < -17" },
+  frost: { filter: zigbee("+"), when: "temperature < 0", for: "10m" },
+  quiet: { filter: "tele/+/SENSOR", silent: "2h" },
 };
 
 const STEP_MS = 400;
@@ -96,6 +103,7 @@ export class House {
     await this.#ask("POST", "/retention/apply", {});
     const devices = await this.#addUser("devices");
     await this.#addWork(HOUSE);
+    for (const [name, rule] of Object.entries(ALARM_RULES)) await this.#ask("PUT", `/alarms/${name}`, rule);
     await once(this.#endpoint.listen(0, "127.0.0.1"), "listening");
     const to = `http://127.0.0.1:${(this.#endpoint.address() as AddressInfo).port}/hook`;
     await this.#ask("PUT", "/consumers/doorbell", { filters: [zigbee("Hall door")], to });
@@ -121,6 +129,7 @@ export class House {
   /** Adds one of everything with a name of 60 characters. */
   async addLongNames(): Promise<void> {
     await this.#addWork(LONG);
+    await this.#ask("PUT", `/alarms/${long("rule")}`, { filter: LONG.sensor, when: `${LONG.field} >= 0` });
     const gateway = await this.#addDevices(LONG, await this.#addUser(long("user")));
     await publish(gateway, [LONG.lamp, long("ON").repeat(3)]);
     this.#every((step) => publish(gateway, [LONG.sensor, { [LONG.field]: step % 17, note: long("text") }]));

@@ -12,10 +12,10 @@ import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/supp
 import { snapshotOf } from "./camera.js";
 import { HOUSE, House, LONG } from "./house.js";
 import { smallPng } from "./small-png.js";
-import { viewsOf } from "./views.js";
+import { STEPS, viewsOf } from "./views.js";
 
 const COMMON_PHONE = { width: 390, height: 844 };
-const README_SIZE = { width: 1_200, height: 660 };
+const README_SIZE = { width: 1_280, height: 830 };
 /** The picture is in the repository and in the package. */
 const README_BYTES_MAX = 130_000;
 /** A view fills in over several requests. */
@@ -40,6 +40,7 @@ async function writeViews(
 ): Promise<void> {
   for (const [name, address] of Object.entries(views)) {
     await open(page, `${home}/${address}`);
+    await STEPS[name]?.(page);
     for (const size of [DESK, COMMON_PHONE]) {
       await page.setViewportSize(size);
       for (const colorScheme of ["light", "dark"] as const) {
@@ -48,7 +49,8 @@ async function writeViews(
         await delay(200);
         await page.screenshot({
           path: `${start}-${name}-${size.width}-${colorScheme}.png`,
-          fullPage: true,
+          // A dialog stands in the middle of the window.
+          fullPage: (await page.locator("dialog").count()) === 0,
         });
       }
     }
@@ -89,6 +91,7 @@ async function writeReadmePicture(page: Page, house: House): Promise<void> {
   await page.setViewportSize(README_SIZE);
   await open(page, `${house.url}/${viewsOf(HOUSE)["pins"]}`);
   await page.getByRole("button", { name: "Add to my pins" }).click();
+  await page.getByRole("heading", { name: "Pinned charts" }).waitFor();
   await open(page, `${house.url}/#/topics?range=7d`);
   await page.locator("main canvas").nth(3).waitFor();
   const picture = await smallPng(page, await page.screenshot());

@@ -10,6 +10,7 @@ const DAY_MS = 86_400_000;
 const ROUNDS = 1_000;
 /** A sensor whose battery was empty between these rounds. */
 const SILENCE = { topic: zigbee("Garden climate"), from: 560, to: 660 } as const;
+const THAW = 825;
 const DEATH = 850;
 const RULES = {
   "cellar/#": { age: "30d" },
@@ -62,7 +63,8 @@ export async function writePast(dataDir: string, days: number): Promise<void> {
       const readings = readingsAt(Date.now() - spanMs + passedMs, random).filter(
         ([topic]) => topic !== SILENCE.topic || round < SILENCE.from || round > SILENCE.to,
       );
-      if (round < DEATH) readings.push([DEAD, { temperature_C: Math.round(-185 + 8 * random()) / 10 }]);
+      const tenths = -185 + 8 * random() + 2 * Math.max(0, round - THAW);
+      if (round < DEATH) readings.push([DEAD, { temperature_C: Math.round(tenths) / 10 }]);
       await Promise.all(readings.map((reading) => publish(client, reading)));
     }
     await client.endAsync();

@@ -1,9 +1,21 @@
 /** The addresses of the dashboard's views in the house. */
+import type { Page } from "playwright-core";
 import { CAMERA, DEAD, METER, zigbee } from "./devices.js";
 import type { Names } from "./house.js";
 
 const addressOf = (view: string, open: Record<string, string> | [string, string][] = {}): string =>
   `#/${view}?${new URLSearchParams(open)}`;
+
+/** What is done at the address of a view that shows something unfolded. */
+export const STEPS: Readonly<Record<string, (page: Page) => Promise<void>>> = {
+  async rule(page) {
+    await page.getByRole("button", { name: "Tell me when" }).click();
+    await page.getByLabel("Value", { exact: true }).fill("-1");
+    await page.keyboard.press("Enter");
+    await page.getByText("1 topic matches").waitFor();
+  },
+  alarms: (page) => page.locator(".alarm-topics summary").click(),
+};
 
 export function viewsOf({
   sensor,
@@ -28,6 +40,7 @@ export function viewsOf({
     discovery: addressOf("topics", { topic: "homeassistant/sensor/0x00158d0007e3a100/battery/config" }),
     search: addressOf("topics", { search: "lamp" }),
     sensor: addressOf("topics", { topic: sensor }),
+    rule: addressOf("topics", { topic: sensor }),
     meter: addressOf("topics", { topic: METER, field: "ENERGY.Total", kind: "counter", unit: "kWh" }),
     doors: addressOf("topics", { topic: zigbee("Hall door"), field: "contact", range: "7d" }),
     lamp: addressOf("topics", { topic: lamp }),
@@ -36,6 +49,7 @@ export function viewsOf({
     client: addressOf("clients", { client }),
     refused: addressOf("clients", { client: refused }),
     work: addressOf("work"),
+    alarms: addressOf("work"),
     consumer: addressOf("work", { consumer }),
     bridge: addressOf("work", { consumer: bridge }),
     cluster: addressOf("cluster"),

@@ -61,6 +61,12 @@ export async function read<Answer>(path: string, signal?: AbortSignal): Promise<
   return (await ask("GET", path, undefined, signal)).json();
 }
 
+/** Gives `null` for what a node of an older release lacks, or a cluster that still has such a member. */
+export function unlessOlder(error: unknown): null {
+  if (error instanceof JangadaError && ["not_found", "upgrade_pending"].includes(error.code)) return null;
+  throw error;
+}
+
 async function firstRows<Row, List extends string>(
   list: List,
   query: Readonly<Record<string, string>>,

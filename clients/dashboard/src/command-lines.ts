@@ -97,3 +97,12 @@ export function publishLines(
     ...mosquitto("mosquitto_pub", home, place, user, `-t ${quoted(topic)} -m ${quoted(payload)} ${flags}`),
   ];
 }
+
+/** The command line asks this address unless it is given another. */
+const USUAL_HOME = /^http:\/\/(?:127\.0\.0\.1|localhost):8080\/$/;
+
+export function jangadaLine(home: URL, words: string, user: string | null): string {
+  const url = USUAL_HOME.test(home.href) ? "" : ` --url ${quoted(home.href.replace(/\/$/, ""))}`;
+  const login = user === null ? "" : ` --user${user.startsWith("-") ? "=" : " "}${quoted(user)}`;
+  return `npx jangada ${words}${url}${login}`;
+}

@@ -11,21 +11,25 @@ export const mayMonitor = (identity: Identity): boolean =>
 export const mayView = (identity: Identity, view: View): boolean =>
   (view !== "clients" && view !== "cluster") || mayMonitor(identity);
 
-/** A wildcard in the first level matches no topic that begins with `$` (MQTT 5.0, 4.7.2). */
-function matches(filter: string, topic: string): boolean {
-  if (topic.startsWith("$") && /^[+#]/.test(filter)) return false;
-  const [wanted, levels] = [filter.split("/"), topic.split("/")];
-  const isOpenEnded = wanted.at(-1) === "#";
-  if (isOpenEnded) wanted.pop();
-  const fits = isOpenEnded ? levels.length >= wanted.length : levels.length === wanted.length;
-  return fits && wanted.every((level, at) => level === "+" || level === levels[at]);
+/** Whether some topic matches both. A wildcard at the start does not match a name with `$` (MQTT 5.0, 4.7.2). */
+export function overlaps(one: string, other: string): boolean {
+  if (one.startsWith("$") !== other.startsWith("$")) return false;
+  const [ours, theirs] = [one.split("/"), other.split("/")];
+  for (let at = 0; at < Math.max(ours.length, theirs.length); at += 1) {
+    const [our, their] = [ours[at], theirs[at]];
+    if (our === "#" || their === "#") return true;
+    if (our === undefined || their === undefined) return false;
+    if (our !== their && our !== "+" && their !== "+") return false;
+  }
+  return true;
 }
 
+/** For a filter: whether the login may read a part of it. */
 export const mayReadTopic = (identity: Identity, topic: string): boolean =>
-  mayManage(identity) || identity.read.some((filter) => matches(filter, topic));
+  mayManage(identity) || identity.read.some((filter) => overlaps(filter, topic));
 
 export const mayWriteTopic = (identity: Identity, topic: string): boolean =>
-  mayManage(identity) || identity.write.some((filter) => matches(filter, topic));
+  mayManage(identity) || identity.write.some((filter) => overlaps(filter, topic));
 
 /** A visitor without a public grant can only log in. */
 export const needsLogin = ({ open, user, read, write }: Identity): boolean =>

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { snapshotOf } from "../../../load/pictures/camera.js";
 import { HOUSE, House, LONG } from "../../../load/pictures/house.js";
-import { viewsOf } from "../../../load/pictures/views.js";
+import { STEPS, viewsOf } from "../../../load/pictures/views.js";
 import {
   brokenRules,
   clippedParts,
@@ -50,6 +50,7 @@ const LOADED: Readonly<Record<string, string>> = {
   camera: ".payload img",
   discovery: ".payload pre",
   sensor: "canvas",
+  rule: "canvas",
   meter: "canvas",
   doors: "canvas",
   lamp: ".message",
@@ -68,6 +69,7 @@ async function open(view: string, names = HOUSE): Promise<void> {
     .locator(`main ${LOADED[view] ?? "td[data-name]"}`)
     .first()
     .waitFor();
+  await STEPS[view]?.(page);
 }
 
 const textOf = async (selector: string): Promise<string> =>
@@ -81,7 +83,7 @@ it("opens on values and charts, with the discovery topics in one row", async () 
   );
   expect(await textOf('[data-name="zigbee2mqtt/Bedroom door"]')).toMatch(/^Bedroom door contact/);
   expect(await textOf('[data-name^="frigate"]')).toContain("JPEG image");
-  expect(await textOf(".tile .field")).toBe("temperature_C ENERGY.Power temperature");
+  expect(await textOf(".tile h3 .field")).toBe("temperature_C ENERGY.Power temperature");
   expect(await textOf("main")).not.toContain("curl");
   expect([await brokenRules(page), said]).toEqual([[], []]);
 });
@@ -97,6 +99,11 @@ it("charts three weeks of a changing field on the first screen, with a break whe
   await page.getByRole("button", { name: "7 days" }).click();
   await expect.poll(() => page.evaluate(days)).toBe(7);
   expect(said).toEqual([]);
+});
+
+it("draws a door from the beginning of the range, where it has not changed yet", async () => {
+  await open("doors");
+  await expect.poll(() => page.evaluate("plot.data[0][1] - plot.data[0][0]")).toBeLessThan(1);
 });
 
 it("charts the node's last day in a browser whose clock is a year ahead", async () => {

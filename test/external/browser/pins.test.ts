@@ -159,7 +159,7 @@ it("draws all rooms by name, a meter's bars and a plug's energy on one axis, whe
   await expect
     .poll(() => page.locator("li:has(> .overdue)").allTextContents())
     .toEqual([expect.stringMatching(/^cellar 9 °C silent for 10(\.\d)? h$/)]);
-  await page.getByText("5 kWh in all").waitFor();
+  await page.getByText("5 kWh counted, in bars of").waitFor();
   await page.getByText("2 values from 0 to 2000 W, 2 kWh").waitFor();
   const axes = `plots.filter(({ root }) => root.closest(".board > .tiles")).map(({ scales: { x } }) => [x.min, x.max].join())`;
   await expect.poll(() => page.evaluate(`[${axes}.length, new Set(${axes}).size]`)).toEqual([3, 1]);

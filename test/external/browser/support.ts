@@ -66,7 +66,9 @@ export function clippedParts(page: Page, isWhole = false): Promise<readonly stri
     if (element.closest("${shortened}") !== null) return false;
     // A row of the tree leaves out the fields that do not fit.
     if (box.top >= element.closest(".tree-fields")?.getBoundingClientRect().bottom - 1) return false;
-    const frame = (element.parentElement.closest(".tile, dialog, section") ?? document.body).getBoundingClientRect();
+    // A dialog lies in the window, whichever card has opened it.
+    const card = element.matches("dialog") ? null : element.parentElement.closest(".tile, dialog, section");
+    const frame = (card ?? document.body).getBoundingClientRect();
     const isCut = style.overflowX !== "visible" && element.scrollWidth > element.clientWidth + 1;
     return (isCut && !element.matches("input, select")) || box.right > frame.right + 1 || box.left < frame.left - 1;
   }).map((element) => element.outerHTML.slice(0, 160))`);

@@ -312,5 +312,7 @@ it("shows a worker and a reader of $SYS what their grants allow, without an admi
   expect(await main().textContent()).not.toMatch(/mailbox|rui|jobs\//);
   await visit("", other);
   await shows(row("mailer"), "active");
+  // The search of delayed messages has a button until their list has come.
+  await shows(main(), "No message is waiting");
   expect(await main().getByRole("button").count()).toBe(0);
 });

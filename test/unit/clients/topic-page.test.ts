@@ -1,9 +1,10 @@
 /** What the topic's page works out: fields, differences, rights, and which pages of history it reads. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { overlaps } from "../../../clients/dashboard/src/rights.js";
 import { differenceOf, stepOf } from "../../../clients/dashboard/src/topic/diff.js";
 import { Feed } from "../../../clients/dashboard/src/topic/feed.js";
-import { overlaps, topicWithin } from "../../../clients/dashboard/src/topic/filters.js";
+import { topicWithin } from "../../../clients/dashboard/src/topic/filters.js";
 import { positionOf, type ReadPage, type Stored } from "../../../clients/dashboard/src/topic/pages.js";
 import { lineOf } from "../../../clients/dashboard/src/topic/stored.js";
 import { fieldsOf, numberOf, numericFieldsOf, WHOLE } from "../../../common/fields.js";

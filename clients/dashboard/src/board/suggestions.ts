@@ -1,12 +1,14 @@
 /** Charts for a first screen that has few pins, from the rows that the tree has loaded anyway. Pure. */
 import { numberOf, WHOLE } from "../../../../common/fields.js";
+import { ALARMS_PREFIX } from "../alarms/rules.js";
 import type { TreeRow } from "../answers.js";
 import { partsOf, pinOf } from "../pins.js";
 
 /** They fill the screen of a desk. */
 export const SUGGESTIONS_MAX = 4;
 
-function readingOf({ value, published }: TreeRow): string | undefined {
+function readingOf({ name, value, published }: TreeRow): string | undefined {
+  if (name.startsWith(ALARMS_PREFIX)) return undefined;
   const isReading = (text = ""): boolean => /\d/.test(text) && numberOf(text) !== null;
   const first = value?.fields?.[0];
   if (first === undefined) return published > 1 && isReading(value?.text) ? WHOLE : undefined;

@@ -3,6 +3,7 @@ import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { WHOLE } from "../../../../common/fields.js";
+import { ChartFoot } from "../alarms/chart-rules.js";
 import { partsOf } from "../pins.js";
 import { LINES_OPENING, openingRange, type Range } from "../ranges.js";
 import { mayReadTopic } from "../rights.js";
@@ -42,11 +43,12 @@ export function Tile(props: TileProps): VNode {
         <PinButton pin={pin} />
       </div>
       {/* The node narrows a filter to the topics that the user may read. */}
-      {hasLines(topic) || mayReadTopic(identity, topic) ? (
+      {mayReadTopic(identity, topic) ? (
         <Watched {...props} />
       ) : (
         <p class="no-plot">You may not read this topic.</p>
       )}
+      <ChartFoot subject={partsOf(pin)} />
     </li>
   );
 }

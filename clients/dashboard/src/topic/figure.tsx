@@ -3,12 +3,13 @@ import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { numberOf } from "../../../../common/fields.js";
 import { formatNumber, formatSpan } from "../../../../common/format.js";
+import { useThresholds } from "../alarms/chart-rules.js";
 import { type Subject, unitOf } from "../pins.js";
 import type { Span } from "../ranges.js";
-import { barLine, isSwitch, overdueAtMs, readingLine, stateLine, type Vertex } from "./lines.js";
+import { barLine, overdueAtMs, readingLine, stateLine, type Vertex } from "./lines.js";
 import { cut, formatMoment } from "./message.js";
 import { COLOURS, formatValue, LINES_MAX, type Look, usePlotOf } from "./plot.js";
-import { type Charted, hasLines, type Line, type Point } from "./series.js";
+import { type Charted, hasLines, hasOnlySwitches, type Line, type Point } from "./series.js";
 
 const VALUE_CHARACTERS_MAX = 24;
 const NAME_CHARACTERS_MAX = 60;
@@ -64,9 +65,9 @@ export function Figure(props: FigureProps): VNode {
   );
 }
 
-function lookOf({ kind }: Subject, { lines }: Charted): Look["shape"] {
+function lookOf({ kind }: Subject, charted: Charted): Look["shape"] {
   if (kind === "counter") return "bars";
-  if (lines.every(({ points }) => isSwitch(points))) return "switch";
+  if (hasOnlySwitches(charted)) return "switch";
   return kind === "state" ? "steps" : "line";
 }
 
@@ -105,7 +106,7 @@ function Drawn({
   const shape = useMemo(() => lookOf(subject, charted), [charted]);
   // Not with each message: the newest one may not be among the points yet.
   const lines = useMemo(() => drawnLines(charted, shape, span, current), [charted, span]);
-  const { place, pointedMs } = usePlotOf(lines, shape, span);
+  const { place, pointedMs } = usePlotOf(lines, shape, span, useThresholds(subject).drawn);
   const unit = unitOf(subject);
   const rows = lines.map(({ name, points, vertices, newest, overdueAtMs }) => {
     const pointed = pointedMs === null ? null : vertices.findLast(({ time }) => time <= pointedMs)?.point;
@@ -128,7 +129,8 @@ function Drawn({
           <span>
             {only.pointed
               ? `${summaryOf([only.pointed], unit)} in ${formatSpan(charted.stepMs)}`
-              : summaryOf(only.points, unit)}
+              : summaryOf(only.points, unit) +
+                (shape === "bars" ? `, in bars of ${formatSpan(charted.stepMs)}` : "")}
           </span>
         </figcaption>
       )}
@@ -173,7 +175,7 @@ function Value({ reading, unit, silentMs, isBrief = false }: ValueProps): VNode 
 function summaryOf(points: readonly Point[], unit: string): string {
   const sum = (figure: keyof Point): number =>
     points.reduce((total, point) => total + (point[figure] ?? 0), 0);
-  if (points[0]?.increase !== undefined) return `${withUnit(formatValue(sum("increase")), unit)} in all`;
+  if (points[0]?.increase !== undefined) return `${withUnit(formatValue(sum("increase")), unit)} counted`;
   const [lowest, highest] = [
     Math.min(...points.map(({ min }) => min)),
     Math.max(...points.map(({ max }) => max)),

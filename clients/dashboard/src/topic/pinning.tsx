@@ -1,9 +1,9 @@
 /** The charts that a user has pinned, and the button that pins one. The node keeps them; only a visitor's stay in the browser. */
-import { type Identity, JangadaError } from "@jangada/client";
+import type { Identity } from "@jangada/client";
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useState } from "preact/hooks";
 import type * as Api from "../answers.js";
-import { ask, HOME, read } from "../api.js";
+import { ask, HOME, read, unlessOlder } from "../api.js";
 import { useRunAction } from "../notice.js";
 import { PINS_MAX, partsOf, pinOf, pinsIn } from "../pins.js";
 import { usePolled } from "../use-polled.js";
@@ -25,12 +25,6 @@ const PinsContext = createContext<OwnPins | null>(null);
 /** A proxy may serve several clusters under one origin. */
 const keyOf = ({ user }: Identity): string => `jangada-pins ${HOME.pathname} ${user ?? ""}`;
 const isVisitor = ({ open, user }: Identity): boolean => !open && user === null;
-
-/** A cluster with members of an older release keeps no pins. */
-function unlessOlder(error: unknown): null {
-  if (error instanceof JangadaError && ["not_found", "upgrade_pending"].includes(error.code)) return null;
-  throw error;
-}
 
 function pinsOfBrowser(identity: Identity): readonly string[] {
   try {

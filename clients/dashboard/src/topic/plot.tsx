@@ -1,6 +1,7 @@
 /** Draws lines with uPlot. A single line of readings has its means, in a band from the lowest to the highest value. */
 import { useMemo } from "preact/hooks";
 import type UPlot from "uplot";
+import type { Threshold } from "../alarms/rules.js";
 import type { Span } from "../ranges.js";
 import { formatClock } from "../time-of-day.js";
 import { axisOf, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
@@ -20,6 +21,8 @@ const LABEL = { character: 7, margin: 16, charactersMin: 4 } as const;
 export interface Look {
   readonly shape: "line" | "switch" | "steps" | "bars";
   readonly lines: number;
+  /** Level lines, which follow the others. */
+  readonly levels: readonly { readonly value: number; readonly raises: boolean }[];
 }
 
 /** Twelve digits hide the noise of a double's last ones. */
@@ -52,14 +55,23 @@ export function usePlotOf(
   lines: readonly { readonly vertices: readonly Vertex[] }[],
   shape: Look["shape"],
   span: Span,
+  thresholds: readonly Threshold[],
 ): Pick<ReturnType<typeof usePlot>, "place"> & { readonly pointedMs: number | null } {
-  const look = useMemo(() => ({ shape, lines: lines.length }), [shape, lines.length]);
-  const data = useMemo(() => {
+  const levels = thresholds.flatMap(({ raisesAt, clearsAt }) => [
+    { value: raisesAt, raises: true },
+    ...(clearsAt === null ? [] : [{ value: clearsAt, raises: false }]),
+  ]);
+  const look = useMemo(
+    () => ({ shape, lines: lines.length, levels }),
+    [shape, lines.length, JSON.stringify(levels)],
+  );
+  const data = useMemo((): UPlot.AlignedData => {
     const figures = lines.length === 1 ? (["mean", "max", "min"] as const) : (["mean"] as const);
-    return uPlot.join(
+    const [moments, ...columns] = uPlot.join(
       lines.map(({ vertices }) => tableOf(vertices, span, figures, shape === "bars" ? 0 : null)),
     );
-  }, [lines]);
+    return [moments, ...columns, ...levels.map(({ value }) => Array.from(moments, () => value))];
+  }, [lines, look]);
   const { place, pointedAt } = usePlot(look, optionsOf, data);
   const seconds = data[0][pointedAt];
   // Half a millisecond makes up for the rounding of seconds.
@@ -91,12 +103,17 @@ function seriesOf(element: HTMLElement, shape: Look["shape"], nth: number): UPlo
   return shape === "bars" ? { ...steps, width: 0, fill: stroke, fillTo: 0 } : steps;
 }
 
+function levelOf(element: HTMLElement, raises: boolean): UPlot.Series {
+  const look = raises ? { width: 1.5, dash: [6, 4] } : { width: 1, dash: [1, 3] };
+  return { ...look, stroke: colour(element, "--danger"), points: { show: false } };
+}
+
 const VALUE_SCALES: Partial<Record<Look["shape"], UPlot.Scale>> = {
   switch: { range: [-0.1, 1.1] },
   bars: { range: (_, min, max) => [Math.min(0, 1.05 * min), Math.max(0, 1.05 * max) || 1] },
 };
 
-function optionsOf(element: HTMLElement, { shape, lines }: Look): PlotOptions {
+function optionsOf(element: HTMLElement, { shape, lines, levels }: Look): PlotOptions {
   const axis = axisOf(element);
   const hasBand = shape === "line" && lines === 1;
   // Without a stroke, a spike of one step would be too thin to see.
@@ -106,12 +123,18 @@ function optionsOf(element: HTMLElement, { shape, lines }: Look): PlotOptions {
     width: 1.5,
     points: { show: false },
   };
+  const series = [
+    {},
+    ...Array.from({ length: lines }, (_, nth) => seriesOf(element, shape, nth)),
+    ...(lines === 1 ? [bound, { ...bound }] : []),
+  ];
   const widthOf = (labels: readonly string[] | null): number =>
     LABEL.margin +
     LABEL.character * Math.max(LABEL.charactersMin, ...(labels ?? []).map(({ length }) => length));
   return {
     height: element.clientHeight,
-    cursor: { y: false, drag: { x: false } },
+    // The pointer puts no dot on a level line.
+    cursor: { y: false, drag: { x: false }, dataIdx: (_, nth, at) => (nth < series.length ? at : null) },
     axes: [
       {
         ...axis,
@@ -130,11 +153,7 @@ function optionsOf(element: HTMLElement, { shape, lines }: Look): PlotOptions {
       },
     ],
     scales: { x: timeScale(0), y: VALUE_SCALES[shape] ?? {} },
-    series: [
-      {},
-      ...Array.from({ length: lines }, (_, nth) => seriesOf(element, shape, nth)),
-      ...(lines === 1 ? [bound, { ...bound }] : []),
-    ],
+    series: [...series, ...levels.map(({ raises }) => levelOf(element, raises))],
     bands: hasBand ? [{ series: [2, 3], fill: colour(element, "--band") }] : [],
   };
 }

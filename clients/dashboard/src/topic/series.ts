@@ -4,6 +4,7 @@ import { WHOLE } from "../../../../common/fields.js";
 import type * as Api from "../answers.js";
 import type { Subject } from "../pins.js";
 import { barStepFor, RANGES, type Range, stepFor } from "../ranges.js";
+import { isSwitch } from "./lines.js";
 
 export type Point = Api.Series["points"][number];
 
@@ -49,7 +50,12 @@ export async function chartedOf(
   if (kind !== "counter") {
     if (range === "all") return ask({});
     const [startMs, stepMs] = [Math.max(0, nowMs - RANGES[range].ms), stepFor(RANGES[range].ms)];
-    return ask({ since: new Date(startMs - (startMs % stepMs)).toISOString(), step: `${stepMs}ms` });
+    const within = { since: new Date(startMs - (startMs % stepMs)).toISOString(), step: `${stepMs}ms` };
+    const charted = await ask(within);
+    if (kind === "state" || !hasOnlySwitches(charted)) return charted;
+    // Only the series of a state has the value from before the range. Without it, a door's line would begin at its first change.
+    const held = await ask({ ...within, kind: "state" });
+    return hasOnlySwitches(held) ? held : charted;
   }
   const startMs = range === "all" ? (firstMsOf(await ask({})) ?? nowMs) : nowMs - RANGES[range].ms;
   const [step, stepMs] = barStepFor(nowMs - startMs);
@@ -62,6 +68,10 @@ export async function chartedOf(
     points: points.filter(({ time }) => time > sinceMs),
   }));
   return { ...bars, lines: lines.filter(({ points }) => points.length > 0) };
+}
+
+export function hasOnlySwitches({ lines }: Charted): boolean {
+  return lines.length > 0 && lines.every(({ points }) => isSwitch(points));
 }
 
 export function firstMsOf({ lines }: Charted): number | undefined {

@@ -4,6 +4,7 @@ import type { VNode } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
 import { numericFieldsOf, WHOLE } from "../../../../common/fields.js";
+import { ChartFoot } from "../alarms/chart-rules.js";
 import type { RatedTopic } from "../api.js";
 import { KINDS, type Kind, kindOf, pinOf, unitOf } from "../pins.js";
 import { LINES_OPENING, openingRange } from "../ranges.js";
@@ -146,6 +147,7 @@ export function TopicChart({ route, info, sight }: TopicChartProps): VNode | nul
           value={route.unit}
           onInput={({ currentTarget }) => choose({ unit: currentTarget.value, field })}
         />
+        <ChartFoot subject={subject} />
       </div>
     </div>
   );

@@ -8,13 +8,13 @@ import { Commands } from "../commands.js";
 import type { PayloadForm } from "../payload.js";
 import { Prose } from "../prose.js";
 import { RetentionLine } from "../retention.js";
-import { mayManage } from "../rights.js";
+import { mayManage, mayReadTopic } from "../rights.js";
 import { hashOf } from "../route.js";
 import { usePolled } from "../use-polled.js";
 import type { ViewProps } from "../view.js";
 import { Actions, counted } from "./actions.js";
 import { Changes } from "./changes.js";
-import { isFilter, overlaps, topicWithin } from "./filters.js";
+import { isFilter, topicWithin } from "./filters.js";
 import { History, receivedOf, Start, useFeed } from "./history.js";
 import { FormChoice, Moment, Payload } from "./message.js";
 import { Publish } from "./publish.js";
@@ -59,7 +59,7 @@ export function TopicPage({ route, identity, topic = route.topic }: TopicPagePro
     startAgain,
     start: `${round} ${route.from}`,
   };
-  const mayRead = isAdmin || identity.read.some((filter) => overlaps(filter, topic));
+  const mayRead = mayReadTopic(identity, topic);
   const Page = !mayRead || topic.startsWith("$SYS/") ? UnreadPage : isFilter(topic) ? FilterPage : SinglePage;
   // What was read under other rights must not stay on the page.
   const key = JSON.stringify([topic, identity.user, isAdmin, identity.read]);

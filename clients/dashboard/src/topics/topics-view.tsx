@@ -1,7 +1,9 @@
 /** The Topics tab: the live tree beside the pinned charts or the page of the open topic, or a list that sorts by rate and size. */
 import type { VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
+import { ChartRules } from "../alarms/chart-rules.js";
 import { Board } from "../board/board.js";
+import { RaisedAlarms } from "../board/raised-alarms.js";
 import { mayManage } from "../rights.js";
 import { hashOf, type Route } from "../route.js";
 import { Pins } from "../topic/pinning.js";
@@ -20,7 +22,9 @@ export function TopicsView(props: ViewProps): VNode {
   if (sort !== undefined && topic === "") return <TopicList {...props} />;
   return (
     <Pins key={props.identity.user} identity={props.identity}>
-      <Explorer {...props} />
+      <ChartRules identity={props.identity}>
+        <Explorer {...props} />
+      </ChartRules>
     </Pins>
   );
 }
@@ -66,9 +70,12 @@ function Explorer({ route, identity }: ViewProps): VNode {
       </section>
       <div class="topic-pane">
         {topic === "" ? (
-          <Board route={route} identity={identity} rows={page !== null && isSideBySide() ? page.rows : []}>
-            {page && <FirstSteps identity={identity} isEmpty={isEmpty} />}
-          </Board>
+          <>
+            <RaisedAlarms identity={identity} />
+            <Board route={route} identity={identity} rows={page !== null && isSideBySide() ? page.rows : []}>
+              {page && <FirstSteps identity={identity} isEmpty={isEmpty} />}
+            </Board>
+          </>
         ) : (
           <>
             <a ref={back} class="back-to-tree" href={addressOf("")}>

@@ -1,9 +1,10 @@
 /** What the lists of the Work tab and a consumer's page share. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { formatSpan, quoted } from "../../../../common/format.js";
+import { formatSpan } from "../../../../common/format.js";
 import { Pager } from "../access/parts.js";
 import { HOME } from "../api.js";
+import { jangadaLine } from "../command-lines.js";
 import { copy } from "../commands.js";
 import { useRunAction } from "../notice.js";
 import { Prose } from "../prose.js";
@@ -82,9 +83,6 @@ export function usePaged<Row>(load: (cursor: string) => Promise<Page<Row>>, ever
   };
 }
 
-/** The command line asks this address unless it is given another. */
-const USUAL_HOME = /^http:\/\/(?:127\.0\.0\.1|localhost):8080\/$/;
-
 interface FirstCommandsProps {
   /** The arguments of `jangada`, by what they do. */
   readonly commands: Readonly<Record<string, string>>;
@@ -94,12 +92,10 @@ interface FirstCommandsProps {
 /** For an empty list: the commands that fill it. */
 export function FirstCommands({ commands, user }: FirstCommandsProps): VNode {
   const runAction = useRunAction();
-  const url = USUAL_HOME.test(HOME.href) ? "" : ` --url ${quoted(HOME.href.replace(/\/$/, ""))}`;
-  const login = user === null ? "" : ` --user${user.startsWith("-") ? "=" : " "}${quoted(user)}`;
   return (
     <ul class="first-commands">
       {Object.entries(commands).map(([what, words]) => {
-        const line = `npx jangada ${words}${url}${login}`;
+        const line = jangadaLine(HOME, words, user);
         return (
           <li key={what}>
             <span>{what}</span>

@@ -1,7 +1,8 @@
-/** The Work tab: the lists of consumers and of delayed messages, or the page of one consumer. */
+/** The Work tab: the lists of consumers, alarm rules and delayed messages, or the page of one consumer. */
 import type { VNode } from "preact";
-import { mayMonitor } from "../rights.js";
+import { mayManage, mayMonitor } from "../rights.js";
 import type { ViewProps } from "../view.js";
+import { AlarmRules } from "./alarm-rules.js";
 import { ConsumerPage } from "./consumer-page.js";
 import { Consumers, OwnConsumers } from "./consumers.js";
 import { DelayedMessages } from "./delayed.js";
@@ -11,6 +12,7 @@ export function WorkView({ route: { consumer, search }, identity }: ViewProps): 
   return (
     <div class="stack">
       {mayMonitor(identity) && <Consumers identity={identity} />}
+      {mayManage(identity) && <AlarmRules />}
       <DelayedMessages key={search} filter={search} identity={identity} />
       {!mayMonitor(identity) && <OwnConsumers />}
     </div>

@@ -1,0 +1,19 @@
+/** The routes of alarm rules, which are for administrators. */
+import type * as Api from "../answers.js";
+import { ask, read, unlessOlder } from "../api.js";
+
+/** The node reads the last message of every topic that matches. */
+const SET_MS_MAX = 300_000;
+
+const pathOf = (name: string): string => `alarms/${encodeURIComponent(name)}`;
+
+export const alarms = {
+  /** Each with up to `limit` topics; `null` from a node of a release without alarms. */
+  list: async (limit: number): Promise<readonly Api.Alarm[] | null> =>
+    (await read<Api.Alarms>(`alarms?limit=${limit}&consistency=local`).catch(unlessOlder))?.alarms ?? null,
+  set: async (name: string, settings: Api.AlarmSettings, dryRun: boolean): Promise<Api.AlarmChange> =>
+    (await ask("PUT", `${pathOf(name)}?dryRun=${dryRun}`, settings, AbortSignal.timeout(SET_MS_MAX))).json(),
+  remove: (name: string): Promise<unknown> => ask("DELETE", pathOf(name)),
+  mute: (name: string, time: string): Promise<unknown> => ask("POST", `${pathOf(name)}/mute`, { for: time }),
+  forget: (name: string, topic: string): Promise<unknown> => ask("POST", `${pathOf(name)}/forget`, { topic }),
+};

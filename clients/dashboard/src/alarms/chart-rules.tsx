@@ -1,0 +1,69 @@
+/** The alarm rules for the charts of a screen, and the line below a chart that names its thresholds and offers a new rule. */
+import type { Identity } from "@jangada/client";
+import { type ComponentChildren, createContext, type VNode } from "preact";
+import { useCallback, useContext, useMemo } from "preact/hooks";
+import { formatNumber } from "../../../../common/format.js";
+import type { AlarmRule } from "../answers.js";
+import type { Subject } from "../pins.js";
+import { Prose } from "../prose.js";
+import { mayManage } from "../rights.js";
+import { usePolled } from "../use-polled.js";
+import { alarms } from "./api.js";
+import { type Threshold, thresholdsOf } from "./rules.js";
+import { TellMeWhen } from "./tell-me-when.js";
+
+const LOOK_EVERY_MS = 5_000;
+/** A chart of a filter may meet a rule for each of its topics. */
+const DRAWN_MAX = 4;
+
+interface Known {
+  readonly rules: readonly AlarmRule[];
+  readonly user: string | null;
+  readonly refresh: () => void;
+}
+
+/** `null` unless the user may see rules, and the node has told them. */
+const RulesContext = createContext<Known | null>(null);
+
+interface ChartRulesProps {
+  readonly identity: Identity;
+  readonly children: ComponentChildren;
+}
+
+export function ChartRules({ identity, children }: ChartRulesProps): VNode {
+  const isAdmin = mayManage(identity);
+  const look = useCallback(async () => (isAdmin ? alarms.list(0) : null), [isAdmin]);
+  const { answer: rules, refresh } = usePolled(look, LOOK_EVERY_MS);
+  const known = useMemo(() => rules && { rules, refresh, user: identity.user }, [rules, identity.user]);
+  return <RulesContext.Provider value={known}>{children}</RulesContext.Provider>;
+}
+
+export function useThresholds(subject: Subject): { readonly drawn: Threshold[]; readonly more: number } {
+  const rules = useContext(RulesContext)?.rules;
+  return useMemo(() => {
+    const all = thresholdsOf(rules ?? [], subject);
+    return { drawn: all.slice(0, DRAWN_MAX), more: all.length - DRAWN_MAX };
+  }, [rules, subject.topic, subject.field, subject.kind]);
+}
+
+export function ChartFoot({ subject }: { readonly subject: Subject }): VNode | null {
+  const known = useContext(RulesContext);
+  const { drawn, more } = useThresholds(subject);
+  // No rule can watch these.
+  if (known === null || /^\$(?:alarms|dead|pins)\//.test(subject.topic)) return null;
+  return (
+    <div class="chart-foot">
+      {drawn.length > 0 && (
+        <ul class="legend thresholds" aria-label="Thresholds">
+          {drawn.map(({ label }) => (
+            <li key={label}>
+              <Prose text={label} />
+            </li>
+          ))}
+        </ul>
+      )}
+      {more > 0 && <small>Not drawn: {formatNumber(more)} more</small>}
+      <TellMeWhen subject={subject} user={known.user} onSaved={known.refresh} />
+    </div>
+  );
+}

@@ -1,0 +1,164 @@
+/** Makes an alarm rule from a chart. The first press tells what the rule would find, and the second saves it. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { WHOLE } from "../../../../common/fields.js";
+import { formatNumber } from "../../../../common/format.js";
+import type { AlarmChange } from "../answers.js";
+import { HOME } from "../api.js";
+import { jangadaLine } from "../command-lines.js";
+import { CopyDialog, Dialog } from "../dialog.js";
+import { Field, Form, type Values } from "../form.js";
+import { pinOf, type Subject } from "../pins.js";
+import { Prose } from "../prose.js";
+import { alarms } from "./api.js";
+import { nameOf, sentenceOf, settingsOf, type Trigger } from "./rules.js";
+
+const TITLE = "Tell me when";
+const TO_A_PHONE =
+  "consumer add phone '$alarms/#' --body payload --to 'https://ntfy.sh/YOUR-TOPIC?tpl=1&m={{.text}}'";
+const NAMED_MAX = 3;
+
+const TITLES: Readonly<Record<Trigger, string>> = {
+  above: "a value is above",
+  below: "a value is below",
+  equal: "a value is",
+  silent: "a topic is silent",
+};
+
+interface TellMeWhenProps {
+  readonly subject: Subject;
+  readonly user: string | null;
+  readonly onSaved: () => void;
+}
+
+export function TellMeWhen({ subject, user, onSaved }: TellMeWhenProps): VNode {
+  const [isOpen, setIsOpen] = useState(false);
+  const [saved, setSaved] = useState<string | null>(null);
+  const label = `${TITLE}: ${pinOf(subject.topic, subject.field).replace("#", " ")}`;
+  return (
+    <>
+      <button type="button" class="small" aria-label={label} onClick={() => setIsOpen(true)}>
+        {TITLE}
+      </button>
+      {isOpen && (
+        <Dialog title={TITLE} onClose={() => setIsOpen(false)}>
+          {(close) => (
+            <RuleForm
+              subject={subject}
+              onCancel={close}
+              onSaved={(name) => {
+                close();
+                setSaved(name);
+                onSaved();
+              }}
+            />
+          )}
+        </Dialog>
+      )}
+      {saved !== null && (
+        <CopyDialog
+          title={`Saved the rule ${saved}`}
+          hint="Its alarms appear on the first screen. To get a notification, add a webhook on $alarms/#. This one sends them to the phone app of ntfy; choose a topic there that nobody can guess."
+          text={jangadaLine(HOME, TO_A_PHONE, user)}
+          onClose={() => setSaved(null)}
+        />
+      )}
+    </>
+  );
+}
+
+interface RuleFormProps {
+  readonly subject: Subject;
+  readonly onCancel: () => void;
+  readonly onSaved: (name: string) => void;
+}
+
+/** What the user agrees to by saving. */
+const termsOf = ({ rule, previous }: AlarmChange): string => JSON.stringify([rule, previous]);
+
+function RuleForm({ subject, onCancel, onSaved }: RuleFormProps): VNode {
+  const [trigger, setTrigger] = useState<Trigger>(subject.kind === "counter" ? "silent" : "above");
+  const [shown, setShown] = useState<AlarmChange | null>(null);
+  const submit = async (value: Values): Promise<void> => {
+    const [name, settings] = [value("name").trim(), settingsOf(trigger, value)];
+    // Also before saving, because somebody may have taken the name meanwhile.
+    const trial = await alarms.set(name, settings, true);
+    if (shown === null || termsOf(shown) !== termsOf(trial)) return setShown(trial);
+    await alarms.set(name, settings, false);
+    onSaved(name);
+  };
+  return (
+    <Form action={shown === null ? "Check" : "Save"} onSubmit={submit} onCancel={onCancel}>
+      <div class="rule-fields" onInput={() => setShown(null)}>
+        <label>
+          When
+          <select value={trigger} onInput={({ currentTarget }) => setTrigger(currentTarget.value as Trigger)}>
+            {Object.entries(TITLES).map(([option, text]) => (
+              <option key={option} value={option}>
+                {text}
+              </option>
+            ))}
+          </select>
+        </label>
+        {trigger === "silent" ? (
+          <Field key="silent" label="Silent for" name="silent" hint="Such as 2h" required />
+        ) : (
+          <Limits trigger={trigger} />
+        )}
+        <div class="wide">
+          <Field label="Topic or filter" name="filter" defaultValue={subject.topic} required />
+          {trigger !== "silent" && (
+            <Field label="Field" name="field" defaultValue={subject.field === WHOLE ? "" : subject.field} />
+          )}
+          <Field label="Name of the rule" name="name" defaultValue={nameOf(subject, trigger)} required />
+        </div>
+      </div>
+      <div class="findings" role="status">
+        {shown !== null && <Findings key={termsOf(shown)} {...shown} />}
+      </div>
+    </Form>
+  );
+}
+
+const UNTIL_LABELS = { above: "Until it is below", below: "Until it is above", equal: "Until it is" };
+
+function Limits({ trigger }: { readonly trigger: Exclude<Trigger, "silent"> }): VNode {
+  return (
+    <>
+      <Field label="Value" name="value" required />
+      <Field label="For" name="for" hint="Optional, such as 10m" />
+      <Field label={UNTIL_LABELS[trigger]} name="until" hint="Optional: what clears it" />
+    </>
+  );
+}
+
+function Findings({ rule, previous, topics, raised, waiting, raisedTopics, warnings }: AlarmChange): VNode {
+  const named = raisedTopics.slice(0, NAMED_MAX).join(", ") + (raised > NAMED_MAX ? ", …" : ".");
+  const sentences = [
+    topics === 1 ? "1 topic matches." : `${formatNumber(topics)} topics match.`,
+    raised === 0 ? "None would be raised now." : `${formatNumber(raised)} would be raised now: ${named}`,
+    waiting > 0 && `${formatNumber(waiting)} would be raised if the value stays so.`,
+  ];
+  return (
+    <>
+      {topics > 0 && (
+        <p>
+          <Prose text={sentences.filter(Boolean).join(" ")} />
+        </p>
+      )}
+      {warnings.map((warning) => (
+        <p key={warning} class="warning">
+          <Prose text={warning} />
+        </p>
+      ))}
+      {previous !== null && JSON.stringify(previous) !== JSON.stringify(rule) && (
+        <label class="replace">
+          <input type="checkbox" required />
+          <span>
+            <Prose text={`Replace the rule of this name (${previous.filter}: ${sentenceOf(previous)})`} />
+          </span>
+        </label>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,76 @@
+/** The raised alarms on the first screen. They come from the retained messages, so each user sees those that the grants allow. */
+import type { AlarmMessage, Identity } from "@jangada/client";
+import type { VNode } from "preact";
+import { ALARMS_PREFIX } from "../alarms/rules.js";
+import { Prose } from "../prose.js";
+import { mayManage, mayReadTopic } from "../rights.js";
+import { hashOf } from "../route.js";
+import { inTurn, pagesOf } from "../topic/requests.js";
+import { usePolled } from "../use-polled.js";
+import { spanOf } from "../work/parts.js";
+
+const ALL = `${ALARMS_PREFIX}#`;
+/** A whole fleet can fall silent at once. */
+const READ_MAX = 100;
+/** Further ones are folded, so that the charts stay near. */
+const OPEN_MAX = 3;
+
+interface Raised {
+  /** Newest first. `key` is the alarm's own topic. */
+  readonly alarms: readonly (AlarmMessage & { readonly key: string })[];
+  readonly hasMore: boolean;
+  readonly nowMs: number;
+}
+
+const look = (): Promise<Raised> =>
+  inTurn(async () => {
+    const { messages, next, nowMs } = await pagesOf(ALL)("retained", {
+      limit: READ_MAX,
+      consistency: "local",
+    });
+    const alarms = messages
+      .toSorted((one, other) => other.timestamp - one.timestamp)
+      .map(({ topic, payload = "" }) => ({ ...JSON.parse(payload), key: topic }));
+    return { alarms, hasMore: next !== null, nowMs };
+  });
+
+export function RaisedAlarms({ identity }: { readonly identity: Identity }): VNode | null {
+  const isAdmin = mayManage(identity);
+  // What was read under other rights must not stay on the page.
+  const key = JSON.stringify([isAdmin, identity.read]);
+  return mayReadTopic(identity, ALL) ? <List key={key} isAdmin={isAdmin} /> : null;
+}
+
+function List({ isAdmin }: { readonly isAdmin: boolean }): VNode | null {
+  const { answer, failure } = usePolled(look);
+  if (answer === null || answer.alarms.length === 0) return null;
+  const { alarms, hasMore, nowMs } = answer;
+  const items = alarms.map(({ key, text, topic, since }) => (
+    <li key={key}>
+      <a href={hashOf("topics", { topic })}>
+        <Prose text={text} />
+      </a>{" "}
+      <small>began {spanOf(nowMs - since)} ago</small>
+    </li>
+  ));
+  const count = `${hasMore ? "More than " : ""}${alarms.length}`;
+  return (
+    <section class="problems raised" data-severity="critical" aria-labelledby="raised">
+      <div class="bar">
+        <h2 id="raised" aria-live="polite">
+          {count} {count === "1" ? "alarm is" : "alarms are"} raised
+        </h2>
+        {hasMore && <a href={hashOf("topics", { topic: ALL, from: "retained" })}>Follow all</a>}
+        {isAdmin && <a href={hashOf("work")}>Rules</a>}
+      </div>
+      {failure !== null && <p class="failure">This may be out of date: {failure}</p>}
+      <ol>{items.slice(0, OPEN_MAX)}</ol>
+      {items.length > OPEN_MAX && (
+        <details>
+          <summary>{items.length - OPEN_MAX} more</summary>
+          <ol>{items.slice(OPEN_MAX)}</ol>
+        </details>
+      )}
+    </section>
+  );
+}

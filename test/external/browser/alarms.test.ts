@@ -1,0 +1,200 @@
+/** Alarms in the dashboard: a rule from a chart, its thresholds, the first screen, and the list of rules. */
+import type { BrowserContext, Page } from "playwright-core";
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { Admin } from "../../integration/clients/closed-node.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { brokenRules, clippedParts, DESK, launchBrowser, newPage, PHONE, PLOT_SPY } from "./support.js";
+
+const MARKUP = "shop/<img src=x onerror=alert(1)>&a=%2F?";
+const WARM = { filter: "shop/+", when: "t > -15" };
+
+const profile = temporaryDirectory("alarms");
+let browser: BrowserContext;
+let node: TestNode;
+let client: Jangada;
+let page: Page;
+let said: readonly string[];
+
+beforeAll(async () => {
+  browser = await launchBrowser(profile);
+  await browser.addInitScript(PLOT_SPY);
+});
+afterAll(async () => {
+  await browser.close();
+  removeDirectory(profile);
+});
+beforeEach(async () => {
+  node = await startTestNode();
+  onTestFinished(() => node.close());
+  client = new Jangada(node.url);
+  for (const t of [-19, -18]) await client.publish("shop/cold", { t });
+  for (const t of [-18, -12]) await client.publish(MARKUP, { t });
+  ({ page, said } = await newPage(browser));
+  await page.setViewportSize(DESK);
+});
+
+const text = (selector: string) =>
+  expect.poll(async () => (await page.locator(selector).allInnerTexts()).join(" ").replace(/\s+/g, " "));
+const press = (name: string | RegExp) => page.getByRole("button", { name, exact: true }).last().click();
+const field = (label: string) => page.locator("dialog").getByLabel(label, { exact: true });
+const open = (query: Record<string, string>) =>
+  page.goto(`${node.url}/#/topics?${new URLSearchParams(query)}`);
+const flaws = async () => [
+  ...(await brokenRules(page)),
+  ...(await clippedParts(page)),
+  ...(await page.locator("main img").all()),
+];
+
+it("makes a rule from a chart, draws it there and on a pin, and shows its alarm first until it is cleared", async () => {
+  await open({ topic: MARKUP });
+  await press(/^Pin /);
+  await press(/^Tell me when/);
+  expect([await field("Topic or filter").inputValue(), await field("Field").inputValue()]).toEqual([
+    MARKUP,
+    "t",
+  ]);
+  await field("Topic or filter").fill("shop/+");
+  await field("Name of the rule").fill("warm");
+  await field("Value").fill("hot");
+  await press("Check");
+  await text("dialog [role=alert]").toContain("needs a number after >");
+  await field("Value").fill("-15");
+  await field("Until it is below").fill("-21");
+  await press("Check");
+  await text(".findings").toBe(`2 topics match. 1 would be raised now: ${MARKUP}.`);
+  expect([await flaws(), await client.alarms.list()]).toEqual([[], []]);
+  await press("Save");
+  await text("dialog code").toContain("consumer add phone '$alarms/#' --body payload");
+  await press("Done");
+  expect(await page.locator(":focus").textContent()).toBe("Tell me when");
+  // The scale reaches the lower line, which no reading does.
+  const levels = (within: string) =>
+    expect.poll(() =>
+      page.evaluate(`plots.filter(({ root }) => root.closest("${within}"))
+        .flatMap(({ data, scales }) => [...data.slice(4).map(([first]) => first), scales.y.min <= -21])`),
+    );
+  await levels(".topic-page").toEqual([-15, -21, true]);
+
+  await open({});
+  await levels(".board > .tiles").toEqual([-15, -21, true]);
+  await text(".board > .tiles .thresholds").toBe("warm: above -15, until below -21");
+  await text(".topic-pane > :first-child li").toMatch(
+    /^warm: t on shop\/.+ is -12, which is above -15\. began .+ ago$/,
+  );
+  expect(await flaws()).toEqual([]);
+  await page.locator(".raised li a").click();
+  await text(".topic-page h2").toBe(MARKUP);
+  await page.goBack();
+  await text(".raised h2").toBe("1 alarm is raised");
+  await client.publish(MARKUP, { t: -22 });
+  await text(".raised").toBe("");
+  expect(said).toEqual([expect.stringContaining("400")]);
+});
+
+it("replaces a rule only when told to, also one that was set after the check", async () => {
+  await open({ pin: "shop/+#t" });
+  await press(/^Tell me when/);
+  await page.getByRole("combobox", { name: "When" }).selectOption("silent");
+  await field("Silent for").fill("1h");
+  await press("Check");
+  await text(".findings").toBe("2 topics match. None would be raised now.");
+  await field("Silent for").fill("2h");
+  await press("Check");
+  await text("dialog [type=submit]").toBe("Save");
+  await client.alarms.set("shop-silent", WARM);
+  await press("Save");
+  await text(".replace").toBe("Replace the rule of this name (shop/+: t > -15)");
+  await press("Save");
+  expect(await page.locator(".replace :invalid").count()).toBe(1);
+  await page.setViewportSize(PHONE);
+  await expect.poll(flaws).toEqual([]);
+  expect(await client.alarms.get("shop-silent")).toMatchObject(WARM);
+  await page.getByRole("checkbox").check();
+  await press("Save");
+  await text("dialog h2").toBe("Saved the rule shop-silent");
+  expect(await client.alarms.get("shop-silent")).toMatchObject({
+    filter: "shop/+",
+    silent: "2h",
+    when: null,
+  });
+});
+
+it("lists the rules with their unreadable topics, and mutes, forgets and removes", async () => {
+  await client.publish("shop/door", "open");
+  await client.alarms.set("warm", WARM);
+  await page.goto(node.url);
+  await page.getByRole("link", { name: "Rules" }).click();
+  await page.locator(".alarm-topics summary").click();
+  const [rules, topics] = ['[aria-label="Alarm rules"] tbody', ".alarm-topics [data-name=State]"];
+  await text(rules).toBe("warm 1 raised shop/+ t > -15 3 1 Mute Remove");
+  await text(topics).toBe("raised unreadable");
+  expect(await flaws()).toEqual([]);
+  await press("Mute warm");
+  await press("Mute");
+  await text(rules).toContain("muted for 8 h");
+  await press("Unmute warm");
+  await expect.poll(() => client.alarms.get("warm")).toMatchObject({ mutedUntil: null });
+  await press(/^Forget: .*onerror/);
+  await press("Forget");
+  await text(topics).toBe("unreadable");
+  await press(/^Remove: /);
+  await press("Remove");
+  await expect.poll(() => client.alarms.list()).toEqual([]);
+  await page.getByText("To add one, press").waitFor();
+  expect(said).toEqual([]);
+});
+
+it("shows a bounded number of many alarms, above the tree on a phone", async () => {
+  await client.alarms.set("warm", WARM);
+  await Promise.all(Array.from({ length: 120 }, (_, at) => client.publish(`shop/${at}`, { t: 0 })));
+  await page.setViewportSize(PHONE);
+  await page.goto(node.url);
+  await text(".raised h2").toBe("More than 100 alarms are raised");
+  expect([
+    await page.locator(".raised li").count(),
+    await page.locator(".raised li:visible").count(),
+  ]).toEqual([100, 3]);
+  const [raised, tree] = [
+    await page.locator(".raised").boundingBox(),
+    await page.getByRole("tree").boundingBox(),
+  ];
+  expect([raised!.y < tree!.y, tree!.y < PHONE.height, await flaws()]).toEqual([true, true, []]);
+  await page.getByRole("link", { name: "Follow all", exact: true }).click();
+  await page.locator(".message").first().waitFor();
+});
+
+it("a user who is no administrator sees the alarms that its grants allow, and no rule", async () => {
+  await client.alarms.set("any", { filter: "shop/+", when: "t < 0" });
+  const admin = await Admin.close(node.url);
+  const ana = await admin.addUser("ana", "shop/#");
+  const asked: string[] = [];
+  page.on("request", (request) => asked.push(new URL(request.url()).pathname));
+  await open({ pin: "shop/cold#t" });
+  await page.getByLabel("User").fill(ana.user);
+  await page.getByLabel("Password").fill(ana.password);
+  await page.keyboard.press("Enter");
+  await page.locator("canvas").waitFor();
+  await admin.grant("ana", "$alarms/+/shop/cold");
+  await text(".raised").toMatch(/^1 alarm is raised any: t on shop\/cold is -18, which is below 0\. began/);
+  expect([await page.locator(".chart-foot").count(), said]).toEqual([0, []]);
+  await admin.revoke("ana", "$alarms/+/shop/cold");
+  await text(".raised").toBe("");
+  await page.getByRole("link", { name: "Work" }).click();
+  await page.getByRole("heading", { name: "Consumers" }).waitFor();
+  expect(asked).not.toContain("/alarms");
+});
+
+it("a node without the routes of alarms has its charts and its Work tab", async () => {
+  await page.route(`${node.url}/alarms?*`, (route) => route.continue({ url: `${node.url}/no-such-route` }));
+  for (const [hash, part] of [
+    ["topics?topic=shop/cold", "canvas"],
+    ["work", ".first-commands"],
+  ] as const) {
+    await Promise.all([page.waitForResponse(/no-such-route/), page.goto(`${node.url}/#/${hash}`)]);
+    await page.locator(part).first().waitFor();
+    expect(await page.locator(".chart-foot, #alarm-rules, .failure").count()).toBe(0);
+  }
+  expect(said.filter((line) => !line.includes("404"))).toEqual([]);
+});

@@ -1,0 +1,52 @@
+/** What the dashboard makes of alarm rules, checked against the node's own reading of them. */
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { nameOf, settingsOf, thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.js";
+import { suggestionsOf } from "../../../clients/dashboard/src/board/suggestions.js";
+import { partsOf } from "../../../clients/dashboard/src/pins.js";
+import { numericFieldsOf, WHOLE } from "../../../common/fields.js";
+import { Criteria } from "../../../src/state-machine/alarms/criteria.js";
+import { isConsumerName } from "../../../src/topic-names/topic-name.js";
+
+const RULE = { name: "r", filter: "a/+", silent: null, when: null, for: null, until: null, where: [] };
+const levelsOf = (pin: string, when: string | null, until: string | null = null) =>
+  thresholdsOf([{ ...RULE, when, until }], partsOf(pin)).flatMap((one) => [one.raisesAt, one.clearsAt]);
+
+it.each([
+  ["a/b#t", "t>=-1.5", "t < -3", [-1.5, -3]],
+  ["+/b#t", "t < 0", "other > 3", [0, null]],
+  ["a/b", "> 8 W", null, [8, null]],
+  ['a/b#air["PM 2"][0]', "air.PM 2.0 > 8", null, [8, null]],
+  ["a/b#t", "t = 8", null, []],
+  ["a/b#t", 't = "t>8"', null, []],
+  ["a/b#t", "x.t > 8", null, []],
+  ["a/b#t", null, null, []],
+  ["a/b/c#t", "t > 8", null, []],
+  ["a/b#t#?kind=counter", "t > 8", null, []],
+])("the chart %s draws %s until %s at %j", (pin, when, until, levels) => {
+  expect(levelsOf(pin, when, until)).toEqual(levels);
+});
+
+it.each(["7", '{"a":{"b":[7]}}', '{"<a> = \\"b\\"":7}', '{"(value)":7}', '{"é.1":"7 °C"}'])(
+  "a rule from the chart of %s is raised by it, and is drawn there",
+  (text) => {
+    const [field = ""] = numericFieldsOf(text).keys();
+    const form: Record<string, string> = { field: field === WHOLE ? "" : field, value: " 9", until: "11" };
+    const { when, until } = settingsOf("below", (name) => form[name] ?? "");
+    const criteria = new Criteria({ filter: "a/+", where: [], when: when!, until: until!, forMs: 0 });
+    expect(criteria.read({ payload: Buffer.from(text), retain: false })?.verdict).toBe("holds");
+    expect(levelsOf(`a/b#${field}`, when!, until!)).toEqual([9, 11]);
+  },
+);
+
+it("the name that is offered is one that the node takes", () => {
+  expect(nameOf({ topic: "Câmara fria/+", field: "air.temp_C" }, "above")).toBe("camara-fria-temp-c-high");
+  const text = fc.string({ unit: fc.constantFrom(..."aZ7é_-./+ <[房"), maxLength: 300, size: "max" });
+  fc.assert(fc.property(text, text, (topic, field) => isConsumerName(nameOf({ topic, field }, "below"))));
+});
+
+it("no chart of an alarm is suggested", () => {
+  const value = { fields: [{ path: "value", value: "7", changes: true }] };
+  const rows = ["$alarms/r/a", "a"].map((name) => ({ name, published: 2, value }));
+  expect(suggestionsOf(rows as never, [])).toEqual(["a#value"]);
+});
