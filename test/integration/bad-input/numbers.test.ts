@@ -55,6 +55,8 @@ describe("numbers in queries", () => {
   it("are those of pages and pulls, of a message's time and of its QoS", () => {
     expect(numbers.map(([method, path, name]) => `${method} ${path}?${name}`).sort()).toEqual([
       "GET /access/users?limit",
+      "GET /alarms/a?limit",
+      "GET /alarms?limit",
       "GET /clients?limit",
       "GET /cluster/clients?limit",
       "GET /consumers/a/dead?limit",

@@ -68,7 +68,7 @@ const CASES: readonly Case[] = [
     put({ filters: ["a", filter] }, "is not a topic filter", "invalid_filter"),
   ),
   ...["$SYS/#", "$share/crew/a", "$delayed/1/a"].map((filter) =>
-    put({ filters: [filter] }, "only $dead/", "invalid_filter"),
+    put({ filters: [filter] }, "only $alarms/, $dead/", "invalid_filter"),
   ),
 
   put({ from: "yesterday" }, 'from is "earliest", "latest" or', "invalid_cursor"),
