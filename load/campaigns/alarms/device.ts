@@ -1,11 +1,12 @@
-/** A device that repeats each report until it is acknowledged, and goes to the next node when its own fails or stays mute. */
+/** A device that repeats each report until it is acknowledged, and goes to another node when its own fails or stays mute. */
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay } from "../../lib/support.js";
 import { ClientStore, StrictClient } from "../harness/strict-client.js";
 
 const PERIOD_MS = 3_000;
 const MUTE_MS = 2_500;
-const BACKOFF_MS = 1_000;
+/** This process also relays the links between the nodes, which a storm of attempts would starve on a busy machine. */
+const BACKOFF_MS = { first: 500, max: 3_000 } as const;
 
 export class Device {
   readonly topic: string;
@@ -32,7 +33,9 @@ export class Device {
   }
 
   get node(): ClusterNode {
-    const node = this.#nodes[(this.#number + this.moves) % this.#nodes.length];
+    // Half of them go round the other way, or all would gather at one node.
+    const step = this.#number % 2 === 0 ? 1 : this.#nodes.length - 1;
+    const node = this.#nodes[(this.#number + step * this.moves) % this.#nodes.length];
     if (node === undefined) throw new Error("there are no nodes");
     return node;
   }
@@ -54,11 +57,11 @@ export class Device {
   #report(): Promise<void> {
     const payload = this.#payload;
     this.#reported = this.#reported.then(async () => {
-      while (!(await this.#try(payload))) {
+      for (let failures = 0; !(await this.#try(payload)); failures++) {
         this.#client?.breakOff();
         this.#client = null;
         this.moves += 1;
-        await delay(BACKOFF_MS * this.#random());
+        await delay(Math.min(BACKOFF_MS.max, BACKOFF_MS.first * 2 ** failures) * (1 - this.#random() / 2));
       }
       this.reports += 1;
     });

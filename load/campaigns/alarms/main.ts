@@ -122,7 +122,7 @@ class Trial implements Scene {
     await FAULTS[fault](this);
     const healedMs = performance.now();
     if (!(await waitUntil(() => ledger.hasAllBefore(healedMs), PATIENCE_MS, 100)))
-      this.report("late", `alarms are still missing ${PATIENCE_MS} ms after ${fault}`);
+      throw new Error(`alarms are still missing ${PATIENCE_MS} ms after ${fault}`);
     const moved = devices.filter((device, at) => device.moves !== moves[at]).length;
     const seconds = ((performance.now() - healedMs) / 1000).toFixed(1);
     console.log(

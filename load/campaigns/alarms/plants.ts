@@ -5,7 +5,7 @@ import type { Device } from "./device.js";
 import type { Change, Ledger } from "./ledger.js";
 
 export const SILENT_MS = 15_000;
-const FOR_MS = 10_000;
+const FOR_MS = 15_000;
 export const RULES = {
   quiet: { filter: "fleet/steady/+", silent: `${SILENT_MS}ms` },
   warm: { filter: "fleet/#", when: "temperature > -15", for: `${FOR_MS}ms`, until: "temperature < -17" },
