@@ -172,7 +172,9 @@ export class LogClock implements Clock {
     const timeMs = earliestMs - this.#offsetMs - (lagMs > SLEWED_LAG_MS_MAX ? 0 : lagMs);
     // Clocks that were behind have been put right during the stop. How much of the step is downtime cannot be told.
     const backMs = this.#options.setBackMs?.() ?? 0;
-    return backMs > 0 && timeMs - this.#timeMs >= backMs - SLEWED_ERROR_MS_MAX ? 0 : this.#stepTo(timeMs);
+    // The step may fall short of it, since the dates may have been a little ahead before they were set back.
+    const isPutRight = backMs > 0 && timeMs - this.#timeMs >= 0.9 * backMs - SLEWED_ERROR_MS_MAX;
+    return isPutRight ? 0 : this.#stepTo(timeMs);
   }
 
   /** Takes what the voters' wall clocks say. Returns the step in milliseconds, if the leader learns of a long downtime only now. */

@@ -206,11 +206,9 @@ function place(eras: readonly Era[]): Placed[] {
 function erasBehind(newestFirst: readonly Placed[], at: number, overlapMs: number): Placed[] {
   const [behind, [first]] = [[] as Placed[], newestFirst.slice(at - 1, at)];
   let leftMs = 0;
-  for (const era of newestFirst.slice(at)) {
-    const lateMs = endOf(era) - startOf(first ?? era);
-    if (lateMs <= 0) break;
-    leftMs += Math.min(era.runMs, lateMs);
-  }
+  // An era in between may have been behind too, and so overlap nothing.
+  for (const era of newestFirst.slice(at))
+    leftMs += Math.max(0, Math.min(era.runMs, endOf(era) - startOf(first ?? era)));
   for (let later = at - 1; ; later -= 1) {
     const [era, next] = [newestFirst[later], newestFirst[later - 1]];
     if (era === undefined || next === undefined || era.runMs >= leftMs) return [];

@@ -57,10 +57,13 @@ describe("a log clock", () => {
     clock = create();
   });
 
-  it("counts no downtime when a clock that was behind is put right to within what slewing makes up", () => {
-    clock = create(HOUR_MS);
-    expect(clock.resume(exactly(START_MS + HOUR_MS - 1_500))).toBe(0);
-  });
+  it.each([1_500, 60_000])(
+    "counts no downtime when a clock that was behind is put right, and had been %i ms ahead before",
+    (aheadMs) => {
+      clock = create(HOUR_MS);
+      expect(clock.resume(exactly(START_MS + HOUR_MS - aheadMs))).toBe(0);
+    },
+  );
 
   it("takes no later time from a former leader while a downtime waits for its correction", () => {
     const applied = () => ({ timeMs: appliedMs, lagMs });

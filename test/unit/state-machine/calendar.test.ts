@@ -136,3 +136,12 @@ it("has dates that never go back, finds the first time of each, and survives its
     }),
   );
 });
+
+it("keeps the dates of a short run with the right clock between two with a clock that was behind", () => {
+  const node = new Computer().run(WEEK).boot(HOUR, -YEAR).run(HOUR).set(0).run(MINUTE);
+  node
+    .boot(0, -YEAR)
+    .run(2 * MINUTE)
+    .set(0);
+  expect(node.errors.slice(2)).toEqual([0, 0]);
+});
