@@ -46,7 +46,7 @@ const RELATIONS: Readonly<Record<Condition["operator"], string>> = {
 function sentenceOf(watch: Watch, change: Change): string {
   const { criteria, settings } = watch.rule;
   const { when, until } = criteria;
-  const [topic, value] = [inert(watch.topic), inert(watch.value) || "empty"];
+  const [topic, value] = [inert(shortened(watch.topic)), inert(watch.value) || "empty"];
   if (change === "forgotten") return `${topic} is no longer watched`;
   if (change === "removed") return `the rule for ${topic} was removed`;
   if (when === null)
@@ -61,6 +61,13 @@ function sentenceOf(watch: Watch, change: Change): string {
   if (change === "ended" || (isSaid && settings.forMs === 0)) return `${subject} is ${value}`;
   if (settings.forMs === 0) return `${subject} is ${value}, which is ${excess}`;
   return `${subject} has been ${excess} for ${spelled(settings.forMs)}${isSaid ? "" : `, and is ${value}`}`;
+}
+
+export const SHOWN_TOPIC_CHARACTERS_MAX = 120;
+
+function shortened(topic: string): string {
+  const most = SHOWN_TOPIC_CHARACTERS_MAX;
+  return topic.length <= most ? topic : `${topic.slice(0, most).toWellFormed()}...`;
 }
 
 const UNITS = [

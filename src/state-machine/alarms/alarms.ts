@@ -15,7 +15,7 @@ import * as records from "./alarm-records.js";
 import { AlarmRule, inQueue, Watch } from "./alarm-rule.js";
 import type { AlarmSettings, LastReading, Reading } from "./commands.js";
 import { raisedCost, ruleCost, unsentCost, watchCost } from "./costs.js";
-import { Criteria, isSameKind, keptValue } from "./criteria.js";
+import { Criteria, isSameKind, keptValue, NO_READING } from "./criteria.js";
 import { GRACE_MS, Hearing } from "./hearing.js";
 
 /** A topic remembers its rules. Topics with the same rules share one of these. */
@@ -64,6 +64,8 @@ export class Alarms {
   readonly #matches = new Map<string, AlarmMatch>();
   /** By topic, oldest first. */
   readonly #unsent = new Map<string, records.Unsent>();
+  /** The last deciding reading of each watch that has flapped in this envelope. Its further changes would cost time, and cancel out. */
+  readonly #flapping = new Map<Watch, Reading>();
   #hearing = new Hearing();
   #turn = 0;
   readonly #changed = new Set<records.Stored>();
@@ -155,8 +157,19 @@ export class Alarms {
   offer(topic: AlarmedTopic, message: StoredMessage, isWill: boolean): void {
     for (const rule of this.#rulesOf(topic)) {
       const reading = isWill && rule.criteria.when === null ? null : rule.criteria.read(message);
-      if (reading !== null) this.#take(this.#watchOf(rule, topic.name), reading);
+      if (reading === null) continue;
+      const watch = this.#watchOf(rule, topic.name);
+      if (!this.#flapping.has(watch)) this.#take(watch, reading);
+      else if (reading.verdict === "holds" || reading.verdict === "ends") this.#flapping.set(watch, reading);
     }
+  }
+
+  /** Before the messages are sent, and before a rule or a watch is changed by hand. */
+  endFlapping(): void {
+    if (this.#flapping.size === 0) return;
+    for (const [watch, reading] of [...this.#flapping])
+      if (reading !== NO_READING) this.#take(watch, reading);
+    this.#flapping.clear();
   }
 
   /** `isCurrent` is false if the topic has had another message since. */
@@ -171,6 +184,7 @@ export class Alarms {
     const { rule, topic } = watch;
     if (watch.phase === "raised") this.#send(watch, change);
     this.#move(watch, "normal");
+    this.#flapping.delete(watch);
     rule.remove(watch);
     this.#chargeWatch(watch, -1);
     this.#chargeName(rule, topic, 1);
@@ -179,6 +193,7 @@ export class Alarms {
 
   /** After retention has ended a topic, only a watch with nothing to tell goes with it. */
   topicGone(topic: AlarmedTopic, isDeleted: boolean): void {
+    this.endFlapping();
     for (const rule of this.size === 0 ? [] : this.#rulesOf(topic)) {
       const watch = rule.watches.get(topic.name);
       if (watch !== undefined && (isDeleted || watch.phase === "normal")) this.forget(watch, "forgotten");
@@ -226,6 +241,7 @@ export class Alarms {
 
   /** Ends an envelope. */
   schedule(): void {
+    this.#flapping.clear();
     let dueMs = this.#unsent.size > 0 ? 1 : Number.POSITIVE_INFINITY;
     for (const { first, settings } of this.#rules.values()) {
       if (first === null) continue;
@@ -387,7 +403,8 @@ export class Alarms {
       return;
     }
     const payload = payloadOf(watch, change, calendar.dateOf(change === "raised" ? watch.sinceMs : timeMs));
-    unsent.payloads.push(payload);
+    const isLast = unsent.payloads.push(payload) >= UNSENT_PER_TOPIC_MAX - 1;
+    if (isLast && watch.rule.settings.forMs === 0) this.#flapping.set(watch, NO_READING);
     this.memoryBytes += unsentCost(payload);
   }
 

@@ -1,5 +1,6 @@
 /** The memory of alarms; see footprint.ts. */
 import { COSTS, newTopicCost, textCost } from "../footprint.js";
+import { SHOWN_TOPIC_CHARACTERS_MAX } from "./alarm-message.js";
 import type { AlarmSettings } from "./commands.js";
 import { VALUE_CHARACTERS_MAX } from "./criteria.js";
 
@@ -11,15 +12,21 @@ export function ruleCost(name: string, { filter, where, when, until }: AlarmSett
 
 /** One name under one rule. It counts from when the name is known, since nothing can refuse the message that makes the watch. */
 export function watchCost(rule: string, topic: string): number {
-  return COSTS.watch + textCost(topic) + VALUE_CHARACTERS_MAX + raisedCost(rule, topic);
+  // Removing a rule makes a message for each of its raised alarms at once.
+  const unsent = COSTS.watch + payloadBytes(rule, topic);
+  return COSTS.watch + textCost(topic) + VALUE_CHARACTERS_MAX + unsent + raisedCost(rule, topic);
 }
 
-/** The part of `watchCost` that is set aside for the topic and the retained message of the alarm. */
-export function raisedCost(name: string, topic: string): number {
-  const message = COSTS.retained + COSTS.leaf + COSTS.branch + 250;
-  return newTopicCost(topic) + message + 2 * (name.length + textCost(topic));
+/** The part of `watchCost` that is set aside for the topic and the retained message of the alarm. A large body counts twice. */
+export function raisedCost(rule: string, topic: string): number {
+  const retained = COSTS.retained + COSTS.leaf + COSTS.branch + COSTS.buffer;
+  return newTopicCost(topic) + rule.length + retained + 2 * payloadBytes(rule, topic);
 }
 
 export function unsentCost(payload: string): number {
-  return COSTS.watch + 2 * textCost(payload);
+  return COSTS.watch + textCost(payload);
+}
+
+function payloadBytes(rule: string, topic: string): number {
+  return 200 + rule.length + textCost(topic) + Math.min(topic.length, SHOWN_TOPIC_CHARACTERS_MAX);
 }

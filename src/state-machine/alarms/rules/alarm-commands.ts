@@ -27,6 +27,7 @@ export function applySet({ behaviour, alarms }: State, { name, settings }: SetAl
   if (behaviour < ALARMS_SINCE) return UPGRADE_PENDING;
   const detail = problemOfAlarm(name, settings);
   if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
+  alarms.endFlapping();
   const present = alarms.get(name);
   if (present === undefined && alarms.size >= limits.alarmRulesMax)
     return { kind: "failed", code: "too_many_alarms" };
@@ -39,6 +40,7 @@ export function withRule<Command extends { readonly name: string }>(
 ): (state: State, command: Command) => CommandResult {
   return (state, command) => {
     if (state.behaviour < ALARMS_SINCE) return UPGRADE_PENDING;
+    state.alarms.endFlapping();
     const rule = state.alarms.get(command.name);
     return rule === undefined ? { kind: "failed", code: "alarm_not_found" } : apply(state, rule, command);
   };
@@ -98,6 +100,7 @@ export function sendAlarms(state: State, effects: EffectList): void {
   const { alarms } = state;
   if (effects.lacksRoom) alarms.deafened();
   if (!alarms.isInUse) return;
+  alarms.endFlapping();
   if (!effects.lacksRoom) alarms.raiseDue(SENT_PER_ENVELOPE_MAX);
   for (let sent = 0; !effects.lacksRoom && sent < SENT_PER_ENVELOPE_MAX; ) {
     const unsent = alarms.takeUnsent();
