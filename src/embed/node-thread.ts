@@ -7,8 +7,8 @@ import { Worker } from "node:worker_threads";
 import { systemCode } from "../../common/errors.js";
 import { limits, memoryBounds } from "../limits/limits.js";
 import { SEMI_SPACES } from "../runtime/given-memory.js";
-import type { LogLine } from "../runtime/logger.js";
-import { BrokerError, type BrokerLogger, type Role } from "./broker.js";
+import { BrokerError, type Role } from "./broker.js";
+import { log } from "./log.js";
 import { LoginAnswerer } from "./logins.js";
 import type { Failure, FromThread, ThreadData, ToThread } from "./messages.js";
 import type { CheckedOptions } from "./options.js";
@@ -123,15 +123,6 @@ export class NodeThread {
 
   #tell(message: ToThread): void {
     this.#worker.postMessage(message);
-  }
-}
-
-export function log(logger: BrokerLogger, { level, facts, text }: LogLine): void {
-  try {
-    if ("fatal" in logger) logger[level](facts, text);
-    else logger[level === "fatal" ? "error" : level](text, facts);
-  } catch {
-    // A logger whose stream has closed throws, and nothing of the host is on the stack to catch that.
   }
 }
 

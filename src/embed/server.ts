@@ -2,7 +2,8 @@
 import { EventEmitter } from "node:events";
 import { Jangada } from "jangada";
 import { type Broker, BrokerError, type BrokerLogger, type BrokerOptions, type Role } from "./broker.js";
-import { log, NodeThread, type Ready, threadScript } from "./node-thread.js";
+import { log } from "./log.js";
+import { NodeThread, type Ready, threadScript } from "./node-thread.js";
 import { checkedOptions } from "./options.js";
 import { makeTemporaryFolder, removeTemporaryFolder } from "./temporary-folder.js";
 
