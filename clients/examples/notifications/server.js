@@ -1,8 +1,9 @@
 /** Private notifications with presence. Jangada knows only this back end, which gives each of its users a ticket. */
 import { randomUUID } from "node:crypto";
+import { topic } from "jangada";
 import { file, jangada, serve } from "../back-end.js";
 
-/** These ids go into topics. Take ids of your own making there, never text that could hold `/`, `+` or `#`. */
+/** These ids go into topics, where the tag `topic` refuses one that has `/`, `+` or `#`. */
 const NAMES = new Map([
   ["ana", "Ana"],
   ["bia", "Bia"],
@@ -37,15 +38,15 @@ serve({
   "POST /ticket": loggedIn(async (user) => {
     const name = NAMES.get(user);
     const ticket = {
-      topics: [`inbox/${user}`, "online/+"],
-      presence: { topic: `online/${user}`, info: name, grace: 3 },
+      topics: [topic`inbox/${user}`, "online/+"],
+      presence: { topic: topic`online/${user}`, info: name, grace: 3 },
     };
     const { url } = await jangada("/tickets", {}, ticket);
     return Response.json({ name, url });
   }),
 
   "GET /inbox": loggedIn(async (user) => {
-    const { messages } = await jangada("/messages", { topic: `inbox/${user}`, last: "10" });
+    const { messages } = await jangada("/messages", { topic: topic`inbox/${user}`, last: "10" });
     return Response.json(messages);
   }),
 
@@ -53,7 +54,7 @@ serve({
     const to = form.get("to") ?? "";
     if (!NAMES.has(to)) return new Response("There is no such user.", { status: 400 });
     const notification = { from: NAMES.get(user), text: form.get("text") ?? "" };
-    await jangada("/topic/messages", { topic: `inbox/${to}`, event: "notification" }, notification);
+    await jangada("/topic/messages", { topic: topic`inbox/${to}`, event: "notification" }, notification);
     return new Response(null, { status: 204 });
   }),
 });

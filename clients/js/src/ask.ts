@@ -67,9 +67,7 @@ export async function askAt(node: URL, request: Request): Promise<unknown> {
 async function answerOf(node: URL, request: Request): Promise<unknown> {
   const exchange = new Exchange(node, request);
   try {
-    let text = "";
-    for await (const part of exchange.textOf(await exchange.begin())) text += part;
-    return parsed(text);
+    return parsed(await exchange.wholeText(await exchange.begin()));
   } finally {
     exchange.end();
   }

@@ -21,7 +21,7 @@ import {
 } from "./delays.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import { type HistoryOptions, historyRecords, retainedMessages } from "./history.js";
+import { type HistoryOptions, historyMessages, retainedMessages } from "./history.js";
 import { type CloseOptions, Lifetime } from "./lifetime.js";
 import { type Identity, identityAt, logIn, logOut } from "./login.js";
 import { CANCELLABLE, type Cancellable, type Send, signalOf } from "./managing.js";
@@ -30,6 +30,7 @@ import { Nodes } from "./nodes.js";
 import { checkOptions, type Declared, type Effect } from "./options.js";
 import { Pace } from "./pace.js";
 import { page } from "./page.js";
+import { type PositionOptions, position } from "./position.js";
 import type { Presence } from "./presences.js";
 import {
   type BatchOptions,
@@ -157,7 +158,7 @@ export class Jangada {
     this.alarms = new Alarms(send);
     this.consumers = new Consumers(send);
     this.delayed = new DelayedMessages(send);
-    this.users = new Users(send, this.#lifetime, options.user);
+    this.users = new Users(send, this.#lifetime, this.#credentials);
     this.grants = new Grants(send);
     this.limits = new Limits(send);
     this.issuers = new Issuers(send);
@@ -362,6 +363,11 @@ export class Jangada {
     );
   }
 
+  /** The id after which a subscription with these options would begin now. Throws `JangadaError`. */
+  position(filters: string | readonly string[], options: PositionOptions = {}): Promise<string> {
+    return this.#run(options, (own) => position(this.#nodes, this.#credentials, [filters].flat(), own));
+  }
+
   /** Makes a ticket, with which `subscribe` or an `EventSource` reads these filters without a login. Throws `JangadaError`. */
   createTicket(filters: string | readonly string[], options: TicketOptions = {}): Promise<Ticket> {
     return this.#change("createTicket", options, TICKET_OPTIONS, (own) =>
@@ -386,7 +392,12 @@ export class Jangada {
     filters: string | readonly string[],
     options: HistoryOptions = {},
   ): AsyncGenerator<TopicMessage, void, void> {
-    return onlyValid(this.#history(filters, options), { ...options, throwsOnAbort: true });
+    const messages = historyMessages(
+      (path, query) => this.#get(path, query, options.signal),
+      filters,
+      options,
+    );
+    return onlyValid(messages, { ...options, throwsOnAbort: true });
   }
 
   /** A topic's numbers by steps of time, for a chart. Throws `topic_not_found` and `invalid_request`. */
@@ -569,14 +580,6 @@ export class Jangada {
     options: PresencesOptions,
   ): AsyncGenerator<readonly Presence[], void, void> {
     yield* this.#subscriber(filters, options).presences();
-  }
-
-  async *#history(
-    filters: string | readonly string[],
-    options: HistoryOptions,
-  ): AsyncGenerator<TopicMessage, void, void> {
-    const records = historyRecords((path, query) => this.#get(path, query, options.signal), filters, options);
-    for await (const record of records) yield new TopicMessage(record);
   }
 
   async #publishLater(

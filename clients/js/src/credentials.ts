@@ -7,6 +7,27 @@ import { JangadaError } from "./errors.js";
  */
 export type Token = string | ((last?: { readonly isRefused: true }) => string | Promise<string>);
 
+/** The part of a `Response` that the client reads. */
+export interface Answer {
+  readonly status: number;
+  readonly headers: { get(name: string): string | null };
+  readonly body: {
+    getReader(): { read(): Promise<{ done?: boolean; value?: Uint8Array | undefined }> };
+  } | null;
+}
+
+/** The standard `fetch`, or a function that does as much of its work as the client needs. */
+export type Fetch = (
+  url: URL,
+  init: {
+    readonly method: string;
+    readonly headers: Record<string, string>;
+    readonly signal: AbortSignal;
+    readonly credentials?: "include";
+    readonly body?: string | Uint8Array<ArrayBuffer>;
+  },
+) => Promise<Answer>;
+
 export interface Credentials {
   readonly token?: Token | undefined;
   /** With `password`, instead of a token. */
@@ -14,12 +35,20 @@ export interface Credentials {
   readonly password?: string | undefined;
   /** The page's cookie also goes to nodes of another origin. They must name the page in `--cors-origins`: browsers refuse `*` here. */
   readonly withCredentials?: boolean | undefined;
+  /** Sends the requests, in place of the global `fetch`. */
+  readonly fetch?: Fetch | undefined;
   /** The token is a ticket, which goes in the query. */
   readonly isTicket?: boolean;
 }
 
 /** A copy. Throws `invalid_request` for credentials that cannot be sent. */
-export function checkedCredentials({ token, user, password, withCredentials }: Credentials): Credentials {
+export function checkedCredentials({
+  token,
+  user,
+  password,
+  withCredentials,
+  fetch,
+}: Credentials): Credentials {
   if ((user === undefined) !== (password === undefined)) {
     const missing = user === undefined ? "user" : "password";
     throw new JangadaError("invalid_request", `the ${missing} is missing: give both user and password`);
@@ -31,7 +60,7 @@ export function checkedCredentials({ token, user, password, withCredentials }: C
   if (user?.includes(":") === true) {
     throw new JangadaError("invalid_request", "HTTP cannot send a user name with a colon: use a token");
   }
-  return { token, user, password, withCredentials };
+  return { token, user, password, withCredentials, ...(typeof fetch === "function" && { fetch }) };
 }
 
 /** Whether requests have no `Authorization` header, so that a page's cookie decides. */

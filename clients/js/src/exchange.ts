@@ -3,13 +3,13 @@
  * `JangadaError`.
  */
 import { addressAt, type Query } from "./address.js";
-import { basic, bearer, type Credentials } from "./credentials.js";
+import { type Answer, basic, bearer, type Credentials, type Fetch } from "./credentials.js";
 import { JangadaError, NEVER_ARRIVED, problemIn, retryAfterMsIn } from "./errors.js";
 import { WARNING_HEADER, warn } from "./warnings.js";
 
 /** One request, to whichever node. */
 export interface Request {
-  readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
+  readonly method: "GET" | "HEAD" | "POST" | "PUT" | "PATCH" | "DELETE";
   /** Below the node's address, encoded. */
   readonly path: string;
   readonly query?: Query;
@@ -42,10 +42,10 @@ export class Exchange {
   }
 
   /** Sends the request and gives the head of a good answer. Throws `JangadaError`. */
-  async begin(): Promise<Response> {
+  async begin(): Promise<Answer> {
     const { token, user, password = "", isTicket } = this.#request.credentials ?? {};
     if (user !== undefined) return this.#send(basic(user, password));
-    const sendWith = (text: string | undefined): Promise<Response> =>
+    const sendWith = (text: string | undefined): Promise<Answer> =>
       isTicket ? this.#send(undefined, text) : this.#send(text === undefined ? undefined : bearer(text));
     if (typeof token !== "function") return sendWith(token);
     const first = await this.#given(() => token());
@@ -59,9 +59,10 @@ export class Exchange {
     }
   }
 
-  async #send(authorization: string | undefined, ticket?: string): Promise<Response> {
+  async #send(authorization: string | undefined, ticket?: string): Promise<Answer> {
     const { method, path, query, headers, body, credentials } = this.#request;
-    const answering = fetch(addressAt(this.#node, path, { ...query, ticket }), {
+    const send: Fetch = credentials?.fetch ?? fetch;
+    const answering = send(addressAt(this.#node, path, { ...query, ticket }), {
       method,
       headers: { ...headers, ...(authorization === undefined ? {} : { authorization }) },
       signal: this.#connection.signal,
@@ -71,8 +72,8 @@ export class Exchange {
     const { answerMsMax = ANSWER_MS_MAX } = this.#request;
     const response = await this.receive(answering, answerMsMax + (body?.length ?? 0) / SENT_BYTES_PER_MS);
     warn(response.headers.get(WARNING_HEADER));
-    if (response.ok) return response;
-    throw problemOf(response, await this.receive(response.text()), this.#isWrite);
+    if (response.status >= 200 && response.status < 300) return response;
+    throw problemOf(response, await this.wholeText(response), this.#isWrite);
   }
 
   /** Awaits the node's next data for at most `silenceMsMax` milliseconds. Throws `JangadaError`. */
@@ -92,23 +93,29 @@ export class Exchange {
 
   /** The answer's body in chunks. The timeout applies between chunks. Throws `JangadaError`. */
   async *bytesOf(
-    { body }: Response,
+    { body }: Answer,
     silenceMsMax?: number,
   ): AsyncGenerator<Uint8Array<ArrayBuffer>, void, void> {
     const reader = body?.getReader();
     while (reader !== undefined) {
       const { done, value } = await this.receive(reader.read(), silenceMsMax);
       if (done) break;
-      yield value;
+      yield value as Uint8Array<ArrayBuffer>;
     }
   }
 
   /** The same as text. */
-  async *textOf(response: Response, silenceMsMax?: number): AsyncGenerator<string, void, void> {
+  async *textOf(response: Answer, silenceMsMax?: number): AsyncGenerator<string, void, void> {
     const decoder = new TextDecoder();
     for await (const chunk of this.bytesOf(response, silenceMsMax))
       yield decoder.decode(chunk, { stream: true });
     yield decoder.decode();
+  }
+
+  async wholeText(response: Answer): Promise<string> {
+    let text = "";
+    for await (const part of this.textOf(response)) text += part;
+    return text;
   }
 
   /** Closes the connection, if it is still open, and lets go of the caller's signal. */
@@ -146,7 +153,7 @@ export class Exchange {
   }
 
   get #isWrite(): boolean {
-    return this.#request.method !== "GET";
+    return !["GET", "HEAD"].includes(this.#request.method);
   }
 
   #failure(cause: unknown): JangadaError {
@@ -164,7 +171,7 @@ function neverArrived(failure: unknown): boolean {
   return cause instanceof Error && "code" in cause && NEVER_ARRIVED.has(String(cause.code));
 }
 
-function problemOf({ status, headers }: Response, text: string, isWrite: boolean): JangadaError {
+function problemOf({ status, headers }: Answer, text: string, isWrite: boolean): JangadaError {
   const { code = `http_${status}`, detail = `the node answered ${status}`, ...failed } = problemIn(text);
   return new JangadaError(code, detail, {
     ...failed,

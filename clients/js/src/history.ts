@@ -87,3 +87,9 @@ export async function* retainedMessages(
     cursor = page.next ?? undefined;
   } while (cursor !== undefined);
 }
+
+export async function* historyMessages(
+  ...asked: Parameters<typeof historyRecords>
+): AsyncGenerator<TopicMessage, void, void> {
+  for await (const record of historyRecords(...asked)) yield new TopicMessage(record);
+}

@@ -40,7 +40,7 @@ export type {
   FailedJob,
 } from "./consumer-types.js";
 export type { Consumers } from "./consumers.js";
-export type { Token } from "./credentials.js";
+export type { Fetch, Token } from "./credentials.js";
 export type {
   ClearedMessages,
   DelayedMessages,
@@ -55,6 +55,7 @@ export type { CloseOptions } from "./lifetime.js";
 export type { Identity } from "./login.js";
 export { onLoginChange } from "./login-changes.js";
 export { TopicMessage } from "./message.js";
+export type { PositionOptions } from "./position.js";
 export type { Presence } from "./presences.js";
 export type { Payload, Published, PublishedBatch, PublishOptions } from "./publishing.js";
 export type { Reply, RequestOptions, RequestSchemas } from "./requesting.js";
@@ -76,6 +77,7 @@ export type { Gap } from "./stream-item.js";
 export type { PresencesOptions, SubscribeOptions } from "./subscribing.js";
 export type { PendingSubscription, Subscription } from "./subscription.js";
 export type { Ticket, TicketOptions, TicketSource } from "./tickets.js";
+export { topic } from "./topic.js";
 export type { DeletedTopics, Retention, RetentionChange, Topic, TopicSort, Topics } from "./topics.js";
 export type {
   Committed,

@@ -106,7 +106,8 @@ export async function outputOf(
     throw new JangadaError("invalid_payload", oneLine(`the schema failed on ${what}: ${cause}`), { cause });
   }
   const { issues } = verdict;
-  if (issues === undefined) return verdict.value;
+  // The standard takes any falsy `issues` for success.
+  if (!issues) return verdict.value;
   const kind = text === "" ? " is empty, and" : value === text ? " is not JSON, and" : "";
   const reasons = issues.slice(0, ISSUES_NAMED_MAX).map(wordsOf).join("; ");
   throw new JangadaError("invalid_payload", oneLine(`${what}${kind} does not fit the schema: ${reasons}`), {

@@ -74,6 +74,7 @@ export class Subscriber {
     options: SubscribeOptions,
   ) {
     const { nodes, credentials, hasAddresses } = client;
+    const { withCredentials, fetch } = credentials;
     const { token, isShared = true, until } = options;
     this.#options = options;
     this.#signal = options.signal ?? new AbortController().signal;
@@ -85,14 +86,13 @@ export class Subscriber {
         if (!hasAddresses) this.#nodes.current.href = node.href;
       };
       const isOutdated = (): boolean => !hasAddresses && this.#failuresInRow >= TICKET_FAILURES_MAX;
-      this.#credentials = ticketCredentials(subscribed.ticket, onNode, isOutdated);
+      this.#credentials = { ...ticketCredentials(subscribed.ticket, onNode, isOutdated), fetch };
       return;
     }
     checkPresence(options);
     this.#nodes = nodes;
     this.#filters = [subscribed].flat();
-    this.#credentials =
-      token === undefined ? credentials : { token, withCredentials: credentials.withCredentials };
+    this.#credentials = token === undefined ? credentials : { token, withCredentials, fetch };
     // A function may give another user's token next time, and a password must not stand in the name of a lock.
     const isNamed = usesCookie(this.#credentials) || typeof this.#credentials.token === "string";
     this.#tabs = isShared && isNamed && until === undefined ? tabs : undefined;

@@ -1,4 +1,5 @@
 /** Manages users, and the groups that they are in. */
+import type { Credentials } from "./credentials.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Lifetime } from "./lifetime.js";
 import { type Cancellable, json, paged, removed, type Send, signalOf } from "./managing.js";
@@ -39,12 +40,12 @@ const ADMINS = "@admins";
 export class Users {
   readonly #send: Send;
   readonly #lifetime: Lifetime;
-  readonly #ownName: string | undefined;
+  readonly #own: Credentials;
 
-  constructor(send: Send, lifetime: Lifetime, ownName: string | undefined) {
+  constructor(send: Send, lifetime: Lifetime, own: Credentials) {
     this.#send = send;
     this.#lifetime = lifetime;
-    this.#ownName = ownName;
+    this.#own = own;
   }
 
   /**
@@ -69,7 +70,7 @@ export class Users {
     }
     const { password, groups: given = user.groups, ...others } = settings;
     // The first user got @admins without asking, and must not lock itself out at the program's next start.
-    const keepsAdmin = name === this.#ownName && user.groups.includes(ADMINS);
+    const keepsAdmin = name === this.#own.user && user.groups.includes(ADMINS);
     const groups = [...new Set(keepsAdmin ? [...given, ADMINS] : given)].sort();
     const changes = {
       ...others,
@@ -130,7 +131,7 @@ export class Users {
   async #hasPassword(user: User, password: string | null, { signal }: Cancellable): Promise<boolean> {
     if (password === null || !user.hasPassword) return password === null && !user.hasPassword;
     try {
-      const credentials = { user: user.name, password };
+      const credentials = { user: user.name, password, fetch: this.#own.fetch };
       const answer = await this.#send({ method: "GET", path: "login", credentials, signal });
       return shaped<{ user: string | null }>(answer, { user: "any" }).user === user.name;
     } catch (failure) {

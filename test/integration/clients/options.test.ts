@@ -100,7 +100,7 @@ const CHANGES: Readonly<Record<string, readonly unknown[]>> = {
   "access.apply": [{}],
 };
 const READS =
-  /^(close|whoAmI|subscribe|presences|respond|history|series\w*|retained\w*)$|\.(list|get|why|export|failing|dead|job)$/;
+  /^(close|whoAmI|subscribe|presences|position|respond|history|series\w*|retained\w*)$|\.(list|get|why|export|failing|dead|job)$/;
 
 it("knows every call of the client", () => {
   const methodsOf = (owner: object): string[] =>

@@ -26,6 +26,13 @@ function schemaOf(check: (value: unknown) => unknown): Schema {
   return { "~standard": { version: 1, vendor: "test", validate } };
 }
 
+it("a schema that answers `issues: null` has accepted the value", async () => {
+  const validate = (value: unknown) => ({ value, issues: null }) as never;
+  const lenient: Schema = { "~standard": { version: 1, vendor: "test", validate } };
+  await client.publish("lenient", { n: 1 }, { schema: lenient, retain: true });
+  expect((await client.retained("lenient", { schema: lenient }))?.value).toEqual({ n: 1 });
+});
+
 describe("publishing", () => {
   it("sends nothing that does not fit, by any way", async () => {
     const payload = { n: "1" } as never;

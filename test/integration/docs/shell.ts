@@ -3,10 +3,12 @@
  * shell, which keeps its variables and background jobs. Only the ports differ from the page, and the node stays on loopback.
  */
 import { spawn } from "node:child_process";
+import { mkdirSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
 import { onTestFinished, vi } from "vitest";
 import { quoted } from "../../../common/format.js";
 import { Child } from "../../../load/lib/children.js";
-import { builtFile } from "../../../load/lib/paths.js";
+import { builtFile, repositoryRoot } from "../../../load/lib/paths.js";
 import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 
 const PATIENCE = { timeout: 30_000, interval: 20 } as const;
@@ -23,6 +25,9 @@ export class Shell {
 
   private constructor(firstPort: number) {
     this.#firstPort = firstPort;
+    // The reader has installed Jangada in this folder.
+    mkdirSync(join(this.folder, "node_modules"));
+    symlinkSync(repositoryRoot(), join(this.folder, "node_modules", "jangada"));
     // In a process group of its own, so that its background jobs end with it.
     this.#process = spawn("sh", { cwd: this.folder, env: { PATH: process.env["PATH"] }, detached: true });
     this.#process.stdin.write("exec 2>&1\n");

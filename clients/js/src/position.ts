@@ -1,0 +1,63 @@
+/** Asks a node where a stream would begin, without reading it. */
+import { atAnyNode, TIMEOUT_MS } from "./ask.js";
+import type { Credentials } from "./credentials.js";
+import { JangadaError } from "./errors.js";
+import { Exchange, type Request } from "./exchange.js";
+import type { Cancellable } from "./managing.js";
+import type { Nodes } from "./nodes.js";
+import { POSITION_HEADER, STREAM_TYPES } from "./read-stream.js";
+import {
+  APPLIED_HEADER,
+  checkApplied,
+  isPast,
+  type PastOptions,
+  pastQuery,
+  unsupported,
+} from "./stream-options.js";
+
+export interface PositionOptions extends PastOptions, Cancellable {}
+
+/** A node has the newest position in memory. One that is silent for so long is frozen, and a reader waits for the answer. */
+const NEWEST_MS_MAX = 3_000;
+
+export function position(
+  nodes: Nodes,
+  credentials: Credentials,
+  filters: readonly string[],
+  options: PositionOptions,
+): Promise<string> {
+  const { signal } = options;
+  const query = { topic: filters, ...pastQuery(options) };
+  const get: Request = {
+    method: "GET",
+    path: "stream",
+    query,
+    headers: { accept: STREAM_TYPES },
+    credentials,
+    signal,
+  };
+  const attemptAt = async (node: URL): Promise<string> => {
+    // A HEAD keeps its connection, but does not look for the past, and its refusal has no body to tell why.
+    if (isPast(options)) return positionAt(node, get);
+    return positionAt(node, { ...get, method: "HEAD", answerMsMax: NEWEST_MS_MAX }).catch(
+      (failure: unknown) => {
+        if (failure instanceof JangadaError && failure.status !== undefined) return positionAt(node, get);
+        throw failure;
+      },
+    );
+  };
+  return atAnyNode(nodes, attemptAt, { signal }, TIMEOUT_MS);
+}
+
+async function positionAt(node: URL, request: Request): Promise<string> {
+  const exchange = new Exchange(node, request);
+  try {
+    const { headers } = await exchange.begin();
+    checkApplied(request.query ?? {}, headers.get(APPLIED_HEADER));
+    const id = headers.get(POSITION_HEADER);
+    if (id === null) throw unsupported("positions");
+    return id;
+  } finally {
+    exchange.end();
+  }
+}
