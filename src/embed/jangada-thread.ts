@@ -37,16 +37,17 @@ const stopAsked = new Promise<void>((resolve) => {
   });
 });
 
-/** Passes on only the first failure of the host's `authenticate`, about which its clients learn nothing. */
+/** Passes on only what its host must not miss, and that once: a proxy in front of an open node, and a failure of `authenticate`. */
 function quietLogger(): Logger {
-  let isDue = data.hasAuthenticate;
+  const told = new Set<string>();
+  const warnOnce = (about: string, text: string): void => {
+    if (!told.has(about)) tell({ kind: "warning", text });
+    told.add(about);
+  };
   const warn = (facts: object, text: string): void => {
-    if (!isDue || !text.startsWith("the login service has failed") || !("reason" in facts)) return;
-    isDue = false;
-    tell({
-      kind: "warning",
-      text: `authenticate has failed: ${facts.reason}. The option logger shows further failures`,
-    });
+    if (text.startsWith("a proxy seems to pass requests on")) warnOnce("proxy", text);
+    if (data.hasAuthenticate && text.startsWith("the login service has failed") && "reason" in facts)
+      warnOnce("login", `authenticate has failed: ${facts.reason}. The option logger shows further failures`);
   };
   return { ...silentLogger, warn };
 }

@@ -18,6 +18,7 @@ import {
   certificateProblem,
   loginServiceProblems,
   memoryProblems,
+  proxyProblem,
   removalProblems,
   userProblems,
 } from "../overview/problems.js";
@@ -42,7 +43,10 @@ import type { Serving } from "./serving.js";
 
 interface Front {
   /** The MQTT edge, then the HTTP edge; filled after the start. */
-  readonly edges: readonly (Edge & { readonly connectionsOpen?: number })[];
+  readonly edges: readonly (Edge & {
+    readonly connectionsOpen?: number;
+    readonly signOfProxy?: string | undefined;
+  })[];
   readonly sockets: SocketBudget;
   readonly usage: Usage;
   readonly tls: TlsService | null;
@@ -264,6 +268,7 @@ function* ownProblems(
     nodeCeiling("commands waiting for commit", serving.submitter.pendingCommands, limits.submitCommandsMax),
   ]);
   yield* userProblems(nodeId, front.usage.limited());
+  if (http?.signOfProxy !== undefined) yield proxyProblem(nodeId, http.signOfProxy);
   yield* loginServiceProblems(config.nodeId, front.loginService?.trouble ?? null);
   const pair = front.tls?.certificate.pair();
   if (pair && expiresSoon(pair, clock.nowMs()))

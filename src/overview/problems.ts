@@ -197,6 +197,15 @@ export function certificateProblem(node: string, leftMs: number): Problem {
   });
 }
 
+export function proxyProblem(node: string, sign: string): Problem {
+  return problem("open_behind_proxy", false, {
+    node,
+    cause: `Node ${node} has no users, and a proxy seems to have passed a request on to it: ${sign}. Every visitor of that proxy is an administrator.`,
+    remedy:
+      "Add a user (`jangada user add`), after which clients have to log in. Or remove the proxy, and stream from your app with `jangada/streams`.",
+  });
+}
+
 /** A failure shows for so long after the service has answered again. */
 const RECOVERED_MS = 60_000;
 /** One user whom the service stumbles over is no outage. */

@@ -9,6 +9,7 @@ import { isLoopback } from "../../../config/hosts.js";
 import type { Edge } from "../../edge.js";
 import { Audit } from "../access/audit.js";
 import { Guard } from "../access/guard.js";
+import { ProxyWatch } from "../access/proxy-watch.js";
 import { AnswerBudget } from "../answer-budget.js";
 import { OpenPulls } from "../consumers/open-pulls.js";
 import type { HttpContext, NodeServices } from "../context.js";
@@ -37,6 +38,8 @@ export interface HttpEdgeOptions extends Omit<HttpListenerOptions, "logger" | "w
 /** `connectionsOpen` also counts publishers, which `clients()` does not list. */
 export interface HttpEdge extends Edge {
   readonly connectionsOpen: number;
+  /** See `ProxyWatch.sign`. */
+  readonly signOfProxy: string | undefined;
   /** Answers the pulls that wait, without messages, and sends GOAWAY to the clients of HTTP/2. */
   endPulls(): void;
   /** As `endPulls`, and ends the streams that have got all that this node has. */
@@ -63,6 +66,7 @@ class NodeHttpEdge implements HttpEdge {
   readonly #pulls: OpenPulls;
   readonly #webSockets: WebSockets;
   readonly #context: HttpContext;
+  readonly #proxies: ProxyWatch;
   #isStopping = false;
   servePassedOn: HttpEdge["servePassedOn"] = (socket) => socket.destroy();
 
@@ -88,6 +92,7 @@ class NodeHttpEdge implements HttpEdge {
       answers: new AnswerBudget(options.clock),
     };
     this.#listener = listener;
+    this.#proxies = new ProxyWatch(this.#context);
     this.#streams = new EventStreams(this.#context);
     this.#pulls = new OpenPulls(this.#context);
     this.#webSockets = new WebSockets(this.#context, listener.connections, options.serveMqtt);
@@ -97,10 +102,15 @@ class NodeHttpEdge implements HttpEdge {
     return this.#listener.connections.connectionsOpen;
   }
 
+  get signOfProxy(): string | undefined {
+    return this.#proxies.sign;
+  }
+
   async start(): Promise<string> {
     const { clock, cors, metrics } = this.#context;
     const { route, take } = await buildApp(this.#context, { streams: this.#streams, pulls: this.#pulls });
     const answer: Service["answer"] = (request, response, before) => {
+      this.#proxies.see(request);
       if (this.#isStopping) response.shouldKeepAlive = false;
       if (this.#listener.connections.isRefused(request.socket)) {
         response.shouldKeepAlive = false;
@@ -116,8 +126,11 @@ class NodeHttpEdge implements HttpEdge {
     this.#listener.handOver({
       answer,
       take,
-      upgrade: (request, head) =>
-        isFromEdge(request) ? this.#takeEdge(request) : this.#webSockets.upgrade(request, head),
+      upgrade: (request, head) => {
+        if (isFromEdge(request)) return this.#takeEdge(request);
+        this.#proxies.see(request);
+        this.#webSockets.upgrade(request, head);
+      },
     });
     return this.#listener.open();
   }
