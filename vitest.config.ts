@@ -29,7 +29,7 @@ const SLOW = [
   "test/integration/cluster/faults.test.ts",
   "test/integration/consumers/retention.test.ts",
   "test/integration/docs/failed-jobs.test.ts",
-  "test/integration/embed/{broker,guest}.test.ts",
+  "test/integration/embed/{broker,guest,own-client,streams}.test.ts",
   "test/integration/embed/fastify-{brokers,page,streams}.test.ts",
   "test/integration/http/access/{management,tickets}.test.ts",
   "test/integration/http/{both-paths,content-encoding,starting,unread-answers,websocket-fuzz}.test.ts",

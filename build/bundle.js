@@ -80,14 +80,18 @@ async function bundleThreads(stage, program) {
 }
 
 /**
- * The code of `jangada/server` and `jangada/fastify` that runs in the host's own thread. It has no libraries, and takes the client from its
+ * The code of `jangada/server`, `jangada/streams` and `jangada/fastify` that runs in the host's own thread. It has no libraries, and takes the client from its
  * own package, so that a host sees one class of each kind.
  * @type {(stage: string) => Promise<void>}
  */
 export async function bundleHost(stage) {
   await build({
     absWorkingDir: stage,
-    entryPoints: { server: "src/embed/server.js", fastify: "src/embed/fastify/plugin.js" },
+    entryPoints: {
+      server: "src/embed/server.js",
+      streams: "src/embed/streams/streams.js",
+      fastify: "src/embed/fastify/plugin.js",
+    },
     outdir: "embed",
     bundle: true,
     splitting: true,

@@ -105,6 +105,7 @@ describe("imports", () => {
       "node/worker",
       "embed/server",
       "embed/jangada-thread",
+      "embed/streams/streams",
       "embed/fastify/plugin",
     ];
     const roots = entries.map((entry) => `src/${entry}.ts`);

@@ -2,6 +2,7 @@
 import { EventEmitter } from "node:events";
 import { Jangada } from "jangada";
 import { type Broker, BrokerError, type BrokerLogger, type BrokerOptions, type Role } from "./broker.js";
+import { DirectFetch } from "./direct-fetch.js";
 import { log } from "./log.js";
 import { NodeThread, type Ready, threadScript } from "./node-thread.js";
 import { checkedOptions } from "./options.js";
@@ -77,10 +78,12 @@ class RunningBroker extends EventEmitter {
     logger: BrokerLogger | undefined,
   ) {
     super();
-    this.client = new Jangada(addresses.url, { token: secret });
+    const direct = new DirectFetch();
+    this.client = new Jangada(addresses.url, { token: secret, fetch: direct.fetch });
     this.#thread = thread;
     this.#closed = ended.then(async (failure) => {
       await this.client.close();
+      direct.close();
       const isTold = failure !== null && !this.#isCloseAsked;
       // Outside this promise, so that a listener's exception is the host's own and does not fail `close`.
       queueMicrotask(() => {

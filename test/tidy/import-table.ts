@@ -497,8 +497,19 @@ export const IMPORT_TABLE: readonly Row[] = [
     may: [...COMMON, RUNTIME, "src/config/", "src/security/login-question.ts", "node:", "npm:jangada"],
   },
   {
+    files: "src/embed/streams/",
+    may: ["src/embed/broker.ts", "src/embed/log.ts", "node:", "npm:jangada"],
+  },
+  {
     files: "src/embed/fastify/",
-    may: ["src/embed/server.ts", "node:", "npm:jangada", "npm:fastify", "npm:@fastify/sse"],
+    may: [
+      "src/embed/server.ts",
+      "src/embed/streams/",
+      "node:",
+      "npm:jangada",
+      "npm:fastify",
+      "npm:@fastify/sse",
+    ],
   },
   {
     files: "src/embed/jangada-thread.ts",

@@ -2,31 +2,36 @@
 import type { FastifyInstance, FastifyPluginAsync, FastifyReply, FastifyRequest } from "fastify";
 import { Jangada } from "jangada";
 import { type Broker, BrokerError, type BrokerOptions, startBroker } from "../server.js";
-import { SECRET_LENGTH_MIN } from "./signed-ids.js";
-import { isPassing, Streams } from "./streams.js";
-import type { Awaitable, ConnectOptions, JangadaOptions, StreamChoice } from "./types.js";
+import { isPassing } from "../streams/failures.js";
+import { serveStream } from "../streams/serve.js";
+import { checkSecret } from "../streams/signed-ids.js";
+import type { Awaitable, StreamChoice } from "../streams/types.js";
+import { FastifyOutlet } from "./outlet.js";
+import type { ConnectOptions, JangadaOptions } from "./types.js";
 
-export { topic } from "./topic.js";
-export type {
-  AppJangada,
-  ConnectOptions,
-  JangadaOptions,
-  StartOptions,
-  StreamChoice,
-  StreamEvent,
-  StreamOptions,
-} from "./types.js";
+export { topic } from "jangada";
+export type { StreamChoice, StreamEvent, StreamOptions } from "../streams/types.js";
+export type { AppJangada, ConnectOptions, JangadaOptions, StartOptions } from "./types.js";
 
 const NAME = "jangada";
 /** How long the start waits to hear whether the login is right. It is well below Fastify's `pluginTimeout`. */
 const LOGIN_CHECK_MS = 3_000;
+const NO_SSE =
+  'this route has no reply.sse: run "npm install @fastify/sse", await app.register(fastifySSE) before you declare the route, and give the route the option sse: "only"';
+
+/** The streams of one app, which end when it closes. */
+interface Streams {
+  readonly secret: string | undefined;
+  readonly outlets: Set<FastifyOutlet>;
+  isClosing: boolean;
+}
+
 const streamsOf = new WeakMap<Jangada, Streams>();
 
 async function register(app: FastifyInstance, options: JangadaOptions): Promise<void> {
   const { url, token, user, password, secret, ...rest } = options;
   if (app.hasDecorator(NAME)) refuse("the plugin is registered twice: register it once, before its users");
-  if (secret !== undefined && (typeof secret !== "string" || secret.length < SECRET_LENGTH_MIN))
-    refuse(`option secret: must be text of ${SECRET_LENGTH_MIN} characters or more`);
+  checkSecret(secret);
   const login = { token, user, password };
   const [stray] = Object.entries(url === undefined ? login : rest).filter(([, value]) => value !== undefined);
   if (stray !== undefined && url === undefined)
@@ -36,13 +41,15 @@ async function register(app: FastifyInstance, options: JangadaOptions): Promise<
       `option ${stray[0]}: with url no broker is started, so only token, user, password and secret count`,
     );
   const broker = url === undefined ? await start(app, rest) : undefined;
-  const nodes = [url ?? broker?.url ?? []].flat();
-  const client = broker?.client ?? (await connect(app, nodes, login));
-  const streams = new Streams(client, nodes, secret);
+  const client = broker?.client ?? (await connect(app, [url ?? []].flat(), login));
+  const streams: Streams = { secret, outlets: new Set(), isClosing: false };
   streamsOf.set(client, streams);
   app.decorate(NAME, Object.assign(client, { broker }));
   // Fastify runs `onClose` only when all responses have ended.
-  app.addHook("preClose", async () => streams.close());
+  app.addHook("preClose", async () => {
+    streams.isClosing = true;
+    for (const outlet of streams.outlets) outlet.hangUp();
+  });
 }
 
 function refuse(reason: string): never {
@@ -116,12 +123,25 @@ export function streamTopics<
 ): (request: Request, reply: Reply) => Promise<void> {
   if (typeof choose !== "function")
     throw new TypeError('streamTopics takes a function, as in streamTopics(() => "news/#")');
-  return async (request, reply) => {
-    const streams = streamsOf.get(request.server.jangada);
+  return async (request, given) => {
+    const client = request.server.jangada;
+    const streams = streamsOf.get(client);
     if (streams === undefined)
       throw new Error(
         "this route has no app.jangada: call app.register(jangada) in its context, or above it",
       );
-    await streams.serve(reply as AnyReply as FastifyReply, () => choose(request, reply));
+    const reply = given as AnyReply as FastifyReply;
+    const { method, url, headers, routeOptions } = reply.request;
+    const outlet: FastifyOutlet = new FastifyOutlet(reply, () => streams.outlets.delete(outlet));
+    if (method !== "HEAD") {
+      if (typeof reply.sse?.sendHeaders !== "function") throw new Error(NO_SSE);
+      streams.outlets.add(outlet);
+      if (streams.isClosing) outlet.hangUp();
+    }
+    const asked = { method, url, route: routeOptions.url, lastId: headers["last-event-id"]?.toString() };
+    await serveStream(client, asked, outlet, () => choose(request, given), {
+      secret: streams.secret,
+      logger: reply.log,
+    });
   };
 }

@@ -1,6 +1,7 @@
 /** The public types of `jangada/fastify`. They do not name @fastify/sse, which an app that does not stream need not have. */
-import type { ClientOptions, Jangada, Schema, SubscribeOptions, TopicMessage } from "jangada";
+import type { ClientOptions, Jangada } from "jangada";
 import type { Broker, BrokerOptions } from "../server.js";
+import type { SigningOptions } from "../streams/types.js";
 
 declare module "fastify" {
   interface FastifyInstance {
@@ -14,58 +15,20 @@ export interface AppJangada extends Jangada {
   readonly broker: Broker | undefined;
 }
 
-interface SharedOptions {
-  /** Signs the event ids that browsers get: 32 characters or more, the same in every instance of the app. By default the broker keeps one. */
-  readonly secret?: string | undefined;
-}
-
 type Login = Pick<ClientOptions, "token" | "user" | "password">;
 type Without<Options> = { readonly [Name in keyof Options]?: undefined };
 
 /** Fastify's `register` has an option `logLevel` too, which does not take `undefined`. */
 type OwnOptions = Omit<BrokerOptions, "logLevel">;
 
-export interface StartOptions extends SharedOptions, OwnOptions, Without<Login> {
+export interface StartOptions extends SigningOptions, OwnOptions, Without<Login> {
   readonly logLevel?: NonNullable<BrokerOptions["logLevel"]>;
   readonly url?: undefined;
 }
 
-export interface ConnectOptions extends SharedOptions, Login, Without<OwnOptions> {
+export interface ConnectOptions extends SigningOptions, Login, Without<OwnOptions> {
   /** The HTTP address of a node, or of several. */
   readonly url: string | URL | readonly (string | URL)[] | undefined;
 }
 
 export type JangadaOptions = StartOptions | ConnectOptions;
-
-export interface StreamEvent {
-  /** Text and bytes are sent as they are, and any other value as JSON. */
-  readonly data: unknown;
-  /** The event's type. Without one, or with one that is not allowed, it is `message`. */
-  readonly event?: string | undefined;
-}
-
-type Passed = Pick<SubscribeOptions, "last" | "since" | "until" | "presence" | "info" | "grace">;
-
-export interface StreamOptions extends Passed {
-  /** A topic, a filter, or a list of them. */
-  readonly topics: string | readonly string[];
-  /** `earliest`, or the id of a message after which to begin. No reader resumes before it. */
-  readonly from?: string | undefined;
-  /** Matching retained messages come first. */
-  readonly retained?: boolean | undefined;
-  /** Events that come before all messages, unless the reader resumes. */
-  readonly first?: readonly StreamEvent[] | undefined;
-  /** A message whose payload does not fit is left out, and logged. `toEvent` gets the schema's output as `value`. */
-  readonly schema?: Schema | undefined;
-  /** Makes the event for a message. `undefined` leaves the message out, and so does an exception, which is logged. */
-  readonly toEvent?:
-    | ((message: TopicMessage & { readonly value?: unknown }) => Awaitable<StreamEvent | undefined>)
-    | undefined;
-  /** Ends the stream. A browser then asks again, and so passes the app's login again. */
-  readonly signal?: AbortSignal | undefined;
-}
-
-export type Awaitable<Value> = Value | PromiseLike<Value>;
-
-/** What a route streams. */
-export type StreamChoice = StreamOptions["topics"] | StreamOptions;

@@ -171,7 +171,7 @@ describe("a broker elsewhere", () => {
     const unsigned = await serve(login, streaming("mine/#"));
     expect(await answerOf(unsigned.url)).toMatchObject({
       statusCode: 500,
-      message: expect.stringMatching(/give the plugin the option secret/),
+      message: expect.stringMatching(/give the option secret/),
     });
     const foreign = await serve({ ...login, secret: SECRET }, streaming("theirs/#"));
     expect(await answerOf(foreign.url)).toMatchObject({ statusCode: 403, code: "not_authorized" });

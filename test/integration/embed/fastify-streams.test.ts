@@ -102,7 +102,7 @@ describe("where a stream begins", () => {
     expect(await seenUpTo(await read(url, after), "next")).toEqual(["next"]);
   });
 
-  it("opens for a crowd with one ticket and one reading of the secret", async () => {
+  it("opens for a crowd with no ticket and one reading of the secret", async () => {
     const { signal } = new AbortController();
     const { url, client } = await served((app) =>
       app.get(
@@ -116,13 +116,13 @@ describe("where a stream begins", () => {
       vi.spyOn(client, "update"),
       vi.spyOn(process, "emitWarning"),
     ];
-    // Both are kept for a time, which a busy machine must not use up.
+    // The secret is kept for a time, which a busy machine must not use up.
     vi.spyOn(performance, "now").mockReturnValue(performance.now());
     onTestFinished(() => void vi.restoreAllMocks());
     const readers = await Promise.all(Array.from({ length: 20 }, () => read(url)));
     await publish("crowd", "x");
     for (const reader of readers) expect(await seenUpTo(reader, "x")).toEqual(["x"]);
-    expect(spies.map(({ mock }) => mock.calls.length)).toEqual([1, 1, 0]);
+    expect(spies.map(({ mock }) => mock.calls.length)).toEqual([0, 1, 0]);
   });
 
   it("holds a presence, also without topics", async () => {

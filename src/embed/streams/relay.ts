@@ -1,9 +1,8 @@
 /** One reader's stream: finds where it begins, and passes a subscription on to it at the reader's pace. */
-import type { FastifyBaseLogger } from "fastify";
 import { type Jangada, JangadaError, type OnInvalid, type TopicMessage } from "jangada";
 import { appEventText, eventText, recordEvent } from "./events.js";
+import { isJangadaError } from "./failures.js";
 import type { Outlet } from "./outlet.js";
-import type { Positions } from "./positions.js";
 import { SECRET_TOPIC, type SignedIds } from "./signed-ids.js";
 import type { StreamOptions } from "./types.js";
 
@@ -15,10 +14,9 @@ const END_TO_COME = "~open";
 
 export interface RelayParts {
   readonly client: Jangada;
-  readonly positions: Positions;
   readonly outlet: Outlet;
   readonly ids: SignedIds;
-  readonly log: FastifyBaseLogger;
+  readonly note: (level: "warn" | "error", facts: Record<string, unknown>, text: string) => void;
   readonly filters: readonly string[];
   readonly options: StreamOptions;
   /** The id of the newest message before the route began. */
@@ -35,7 +33,7 @@ export async function relay(parts: RelayParts, lastId: string | undefined): Prom
     try {
       return await follow(parts, cursor, "");
     } catch (failure) {
-      if (!(failure instanceof JangadaError) || failure.code !== "invalid_cursor") throw failure;
+      if (!isJangadaError(failure, "invalid_cursor")) throw failure;
       isUnknown = true;
     }
   }
@@ -50,13 +48,13 @@ function positionOf(cursor: string): number {
   return Number.parseInt(cursor, 10) || 0;
 }
 
-async function startOf({ positions, outlet, filters, options, newest }: RelayParts): Promise<string> {
+async function startOf({ client, outlet, filters, options, newest }: RelayParts): Promise<string> {
   const { from, last, since } = options;
   const isPast = (last ?? since) !== undefined && filters.length > 0;
   // As at a node, an id is stronger than the past, and the past is stronger than `earliest`.
   if (from !== undefined && !(isPast && from === "earliest")) return from;
   if (!isPast) return newest;
-  const past = await positions.ofPast(filters, options, outlet.signal);
+  const past = await client.position(filters, { last, since, signal: outlet.signal });
   return positionOf(past) < positionOf(newest) ? past : newest;
 }
 
@@ -66,7 +64,7 @@ async function follow(parts: RelayParts, start: string, opening: string): Promis
   const { until, presence, info, grace, schema } = options;
   const onInvalid: OnInvalid = (err, { topic }) => {
     if (topic !== SECRET_TOPIC)
-      parts.log.warn({ err, topic }, "a stream leaves out a message that does not fit its schema");
+      parts.note("warn", { err, topic }, "a stream leaves out a message that does not fit its schema");
   };
   // A route may have taken its `from` out of the request.
   if (!/^[\w~-]+$/.test(start))
@@ -102,7 +100,7 @@ async function follow(parts: RelayParts, start: string, opening: string): Promis
 }
 
 /** Empty for a message that is left out. One that `toEvent` cannot read must not end the stream, which would meet it again and again. */
-async function textOf({ options, log }: RelayParts, message: TopicMessage, id: string): Promise<string> {
+async function textOf({ options, note }: RelayParts, message: TopicMessage, id: string): Promise<string> {
   const { toEvent = recordEvent, since } = options;
   if (message.topic === SECRET_TOPIC) return "";
   if (!message.isRetained && message.publishedAt.getTime() < fixedTimeOf(since)) return "";
@@ -110,7 +108,8 @@ async function textOf({ options, log }: RelayParts, message: TopicMessage, id: s
     const event = await toEvent(message);
     return event === undefined || event === null ? "" : appEventText(event, id);
   } catch (err) {
-    log.error(
+    note(
+      "error",
       { err, topic: message.topic, id: message.id },
       "a stream leaves out a message on which toEvent failed",
     );

@@ -1,0 +1,47 @@
+/** A stream on a response of Node's HTTP or HTTP/2 server. */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type Head, Outlet, STREAM_HEADERS } from "./outlet.js";
+
+export class NodeOutlet extends Outlet {
+  readonly #response: ServerResponse;
+  readonly #isHttp1: boolean;
+  /** The response no longer holds a connection. */
+  protected isGone = false;
+
+  constructor(request: IncomingMessage, response: ServerResponse, onGone = (): void => undefined) {
+    super();
+    this.#response = response;
+    this.#isHttp1 = request.httpVersionMajor === 1;
+    const leave = (): void => {
+      this.isGone = true;
+      this.leave();
+      queueMicrotask(onGone);
+    };
+    response.once("close", leave).on("drain", this.drained);
+    // A reader may have left during the app's login.
+    if (response.destroyed || request.socket?.destroyed) leave();
+  }
+
+  get isAnswered(): boolean {
+    return this.#response.headersSent;
+  }
+
+  answer(status: number, head: Head, body = ""): unknown {
+    this.#response.writeHead(status, head);
+    return this.#response.end(body);
+  }
+
+  protected open(): void {
+    // On a kept connection the reader would come back again and again to a server that is closing, and keep it from ending.
+    this.#response.writeHead(200, { ...STREAM_HEADERS, ...(this.#isHttp1 && { connection: "close" }) });
+    this.beat();
+  }
+
+  protected send(text: string): boolean {
+    return this.#response.write(text);
+  }
+
+  protected close(): void {
+    this.#response.end();
+  }
+}

@@ -1,0 +1,107 @@
+/** `broker.client` in hosts that have changed `fetch`, and the warning about a proxy. Each host is a program of its own. */
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { createServer, get } from "node:http";
+import type { AddressInfo } from "node:net";
+import { promisify } from "node:util";
+import { startBroker } from "jangada/server";
+import { expect, it, onTestFinished } from "vitest";
+import { repositoryRoot } from "../../../load/lib/paths.js";
+
+const USE = `
+  const { client } = broker;
+  const messages = await client.subscribe("a");
+  await client.publish("a", "olá");
+  const responder = client.respond("ask", (request) => request.text() + "!");
+  await responder.ready;
+  const reply = await client.request("ask", "x");
+  await client.users.set("ana", { password: "a long password" });
+  const { url } = await client.createTicket("a");
+  const [live, kept] = await Promise.all([messages.next(), client.subscribe({ ticket: url }, { last: 1 }).next()]);
+  const refusal = await client.publish("a/#", "x").catch(({ code }) => code);
+  console.log(live.value.text(), kept.value.text(), reply.text(), refusal);
+  await broker.close();
+`;
+const USED = { stdout: "olá olá x! invalid_topic\n", stderr: "" };
+
+function host(code: string, env = {}) {
+  const program = `import { startBroker } from "jangada/server"; ${code}`;
+  const options = { cwd: repositoryRoot(), env: { ...process.env, ...env }, timeout: 50_000 };
+  return promisify(execFile)(process.execPath, ["--input-type=module", "--eval", program], options);
+}
+
+it("the variables that name a proxy do not lead it there", async () => {
+  let connections = 0;
+  const proxy = createServer().on("connection", (socket) => {
+    connections += 1;
+    socket.destroy();
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void proxy.close());
+  const address = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  const env = {
+    NODE_USE_ENV_PROXY: "1",
+    HTTP_PROXY: address,
+    http_proxy: address,
+    NO_PROXY: "localhost",
+    no_proxy: "localhost",
+  };
+  expect((await host(`const broker = await startBroker(); ${USE}`, env)).stdout).toBe(USED.stdout);
+  expect(connections).toBe(0);
+});
+
+it("it works among the globals of happy-dom", async () => {
+  const code = `
+    const window = new (await import("happy-dom")).Window({ url: "http://localhost:3000/" });
+    for (const name of ["fetch", "Request", "Response", "Headers", "AbortController", "AbortSignal", "URL", "Blob", "location", "document", "navigator"])
+      Object.defineProperty(globalThis, name, { value: name === "fetch" ? window.fetch.bind(window) : window[name], configurable: true });
+    const broker = await startBroker(); ${USE}`;
+  expect(await host(code)).toEqual(USED);
+});
+
+it("it reaches a port that fetch refuses", async () => {
+  // Fetch, 2.9 lists these. Another program may have one of them.
+  const code = `let broker; for (const httpPort of [10080, 6566, 6697, 4190]) broker ??= await startBroker({ httpPort }).catch(() => {});`;
+  expect(await host(code + USE)).toEqual(USED);
+});
+
+const BROWSER = { "user-agent": "Mozilla/5.0", "sec-fetch-mode": "cors" };
+
+it("a host without a logger is warned once of a proxy", async () => {
+  const { stderr } = await host(`
+    const broker = await startBroker();
+    const headers = { ...${JSON.stringify(BROWSER)}, "sec-fetch-site": "same-origin", referer: "http://localhost:3000/" };
+    for (let n = 0; n < 3; n++) await (await fetch(broker.url + "/topics", { headers })).text();
+    await broker.close();`);
+  expect(stderr.match(/JangadaWarning: a proxy seems.*jangada\/streams/g)).toHaveLength(1);
+});
+
+it("an open node shows a proxy in its overview, and no direct request as one", async () => {
+  const broker = await startBroker();
+  onTestFinished(broker.close);
+  const causesAfter = async (headers: Record<string, string>) => {
+    const [response] = await once(get(`${broker.url}/topics`, { headers, agent: false }), "response");
+    await response.toArray();
+    const authorization = `Basic ${btoa("ana:a long password")}`;
+    const { problems } = (await (
+      await fetch(`${broker.url}/overview`, { headers: { authorization } })
+    ).json()) as {
+      problems: { kind: string; cause: string }[];
+    };
+    return problems.filter(({ kind }) => kind === "open_behind_proxy").map(({ cause }) => cause);
+  };
+  const ofDashboard = { ...BROWSER, "sec-fetch-site": "same-origin", referer: `${broker.url}/` };
+  const ofOtherPage = { ...BROWSER, "sec-fetch-site": "same-site", referer: "http://127.0.0.1:3000/" };
+  for (const headers of [{}, { "user-agent": "Mozilla/4.0" }, ofDashboard, ofOtherPage])
+    expect(await causesAfter(headers)).toEqual([]);
+  const proxied: [Record<string, string>, RegExp][] = [
+    [{ "x-forwarded-for": "192.0.2.1" }, /x-forwarded-for/],
+    [{ ...ofDashboard, referer: "https://example.org/" }, /another address/],
+    [BROWSER, /in the name of a browser/],
+    [{ "user-agent": "Mozilla/5.0", host: "localhost:3000" }, /another address/],
+  ];
+  for (const [headers, sign] of proxied)
+    await expect.poll(() => causesAfter(headers)).toEqual([expect.stringMatching(sign)]);
+  await broker.client.users.set("ana", { password: "a long password" });
+  await expect.poll(() => causesAfter({ via: "1.1 proxy" })).toEqual([]);
+});
