@@ -158,7 +158,7 @@ export default defineConfig({
       project("snippets", {
         ...timeouts(240, 60),
         maxConcurrency: 8,
-        include: ["test/external/snippets/**/*.snippet.ts"],
+        include: ["test/external/{snippets,generated}/**/*.snippet.ts"],
       }),
       // From a git address npm fetches all development tools and builds, which takes minutes beside other tests.
       project(

@@ -1,7 +1,7 @@
 /** The operator routes of the node that serves this page, which `@jangada/client` does not cover. */
 
 import { Jangada, JangadaError } from "@jangada/client";
-import type * as Api from "./answers.js";
+import type * as Api from "../../js/src/wire.js";
 import type { MqttPlace } from "./command-lines.js";
 
 /** The page lies at the node's root, or where a proxy has put that. */
@@ -47,7 +47,7 @@ export async function ask(
     throw new JangadaError("unreachable", "the node does not answer", { cause });
   });
   if (answer.ok) return answer;
-  const problem: { code?: string; detail?: string } = await answer.json().catch(() => ({}));
+  const problem: Partial<Api.Problem> = await answer.json().catch(() => ({}));
   throw new JangadaError(
     problem.code ?? "bad_answer",
     problem.detail ?? `the node answered ${answer.status}`,

@@ -1,7 +1,7 @@
 /** Commands and snippets that reproduce the current view, for the user to copy. Pure. */
 
 import { quoted } from "../../../common/format.js";
-import type { Node } from "./answers.js";
+import type { Node } from "../../js/src/wire.js";
 
 export interface CommandLine {
   readonly what: string;

@@ -1,7 +1,7 @@
 /** A retention in words: its limits, and where they were set. */
 import type { VNode } from "preact";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
-import type { RetentionInForce } from "./answers.js";
+import type { RetentionInForce } from "../../js/src/wire.js";
 import { hashOf } from "./route.js";
 
 export function keptFor({ ageMs, last }: Pick<RetentionInForce, "ageMs" | "last">): string {

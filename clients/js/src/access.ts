@@ -3,29 +3,15 @@ import type { Optional } from "./consumer-types.js";
 import { CANCELLABLE, type Cancellable, json, removed, rowsIn, type Send, signalOf } from "./managing.js";
 import { checkOptions } from "./options.js";
 import { shaped } from "./shape.js";
+import type * as Wire from "./wire.js";
 
-export type Right = "read" | "write";
+export type Right = Grant["right"];
 
-export interface Grant {
-  /** A user, or a group with its `@`. */
-  readonly to: string;
-  readonly right: Right;
-  /** `%u` stands for the user's name, and `%c` for the MQTT client id. */
-  readonly filter: string;
-}
+export interface Grant extends Wire.Grant {}
 
-export interface Granted {
-  readonly grants: readonly Grant[];
-  /** About a filter that is valid but probably unintended, such as one with the unknown placeholder `%g`. */
-  readonly warnings?: readonly string[];
-}
+export interface Granted extends Wire.Granted {}
 
-export interface GrantReason {
-  readonly allowed: boolean;
-  readonly reason: string;
-  /** The grants that allow it, or else all that the user has of this right. */
-  readonly grants: readonly Grant[];
-}
+export interface GrantReason extends Wire.GrantReason {}
 
 export interface WhyOptions extends Cancellable {
   /** For `%c`. */
@@ -88,17 +74,9 @@ export class Grants {
 }
 
 /** For each user at each node. 0 stands for no limit. */
-export interface UserLimits {
-  readonly connections: number;
-  readonly subscriptions: number;
-  readonly publishesPerSecond: number;
-  readonly bytesPerSecond: number;
-}
+export interface UserLimits extends Wire.UserLimits {}
 
-export interface ListedLimits extends UserLimits {
-  /** A user, or a group with its `@`. */
-  readonly to: string;
-}
+export interface ListedLimits extends Wire.ListedLimits {}
 
 const LIMITS = "access/limits";
 const NO_LIMITS: UserLimits = { connections: 0, subscriptions: 0, publishesPerSecond: 0, bytesPerSecond: 0 };
@@ -129,26 +107,14 @@ export class Limits {
   }
 }
 
-export interface IssuerSettings {
-  /** Must be in a token's `aud`. */
-  readonly audience: string;
-  /** Such as `["RS256"]`. */
-  readonly algorithms: readonly string[];
+export interface IssuerSettings
+  extends Pick<Wire.Issuer, "audience" | "algorithms">,
+    Optional<Omit<Wire.Issuer, "name" | "audience" | "algorithms" | "keys">> {
   /** JSON Web Keys; either these or `jwksUrl`. Answers leave out shared secrets. */
   readonly keys?: readonly object[] | undefined;
-  readonly jwksUrl?: string | undefined;
-  /** The claim with the user's name (`sub`). */
-  readonly userClaim?: string | undefined;
-  /** Without it, tokens give no groups. */
-  readonly groupsClaim?: string | undefined;
-  /** Keeps the users of several issuers apart. */
-  readonly userPrefix?: string | undefined;
 }
 
-export interface Issuer extends IssuerSettings {
-  /** The `iss` of its tokens. */
-  readonly name: string;
-}
+export interface Issuer extends IssuerSettings, Pick<Wire.Issuer, "name"> {}
 
 const ISSUERS = "access/issuers";
 
@@ -178,15 +144,7 @@ export class Issuers {
   }
 }
 
-export interface AccessDocument {
-  readonly users: readonly {
-    readonly name: string;
-    /** If it is left out, the stored one stays. `null` removes it. */
-    readonly passwordHash?: string | null;
-    readonly groups?: readonly string[];
-    readonly blocked?: boolean;
-  }[];
-  readonly grants: readonly Grant[];
+export interface AccessDocument extends Pick<Wire.AccessDocument, "users" | "grants"> {
   readonly limits?: readonly (Optional<UserLimits> & { readonly to: string })[];
   readonly issuers?: readonly Issuer[];
 }
@@ -216,6 +174,6 @@ export class Access {
     const { dryRun, signal } = options;
     const request = { path: "access", query: { dryRun }, signal, answerMsMax: DOCUMENT_MS_MAX };
     const answer = await this.#send({ method: "PUT", ...request, ...json(document) });
-    return shaped<{ changes: readonly string[] }>(answer, { changes: "object" }).changes;
+    return shaped<Wire.AccessChanges>(answer, { changes: "object" }).changes;
   }
 }

@@ -1,33 +1,19 @@
 /** Alarm rules, which tell when a topic falls silent or has a wrong value. */
+
+import type { Optional, Settable } from "./consumer-types.js";
 import { CANCELLABLE, type Cancellable, json, removed, rowsIn, type Send, signalOf } from "./managing.js";
 import { checkOptions, type Declared } from "./options.js";
 import { shaped } from "./shape.js";
 import { orUnsupported } from "./stream-options.js";
+import type * as Wire from "./wire.js";
 
 /** A rule has `silent` or `when`. Times have a unit, such as `"10m"`, and conditions read like `"temperature > -15"`. */
-export interface AlarmSettings {
-  readonly filter: string;
-  /** Raises an alarm for a topic without a message for so long. */
-  readonly silent?: string | null | undefined;
-  /** Raises an alarm while this condition holds. */
-  readonly when?: string | null | undefined;
-  /** How long `when` has to hold. */
-  readonly for?: string | null | undefined;
-  /** Clears the alarm. Left out, it is cleared when `when` does not hold. */
-  readonly until?: string | null | undefined;
-  /** Only messages that meet all of these conditions count. */
-  readonly where?: string | readonly string[] | undefined;
-}
+export interface AlarmSettings
+  extends Pick<Wire.AlarmSettings, "filter">,
+    Optional<Omit<Wire.AlarmSettings, "filter" | "where">>,
+    Settable<Pick<Wire.AlarmSettings, "where">> {}
 
-export interface AlarmRule {
-  readonly name: string;
-  readonly filter: string;
-  readonly silent: string | null;
-  readonly when: string | null;
-  readonly for: string | null;
-  readonly until: string | null;
-  readonly where: readonly string[];
-}
+export interface AlarmRule extends Wire.AlarmRule {}
 
 /** The payload of a message on `$alarms/NAME/TOPIC`. */
 export interface AlarmMessage {
@@ -40,41 +26,11 @@ export interface AlarmMessage {
   readonly since: number;
 }
 
-export interface AlarmTopic {
-  readonly topic: string;
-  /** "waiting": `when` holds, but not for long enough yet. */
-  readonly state: "raised" | "waiting" | "normal";
-  readonly since: number | null;
-  readonly value: number | string | null;
-  /** The last message had no value that the rule can compare. */
-  readonly unreadable: boolean;
-}
+export interface AlarmTopic extends Wire.AlarmTopic {}
 
-interface AlarmCounts {
-  readonly raised: number;
-  readonly waiting: number;
-  readonly unreadable: number;
-}
+export interface Alarm extends Wire.Alarm {}
 
-export interface Alarm extends AlarmRule, AlarmCounts {
-  readonly mutedUntil: number | null;
-  /** False if setting the rule was interrupted before it watched all present topics: set it again. */
-  readonly complete: boolean;
-  readonly watched: number;
-  /** The raised ones, then the unreadable ones, then those that wait. */
-  readonly topics: readonly AlarmTopic[];
-}
-
-export interface AlarmChange extends AlarmCounts {
-  readonly dryRun: boolean;
-  readonly rule: AlarmRule;
-  readonly previous: AlarmRule | null;
-  /** The present topics that the rule watches. */
-  readonly topics: number;
-  /** The first hundred. */
-  readonly raisedTopics: readonly string[];
-  readonly warnings: readonly string[];
-}
+export interface AlarmChange extends Wire.AlarmChange {}
 
 export interface SetAlarmOptions extends Cancellable {
   /** Only tells which alarms would be raised now. */

@@ -7,6 +7,7 @@ import { checkedRecord, TopicMessage } from "./message.js";
 import { checkOptions } from "./options.js";
 import { consumerPath } from "./pulling.js";
 import { shaped } from "./shape.js";
+import type * as Wire from "./wire.js";
 
 const CONSUMER = { name: "string", filters: "object", lag: "number" } as const;
 const JOB = { id: "string", topic: "string", attempts: "number" } as const;
@@ -97,14 +98,14 @@ export class Consumers {
   async redriveAll(name: string, options: Cancellable = {}): Promise<number> {
     const signal = signalOf("consumers.redriveAll", options, "takes many");
     const answer = await this.#post(consumerPath(name, "/redrive"), signal);
-    return shaped<{ redriven: number }>(answer, { redriven: "number" }).redriven;
+    return shaped<Wire.Redriven>(answer, { redriven: "number" }).redriven;
   }
 
   /** Gives up all dead letters for good, and resolves with their number. */
   async discardAll(name: string, options: Cancellable = {}): Promise<number> {
     const signal = signalOf("consumers.discardAll", options, "takes many");
     const answer = await this.#post(consumerPath(name, "/discard"), signal);
-    return shaped<{ discarded: number }>(answer, { discarded: "number" }).discarded;
+    return shaped<Wire.Discarded>(answer, { discarded: "number" }).discarded;
   }
 
   #post(path: string, signal: AbortSignal | undefined): Promise<unknown> {

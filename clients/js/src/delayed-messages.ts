@@ -1,32 +1,18 @@
 /** Lists and clears the delayed messages and schedules that wait. */
-import type { Delayed } from "./delays.js";
 import { CANCELLABLE, type Cancellable, paged, type Send } from "./managing.js";
 import { checkOptions } from "./options.js";
 import { shaped } from "./shape.js";
+import type * as Wire from "./wire.js";
 
 /** For a schedule, `due` is its next occurrence. */
-export interface WaitingMessage extends Delayed {
-  readonly every?: string;
-  readonly cron?: string;
-  readonly zone?: string;
-  /** Why it will be dropped when it is due, unless that changes: a missing right to write, or a missing topic. */
-  readonly stopped?: "not_authorized" | "topic_not_found";
-  /** Several for a batch. */
-  readonly count: number;
-  readonly bytes: number;
-  /** The publisher: empty without a login, and `null` if this client may not know. */
-  readonly user: string | null;
-}
+export interface WaitingMessage extends Wire.DelayedMessage {}
 
 export interface DelayedSelection extends Cancellable {
   /** Only those of this publisher. `@anonymous` stands for those without a login. */
   readonly user?: string | undefined;
 }
 
-export interface ClearedMessages {
-  readonly messages: number;
-  readonly bytes: number;
-}
+export interface ClearedMessages extends Wire.ClearedDelayed {}
 
 /** A million messages are cancelled in small steps. */
 const CLEAR_MS_MAX = 600_000;

@@ -4,6 +4,7 @@ import { JangadaError } from "./errors.js";
 import type { Declared } from "./options.js";
 import { shaped } from "./shape.js";
 import { unsupported } from "./stream-options.js";
+import type * as Wire from "./wire.js";
 
 type Start =
   | {
@@ -55,13 +56,7 @@ export const DELAY_OPTIONS: Declared<DelayOptions> = {
 export type NoDelay = Without<Start> & Without<Schedule>;
 
 /** A message that waits. It gets its id and offset when it is due. */
-export interface Delayed {
-  readonly topic: string;
-  /** With the topic, it replaces or cancels the message. */
-  readonly key: string;
-  /** Milliseconds since 1970. */
-  readonly due: number;
-}
+export interface Delayed extends Wire.Delayed {}
 
 /** A `zone` alone counts too, so that it is refused and the message is not published at once. */
 export function isScheduled({

@@ -13,6 +13,7 @@ import {
   timeInQuery,
   unsupported,
 } from "./stream-options.js";
+import type * as Wire from "./wire.js";
 
 export interface RangeOptions extends PastOptions {
   /** Ends before this event id, or before a time as in `since`. With `last` and an id, it pages backwards. */
@@ -34,13 +35,8 @@ type Get = (path: string, query: NonNullable<Request["query"]>) => Promise<unkno
 
 const PAGE_MESSAGES = 500;
 
-interface Page {
-  readonly messages: readonly unknown[];
-  readonly next: string | null;
-  readonly gap?: Gap;
-}
-
-const pageIn = (answer: unknown): Page => shaped<Page>(answer, { messages: "object", next: "any" });
+const pageIn = (answer: unknown): Wire.HistoryPage =>
+  shaped<Wire.HistoryPage>(answer, { messages: "object", next: "any" });
 
 export async function* historyRecords(
   get: Get,

@@ -3,8 +3,9 @@ import { hasCode, isRetryable, JangadaError } from "./errors.js";
 import type { MessageRecord } from "./message.js";
 import { pause } from "./retry.js";
 import { shaped } from "./shape.js";
+import type * as Wire from "./wire.js";
 
-type Outcome = "done" | "retry" | "dead" | "release";
+type Outcome = Exclude<keyof Wire.Acknowledgement, "extend">;
 
 export interface Answer {
   readonly outcome: Outcome;
@@ -16,7 +17,7 @@ export interface Answer {
 export const GIVE_BACK: Answer = { outcome: "release" };
 
 /** The body of `POST /consumers/NAME/ack`. */
-export type Acks = Partial<Record<Outcome | "extend", unknown[]>>;
+export type Acks = Partial<Record<keyof Wire.Acknowledgement, unknown[]>>;
 
 /** Resolves with the node's answer. With `extension`, it should give up when the signal is aborted. */
 export type SendAcks = (acks: Acks, extension?: Extension) => Promise<unknown>;
@@ -223,5 +224,5 @@ export async function throughOutage(send: () => Promise<unknown>, isOver: () => 
 }
 
 function staleIn(answer: unknown): ReadonlySet<unknown> {
-  return new Set(shaped<{ readonly stale: readonly unknown[] }>(answer, { stale: "object" }).stale);
+  return new Set(shaped<Wire.Acknowledged>(answer, { stale: "object" }).stale);
 }

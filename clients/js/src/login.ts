@@ -8,19 +8,10 @@ import type { Cancellable } from "./managing.js";
 import type { Nodes } from "./nodes.js";
 import { page } from "./page.js";
 import { type Shape, shaped } from "./shape.js";
+import type * as Wire from "./wire.js";
 
 /** The client's user and rights. */
-export interface Identity {
-  /** The nodes have no users and allow everything. */
-  readonly open: boolean;
-  /** `null` without a login. */
-  readonly user: string | null;
-  readonly groups: readonly string[];
-  readonly admin: boolean;
-  /** Topic filters. */
-  readonly read: readonly string[];
-  readonly write: readonly string[];
-}
+export interface Identity extends Wire.Identity {}
 
 const IDENTITY: Shape<Identity> = {
   open: "any",

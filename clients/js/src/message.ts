@@ -1,23 +1,9 @@
 /** A published message as its readers get it, from the record that streams and history give. */
 import { JangadaError } from "./errors.js";
+import type * as Wire from "./wire.js";
 
-/** The record as a node sends it (`Envelope` in its /openapi.json). */
-export interface MessageRecord {
-  readonly id: string;
-  readonly topic: string;
-  readonly offset: number;
-  readonly timestamp: number;
-  readonly payload?: string;
-  readonly payloadBase64?: string;
-  readonly contentType?: string;
-  readonly retain?: boolean;
-  readonly expiresAt?: number;
-  readonly event?: string;
-  readonly end?: boolean;
-  readonly userProperties?: readonly (readonly [name: string, value: string])[];
-  readonly responseTopic?: string;
-  readonly correlationData?: string;
-}
+/** The record as a node sends it. */
+export interface MessageRecord extends Wire.Envelope {}
 
 /** A message. Its payload is bytes; `text()` and `json()` read them. */
 export class TopicMessage {

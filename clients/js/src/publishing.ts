@@ -4,18 +4,13 @@ import type { Request } from "./exchange.js";
 import type { Declared } from "./options.js";
 import { type AnySchema, outputOf, type Schema, valueIn } from "./schema.js";
 import { shaped } from "./shape.js";
+import type * as Wire from "./wire.js";
 
 /** Text, bytes and files are sent unchanged, anything else as JSON (`application/json`). */
 export type Payload = string | number | boolean | object | null;
 
 /** The position of a published message. */
-export interface Published {
-  readonly topic: string;
-  readonly id: string;
-  readonly offset: number;
-  /** Commit time, milliseconds since 1970. */
-  readonly timestamp: number;
-}
+export interface Published extends Wire.Published {}
 
 /** Throws `bad_answer`. */
 export function publishedIn(answer: unknown): Published {
@@ -23,14 +18,7 @@ export function publishedIn(answer: unknown): Published {
 }
 
 /** The positions of messages that were committed together. */
-export interface PublishedBatch {
-  readonly topic: string;
-  readonly count: number;
-  readonly firstId: string;
-  readonly lastId: string;
-  readonly firstOffset: number;
-  readonly lastOffset: number;
-}
+export interface PublishedBatch extends Wire.PublishedBatch {}
 
 /** Throws `bad_answer`. */
 export function batchIn(answer: unknown): PublishedBatch {

@@ -5,6 +5,7 @@ import { type Answer, EXTENSIONS_PER_LEASE, GIVE_BACK, type Lease, Leases, type 
 import { checkedRecord } from "./message.js";
 import { pause } from "./retry.js";
 import { shaped } from "./shape.js";
+import type * as Wire from "./wire.js";
 
 /** Where `pulling` gets its jobs. The command line has a source of its own, with its logins and TLS. */
 export interface JobSource {
@@ -163,14 +164,12 @@ function waitSecondsFor({ ackWaitSeconds }: Pull): number {
 
 /** Throws `bad_answer`. */
 function pullIn(answer: unknown): Pull {
-  const { messages, ackWaitSeconds } = shaped<{ messages: readonly unknown[]; ackWaitSeconds: number }>(
-    answer,
-    { messages: "object", ackWaitSeconds: "number" },
-  );
+  const { messages, ackWaitSeconds } = shaped<Wire.Pulled>(answer, {
+    messages: "object",
+    ackWaitSeconds: "number",
+  });
   const pulled = messages.map((message): Lease => {
-    const { receipt, attempt, alone, ...record } = shaped<
-      Pick<Lease, "receipt" | "attempt"> & { alone?: unknown }
-    >(message, {
+    const { receipt, attempt, alone, ...record } = shaped<Wire.PulledJob>(message, {
       receipt: "string",
       attempt: "number",
     });

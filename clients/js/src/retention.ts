@@ -1,80 +1,28 @@
 /** Retention rules, which say how long the topics of a filter keep their messages. */
+
+import type { Settable } from "./consumer-types.js";
 import type { Request } from "./exchange.js";
 import { CANCELLABLE, type Cancellable, json } from "./managing.js";
 import { checkOptions, type Declared } from "./options.js";
 import { shaped } from "./shape.js";
 import { orUnsupported } from "./stream-options.js";
+import type * as Wire from "./wire.js";
 
 /** A limit that is left out does not apply. */
-export interface RetentionLimits {
-  /** A time with a unit such as `"30d"`, or `"forever"`. */
-  readonly age?: string | undefined;
-  /** The budget on disk of all the rule's topics together: bytes, or a size such as `"20GiB"`. */
-  readonly bytes?: number | string | undefined;
-  /** Messages of each topic. */
-  readonly last?: number | undefined;
-  /** Whether a full budget drops its oldest messages (the default) or refuses new ones. */
-  readonly whenFull?: "drop" | "refuse" | undefined;
-}
+export interface RetentionLimits extends Settable<Omit<Wire.RetentionLimits, "ageMs">> {}
 
 /** `null` stands for no limit. */
-export interface RetentionRule {
-  readonly filter: string;
-  readonly age: string | null;
-  readonly ageMs: number | null;
-  readonly bytes: number | null;
-  readonly last: number | null;
-  readonly whenFull: "drop" | "refuse";
-}
+export interface RetentionRule extends Wire.RetentionRule {}
 
-export interface ListedRule extends RetentionRule {
-  readonly state: "ok" | "filling" | "cut_short" | "refusing";
-  readonly topics: number;
-  readonly messages: number;
-  /** On the disk of the node that answered. */
-  readonly usedBytes: number;
-  /** The age of the oldest message. */
-  readonly reachMs: number | null;
-  /** How far back a full budget would reach at the rate so far. */
-  readonly budgetReachMs: number | null;
-}
+export interface ListedRule extends Wire.ListedRetentionRule {}
 
-export interface RuleList {
-  readonly rules: readonly ListedRule[];
-  /** The node's limits for topics without a rule. */
-  readonly defaults: { readonly ageMs: number; readonly bytes: number };
-}
+export interface RuleList extends Wire.RetentionRules {}
 
-export interface RuleChange {
-  readonly dryRun: boolean;
-  readonly rule: RetentionRule | null;
-  readonly previous: RetentionRule | null;
-  /** The present topics for which the rule holds, or held until its removal. */
-  readonly topics: number;
-  /** The stored messages that go because of the change. */
-  readonly removes: { readonly topics: number; readonly messages: number; readonly bytes: number };
-  readonly warnings: readonly string[];
-}
+export interface RuleChange extends Omit<Wire.RetentionChange, "messages"> {}
 
-export interface RetentionInForce {
-  readonly age: string;
-  readonly ageMs: number | null;
-  readonly ageFrom: "topic" | "rule" | "node";
-  /** The topic's own limit on its payloads. */
-  readonly bytes: number | null;
-  readonly last: number | null;
-  /** The most specific rule that matches. */
-  readonly rule: RetentionRule | null;
-  /** The node's limit, against which the topic counts unless its rule has `bytes`. */
-  readonly nodeBytes: number;
-  readonly refusing: boolean;
-}
+export interface RetentionInForce extends Wire.RetentionInForce {}
 
-export interface RetentionReason extends RetentionInForce {
-  readonly topic: string;
-  /** The other rules that match, the most specific first. */
-  readonly overridden: readonly RetentionRule[];
-}
+export interface RetentionReason extends Wire.RetentionReason {}
 
 export interface RuleChangeOptions extends Cancellable {
   /** Only tells what the change would do. */

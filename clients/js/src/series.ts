@@ -5,6 +5,7 @@ import { type RangeOptions, rangeQuery } from "./history.js";
 import type { Cancellable } from "./managing.js";
 import { shaped } from "./shape.js";
 import { unsupported } from "./stream-options.js";
+import type * as Wire from "./wire.js";
 
 export interface SeriesOptions extends RangeOptions, Cancellable {
   /** The path of a JSON field, such as `"power.phases[0]"` or `"[n=temp].v"`. Without it, the whole payload is the number. */
@@ -32,46 +33,11 @@ export interface SeriesListOptions extends Omit<SeriesOptions, "field"> {
   readonly field?: string | readonly string[] | undefined;
 }
 
-export interface SeriesPoint {
-  /** The start of the step, in milliseconds since 1970. */
-  readonly time: number;
-  /** Only a state has points without a reading. */
-  readonly count: number;
-  readonly min: number;
-  readonly max: number;
-  /** That of a state is weighted by time. */
-  readonly mean: number;
-  readonly last: number;
-  readonly sum?: number;
-  /** Of a counter: its gain since the last reading before the step. */
-  readonly increase?: number;
-  /** Of a state: its value times hours. */
-  readonly integral?: number;
-}
+export interface SeriesPoint extends Wire.SeriesPoint {}
 
-export interface Series {
-  readonly stepMs: number;
-  /** Oldest first. */
-  readonly points: readonly SeriesPoint[];
-  /** Messages that have no number in the field. */
-  readonly skipped: number;
-  /** Only if every message was skipped: what the newest one has. */
-  readonly hint?: string;
-  /** Messages that were left out because they have expired, do not meet `where`, or have an unreadable time. */
-  readonly expired?: number;
-  readonly unselected?: number;
-  readonly badTimes?: number;
-  /** Only if retention has cut the range: when the oldest message was stored. */
-  readonly keptSince?: number;
-  /** What is missing from the points, and why, for a person. */
-  readonly warnings?: readonly string[];
-}
+export interface Series extends Wire.Series {}
 
-export interface SeriesList {
-  readonly stepMs: number;
-  /** By topic. */
-  readonly series: readonly (Omit<Series, "stepMs"> & { readonly topic: string; readonly field: string })[];
-}
+export interface SeriesList extends Wire.SeriesList {}
 
 type Ask = (request: Request) => Promise<unknown>;
 

@@ -1,10 +1,9 @@
 /** The items of a stream, and positions in it. */
 import type { MessageRecord } from "./message.js";
+import type * as Wire from "./wire.js";
 
 /** Messages that were trimmed before they could be read: those above `after` and below `resumedAt`, both event ids. */
-export interface Gap {
-  readonly after: string;
-  readonly resumedAt: string;
+export interface Gap extends Wire.Gap {
   /** With `until: "end"`: the topic has no later message, so its end may be among the removed ones. */
   readonly nothingLeft?: boolean;
 }

@@ -7,13 +7,9 @@ import type { Nodes } from "./nodes.js";
 import type { Declared } from "./options.js";
 import { shaped } from "./shape.js";
 import { checkPresence, orUnsupported, type PresenceOptions, presenceFields } from "./stream-options.js";
+import type * as Wire from "./wire.js";
 
-export interface Ticket {
-  /** Keep it as secret as a password. An `EventSource` can open it too. */
-  readonly url: string;
-  /** Milliseconds since 1970. */
-  readonly expires: number;
-}
+export interface Ticket extends Wire.Ticket {}
 
 export interface TicketOptions extends PresenceOptions, Cancellable {
   readonly expiresSeconds?: number | undefined;

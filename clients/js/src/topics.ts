@@ -11,48 +11,26 @@ import {
   signalOf,
 } from "./managing.js";
 import { checkOptions } from "./options.js";
-import type { RetentionInForce } from "./retention.js";
 import { type Shape, shaped } from "./shape.js";
+import type * as Wire from "./wire.js";
 
 /** How long a topic's messages are kept: for so many milliseconds, and up to so many bytes. Left out: as its rule or the nodes say. */
-export interface Retention {
-  readonly ageMs?: number;
-  readonly bytes?: number;
-}
+export interface Retention extends Wire.Retention {}
 
 /** `null` restores the rule or the nodes' default; an omitted field stays unchanged. */
 export type RetentionChange = { readonly [Limit in keyof Retention]: number | null };
 
-export interface Topic {
-  readonly name: string;
-  /** How many messages are kept, and their bytes. */
-  readonly messages: number;
-  readonly bytes: number;
-  /** The offset that the next message will have: so many were published in all. */
-  readonly nextOffset: number;
-  /** Event id of the newest message; `null` while there was none. */
-  readonly newestId: string | null;
-  /** Milliseconds since 1970. */
-  readonly createdAt: number;
-  readonly retention: Retention;
-  /** With the rule or the node's limits. Older nodes leave it out. */
-  readonly retentionInForce?: RetentionInForce;
-  /** Published per second, lately. Older nodes leave it out. */
-  readonly rates?: { readonly messagesIn: number; readonly bytesIn: number };
-}
+/** Older nodes leave these out. */
+type Later = "retentionInForce" | "rates";
 
-export interface DeletedTopics {
-  readonly topics: number;
-  readonly messages: number;
-  readonly bytes: number;
-  /** The first ten names. */
-  readonly first: readonly string[];
-}
+export interface Topic extends Omit<Wire.Topic, Later>, Partial<Pick<Wire.Topic, Later>> {}
+
+export interface DeletedTopics extends Wire.DeletedTopics {}
 
 /** A figure sorts highest first. */
 export type TopicSort = "name" | "messagesIn" | "bytesIn" | "messages" | "bytes";
 
-const TOPIC: Shape<Omit<Topic, "rates" | "retentionInForce">> = {
+const TOPIC: Shape<Omit<Topic, Later>> = {
   name: "string",
   messages: "number",
   bytes: "number",

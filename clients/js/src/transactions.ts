@@ -30,20 +30,16 @@ import {
 import type { AnySchema, Schema, Written } from "./schema.js";
 import { shaped } from "./shape.js";
 import { orUnsupported } from "./stream-options.js";
+import type * as Wire from "./wire.js";
 
 /** Sends a request with the client's login, repeats it for `timeoutMs`, and gives the JSON of its answer. */
 export type Ask = (request: Request, timeoutMs?: number) => Promise<unknown>;
 
-export interface Receipt {
-  readonly consumer: string;
-  readonly receipt: string;
-}
+export interface Receipt extends Wire.Receipt {}
 
 export type Precondition =
   /** The topic's retained message has this version. `null`: there is none. `"*"`: there is one. */
-  | { readonly topic: string; readonly version: string | null }
-  | { readonly topic: string; readonly absent: boolean }
-  | Receipt;
+  Wire.VersionCondition | Wire.AbsenceCondition | Receipt;
 
 export interface Conditional {
   /** Only if the topic's retained message has this version. `null`: if there is none. `"*"`: if there is one. */
@@ -118,7 +114,7 @@ export async function transactionRequest(
 /** Sends the result of `transactionRequest`, which takes effect once however often it is sent. Throws `JangadaError`. */
 export async function commit(ask: Ask, request: Request, timeoutMs?: number): Promise<Committed> {
   const answer = await ask(request, timeoutMs).catch(orUnsupported("conditions, schedules and transactions"));
-  const { timestamp, published } = shaped<{ timestamp: number; published: readonly object[] }>(answer, {
+  const { timestamp, published } = shaped<Wire.Committed>(answer, {
     timestamp: "number",
     published: "object",
   });

@@ -1,37 +1,23 @@
 /** Manages users, and the groups that they are in. */
+
+import type { Optional } from "./consumer-types.js";
 import type { Credentials } from "./credentials.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Lifetime } from "./lifetime.js";
 import { type Cancellable, json, paged, removed, type Send, signalOf } from "./managing.js";
 import { shaped } from "./shape.js";
+import type * as Wire from "./wire.js";
 
-export interface User {
-  readonly name: string;
-  readonly hasPassword: boolean;
-  /** With their `@`. */
-  readonly groups: readonly string[];
-  readonly blocked: boolean;
-}
+export interface User extends Wire.User {}
 
 /** What is left out stays as it is. */
-export interface UserSettings {
-  /** `null` for a user who logs in only with a token or a certificate. */
-  readonly password?: string | null;
-  /** All groups of the user, with their `@`. A group exists as soon as it is named. */
-  readonly groups?: readonly string[] | undefined;
-}
+export interface UserSettings
+  extends Pick<Wire.UserChange, "password">,
+    Optional<Pick<Wire.UserChange, "groups">> {}
 
-export interface UserChange extends UserSettings {
-  /** Makes a new password, which only the result shows. */
-  readonly generatePassword?: boolean | undefined;
-  /** Ends the user's connections and refuses further logins. It also works for a name that only tokens have. */
-  readonly blocked?: boolean | undefined;
-}
+export interface UserChange extends UserSettings, Optional<Omit<Wire.UserChange, keyof UserSettings>> {}
 
-export interface ChangedUser extends User {
-  /** If the node has generated it. It is never shown again. */
-  readonly password?: string;
-}
+export interface ChangedUser extends Omit<Wire.ChangedUser, "closed"> {}
 
 const PATH = "access/users";
 const USER = { name: "string", groups: "object" } as const;
@@ -133,7 +119,7 @@ export class Users {
     try {
       const credentials = { user: user.name, password, fetch: this.#own.fetch };
       const answer = await this.#send({ method: "GET", path: "login", credentials, signal });
-      return shaped<{ user: string | null }>(answer, { user: "any" }).user === user.name;
+      return shaped<Wire.Identity>(answer, { user: "any" }).user === user.name;
     } catch (failure) {
       if (hasCode(failure, "login_failed")) return false;
       throw failure;

@@ -1,21 +1,17 @@
 /** The examples of docs/clients.md, installed and run by the page's own commands, each against a node of its own. Only the ports are changed. */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { expect, it, type TestContext, vi } from "vitest";
+import { expect, it, vi } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 import { launchBrowser, servePage } from "../browser/support.js";
+import { scratch, shell } from "./shell.js";
 
 const PROGRAMS = ["Python", "Go", "Rust", "Java", "C", "Node-RED"];
 const WEB_PAGE = "A web page";
 const NOT_RUN = "ESP32";
 /** Other examples compile meanwhile. */
 const PATIENCE = { timeout: 90_000 };
-/** Less to compile and to ask for. */
-const QUICKER = { CGO_ENABLED: "0", CARGO_PROFILE_DEV_DEBUG: "0", npm_config_audit: "false" };
 
 const sections = readText("docs/clients.md").split(/^## /m).slice(1);
 const titleOf = (section: string): string => section.slice(0, section.indexOf("\n"));
@@ -25,32 +21,6 @@ function exampleOf(title: string): { file: string; code: string; commands: reado
   const section = sections.find((each) => titleOf(each) === title)!;
   const [code = "", shell = ""] = [...section.matchAll(/^```\w+\n(.*?)^```/gms)].map((match) => match[1]);
   return { file: /`(.+?)`/.exec(section)![1]!, code, commands: shell.trim().split("\n") };
-}
-
-async function scratch({ onTestFinished }: TestContext): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), "jangada-snippet-"));
-  onTestFinished(() => rm(directory, { recursive: true }));
-  return directory;
-}
-
-/** Runs a line in a process group of its own, which ends with the test. */
-function shell(line: string, cwd: string, context: TestContext): { said(): string; ended: Promise<unknown> } {
-  // `npm run` hands down this project's npm settings, which a reader's directory does not have.
-  const inherited = Object.entries(process.env).filter(([name]) => !/^npm_config_.*prefix$/.test(name));
-  const child = spawn(line, {
-    cwd,
-    shell: true,
-    detached: true,
-    env: { ...Object.fromEntries(inherited), ...QUICKER },
-  });
-  const chunks: Buffer[] = [];
-  for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk: Buffer) => chunks.push(chunk));
-  const ended = once(child, "close").then(([code]) => code);
-  context.onTestFinished(async () => {
-    if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid!, "SIGKILL");
-    await ended;
-  });
-  return { said: () => Buffer.concat(chunks).toString(), ended };
 }
 
 /** The example's message is in the node, and the example shows a message of another publisher. */
@@ -66,7 +36,9 @@ async function expectBothWays(
 }
 
 it("every example is run, or the page says that it is not", () => {
-  const examples = sections.map(titleOf).filter((title) => !["Logging in", "Keep-alive"].includes(title));
+  const examples = sections
+    .map(titleOf)
+    .filter((title) => !["Logging in", "Keep-alive", "Generated HTTP clients"].includes(title));
   expect(examples.sort()).toEqual([...PROGRAMS, WEB_PAGE, NOT_RUN].sort());
   expect(readText("docs/clients.md")).toContain(`${NOT_RUN}, which is not run`);
 });

@@ -103,6 +103,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /stream": ["subscribe", 200, "topic=TOPIC"],
   "GET /topics/{topic}/retained": ["retained", 200],
   "GET /topic/retained": ["retained", 200, "topic=TOPIC"],
+  "GET /topics/{topic}/retained/payload": ["retained", 200],
+  "GET /topic/retained/payload": ["retained", 200, "topic=TOPIC"],
   "PATCH /topics/{topic}/retained": [{ all: ["retain", "retained"] }, 200, "", { a: 1 }],
   "PATCH /topic/retained": [{ all: ["retain", "retained"] }, 200, "topic=TOPIC", { a: 1 }],
   "POST /transactions": [

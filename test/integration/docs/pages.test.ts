@@ -87,7 +87,7 @@ const CHAPTERS: readonly Chapter[] = [
   },
   {
     page: "docs/http.md",
-    sections: ["History", "The tree of topics", "Finding a client"],
+    sections: ["History", "One topic's retained message", "The tree of topics", "Finding a client"],
     begins: "with one node",
   },
   {

@@ -31,7 +31,11 @@ beforeAll(async () => {
   host = await startHttpHost();
   const response = await fetch(`${host.url}/openapi.json`);
   expect(response.headers.get("content-type")).toMatch(/^application\/json/);
-  document = (await response.json()) as Document;
+  const text = await response.text();
+  const { responses } = JSON.parse(text).components;
+  document = JSON.parse(text, (_key, value) =>
+    value?.$ref?.startsWith("#/components/responses/") ? responses[value.$ref.split("/").at(-1)] : value,
+  );
 });
 afterAll(() => host.close());
 
@@ -110,12 +114,14 @@ it("has every route of the contract", () => {
       "GET /topic",
       "GET /topic/messages",
       "GET /topic/retained",
+      "GET /topic/retained/payload",
       ...["PATCH /topic/retained", "PATCH /topics/{topic}/retained", "POST /transactions"],
       "GET /topic/series",
       "GET /topic/stream",
       "GET /topics/{topic}",
       "GET /topics/{topic}/messages",
       "GET /topics/{topic}/retained",
+      "GET /topics/{topic}/retained/payload",
       "GET /topics/{topic}/series",
       "GET /topics/{topic}/stream",
       "GET /tree",
@@ -197,6 +203,8 @@ describe("a publish", () => {
     );
     expect(Object.keys(publish?.requestBody?.content ?? {})).toEqual([
       "text/plain",
+      "application/json",
+      "application/octet-stream",
       "*/*",
       "application/x-ndjson",
     ]);
@@ -251,9 +259,11 @@ it("says which reads may be local", () => {
     "get /sessions/{id}",
     "get /topic",
     "get /topic/retained",
+    "get /topic/retained/payload",
     "get /topics",
     "get /topics/{topic}",
     "get /topics/{topic}/retained",
+    "get /topics/{topic}/retained/payload",
     "get /tree",
   ]);
   for (const [, , { responses }] of readsWith) expect(responses["503"]?.description).toContain("no_leader");
@@ -269,10 +279,12 @@ it("says which answers tell their position", () => {
     "get /stream",
     "get /topic/messages",
     "get /topic/retained",
+    "get /topic/retained/payload",
     "get /topic/series",
     "get /topic/stream",
     "get /topics/{topic}/messages",
     "get /topics/{topic}/retained",
+    "get /topics/{topic}/retained/payload",
     "get /topics/{topic}/series",
     "get /topics/{topic}/stream",
   ]);
@@ -350,4 +362,32 @@ it("the answers are of the shapes that it describes", async () => {
   expect(await keys(promoted)).toEqual(keysOf("MemberId"));
   const only412 = ["part", "topic", "version"];
   expect([...(await keys(await fetch(`${host.url}/nope`))), ...only412].sort()).toEqual(keysOf("Problem"));
+});
+
+describe("for generators of clients", () => {
+  const objectsIn = (value: unknown): Record<string, unknown>[] =>
+    value instanceof Object ? [value as never, ...Object.values(value).flatMap(objectsIn)] : [];
+
+  it("every JSON body with fields has a name", () => {
+    const unnamed = operations().filter(([, , { requestBody, responses }]) =>
+      valuesOf("properties", [requestBody, responses]).some((fields) => Object.keys(fields!).length > 0),
+    );
+    expect(unnamed.map(([, , { operationId }]) => operationId)).toEqual([]);
+  });
+
+  it("a number that may not fit into 32 bits has a format", () => {
+    const large = objectsIn(document).filter(({ type, maximum = Number.POSITIVE_INFINITY }) =>
+      [type].flat().some((one) => one === "number" || (one === "integer" && Number(maximum) >= 2 ** 31)),
+    );
+    expect(large.length).toBeGreaterThan(100);
+    expect(large.filter(({ format }) => format !== "double" && format !== "int64")).toEqual([]);
+  });
+
+  it("a flag with an alias has no default, which they would send", () => {
+    const flags = operations().flatMap(([, , { parameters = [] }]) =>
+      parameters.filter(({ name }) => valuesOf("x-alias-of", parameters).includes(name)),
+    );
+    expect(flags.length).toBeGreaterThan(0);
+    expect(valuesOf("default", flags)).toEqual([]);
+  });
 });

@@ -33,11 +33,10 @@ export interface Operation {
 }
 
 export function operationsOf(openApi: string): Operation[] {
-  const { schemas } = JSON.parse(openApi).components;
+  const { components } = JSON.parse(openApi);
+  const named = ([, , kind = "", name = ""]: readonly string[]): unknown => components[kind][name];
   const inline = (_key: string, value: { $ref?: string } | null): unknown =>
-    value?.$ref === undefined
-      ? value
-      : JSON.parse(JSON.stringify(schemas[value.$ref.split("/").at(-1)!]), inline);
+    value?.$ref === undefined ? value : JSON.parse(JSON.stringify(named(value.$ref.split("/"))), inline);
   const paths: Record<string, Record<string, Operation>> = JSON.parse(openApi, inline).paths;
   return Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, operation]) => ({

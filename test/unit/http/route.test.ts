@@ -96,7 +96,7 @@ it("types the handler and describes the route", () => {
   expect(responses[200].content["application/json"].schema).toEqual({ $ref: "#/components/schemas/Thing" });
   expect(components.schemas.Thing).toEqual({
     type: "object",
-    properties: { size: { type: "integer" } },
+    properties: { size: { type: "integer", format: "int64" } },
     required: ["size"],
   });
 });

@@ -1,13 +1,8 @@
 /** The types that a schema gives the client's calls. Judged by the compiler (`npm run check`). */
 import { expectTypeOf, it } from "vitest";
 import * as z from "zod";
-import type * as Route from "../../../clients/dashboard/src/answers.js";
 import {
-  type Consumer,
-  type ConsumerChange,
-  type ConsumerSettings,
   type Delayed,
-  type FailedJob,
   Jangada,
   type Job,
   type Presence,
@@ -16,7 +11,6 @@ import {
   type Schema,
   type Subscription,
   type TopicMessage,
-  type WaitingMessage,
 } from "../../../clients/js/src/index.js";
 
 const client = new Jangada("http://127.0.0.1:1");
@@ -118,14 +112,4 @@ it("a subscription is a generator, before and after it is awaited", () => {
     Subscription<readonly Presence[]>
   >();
   expectTypeOf(() => client.respond("a", () => 1)).returns.toExtend<Promise<void>>();
-});
-
-it("the types of management are those of the routes", () => {
-  expectTypeOf<Route.Consumer>().toExtend<Consumer>();
-  expectTypeOf<keyof Consumer>().toEqualTypeOf<keyof Route.Consumer>();
-  expectTypeOf<keyof ConsumerSettings | "ownRetries">().toEqualTypeOf<keyof Route.ConsumerSettings>();
-  expectTypeOf<keyof ConsumerChange | "ownRetries">().toEqualTypeOf<keyof Route.ConsumerChange>();
-  expectTypeOf<Route.ConsumerChange>().toExtend<ConsumerChange>();
-  expectTypeOf<FailedJob>().toEqualTypeOf<Route.FailedJob>();
-  expectTypeOf<WaitingMessage>().toEqualTypeOf<Route.DelayedMessage>();
 });

@@ -1,37 +1,19 @@
 /** The node's routes below /access. */
-import type { Answers } from "../answers.js";
+import type * as Api from "../../../js/src/wire.js";
 import { ask } from "../api.js";
 
-export type User = Answers["GET /access/users"]["users"][number];
-
-interface UserChange {
-  readonly password?: string | null;
-  readonly generatePassword?: boolean;
-  readonly groups?: readonly string[];
-  readonly blocked?: boolean;
-}
+export type User = Api.User;
 
 /** Has the password if the node generated it. */
-export type ChangedUser = Pick<Answers["POST /access/users"], "name" | "password">;
-export type Grant = Answers["GET /access/grants"]["grants"][number];
-export type LimitsTo = Answers["GET /access/limits"]["limits"][number];
+export type ChangedUser = Pick<Api.AddedUser, "name" | "password">;
+export type Grant = Api.Grant;
+export type LimitsTo = Api.DocumentLimits;
 /** 0 or missing where none is set. */
-export type Limits = Omit<LimitsTo, "to">;
+export type Limits = Api.LimitsChange;
 export type LimitName = keyof Limits;
-export type Usage = Answers["GET /access/usage"]["users"][number];
-
-/** /openapi.json leaves the settings of an issuer open. */
-export interface Issuer {
-  readonly name: string;
-  readonly audience: string;
-  readonly algorithms: readonly string[];
-  readonly jwksUrl?: string;
-  readonly userClaim?: string;
-  readonly groupsClaim?: string;
-  readonly userPrefix?: string;
-}
-
-export type Decision = Answers["GET /access/why"];
+export type Usage = Api.Usage;
+export type Issuer = Api.Issuer;
+export type Decision = Api.GrantReason;
 
 export const PAGE_ROWS = 25;
 
@@ -47,22 +29,22 @@ async function call<Answer>(method: string, path: string, query: Query = {}, bod
 }
 
 export const access = {
-  users: (prefix: string, after: string): Promise<Answers["GET /access/users"]> =>
+  users: (prefix: string, after: string): Promise<Api.UserPage> =>
     call("GET", "users", { prefix, after, limit: String(PAGE_ROWS) }),
-  addUser: (name: string, user: UserChange): Promise<ChangedUser> =>
+  addUser: (name: string, user: Omit<Api.NewUser, "name">): Promise<ChangedUser> =>
     call("POST", "users", {}, { name, ...user }),
-  changeUser: (name: string, change: UserChange): Promise<ChangedUser> =>
+  changeUser: (name: string, change: Api.UserChange): Promise<ChangedUser> =>
     call("PATCH", "users", { name }, change),
   removeUser: (name: string): Promise<unknown> => call("DELETE", "users", { name }),
-  grants: (): Promise<Answers["GET /access/grants"]> => call("GET", "grants"),
-  grant: (to: string, rights: readonly string[], filter: string): Promise<Answers["POST /access/grants"]> =>
+  grants: (): Promise<Api.GrantList> => call("GET", "grants"),
+  grant: (to: string, rights: readonly string[], filter: string): Promise<Api.Granted> =>
     call("POST", "grants", {}, { to, rights, filter }),
   revoke: ({ to, right, filter }: Grant): Promise<unknown> =>
     call("DELETE", "grants", { to, rights: right, filter }),
-  limits: (): Promise<Answers["GET /access/limits"]> => call("GET", "limits"),
+  limits: (): Promise<Api.LimitsList> => call("GET", "limits"),
   limit: (to: string, limits: Limits): Promise<unknown> => call("PATCH", "limits", { to }, limits),
-  usage: (): Promise<Answers["GET /access/usage"]> => call("GET", "usage"),
-  issuers: (): Promise<{ issuers: readonly Issuer[] }> => call("GET", "issuers"),
+  usage: (): Promise<Api.UsageList> => call("GET", "usage"),
+  issuers: (): Promise<Api.IssuerList> => call("GET", "issuers"),
   setIssuer: (name: string, settings: object): Promise<unknown> => call("PUT", "issuers", { name }, settings),
   removeIssuer: (name: string): Promise<unknown> => call("DELETE", "issuers", { name }),
   why: (question: Query): Promise<Decision> => call("GET", "why", question),

@@ -1,5 +1,5 @@
 /** The routes of alarm rules, which are for administrators. */
-import type * as Api from "../answers.js";
+import type * as Api from "../../../js/src/wire.js";
 import { ask, read, unlessOlder } from "../api.js";
 
 /** The node reads the last message of every topic that matches. */

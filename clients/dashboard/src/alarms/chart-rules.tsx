@@ -3,7 +3,7 @@ import type { Identity } from "@jangada/client";
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useMemo } from "preact/hooks";
 import { formatNumber } from "../../../../common/format.js";
-import type { AlarmRule } from "../answers.js";
+import type { AlarmRule } from "../../../js/src/wire.js";
 import type { Subject } from "../pins.js";
 import { Prose } from "../prose.js";
 import { mayManage } from "../rights.js";

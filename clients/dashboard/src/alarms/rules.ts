@@ -1,6 +1,6 @@
 /** Alarm rules as a form writes them, as a sentence tells them, and as a chart draws them. Pure. */
 import { numberOf, WHOLE } from "../../../../common/fields.js";
-import type { AlarmRule, AlarmSettings } from "../answers.js";
+import type { AlarmRule, AlarmSettings } from "../../../js/src/wire.js";
 import type { Subject } from "../pins.js";
 import { overlaps } from "../rights.js";
 

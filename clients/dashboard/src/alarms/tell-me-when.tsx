@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { WHOLE } from "../../../../common/fields.js";
 import { formatNumber } from "../../../../common/format.js";
-import type { AlarmChange } from "../answers.js";
+import type { AlarmChange } from "../../../js/src/wire.js";
 import { HOME } from "../api.js";
 import { jangadaLine } from "../command-lines.js";
 import { CopyDialog, Dialog } from "../dialog.js";

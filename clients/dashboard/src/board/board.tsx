@@ -1,7 +1,7 @@
 /** The charts beside the tree while no topic is open: those of a shared address, or the user's own and some suggestions. */
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import type { TreeRow } from "../answers.js";
+import type { TreeRow } from "../../../js/src/wire.js";
 import { copy } from "../commands.js";
 import { useRunAction } from "../notice.js";
 import { partsOf } from "../pins.js";

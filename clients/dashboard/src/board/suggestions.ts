@@ -1,7 +1,7 @@
 /** Charts for a first screen that has few pins, from the rows that the tree has loaded anyway. Pure. */
 import { numberOf, WHOLE } from "../../../../common/fields.js";
+import type { TreeRow } from "../../../js/src/wire.js";
 import { ALARMS_PREFIX } from "../alarms/rules.js";
-import type { TreeRow } from "../answers.js";
 import { partsOf, pinOf } from "../pins.js";
 
 /** They fill the screen of a desk. */

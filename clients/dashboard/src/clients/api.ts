@@ -1,5 +1,5 @@
 /** The routes behind the view of clients, and how its address names a client and a search. */
-import type * as Api from "../answers.js";
+import type * as Api from "../../../js/src/wire.js";
 import { ask, type Client, read } from "../api.js";
 
 export const STATES = ["refused", "connected", "away", "left"] as const;

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatNumber } from "../../../../common/format.js";
-import type * as Api from "../answers.js";
+import type * as Api from "../../../js/src/wire.js";
 import { ask, read } from "../api.js";
 import { Dialog } from "../dialog.js";
 import { Field, Form, type Values } from "../form.js";

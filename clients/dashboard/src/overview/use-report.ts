@@ -2,7 +2,7 @@
 
 import type { Identity } from "@jangada/client";
 import { useMemo } from "preact/hooks";
-import type { Answers } from "../answers.js";
+import type { Overview } from "../../../js/src/wire.js";
 import { read } from "../api.js";
 import { mayMonitor } from "../rights.js";
 import { type Polled, usePolled } from "../use-polled.js";
@@ -12,7 +12,7 @@ export type Problem = Report["problems"][number];
 /** One node's figures over a few seconds. Rates are per second; latencies are `null` without traffic. */
 export type Point = Report["now"];
 export type ClientOfNode = Report["publishers"][number];
-export type Report = Answers["GET /overview"];
+export type Report = Overview;
 
 const HISTORY_MS = 3_600_000;
 

@@ -3,6 +3,7 @@ import { JangadaError } from "@jangada/client";
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatNumber } from "../../../../common/format.js";
+import type { RetentionPreview } from "../../../js/src/wire.js";
 import { jangada, type RatedTopic, read } from "../api.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
@@ -89,7 +90,7 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
 async function removedBy(topic: string, own: Readonly<Record<string, number | null>>): Promise<number> {
   const query = new URLSearchParams({ topic });
   for (const [limit, value] of Object.entries(own)) if (value !== null) query.set(limit, String(value));
-  return (await read<{ removes: { messages: number } }>(`retention/preview?${query}`)).removes.messages;
+  return (await read<RetentionPreview>(`retention/preview?${query}`)).removes.messages;
 }
 
 /** A node of an older release cannot count them. */

@@ -1,16 +1,9 @@
 /** Pages of stored messages, their sizes, and the newest one. It has no I/O of its own. */
-import type { MessageRecord } from "../../../js/src/message.js";
+import type { Envelope, HistoryPage } from "../../../js/src/wire.js";
 
-export type Stored = MessageRecord;
+export type Stored = Envelope;
 
-export interface Page {
-  /** Oldest first. */
-  readonly messages: readonly Stored[];
-  /** Where the next page begins; `null` on the last one. */
-  readonly next: string | null;
-  /** In the answer to `before`: where the older page ends; `null` on the oldest one. */
-  readonly previous?: string | null;
-  readonly gap?: object;
+export interface Page extends HistoryPage {
   /** The event id up to which the node has looked. */
   readonly position: string;
 }

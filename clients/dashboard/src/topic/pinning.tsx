@@ -2,7 +2,7 @@
 import type { Identity } from "@jangada/client";
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useState } from "preact/hooks";
-import type * as Api from "../answers.js";
+import type * as Api from "../../../js/src/wire.js";
 import { ask, HOME, read, unlessOlder } from "../api.js";
 import { useRunAction } from "../notice.js";
 import { PINS_MAX, partsOf, pinOf, pinsIn } from "../pins.js";

@@ -1,7 +1,7 @@
 /** Asks for the lines of a chart. The node keeps the sums of the past, so each look may ask for the whole range. It has no I/O of its own. */
 
 import { WHOLE } from "../../../../common/fields.js";
-import type * as Api from "../answers.js";
+import type * as Api from "../../../js/src/wire.js";
 import type { Subject } from "../pins.js";
 import { barStepFor, RANGES, type Range, stepFor } from "../ranges.js";
 import { isSwitch } from "./lines.js";

@@ -2,7 +2,7 @@
 
 import { JangadaError } from "@jangada/client";
 import { useEffect, useRef, useState } from "preact/hooks";
-import type * as Api from "../answers.js";
+import type * as Api from "../../../js/src/wire.js";
 import { read } from "../api.js";
 import { messageOf, untilVisible } from "../use-polled.js";
 import type { Folding } from "./folding.js";

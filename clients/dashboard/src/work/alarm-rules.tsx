@@ -1,9 +1,9 @@
 /** The alarm rules, and below them the topics that are raised, unreadable or about to be raised. */
 import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.js";
+import type { Alarm, AlarmTopic } from "../../../js/src/wire.js";
 import { alarms } from "../alarms/api.js";
 import { sentenceOf } from "../alarms/rules.js";
-import type { Alarm, AlarmTopic } from "../answers.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import { Field } from "../form.js";

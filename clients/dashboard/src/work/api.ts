@@ -1,5 +1,5 @@
 /** The routes of consumers and of delayed messages. Webhooks and bridges are consumers with an address. */
-import type * as Api from "../answers.js";
+import type * as Api from "../../../js/src/wire.js";
 import { ask, read } from "../api.js";
 
 export type Mapping = Api.BridgeMapping;

@@ -41,31 +41,41 @@ const ceiling = lenient(
   .optional()
   .describe("For each user on each node; 0 for no limit.");
 
-export const limitsSchema = z.strictObject({
-  connections: ceiling,
-  subscriptions: ceiling,
-  publishesPerSecond: ceiling,
-  bytesPerSecond: ceiling,
-});
+export const limitsSchema = z
+  .strictObject({
+    connections: ceiling,
+    subscriptions: ceiling,
+    publishesPerSecond: ceiling,
+    bytesPerSecond: ceiling,
+  })
+  .meta({ id: "LimitsChange" });
 
-export const grantRow = z.strictObject({ to: subject, right: grantRight, filter: grantFilter });
-export const limitsRow = z.strictObject({ to: subject, ...limitsSchema.shape });
-export const issuerRow = z.looseObject({ name: z.string() });
+export const grantRow = z
+  .strictObject({ to: subject, right: grantRight, filter: grantFilter })
+  .meta({ id: "Grant" });
+const limitsRow = z.strictObject({ to: subject, ...limitsSchema.shape }).meta({ id: "DocumentLimits" });
+const issuerRow = z
+  .looseObject({ name: z.string() })
+  .meta({ id: "DocumentIssuer", description: "The fields of `Issuer`." });
 
 /** Names and filters are checked with the changes that they become. */
-export const documentSchema = z.strictObject({
-  users: z.array(
-    z.strictObject({
-      name: z.string(),
-      passwordHash: z.string().nullish().describe("The stored one stays when left out; null removes it."),
-      groups: groupList.default([]),
-      blocked: blockedFlag.default(false),
-    }),
-  ),
-  grants: z.array(grantRow),
-  limits: z.array(limitsRow).default([]),
-  issuers: z.array(issuerRow).default([]),
-});
+export const documentSchema = z
+  .strictObject({
+    users: z.array(
+      z
+        .strictObject({
+          name: z.string(),
+          passwordHash: z.string().nullish().describe("The stored one stays when left out; null removes it."),
+          groups: groupList.default([]),
+          blocked: blockedFlag.default(false),
+        })
+        .meta({ id: "DocumentUser" }),
+    ),
+    grants: z.array(grantRow),
+    limits: z.array(limitsRow).default([]),
+    issuers: z.array(issuerRow).default([]),
+  })
+  .meta({ id: "AccessDocument" });
 
 export type AccessDocument = z.output<typeof documentSchema>;
 
@@ -87,11 +97,11 @@ export function grantRows(grants: Iterable<AccessGrant>): AccessGrant[] {
   return sortedBy(grants, keyOfGrant).map(({ to, right, filter }) => ({ to, right, filter }));
 }
 
-export function limitsRows(rules: AccessRules): AccessDocument["limits"] {
+export function limitsRows(rules: AccessRules): (UserLimits & { to: string })[] {
   return sortedBy(rules.limits(), ([to]) => to).map(([to, limits]) => ({ to, ...limits }));
 }
 
-export function issuerRows(rules: AccessRules): AccessDocument["issuers"] {
+export function issuerRows(rules: AccessRules): (Readonly<IssuerSettings> & { name: string })[] {
   return sortedBy(rules.issuers(), nameOf).map(({ name, settings }) => ({
     name,
     ...withoutSecrets(JSON.parse(settings)),

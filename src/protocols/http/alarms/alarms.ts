@@ -241,7 +241,9 @@ export const alarmRoutes: readonly Route[] = [
     method: "POST",
     path: "/alarms/:name/mute",
     summary: "Raises no alarm of a rule for a while; what is still wrong afterwards is raised then",
-    body: z.strictObject({ for: duration.describe('Such as "8h". "0" ends the muting.') }),
+    body: z
+      .strictObject({ for: duration.describe('Such as "8h". "0" ends the muting.') })
+      .meta({ id: "AlarmMuting" }),
     answer: { status: 200, description: "The rule, without its topics.", body: alarmSchema },
     errors: CHANGE_ERRORS,
     async handle({ params: { name }, body, request }, context) {
@@ -258,7 +260,7 @@ export const alarmRoutes: readonly Route[] = [
     method: "POST",
     path: "/alarms/:name/forget",
     summary: "Clears the alarm of a topic, and stops watching it until its next message",
-    body: z.strictObject({ topic: z.string().min(1) }),
+    body: z.strictObject({ topic: z.string().min(1) }).meta({ id: "ForgottenTopic" }),
     answer: NO_CONTENT,
     errors: ["topic_not_found", ...CHANGE_ERRORS],
     async handle({ params: { name }, body: { topic }, request }, context) {

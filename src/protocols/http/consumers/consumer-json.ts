@@ -34,19 +34,28 @@ export const consumerSchema = z
       .describe(
         `The address, with all that may be secret masked; \`${HIDDEN}\` for a client that is no administrator; null if workers pull.`,
       ),
-    body: z.enum(["record", "payload"]),
+    body: z
+      .enum(["record", "payload"])
+      .describe("What a webhook sends: the JSON record, or the bare payload."),
     headers: z
       .record(z.string(), z.string())
       .optional()
       .describe(`A webhook's own headers, for administrators; each value is \`${HIDDEN}\`.`),
     maxRate: z.number().nullish().describe("The most messages a second, if that is set; for administrators."),
-    as: z.string().nullable(),
+    as: z
+      .string()
+      .nullable()
+      .describe("The user with whose rights it reads. Without one it reads everything."),
     workers: z.array(z.string()).optional().describe("The users and groups that may pull, if it names them."),
-    order: z.enum(["none", "topic"]),
-    maxOpen: count,
-    ackWaitSeconds: z.number(),
-    maxAttempts: count,
-    backoffSeconds: z.array(z.number()),
+    order: z
+      .enum(["none", "topic"])
+      .describe("With `topic`, the messages of each topic are handled one at a time."),
+    maxOpen: count.describe("How many messages may be leased or pushed at a time."),
+    ackWaitSeconds: z
+      .number()
+      .describe("The length of a lease, and the time that an endpoint has to answer."),
+    maxAttempts: count.describe("After so many failed attempts, a job becomes a dead letter."),
+    backoffSeconds: z.array(z.number()).describe("The waits before the retries; the last one repeats."),
     ownRetries: retryFields.ownRetries,
     giveUpSeconds: z.number().optional().describe("Only a webhook or a bridge has it."),
     paused: z.boolean(),

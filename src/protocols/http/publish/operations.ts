@@ -7,7 +7,7 @@ import { answeredPropertySchemas, PropertyHeader, propertyHeaderSchemas } from "
 import { delayedAnswer } from "../request/delay.js";
 import { keyHeader, replayedHeader } from "../request/idempotency-key.js";
 import { topicParams } from "../request/topic-path.js";
-import { binary, count, type Operation, positive, WRITE_ERRORS } from "../routes/route.js";
+import { anyBytes, binary, count, type Operation, positive, WRITE_ERRORS } from "../routes/route.js";
 import { conditionHeaders } from "./conditions.js";
 import { publishQuery } from "./publish-target.js";
 import { requestQuery } from "./request-target.js";
@@ -28,10 +28,14 @@ const publishedRecords = z
   .meta({ id: "PublishedRecords" });
 const QUEUED = { status: 202, description: "Queued." };
 
+/** The empty `allOf` allows any value. It makes openapi-python-client write a class, by which it tells JSON from bytes. */
+const jsonPayload = z.unknown().meta({ id: "JsonPayload", description: "The payload.", allOf: [{}] });
+
 const payloadBody = {
   // First, so that the page at /docs has a field to type in.
   "text/plain": z.string().describe("The payload."),
-  "*/*": binary.describe("The payload, kept byte for byte with its content type."),
+  "application/json": jsonPayload,
+  ...anyBytes("The payload, kept byte for byte with its content type."),
 };
 
 export const PUBLISH: Operation = {
@@ -89,6 +93,7 @@ export const PUBLISH_RECORDS: Operation = {
       .describe(
         "One record of the history a line, up to 10,000. Its id, topic, offset, timestamp, retain and expiresAt are ignored.",
       ),
+    "application/octet-stream": binary.describe("The same lines."),
   },
   answers: [
     { status: 201, description: "Committed.", body: z.xor([publishedRecords, delayedAnswer]) },
@@ -111,7 +116,7 @@ export const REQUEST: Operation = {
       status: 200,
       description:
         "The reply. Its properties come as headers, up to 4 KiB of them. `jangada-error` is always among them.",
-      body: { "*/*": binary.describe("The reply's payload, with its content type.") },
+      body: anyBytes("The reply's payload, with its content type."),
       headers: {
         ...replayedHeader,
         ...answeredPropertySchemas,

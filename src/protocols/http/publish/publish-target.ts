@@ -80,7 +80,7 @@ function isAcknowledged(query: Query): boolean {
 
 /** Describes the parameters that `publishTargetOf` reads by hand, since a fleet's URLs outnumber the cache. */
 export const publishQuery = {
-  retain: flag.describe("Becomes the topic's retained message; an empty body deletes it."),
+  retain: z.boolean().optional().describe("Becomes the topic's retained message; an empty body deletes it."),
   retained: flagAlias("retain"),
   expires: z
     .int()

@@ -47,6 +47,7 @@ export const delayQuery = {
   zone: z.string().optional().describe(`With \`cron\`: ${ZONE_RULE}. Left out, it is UTC.`),
 };
 
+export const delayKey = z.string().describe("With the topic, it replaces or cancels the message.");
 export const due = z.int().describe("When it is published next, in milliseconds since 1970.");
 export const scheduleFields = {
   every: z.string().optional().describe("The period of a schedule, with a unit."),
@@ -54,7 +55,7 @@ export const scheduleFields = {
   zone: z.string().optional().describe("The time zone of `cron`."),
 };
 export const delayedAnswer = z
-  .object({ topic: z.string(), key: z.string(), due, ...scheduleFields })
+  .object({ topic: z.string(), key: delayKey, due, ...scheduleFields })
   .meta({ id: "Delayed" });
 
 /** The `scheduleFields` of an answer. */

@@ -149,7 +149,7 @@ export function queryOf<Declared extends Fields>(url: string, fields: Declared):
 /** A parameter that is false when it is left out. */
 export const flag = z.boolean().default(false);
 
-/** Describes the alias of `Query.flag`. */
+/** Describes the alias of `Query.flag`. The flag itself must have no default: generated clients would send it, and overrule the alias. */
 export function flagAlias(name: string): z.ZodType {
   const description = `Another spelling of \`${name}\`, which counts where that is left out.`;
   return z.boolean().optional().meta({ description, "x-alias-of": name });

@@ -164,7 +164,16 @@ export function topicFilterOf(url: string): string {
 }
 
 /** The endings of a topic's paths. */
-const PARTS = ["", "/messages", "/records", "/requests", "/retained", "/series", "/stream"] as const;
+const PARTS = [
+  "",
+  "/messages",
+  "/records",
+  "/requests",
+  "/retained",
+  "/retained/payload",
+  "/series",
+  "/stream",
+] as const;
 /** Before `PARTS` when the topic is in the query. */
 const IN_QUERY = "/topic";
 

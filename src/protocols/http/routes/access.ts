@@ -20,9 +20,7 @@ import {
   grantRow,
   grantRows,
   issuerChanges,
-  issuerRow,
   issuerRows,
-  limitsRow,
   limitsRows,
   limitsSchema,
   sortedBy,
@@ -73,13 +71,15 @@ function warningsOf(changes: readonly AccessChange[]): { warnings?: string[] } {
 /** Reads of the rules wait for a leader. */
 const READ_ERRORS = ["invalid_request", "no_leader"] as const;
 
-const differenceSchema = z.object({
-  line: count,
-  detail: z.string(),
-  offers: z.array(
-    z.object({ effect: z.string(), to: z.string(), rights: z.array(z.string()), filter: z.string() }),
-  ),
-});
+const differenceSchema = z
+  .object({
+    line: count,
+    detail: z.string(),
+    offers: z.array(
+      z.object({ effect: z.string(), to: z.string(), rights: z.array(z.string()), filter: z.string() }),
+    ),
+  })
+  .meta({ id: "ImportDifference" });
 
 const documentRoutes: readonly Route[] = [
   route({
@@ -118,7 +118,9 @@ const documentRoutes: readonly Route[] = [
     answer: {
       status: 200,
       description: "The changes, in words.",
-      body: z.object({ changes: z.array(z.string()), closed: closedFlag, warnings: warningList }),
+      body: z
+        .object({ changes: z.array(z.string()), closed: closedFlag, warnings: warningList })
+        .meta({ id: "AccessChanges" }),
     },
     errors: WRITE_ERRORS,
     async handle({ query: { dryRun }, body, request }, context) {
@@ -139,26 +141,30 @@ const documentRoutes: readonly Route[] = [
     summary: "Adds the users and grants of mosquitto's files, all or nothing",
     requires: "admin",
     query: { dryRun: flag.describe("Changes nothing.") },
-    body: z.strictObject({
-      passwords: z.string().optional().describe("The text of a mosquitto password file."),
-      acl: z.string().optional().describe("The text of a mosquitto ACL file."),
-      anonymous: z.boolean().default(false).describe("As mosquitto's `allow_anonymous`."),
-      dryRun: z
-        .boolean()
-        .default(false)
-        .describe("Changes nothing, and only counts and lists the differences."),
-    }),
+    body: z
+      .strictObject({
+        passwords: z.string().optional().describe("The text of a mosquitto password file."),
+        acl: z.string().optional().describe("The text of a mosquitto ACL file."),
+        anonymous: z.boolean().default(false).describe("As mosquitto's `allow_anonymous`."),
+        dryRun: z
+          .boolean()
+          .default(false)
+          .describe("Changes nothing, and only counts and lists the differences."),
+      })
+      .meta({ id: "AccessImport" }),
     bodyBytesMax: limits.accessDocumentBytesMax,
     answer: {
       status: 200,
       description: "The numbers imported, and the lines of the ACL that will work differently.",
-      body: z.object({
-        users: count,
-        grants: count,
-        closed: closedFlag,
-        differenceCount: count.optional(),
-        differences: z.array(differenceSchema).optional(),
-      }),
+      body: z
+        .object({
+          users: count,
+          grants: count,
+          closed: closedFlag,
+          differenceCount: count.optional(),
+          differences: z.array(differenceSchema).optional(),
+        })
+        .meta({ id: "ImportedAccess" }),
     },
     errors: WRITE_ERRORS,
     async handle({ query, body: { dryRun, ...files }, request }, context) {
@@ -204,7 +210,11 @@ const grantRoutes: readonly Route[] = [
     summary: "Lists grants",
     requires: "admin",
     query: { to: subject.optional() },
-    answer: { status: 200, description: "Sorted.", body: z.object({ grants: grantList }) },
+    answer: {
+      status: 200,
+      description: "Sorted.",
+      body: z.object({ grants: grantList }).meta({ id: "GrantList" }),
+    },
     errors: READ_ERRORS,
     handle: ({ query: { to } }, { broker }) => ({
       grants: grantRows(to === undefined ? broker.access.grants() : broker.access.grantsTo(to)),
@@ -218,11 +228,13 @@ const grantRoutes: readonly Route[] = [
     tag: "access",
     summary: "Grants rights on a topic filter",
     requires: "admin",
-    body: z.strictObject({ to: subject, rights: z.array(grantRight).min(1), filter: grantFilter }),
+    body: z
+      .strictObject({ to: subject, rights: z.array(grantRight).min(1), filter: grantFilter })
+      .meta({ id: "NewGrant" }),
     answer: {
       status: 201,
       description: "Granted, now or before.",
-      body: z.object({ grants: grantList, warnings: warningList }),
+      body: z.object({ grants: grantList, warnings: warningList }).meta({ id: "Granted" }),
     },
     errors: WRITE_ERRORS,
     async handle({ body: { to, rights, filter }, request }, context) {
@@ -284,8 +296,14 @@ const grantRoutes: readonly Route[] = [
     },
     answer: {
       status: 200,
-      description: "With the grants that allow it, or else all that the user has of that right.",
-      body: z.object({ allowed: z.boolean(), reason: z.string(), grants: grantList }),
+      description: "The decision.",
+      body: z
+        .object({
+          allowed: z.boolean(),
+          reason: z.string(),
+          grants: grantList.describe("Those that allow it, or else all that the user has of this right."),
+        })
+        .meta({ id: "GrantReason" }),
     },
     errors: READ_ERRORS,
     handle({ query: { user = "", right, topic, clientId = "", groups: list = "" } }, { broker, gate }) {
@@ -295,6 +313,17 @@ const grantRoutes: readonly Route[] = [
   }),
 ];
 
+const ceiling = count.describe("For each user on each node; 0 for no limit.");
+const userLimits = z
+  .object({
+    connections: ceiling,
+    subscriptions: ceiling,
+    publishesPerSecond: ceiling,
+    bytesPerSecond: ceiling,
+  })
+  .meta({ id: "UserLimits" });
+const listedLimits = z.object({ to: subject, ...userLimits.shape }).meta({ id: "ListedLimits" });
+
 const limitRoutes: readonly Route[] = [
   route({
     operationId: "listLimits",
@@ -303,7 +332,11 @@ const limitRoutes: readonly Route[] = [
     tag: "access",
     summary: "Lists limits",
     requires: "admin",
-    answer: { status: 200, description: "Sorted.", body: z.object({ limits: z.array(limitsRow) }) },
+    answer: {
+      status: 200,
+      description: "Sorted.",
+      body: z.object({ limits: z.array(listedLimits) }).meta({ id: "LimitsList" }),
+    },
     errors: READ_ERRORS,
     handle: (_call, { broker }) => ({ limits: limitsRows(broker.access) }),
   }),
@@ -317,7 +350,7 @@ const limitRoutes: readonly Route[] = [
     requires: "admin",
     query: { to: subject.min(1) },
     body: limitsSchema,
-    answer: { status: 200, description: "The limits.", body: limitsRow },
+    answer: { status: 200, description: "The limits.", body: listedLimits },
     errors: WRITE_ERRORS,
     async handle({ query: { to }, body, request }, context) {
       const changed = withLimits(context.broker.access.limitsTo(to), body);
@@ -336,23 +369,43 @@ const limitRoutes: readonly Route[] = [
     answer: {
       status: 200,
       description: "The users that are active on this node.",
-      body: z.object({
-        users: z.array(
-          z.object({
-            user: z.string(),
-            connections: count,
-            subscriptions: count,
-            slowed: count,
-            refused: count,
-            limits: limitsSchema,
-          }),
-        ),
-      }),
+      body: z
+        .object({
+          users: z.array(
+            z
+              .object({
+                user: z.string(),
+                connections: count,
+                subscriptions: count,
+                slowed: count,
+                refused: count,
+                limits: userLimits,
+              })
+              .meta({ id: "Usage" }),
+          ),
+        })
+        .meta({ id: "UsageList" }),
     },
     errors: READ_ERRORS,
     handle: async (_call, { gate }) => ({ users: sortedBy(await gate.usage.rows(), ({ user }) => user) }),
   }),
 ];
+
+const issuerSchema = z
+  .object({
+    name: z.string().describe("The `iss` of its tokens."),
+    audience: z.string().describe("Must be in a token's `aud`."),
+    algorithms: z.array(z.string()).describe('Such as `["RS256"]`.'),
+    keys: z
+      .array(z.looseObject({}))
+      .optional()
+      .describe("JSON Web Keys; either these or `jwksUrl`. Answers leave out shared secrets."),
+    jwksUrl: z.string().optional(),
+    userClaim: z.string().optional().describe("The claim with the user's name; `sub` unless it is set."),
+    groupsClaim: z.string().optional().describe("Without it, tokens give no groups."),
+    userPrefix: z.string().optional().describe("Keeps the users of several issuers apart."),
+  })
+  .meta({ id: "Issuer" });
 
 const issuerRoutes: readonly Route[] = [
   route({
@@ -365,7 +418,7 @@ const issuerRoutes: readonly Route[] = [
     answer: {
       status: 200,
       description: "Without HMAC secrets.",
-      body: z.object({ issuers: z.array(issuerRow) }),
+      body: z.object({ issuers: z.array(issuerSchema) }).meta({ id: "IssuerList" }),
     },
     errors: READ_ERRORS,
     handle: (_call, { broker }) => ({ issuers: issuerRows(broker.access) }),
@@ -384,8 +437,13 @@ const issuerRoutes: readonly Route[] = [
       .looseObject({})
       .describe(
         "`audience`, `algorithms`, and `keys` (JWKs) or `jwksUrl`; optionally `userClaim`, `groupsClaim` and `userPrefix`.",
-      ),
-    answer: { status: 200, description: "Done.", body: z.object({ closed: closedFlag }) },
+      )
+      .meta({ id: "IssuerSettings" }),
+    answer: {
+      status: 200,
+      description: "Done.",
+      body: z.object({ closed: closedFlag }).meta({ id: "TrustedIssuer" }),
+    },
     errors: WRITE_ERRORS,
     handle: ({ query, body, request }, context) =>
       commit(context, request, issuerChanges(context.broker.access, query.name, body)),

@@ -33,7 +33,8 @@ const clientSchema = z
     ...lagFields,
     behind: z.boolean(),
   })
-  .meta({ id: "Client" });
+  // A client that oapi-codegen makes has this name itself.
+  .meta({ id: "Client", "x-go-name": "ConnectedClient" });
 
 const unanswered = z
   .array(z.string())

@@ -286,6 +286,7 @@ export const consumerRoutes: readonly Route[] = [
             `For so long a push is signed with the old secret too; ${GRACE_SECONDS} unless it is set.`,
           ),
       })
+      .meta({ id: "SecretRotation" })
       .optional(),
     answer: { status: 200, description: "The consumer, with `secret`.", body: consumerSchema },
     errors: CHANGE_ERRORS,

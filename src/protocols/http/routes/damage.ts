@@ -6,6 +6,8 @@ import { count, type Route, route } from "./route.js";
 
 const NAME_LENGTH_MAX = 256;
 
+const reportSchema = damageReport.meta({ id: "DamageReport" });
+
 export const damageRoutes: readonly Route[] = [
   route({
     operationId: "damage",
@@ -14,7 +16,7 @@ export const damageRoutes: readonly Route[] = [
     tag: "operations",
     summary: "This node's damaged files, and the messages that it cannot read",
     requires: "admin",
-    answer: { status: 200, description: "What the node has found so far.", body: damageReport },
+    answer: { status: 200, description: "What the node has found so far.", body: reportSchema },
     errors: ["no_leader"],
     handle: (_call, { damage }) => damage().report(),
   }),
@@ -29,7 +31,7 @@ export const damageRoutes: readonly Route[] = [
     answer: {
       status: 200,
       description: "It has begun. GET /damage has `checking` until it ends.",
-      body: damageReport,
+      body: reportSchema,
     },
     errors: ["no_leader"],
     handle(_call, { damage }) {
@@ -56,7 +58,7 @@ export const damageRoutes: readonly Route[] = [
     answer: {
       status: 200,
       description: "The messages for which readers get a gap from now on.",
-      body: damagedFile.pick({ messages: true, holes: true }),
+      body: damagedFile.pick({ messages: true, holes: true }).meta({ id: "GivenUp" }),
     },
     errors: ["give_up_refused", "upgrade_pending", "no_leader"],
     handle({ body: { nodeId, path, messages }, request }, { audit, damage }) {

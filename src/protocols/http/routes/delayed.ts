@@ -11,7 +11,7 @@ import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { submitted } from "../context.js";
-import { due, scheduleFields, scheduleJson } from "../request/delay.js";
+import { delayKey, due, scheduleFields, scheduleJson } from "../request/delay.js";
 import { flag, keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
 import { clearDelayedRoute, type Selection, selectionOf, selectionQuery } from "./clear-delayed.js";
 import { count, NO_CONTENT, positive, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
@@ -25,7 +25,7 @@ const PLACE = /^\d{1,15}\/\d{1,15}$/;
 const waitingSchema = z
   .object({
     topic: z.string(),
-    key: z.string(),
+    key: delayKey,
     due,
     ...scheduleFields,
     stopped: z

@@ -43,7 +43,12 @@ export const deleteTopicsRoute: Route = route({
     status: 200,
     description: "The topics.",
     body: z
-      .object({ topics: count, messages: count, bytes: count, first: z.array(z.string()) })
+      .object({
+        topics: count,
+        messages: count,
+        bytes: count,
+        first: z.array(z.string()).describe("The first ten names."),
+      })
       .meta({ id: "DeletedTopics" }),
   },
   errors: WRITE_ERRORS,

@@ -51,7 +51,7 @@ const historyPageSchema = z
       .describe(
         "Only with `before`: the `before` of the older page. Null on the oldest, and in a range that is read forwards.",
       ),
-    gap: z.object({ after: eventId, resumedAt: eventId }).optional(),
+    gap: z.object({ after: eventId, resumedAt: eventId }).meta({ id: "Gap" }).optional(),
   })
   .meta({ id: "HistoryPage" });
 

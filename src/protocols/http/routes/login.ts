@@ -15,20 +15,24 @@ import type { HttpContext } from "../context.js";
 import { isCrossSite } from "../request/origins.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
-const credentialsSchema = z.strictObject({ user: z.string(), password: z.string() });
+const credentialsSchema = z
+  .strictObject({ user: z.string(), password: z.string() })
+  .meta({ id: "Credentials" });
 
 const LOGIN = {
   status: 200,
   description: "The caller and the filters that it may read and write. `open`: the node asks for no login.",
-  body: z.object({
-    open: z.boolean(),
-    user: z.string().nullable(),
-    groups: z.array(z.string()),
-    admin: z.boolean(),
-    read: z.array(z.string()),
-    write: z.array(z.string()),
-    warning: z.string().optional().describe("For a page of another site: its cookie will not be sent."),
-  }),
+  body: z
+    .object({
+      open: z.boolean().describe("The nodes have no users and allow everything."),
+      user: z.string().nullable().describe("Null without a login."),
+      groups: z.array(z.string()),
+      admin: z.boolean(),
+      read: z.array(z.string()).describe("Topic filters."),
+      write: z.array(z.string()).describe("Topic filters."),
+      warning: z.string().optional().describe("For a page of another site: its cookie will not be sent."),
+    })
+    .meta({ id: "Identity" }),
 };
 const LOGIN_ERRORS = ["invalid_request", "login_failed", "rate_limited", "overloaded"] as const;
 

@@ -1,4 +1,5 @@
 /** Builds /openapi.json (OpenAPI 3.1, JSON Schema 2020-12) from the routes' declarations. */
+import { STATUS_CODES } from "node:http";
 import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
 import { assertInvariant, type ErrorCode } from "../../../errors.js";
@@ -20,13 +21,33 @@ type JsonSchema = z.core.JSONSchema.JSONSchema;
 /** The named schemas that the document has used so far. */
 type Components = Record<string, JsonSchema>;
 
-/** Fits one object of zod's output to the document. */
+/** Fits one object of zod's output to the document, and to what generators of clients make of it. */
 function tidy(schema: JsonSchema): void {
+  const types = [schema.type].flat();
+  // Without a format, generators for Go and Java take 32 bits, which hold no time in milliseconds.
+  if (types.includes("number")) schema.format = "double";
+  else if (types.includes("integer") && (schema.maximum ?? Number.POSITIVE_INFINITY) >= 2 ** 31)
+    schema.format = "int64";
   // zod gives every integer the bounds of JavaScript's numbers.
   if (schema.minimum === Number.MIN_SAFE_INTEGER) delete schema.minimum;
   if (schema.maximum === Number.MAX_SAFE_INTEGER) delete schema.maximum;
-  if (schema.type === "object" && schema.properties !== undefined) schema.required ??= [];
+  // openapi-python-client cannot read `items: false`, and oapi-codegen ignores `prefixItems`. `maxItems` ends the tuple.
+  if (schema.prefixItems !== undefined) {
+    const [first = {}, ...others] = schema.prefixItems;
+    schema.items = others.every((other) => isDeepStrictEqual(other, first)) ? first : {};
+    schema.maxItems = schema.prefixItems.length;
+  }
+  if (schema.type === "object" && schema.properties !== undefined) {
+    schema.required ??= [];
+    // oapi-codegen would send null for each field that its caller leaves out, and null removes a setting or a password.
+    for (const [name, field] of Object.entries(schema.properties as Record<string, JsonSchema>))
+      if (!schema.required.includes(name) && isNullable(field)) field["x-omitempty"] = true;
+  }
   if (schema.$ref !== undefined) schema.$ref = schema.$ref.replace("#/$defs/", "#/components/schemas/");
+}
+
+function isNullable({ type, anyOf = [] }: JsonSchema): boolean {
+  return [type].flat().includes("null") || anyOf.some(isNullable);
 }
 
 /** Converts fields to the JSON Schema of an object, and moves the named schemas among them to `components`. */
@@ -55,11 +76,12 @@ function parametersOf(place: string, fields: Fields | undefined, components: Com
   if (fields === undefined) return [];
   const { properties = {}, required = [] } = convert(fields, components);
   return Object.entries(properties as Record<string, JsonSchema>).map(
-    ([name, { description, ...schema }]) => ({
+    ([name, { description, "x-go-name": goName, ...schema }]) => ({
       name,
       in: place,
       required: required.includes(name),
       description,
+      "x-go-name": goName,
       schema,
     }),
   );
@@ -94,14 +116,26 @@ function errorsOf({ errors = [], method, requires, params, query, body }: Operat
   return codes;
 }
 
+/** Such as `NotFound`. */
+const nameOfStatus = (status: number): string => STATUS_CODES[status]?.replaceAll(" ", "") ?? `${status}`;
+
+function problemReference(code: ErrorCode): [number, object] {
+  const status = STATUS_BY_CODE[code];
+  return [status, { $ref: `#/components/responses/${nameOfStatus(status)}` }];
+}
+
 /** The response of an error's status names all codes that have this status. */
-function problemResponses(components: Components): (code: ErrorCode) => [number, object] {
+function problemResponses(components: Components): object {
   const content = contentOf({ [PROBLEM_TYPE]: problemSchema }, components);
-  return (code) => {
-    const status = STATUS_BY_CODE[code];
-    const known = Object.entries(STATUS_BY_CODE).filter(([, its]) => its === status);
-    return [status, { description: known.map(([name]) => `\`${name}\``).join(", "), content }];
-  };
+  return Object.fromEntries(
+    Object.values(STATUS_BY_CODE).map((status) => {
+      const known = Object.entries(STATUS_BY_CODE).filter(([, its]) => its === status);
+      return [
+        nameOfStatus(status),
+        { description: known.map(([name]) => `\`${name}\``).join(", "), content },
+      ];
+    }),
+  );
 }
 
 /** An OpenAPI operation; only the fields that are read here are named. */
@@ -129,7 +163,7 @@ function describe(operation: Operation, components: Components): Described {
     requestBody: body && { required: !(body instanceof z.ZodOptional), content: contentOf(body, components) },
     responses: Object.fromEntries([
       ...answers.map((answer) => [answer.status, responseOf(answer, components)]),
-      ...errorsOf(operation).map(problemResponses(components)),
+      ...errorsOf(operation).map(problemReference),
     ]),
   };
 }
@@ -209,6 +243,7 @@ export function openApiText(operations: readonly Operation[]): string {
         password: { type: "http", scheme: "basic" },
         token: { type: "http", scheme: "bearer", bearerFormat: "JWT" },
       },
+      responses: problemResponses(schemas),
       schemas,
     },
   });

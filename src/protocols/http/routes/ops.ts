@@ -30,6 +30,11 @@ const nodeSchema = z
   })
   .meta({ id: "Node" });
 
+const overviewSchema = shapes.overview.meta({ id: "Overview" });
+// These stand several times in it.
+overviewSchema.shape.now.register(z.globalRegistry, { id: "OverviewPoint" });
+overviewSchema.shape.slow.element.register(z.globalRegistry, { id: "OverviewClient" });
+
 export const operatorRoutes: readonly Route[] = [
   // It needs no leader, because it matters most when there is none.
   route({
@@ -41,7 +46,7 @@ export const operatorRoutes: readonly Route[] = [
     summary: "The cluster's problems, its busiest clients and topics, and an hour of this node's rates",
     requires: "monitor",
     query: { since: z.int().min(0).optional().describe("Only history after this `at`.") },
-    answer: { status: 200, description: "The overview.", body: shapes.overview },
+    answer: { status: 200, description: "The overview.", body: overviewSchema },
     async handle({ query: { since = 0 }, request }, context) {
       const rights = await rightsOf(context, request);
       return context.overview.report(since, (name) => mayName(rights(), name), rights().isAdmin);

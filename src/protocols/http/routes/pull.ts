@@ -35,15 +35,17 @@ const wait = z
 const pulledSchema = z
   .object({
     messages: z.array(
-      z.object({
-        ...envelopeSchema.shape,
-        receipt: z.string().describe("Opaque; good at every node."),
-        attempt: positive,
-        alone: z
-          .literal(true)
-          .optional()
-          .describe("Its last lease ran out, so it comes alone: it may be what crashes workers."),
-      }),
+      z
+        .object({
+          ...envelopeSchema.shape,
+          receipt: z.string().describe("Opaque; good at every node."),
+          attempt: positive,
+          alone: z
+            .literal(true)
+            .optional()
+            .describe("Its last lease ran out, so it comes alone: it may be what crashes workers."),
+        })
+        .meta({ id: "PulledJob" }),
     ),
     ackWaitSeconds: z.number().describe("The length of the leases."),
   })
@@ -71,14 +73,16 @@ const LIST = "must be a list of receipts";
 const failure = z.union(
   [
     receipt,
-    z.strictObject({
-      receipt,
-      afterSeconds: seconds().nullish().describe("For `retry`, in place of the consumer's back-off."),
-      reason: z
-        .string()
-        .nullish()
-        .describe(`For the last error and the dead letter; cut at ${limits.reasonLengthMax} characters.`),
-    }),
+    z
+      .strictObject({
+        receipt,
+        afterSeconds: seconds().nullish().describe("For `retry`, in place of the consumer's back-off."),
+        reason: z
+          .string()
+          .nullish()
+          .describe(`For the last error and the dead letter; cut at ${limits.reasonLengthMax} characters.`),
+      })
+      .meta({ id: "JobFailure" }),
   ],
   'must be a receipt, or {"receipt": text, "afterSeconds"?: number, "reason"?: text}',
 );

@@ -19,6 +19,7 @@ const changeQuery = {
 
 const removesSchema = z
   .object({ topics: count, messages: count, bytes: count.describe("Of payloads.") })
+  .meta({ id: "Removals" })
   .describe("The kept messages that go because of this change.");
 
 const changeSchema = z
@@ -98,7 +99,12 @@ export const retentionRoutes: readonly Route[] = [
       status: 200,
       description: "The rules by their filters, and this member's limits for other topics.",
       body: z
-        .object({ rules: z.array(listedRule), defaults: z.object({ ageMs: positive, bytes: positive }) })
+        .object({
+          rules: z.array(listedRule),
+          defaults: z
+            .object({ ageMs: positive, bytes: positive })
+            .describe("The node's limits for topics without a rule."),
+        })
         .meta({ id: "RetentionRules" }),
     },
     errors: ["no_leader"],
@@ -151,7 +157,7 @@ export const retentionRoutes: readonly Route[] = [
     answer: {
       status: 200,
       description: "As counted by this member.",
-      body: z.object({ removes: removesSchema }),
+      body: z.object({ removes: removesSchema }).meta({ id: "RetentionPreview" }),
     },
     errors: ["invalid_topic", "topic_not_found", "not_ready", "no_leader"],
     async handle({ query: { topic, ageMs, bytes } }, { broker, cluster }) {

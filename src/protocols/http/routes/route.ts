@@ -10,7 +10,7 @@
  *       summary: "Counts topics",
  *       requires: "monitor",
  *       query: { prefix: z.string().default("") },
- *       answer: { status: 200, description: "The number.", body: z.object({ count: z.int() }) },
+ *       answer: { status: 200, description: "The number.", body: z.object({ count: z.int() }).meta({ id: "TopicCount" }) },
  *       handle: ({ query }, { broker }) => ({ count: broker.topics(query.prefix, null, Infinity).length }),
  *     })
  *
@@ -77,7 +77,10 @@ export interface Answer<Body extends Content | undefined = Content | undefined> 
   readonly headers?: Fields;
 }
 
-/** A route without its handler. A schema with `.meta({ id })` becomes a component of that name in /openapi.json. */
+/**
+ * A route without its handler. A schema with `.meta({ id })` becomes a component of that name in /openapi.json, and a type of that
+ * name in generated clients. Every JSON body needs one.
+ */
 export interface Operation {
   readonly operationId: string;
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -261,3 +264,9 @@ export const WRITE_ERRORS: readonly ErrorCode[] = [
 export const count = z.int().min(0);
 export const positive = z.int().min(1);
 export const binary = z.string().meta({ format: "binary" });
+
+/** Any bytes, of any media type. openapi-python-client knows bytes only by the first of these two. */
+export function anyBytes(description: string): Readonly<Record<string, z.ZodType>> {
+  const schema = binary.describe(description);
+  return { "application/octet-stream": schema, "*/*": schema };
+}

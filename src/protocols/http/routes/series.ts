@@ -77,7 +77,9 @@ const seriesSchema = z.object({ ...headFields, ...lineFields }).meta({ id: "Seri
 const seriesListSchema = z
   .object({
     ...headFields,
-    series: z.array(z.object({ topic: z.string(), field: z.string(), ...lineFields })).describe("By topic."),
+    series: z
+      .array(z.object({ topic: z.string(), field: z.string(), ...lineFields }).meta({ id: "SeriesLine" }))
+      .describe("By topic."),
   })
   .meta({ id: "SeriesList" });
 

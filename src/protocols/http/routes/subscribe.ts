@@ -16,7 +16,7 @@ import type { HttpContext } from "../context.js";
 import { marksOf } from "../message/marks.js";
 import type { CorsHeaders } from "../request/origins.js";
 import { pastQuery } from "../request/past.js";
-import { flag, flagAlias } from "../request/query.js";
+import { flagAlias } from "../request/query.js";
 import { isTicketAddress } from "../request/ticket-address.js";
 import { topicParams } from "../request/topic-path.js";
 import { withEndToCome } from "../stream/cursor.js";
@@ -196,7 +196,11 @@ const streamQuery = {
     .string()
     .optional()
     .describe("Starts after this event id. The Last-Event-ID header is stronger."),
-  last_event_id: z.string().optional().describe("Another spelling of `lastEventId`."),
+  // In Go both would be `LastEventId`.
+  last_event_id: z
+    .string()
+    .optional()
+    .meta({ description: "Another spelling of `lastEventId`.", "x-go-name": "LastEventIdAlias" }),
   from: z
     .string()
     .optional()
@@ -220,9 +224,12 @@ const streamQuery = {
     .describe(
       "Closes the stream after the first message that was published with `end=true`, and `event: end`.",
     ),
-  retained: flag.describe(
-    "Matching retained messages come first, without an id of their own; when a client reconnects by header, only if the connection was lost among them.",
-  ),
+  retained: z
+    .boolean()
+    .optional()
+    .describe(
+      "Matching retained messages come first, without an id of their own; when a client reconnects by header, only if the connection was lost among them.",
+    ),
   retain: flagAlias("retained"),
   presence: z
     .string()

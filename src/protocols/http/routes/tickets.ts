@@ -17,14 +17,18 @@ const SECONDS_MAX = loginLimits.ticketMsMax / 1_000;
 const SECONDS = `must be a whole number from 1 to ${SECONDS_MAX}`;
 const FILTERS = 'must be a list of topic filters, such as ["users/17/#"]';
 
-const presenceSchema = z.strictObject(
-  {
-    topic: z.string("must be the topic to hold"),
-    info: z.string("must be text; send an object as its JSON").nullish(),
-    grace: z.union([z.number(), z.string()], "must be seconds, or a time such as 2m").nullish(),
-  },
-  { error: ({ code }) => (code === "invalid_type" ? "must be a topic, or {topic, info, grace}" : undefined) },
-);
+const presenceSchema = z
+  .strictObject(
+    {
+      topic: z.string("must be the topic to hold"),
+      info: z.string("must be text; send an object as its JSON").nullish(),
+      grace: z.union([z.number(), z.string()], "must be seconds, or a time such as 2m").nullish(),
+    },
+    {
+      error: ({ code }) => (code === "invalid_type" ? "must be a topic, or {topic, info, grace}" : undefined),
+    },
+  )
+  .meta({ id: "TicketPresence" });
 
 const requestSchema = z
   .strictObject({
@@ -77,10 +81,12 @@ export const ticketRoute = route({
   answer: {
     status: 201,
     description: "The ticket. It also ends with the caller's login or right.",
-    body: z.object({
-      url: z.string().describe("For `new EventSource(url)`. Keep it as secret as a password."),
-      expires: z.int().describe("Milliseconds since 1970."),
-    }),
+    body: z
+      .object({
+        url: z.string().describe("For `new EventSource(url)`. Keep it as secret as a password."),
+        expires: z.int().describe("Milliseconds since 1970."),
+      })
+      .meta({ id: "Ticket" }),
   },
   errors: ["invalid_topic", "invalid_filter", "too_many_subscriptions", "upgrade_pending", ...WRITE_ERRORS],
   async handle({ body, request, reply }, context) {

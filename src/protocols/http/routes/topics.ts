@@ -20,11 +20,10 @@ const retentionSchema = z
 const topicSchema = z
   .object({
     name: z.string(),
-    messages: count,
-    bytes: count,
-    nextOffset: offset,
-    // Null while nothing was ever published.
-    newestId: eventId.nullable(),
+    messages: count.describe("How many are kept."),
+    bytes: count.describe("Of the kept messages."),
+    nextOffset: offset.describe("The offset that the next message will have: so many were published in all."),
+    newestId: eventId.nullable().describe("The event id of the newest message; null while there was none."),
     createdAt: timestamp,
     retention: retentionSchema,
     retentionInForce: inForceSchema,

@@ -12,12 +12,14 @@ import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.
 
 const chosenPassword = z.string().min(1, "must not be empty").nullish();
 const generatedPassword = z.string().optional().describe("If it was generated; it is never shown again.");
-const userSchema = z.object({
-  name: z.string(),
-  hasPassword: z.boolean(),
-  groups: z.array(z.string()),
-  blocked: z.boolean(),
-});
+const userSchema = z
+  .object({
+    name: z.string(),
+    hasPassword: z.boolean(),
+    groups: groupList,
+    blocked: z.boolean(),
+  })
+  .meta({ id: "User" });
 
 function userJson({ name, password, groups, blocked }: User): Json<typeof userSchema> {
   return { name, hasPassword: password !== "", groups, blocked };
@@ -54,7 +56,7 @@ export const userRoutes: readonly Route[] = [
     answer: {
       status: 200,
       description: "A page.",
-      body: z.object({ users: z.array(userSchema), next: z.string().nullable() }),
+      body: z.object({ users: z.array(userSchema), next: z.string().nullable() }).meta({ id: "UserPage" }),
     },
     errors: ["no_leader"],
     handle({ query: { prefix = "", after = "", limit } }, { broker }) {
@@ -71,20 +73,24 @@ export const userRoutes: readonly Route[] = [
     tag: "access",
     summary: "Adds a user; the first joins @admins and closes the cluster",
     requires: "admin",
-    body: z.strictObject({
-      name: z.string(),
-      password: chosenPassword.describe("Generated when left out; null for a user of tokens."),
-      groups: groupList.optional(),
-    }),
+    body: z
+      .strictObject({
+        name: z.string(),
+        password: chosenPassword.describe("Generated when left out; null for a user of tokens."),
+        groups: groupList.optional(),
+      })
+      .meta({ id: "NewUser" }),
     answer: {
       status: 201,
       description: "The user.",
-      body: z.object({
-        name: z.string(),
-        groups: z.array(z.string()),
-        password: generatedPassword,
-        closed: closedFlag,
-      }),
+      body: z
+        .object({
+          name: z.string(),
+          groups: z.array(z.string()),
+          password: generatedPassword,
+          closed: closedFlag,
+        })
+        .meta({ id: "AddedUser" }),
     },
     errors: ["user_exists", ...WRITE_ERRORS],
     async handle({ body: { name, password: chosen, groups: asked = [] }, request }, context) {
@@ -112,16 +118,29 @@ export const userRoutes: readonly Route[] = [
     summary: "Changes a user's password or groups, or blocks a name",
     requires: "admin",
     query: { name: z.string().min(1) },
-    body: z.strictObject({
-      password: chosenPassword.describe("Null removes it."),
-      generatePassword: z.boolean().optional(),
-      groups: groupList.optional(),
-      blocked: blockedFlag.optional(),
-    }),
+    body: z
+      .strictObject({
+        password: chosenPassword.describe("Null for a user who logs in only with a token or a certificate."),
+        generatePassword: z
+          .boolean()
+          .optional()
+          .describe("Makes a new password, which only the answer shows."),
+        groups: groupList
+          .optional()
+          .describe("All groups of the user, with their `@`. A group exists as soon as it is named."),
+        blocked: blockedFlag
+          .optional()
+          .describe(
+            "Ends the user's connections and refuses further logins. It also works for a name that only tokens have.",
+          ),
+      })
+      .meta({ id: "UserChange" }),
     answer: {
       status: 200,
       description: "The user.",
-      body: userSchema.extend({ password: generatedPassword, closed: closedFlag }),
+      body: userSchema
+        .extend({ password: generatedPassword, closed: closedFlag })
+        .meta({ id: "ChangedUser" }),
     },
     errors: ["user_not_found", ...WRITE_ERRORS],
     async handle({ query: { name }, body, request }, context) {

@@ -38,7 +38,7 @@ export const pinRoutes: readonly Route[] = [
     operationId: "setPins",
     method: "PUT",
     summary: "Replaces the caller's pinned charts",
-    body: z.strictObject({ pins }),
+    body: z.strictObject({ pins }).meta({ id: "NewPins" }),
     answer: NO_CONTENT,
     errors: ["upgrade_pending", "too_many_topics", "retained_full", ...WRITE_ERRORS],
     async handle({ body, request }, context) {

@@ -16,7 +16,8 @@ import { versionIn } from "../../version-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency, positionHeader, positionHeaderSchema } from "../consistency.js";
 import { loginOf } from "../context.js";
-import { envelopeJson, envelopeSchema } from "../message/envelope.js";
+import { loadedPayloadHeaders } from "../message/bare-payload.js";
+import { asBuffer, envelopeJson, envelopeSchema } from "../message/envelope.js";
 import { withMarks } from "../message/marks.js";
 import {
   answeredPropertySchemas,
@@ -30,7 +31,7 @@ import { type PublishTarget, publishQuery, publishTargetOf } from "../publish/pu
 import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
 import { topicNameOf, topicParams } from "../request/topic-path.js";
 import { JSON_TYPE } from "../routes/history-page.js";
-import { type Route, type RouteContext, route, WRITE_ERRORS } from "../routes/route.js";
+import { anyBytes, type Call, type Route, type RouteContext, route, WRITE_ERRORS } from "../routes/route.js";
 import { topicNamed } from "../routes/topics.js";
 import { commit } from "./commit.js";
 
@@ -146,40 +147,74 @@ async function patch(
     : work();
 }
 
+const READ = {
+  method: "GET",
+  tag: "messages",
+  requires: "read",
+  params: topicParams,
+  query: { consistency },
+  headers: { "If-None-Match": z.string().optional().describe("The version that the client has.") },
+  otherAnswers: [{ status: 304, description: "The client has the current version.", headers: versionHeader }],
+  errors: ["invalid_topic", "topic_not_found", "retained_not_found", "no_leader"],
+} as const;
+const READ_HEADERS = { ...versionHeader, ...positionHeaderSchema, ...answeredPropertySchemas };
+
+/** Sets the headers that both forms of the message have. Gives no message if the client has this version. */
+async function read(
+  { params: { topic }, query, request, reply }: Call<typeof READ.params, typeof READ.query>,
+  context: RouteContext,
+): Promise<StoredMessage | undefined> {
+  const { broker } = context;
+  await awaitConsistency(context, query);
+  topicNamed(broker, topic);
+  reply.headers(positionHeader(context));
+  const message = retainedOf(broker, topic);
+  if (message === undefined) throw new JangadaError("retained_not_found");
+  const id = broker.eventId(message.position);
+  // Some proxies keep any answer that has an ETag.
+  reply.headers({ ETag: `"${id}"`, "Cache-Control": "no-store" });
+  if (isKnownTo(request, id)) return void reply.code(304);
+  reply.headers(propertyHeaders(message));
+  return message;
+}
+
 export const retainedRoutes: readonly Route[] = [
   route({
+    ...READ,
     operationId: "retained",
-    method: "GET",
     path: PATH,
-    tag: "messages",
     summary: "The retained message",
-    requires: "read",
-    params: topicParams,
-    query: { consistency },
-    headers: { "If-None-Match": z.string().optional().describe("The version that the client has.") },
     answer: {
       status: 200,
       description: "The message. Its properties come as headers too, up to 4 KiB of them.",
       body: { [JSON_TYPE]: envelopeSchema },
-      headers: { ...versionHeader, ...positionHeaderSchema, ...answeredPropertySchemas },
+      headers: READ_HEADERS,
     },
-    otherAnswers: [
-      { status: 304, description: "The client has the current version.", headers: versionHeader },
-    ],
-    errors: ["invalid_topic", "topic_not_found", "retained_not_found", "no_leader"],
-    async handle({ params: { topic }, query, request, reply }, context) {
+    async handle(call, context) {
       const { broker } = context;
-      await awaitConsistency(context, query);
-      topicNamed(broker, topic);
-      reply.headers(positionHeader(context));
-      const message = retainedOf(broker, topic);
-      if (message === undefined) throw new JangadaError("retained_not_found");
-      const id = broker.eventId(message.position);
-      // Some proxies keep any answer that has an ETag.
-      reply.headers({ ETag: `"${id}"`, "Cache-Control": "no-store" });
-      if (isKnownTo(request, id)) return void reply.code(304);
-      reply.type(JSON_TYPE).headers(propertyHeaders(message));
-      return envelopeJson(message, id, broker.calendar);
+      const message = await read(call, context);
+      if (message === undefined) return;
+      call.reply.type(JSON_TYPE);
+      return envelopeJson(message, broker.eventId(message.position), broker.calendar);
+    },
+  }),
+
+  route({
+    ...READ,
+    operationId: "retainedPayload",
+    path: `${PATH}/payload`,
+    summary: "The bare payload of the retained message",
+    answer: {
+      status: 200,
+      description: "The payload. Its properties come as headers, up to 4 KiB of them.",
+      body: anyBytes("With the content type of its publish; JavaScript comes as `text/plain`."),
+      headers: READ_HEADERS,
+    },
+    async handle(call, context) {
+      const message = await read(call, context);
+      if (message === undefined) return;
+      call.reply.headers(loadedPayloadHeaders(message.contentType));
+      return asBuffer(message.payload);
     },
   }),
 
@@ -202,7 +237,12 @@ export const retainedRoutes: readonly Route[] = [
       end: publishQuery.end,
     },
     headers: { ...keyHeader, ...traceHeaderSchemas, ...conditionHeaders, ...propertyHeaderSchemas },
-    body: { [PATCH_TYPE]: z.looseObject({}).describe("The fields to set; null removes one (RFC 7396).") },
+    body: {
+      [PATCH_TYPE]: z
+        .looseObject({})
+        .describe("The fields to set; null removes one (RFC 7396).")
+        .meta({ id: "MergePatch" }),
+    },
     bodyBytesMax: limits.batchBytesMax,
     answers: [
       {

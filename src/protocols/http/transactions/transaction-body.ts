@@ -25,12 +25,14 @@ import { contentOfFields } from "../publish/records.js";
 import { type Delay, delayed, delayOf, delayQuery } from "../request/delay.js";
 import { assertWritable } from "../request/topic-path.js";
 
-const job = z.strictObject({ consumer: consumerParams.name, receipt: z.string() });
+const job = z.strictObject({ consumer: consumerParams.name, receipt: z.string() }).meta({ id: "Receipt" });
 
 const condition = z.union(
   [
-    z.strictObject({ topic: z.string(), version: z.string().nullable().describe("null means absent.") }),
-    z.strictObject({ topic: z.string(), absent: z.boolean() }),
+    z
+      .strictObject({ topic: z.string(), version: z.string().nullable().describe("null means absent.") })
+      .meta({ id: "VersionCondition" }),
+    z.strictObject({ topic: z.string(), absent: z.boolean() }).meta({ id: "AbsenceCondition" }),
     job,
   ],
   'must be {"topic", "version": text}, {"topic", "absent": true} or {"consumer", "receipt"}',
@@ -38,22 +40,24 @@ const condition = z.union(
 
 const numberOrText = z.union([z.string(), z.number()], "must be a number or a text").optional();
 
-const message = z.strictObject({
-  ...envelopeSchema.omit({ id: true, offset: true, timestamp: true }).shape,
-  payload: z.string("must be a text: turn JSON into one, as JSON.stringify does").optional(),
-  retain: z.boolean().optional().describe("With an empty payload, it clears the retained message."),
-  event: publishQuery.event,
-  end: z.boolean().optional().describe("Ends the streams with `until=end`."),
-  qos: z.literal([0, 1, 2]).optional(),
-  expires: z.int().min(1).max(EXPIRES_SECONDS_MAX).optional().describe("In seconds."),
-  expiresAt: z
-    .int()
-    .optional()
-    .describe("Of a record that is published again. Only `expires` sets an expiry."),
-  ...delayQuery,
-  delay: numberOrText.describe(delayQuery.delay.description ?? ""),
-  at: numberOrText.describe(delayQuery.at.description ?? ""),
-});
+const message = z
+  .strictObject({
+    ...envelopeSchema.omit({ id: true, offset: true, timestamp: true }).shape,
+    payload: z.string("must be a text: turn JSON into one, as JSON.stringify does").optional(),
+    retain: z.boolean().optional().describe("With an empty payload, it clears the retained message."),
+    event: publishQuery.event,
+    end: z.boolean().optional().describe("Ends the streams with `until=end`."),
+    qos: z.literal([0, 1, 2]).optional(),
+    expires: z.int().min(1).max(EXPIRES_SECONDS_MAX).optional().describe("In seconds."),
+    expiresAt: z
+      .int()
+      .optional()
+      .describe("Of a record that is published again. Only `expires` sets an expiry."),
+    ...delayQuery,
+    delay: numberOrText.describe(delayQuery.delay.description ?? ""),
+    at: numberOrText.describe(delayQuery.at.description ?? ""),
+  })
+  .meta({ id: "TransactionMessage" });
 
 export const transactionSchema = z
   .strictObject({

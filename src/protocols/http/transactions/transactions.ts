@@ -26,7 +26,12 @@ const committed = z
   .object({
     timestamp,
     published: z
-      .array(z.union([z.object({ topic: z.string(), id: eventId, offset }), delayedAnswer]))
+      .array(
+        z.union([
+          z.object({ topic: z.string(), id: eventId, offset }).meta({ id: "CommittedMessage" }),
+          delayedAnswer,
+        ]),
+      )
       .describe("In the order of `publish`."),
   })
   .meta({ id: "Committed" });

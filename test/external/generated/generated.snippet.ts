@@ -1,0 +1,56 @@
+/** Clients are generated from a node's /openapi.json by the commands of docs/clients.md. Only the port is changed. */
+import { cp, readdir, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { expect, it, type TestContext } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { startTestNode } from "../../support/test-node.js";
+import { readText } from "../../tidy/source.js";
+import { scratch, shell } from "../snippets/shell.js";
+
+const LOGIN = { user: "ana", password: "a long password" };
+
+/**
+ * Runs the page's example at an open node. Then it closes the node, and runs `tour` with the node's address and a login. The tour is in
+ * the folder of that name, and fails on any answer that it does not expect.
+ */
+async function generateAndRun(language: string, tour: string, context: TestContext) {
+  const node = await startTestNode();
+  context.onTestFinished(() => node.close());
+  const directory = await scratch(context);
+  const run = async (lines: string): Promise<string> => {
+    const { said, ended } = shell(`set -e\n${lines}`, directory, context);
+    expect(await ended, said()).toBe(0);
+    return said();
+  };
+  const page = readText("docs/clients.md").replaceAll("http://127.0.0.1:8080", node.url);
+  const section = page.slice(page.indexOf(`### In ${language}\n`));
+  const [code = "", commands = ""] = [...section.matchAll(/^```\w+\n(.*?)^```/gms)].map((match) => match[1]);
+  await writeFile(join(directory, /`(.+?)`/.exec(section)![1]!), code);
+  const said = await run(commands);
+  expect(said).toMatch(/\{"celsius": ?21.5\}\n$/);
+
+  const client = new Jangada(node.url, LOGIN);
+  context.onTestFinished(() => client.close());
+  await new Jangada(node.url).users.create(LOGIN.user, { password: LOGIN.password });
+  await client.respond("devices/7/echo", (request) => ({ got: request.json() })).ready;
+  await cp(join(import.meta.dirname, "tour"), join(directory, "tour"), { recursive: true });
+  await run(`${tour} ${node.url} ${LOGIN.user} '${LOGIN.password}'`);
+  return { node, directory, said };
+}
+
+it.concurrent("openapi-python-client makes a client that works, with every route", async (context) => {
+  const { node, directory, said } = await generateAndRun("Python", "venv/bin/python -m tour.tour", context);
+  const operations = (await (await fetch(`${node.url}/openapi.json`)).text()).match(/"operationId"/g)!;
+  const modules = await readdir(join(directory, "jangada/api"), { recursive: true });
+  expect(modules.filter((file) => /(?<!__)\.py$/.test(file))).toHaveLength(operations.length);
+  // It sends only JSON, forms and bytes. Anything else would mean a missing answer, field or model.
+  const warnings = [...said.matchAll(/^(?:WARNING|Unable|Cannot).*\n+(.*)/gm)].map(([, detail]) => detail);
+  expect(new Set(warnings)).toEqual(
+    new Set(["text/plain", "*/*", "application/x-ndjson"].map((type) => `Unsupported content type ${type}`)),
+  );
+});
+
+it.concurrent("oapi-codegen makes a client that works, without a warning", async (context) => {
+  const { said } = await generateAndRun("Go", "go run ./tour", context);
+  expect(said).not.toMatch(/warning/i);
+});

@@ -1,0 +1,31 @@
+/** Generates the types that the client and the dashboard have of the routes. */
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
+import { expect, it } from "vitest";
+import { TYPES_START, WIRE_FILE, wireHead, wireSchemas } from "../../support/wire-types.js";
+import { scratch } from "../snippets/shell.js";
+
+/** It needs TypeScript 5 as a peer, which npm cannot install beside this project's TypeScript, not even with an override. */
+const GENERATOR = [
+  ...[
+    "--yes",
+    "--prefix=.",
+    "--package=openapi-typescript@7.13.0",
+    "--package=typescript@5.9.3",
+    "openapi-typescript",
+  ],
+  ...["--immutable", "--root-types", "--root-types-no-schema-prefix", "--default-non-nullable=false"],
+];
+
+it(`openapi-typescript makes ${WIRE_FILE} (--update writes it anew)`, async (context) => {
+  const schemas = await wireSchemas();
+  const generating = promisify(execFile)("npx", GENERATOR, { cwd: await scratch(context) });
+  generating.child.stdin!.end(schemas);
+  const { stdout } = await generating;
+  const types = stdout
+    .slice(stdout.indexOf(TYPES_START), stdout.indexOf("export type $defs"))
+    // These tags only repeat the type.
+    .replace(/^ *(?:\/\*)?\* @(?:enum|constant).*\n/gm, "")
+    .replace(/\/\*\*\n +\* (.*)\n +\*\//g, "/** $1 */");
+  await expect(wireHead(schemas, types) + types).toMatchFileSnapshot(`../../../${WIRE_FILE}`);
+});

@@ -1,0 +1,38 @@
+/** What goes into clients/js/src/wire.ts, the types that the client and the dashboard have of the routes. */
+import { createHash } from "node:crypto";
+import { startHttpHost } from "./http-edge-host.js";
+
+export const WIRE_FILE = "clients/js/src/wire.ts";
+export const WIRE_COMMAND = "npm run suite snippets -- wire --update";
+/** Where the generator's part of the file begins. */
+export const TYPES_START = "export interface components";
+
+/** An editor shows a summary as plain text, and a description or a format as a tag. */
+function forEditors(_key: string, value: { description?: unknown; format?: unknown } | null): unknown {
+  if (typeof value?.description !== "string" && typeof value?.format !== "string") return value;
+  const { description, format: _, ...schema } = value;
+  return { ...schema, summary: description };
+}
+
+/** /openapi.json with only its named schemas. */
+export async function wireSchemas(): Promise<string> {
+  const host = await startHttpHost();
+  try {
+    const { openapi, components } = JSON.parse(
+      await (await fetch(`${host.url}/openapi.json`)).text(),
+      forEditors,
+    );
+    return JSON.stringify({ openapi, components: { schemas: components.schemas } });
+  } finally {
+    await host.close();
+  }
+}
+
+/** The hash lets a test without the generator notice a change to the schemas, or to the file. */
+export function wireHead(schemas: string, types: string): string {
+  return `/**
+ * The named schemas of /openapi.json, by openapi-typescript. \`${WIRE_COMMAND}\` writes this file.
+ * Hash of the schemas and these types: ${createHash("sha256").update(schemas).update(types).digest("hex")}
+ */
+`;
+}
