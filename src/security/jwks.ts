@@ -1,7 +1,11 @@
 /** The keys behind a JWKS address, fetched from the first token on. Unlike jose's own key set, it outlasts an outage and bounds the answer. */
+import http, { type IncomingMessage } from "node:http";
+import https from "node:https";
+import { brotliDecompressSync, unzipSync } from "node:zlib";
 import { asError } from "../../common/errors.js";
 import { loginLimits } from "../limits/limits.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
+import { urgentLookup } from "../runtime/resolver.js";
 import { isRecord, type TokenKey, usableKeys } from "./token-keys.js";
 
 const { issuerKeysMax, jwksBytesMax, jwksFreshMs, jwksOutageMs, jwksPauseMs, jwksTimeoutMs } = loginLimits;
@@ -85,12 +89,12 @@ export class Jwks {
       late.abort(new Error(`no answer within ${jwksTimeoutMs / 1_000} s`)),
     );
     try {
-      const answer = await download(url, late.signal);
+      const answer = await download(new URL(url), late.signal);
       if (typeof answer === "number") this.#takeGone(answer);
       else this.#takeSet(keysOfBody(answer));
     } catch (thrown) {
       this.#failedAtMs = clock.monotonicMs();
-      const cause: NodeJS.ErrnoException = asError(asError(thrown).cause ?? thrown);
+      const cause: NodeJS.ErrnoException = asError(late.signal.reason ?? thrown);
       onFailure(cause.message || String(cause.code));
     } finally {
       cancel();
@@ -141,26 +145,38 @@ export class Jwks {
   }
 }
 
-/** The body, or one of `GONE_STATUSES`. */
-async function download(url: string, signal: AbortSignal): Promise<Buffer | number> {
-  // A redirect could lead to plain HTTP, or to a host that the administrator did not name.
-  const headers = { accept: "application/json, application/jwk-set+json" };
-  const { status, body } = await fetch(url, { signal, redirect: "manual", headers });
-  if (status !== 200 || body === null) {
-    await body?.cancel();
+/** The body, or one of `GONE_STATUSES`. Not by `fetch`, whose look-up could take the thread that is kept for peers. */
+async function download(url: URL, signal: AbortSignal): Promise<Buffer | number> {
+  const headers = { accept: "application/json, application/jwk-set+json", "user-agent": "jangada" };
+  const options = { signal, headers, agent: false, lookup: urgentLookup };
+  const response = await new Promise<IncomingMessage>((resolve, reject) =>
+    (url.protocol === "https:" ? https : http).get(url, options, resolve).on("error", reject),
+  );
+  const status = response.statusCode ?? 0;
+  if (status !== 200) {
+    response.destroy();
     if (GONE_STATUSES.includes(status)) return status;
+    // A redirect could lead to plain HTTP, or to a host that the administrator did not name.
     throw new Error(
       status >= 300 && status < 400 ? "the address redirects; give the final one" : `status ${status}`,
     );
   }
-  const chunks: Uint8Array[] = [];
+  const chunks: Buffer[] = [];
   let bytes = 0;
-  for await (const chunk of body) {
+  for await (const chunk of response) {
     bytes += chunk.length;
     if (bytes > jwksBytesMax) throw new Error(`the answer has more than ${jwksBytesMax} bytes`);
     chunks.push(chunk);
   }
-  return Buffer.concat(chunks);
+  // A store of static files sends a compressed one as it is, also to those who have not asked for that.
+  const coding = response.headers["content-encoding"] ?? "";
+  const unpack = /gzip|deflate/i.test(coding)
+    ? unzipSync
+    : /^br$/i.test(coding)
+      ? brotliDecompressSync
+      : null;
+  const body = Buffer.concat(chunks);
+  return unpack?.(body, { maxOutputLength: jwksBytesMax }) ?? body;
 }
 
 function keysOfBody(body: Buffer): unknown[] {

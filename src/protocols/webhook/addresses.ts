@@ -2,8 +2,8 @@
 import { isIP } from "node:net";
 import { JangadaError } from "../../errors.js";
 import { type Clock, systemClock } from "../../runtime/clock.js";
+import { type Resolve, systemResolve } from "../../runtime/resolver.js";
 import { type AddressCheck, createGuard } from "./guard.js";
-import { type Resolve, systemResolve } from "./resolver.js";
 
 export interface AddressParts {
   readonly guard: AddressCheck;

@@ -1,17 +1,15 @@
 /** Asks the login service of `--login-url`. Not by `fetch`, which takes no authority of its own. */
 import { X509Certificate } from "node:crypto";
-import type { LookupAddress } from "node:dns";
-import { lookup } from "node:dns/promises";
 import { readFileSync } from "node:fs";
 import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
-import type { LookupFunction } from "node:net";
 import { systemCode } from "../../../common/errors.js";
 import { isLoopback } from "../../config/hosts.js";
 import { readLoginSecret } from "../../config/secret-file.js";
 import type { ServeConfig } from "../../config/serve-config.js";
 import { ConfigError } from "../../errors.js";
 import { loginLimits } from "../../limits/limits.js";
+import { urgentLookup } from "../../runtime/resolver.js";
 import { trustedPems } from "../authorities.js";
 import type { LoginQuestion } from "../login-question.js";
 import { InvalidAnswer } from "./answer.js";
@@ -46,7 +44,7 @@ export class LoginUrl {
     this.#agent = new this.#transport.Agent({
       keepAlive: true,
       timeout: IDLE_MS,
-      lookup: sharedLookup(),
+      lookup: urgentLookup,
       ...ca,
     });
   }
@@ -131,20 +129,6 @@ async function bodyOf(response: IncomingMessage): Promise<Buffer | null> {
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
-}
-
-/** One look-up at a time. It cannot be aborted, and runs on the pool that also writes the log. */
-function sharedLookup(): LookupFunction {
-  let running: Promise<LookupAddress[]> | null = null;
-  return (host, { all }, done) => {
-    running ??= lookup(host, { all: true }).finally(() => {
-      running = null;
-    });
-    running.then(
-      (found) => (all ? done(null, found) : done(null, found[0]?.address ?? "", found[0]?.family)),
-      (error) => done(error, ""),
-    );
-  };
 }
 
 function authoritiesIn(path: string, nowMs: number): string[] {

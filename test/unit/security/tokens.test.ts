@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { rootCertificates } from "node:tls";
+import { brotliCompressSync, gzipSync } from "node:zlib";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { AccessChange } from "../../../src/access/model.js";
 import { loginLimits } from "../../../src/limits/limits.js";
@@ -227,6 +228,15 @@ describe("a JWKS address", () => {
     provider.answer = listing(newKey);
     stage.clock.advance(loginLimits.jwksFreshMs);
     expect(await show(oldToken)).toContain("fits none");
+  });
+
+  it.each([
+    ["gzip", gzipSync],
+    ["br", brotliCompressSync],
+  ])("may answer in %s unasked", async (coding, pack) => {
+    const body = pack(JSON.stringify({ keys: [oldKey] }));
+    const { show } = await start((response) => response.setHeader("content-encoding", coding).end(body));
+    expect(await show(oldToken)).toBe("zoë");
   });
 
   it("may be down for a day", async () => {

@@ -1,3 +1,4 @@
+import http from "node:http";
 import { expect, it, vi } from "vitest";
 import type { Login } from "../../../src/access/model.js";
 import { loginLimits } from "../../../src/limits/limits.js";
@@ -80,7 +81,7 @@ it("a 404 ends open logins only when it lasts", async () => {
 
 it("the address of a removed issuer is not asked again", async () => {
   const { stage } = await loggedIn();
-  const fetching = vi.spyOn(globalThis, "fetch");
+  const fetching = vi.spyOn(http, "get");
   stage.rules.advance([{ op: "remove-issuer", name: "idp" }]);
   stage.clock.advance(jwksFreshMs);
   expect(fetching).not.toHaveBeenCalled();

@@ -1,7 +1,7 @@
 /** Look-ups that hang take one thread, and keep as few endpoints waiting as they can. */
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { oneAtATime } from "../../../src/protocols/webhook/resolver.js";
+import { oneAtATime } from "../../../src/runtime/resolver.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function stage() {
@@ -21,13 +21,14 @@ function stage() {
     open.pop()?.(address);
     await turn();
   };
-  const ask = (name: string) => resolve(name).then(String, (error: Error) => error.message);
+  const ask = (name: string, isUrgent = false) =>
+    resolve(name, isUrgent).then(String, (error: Error) => error.message);
   return { clock, begun, ask, answer };
 }
 
 it("one look-up runs at a time, and serves all who ask for its name", async () => {
   const { begun, ask, answer } = stage();
-  const asked = Promise.all(["a", "b", "a", "c", "b"].map(ask));
+  const asked = Promise.all(["a", "b", "a", "c", "b"].map((name) => ask(name)));
   for (const address of ["10.0.0.1", new Error("none"), "10.0.0.3"]) await answer(address);
   expect(await asked).toEqual(["10.0.0.1", "none", "10.0.0.1", "10.0.0.3", "none"]);
   expect(begun).toEqual(["a", "b", "c"]);
@@ -52,4 +53,13 @@ it("a name that hung goes last", async () => {
   for (const name of ["a", "hangs", "b"]) void ask(name);
   for (let left = 3; left > 0; left -= 1) await answer("10.0.0.1");
   expect(begun).toEqual(["hangs", "a", "b", "hangs"]);
+});
+
+it("an urgent name waits only for the look-up that runs, unless it has hung itself", async () => {
+  const { begun, ask, answer } = stage();
+  await Promise.all([ask("hangs", true), answer(new Error("late"), 10_000)]);
+  for (const name of ["a", "b", "c"]) void ask(name);
+  for (const name of ["hangs", "login"]) void ask(name, true);
+  for (let left = 5; left > 0; left -= 1) await answer("10.0.0.1");
+  expect(begun).toEqual(["hangs", "a", "login", "b", "c", "hangs"]);
 });

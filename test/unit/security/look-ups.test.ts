@@ -1,0 +1,59 @@
+/** The names of a login service and of an issuer leave the second thread for look-ups to the peers. */
+import dns from "node:dns";
+import { syncBuiltinESMExports } from "node:module";
+import { setImmediate as turn } from "node:timers/promises";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { systemAddresses } from "../../../src/protocols/webhook/addresses.js";
+import { Jwks } from "../../../src/security/jwks.js";
+import { LoginUrl } from "../../../src/security/service/login-url.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { RSA, startProvider } from "./provider.js";
+
+it("they wait for the look-up of a webhook that hangs, and go before those of other webhooks", async () => {
+  const begun: string[] = [];
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const find = async (name: string) => {
+    begun.push(name);
+    await released;
+    return [{ address: "127.0.0.1", family: 4 }];
+  };
+  const { port } = new URL((await startProvider([RSA])).jwksUrl);
+  const spies = [
+    vi.spyOn(dns.promises, "lookup").mockImplementation(find as never),
+    vi
+      .spyOn(dns, "lookup")
+      .mockImplementation(
+        ((name: string, _: unknown, done: (...found: unknown[]) => void) =>
+          void find(name).then((found) => done(null, found))) as never,
+      ),
+  ];
+  syncBuiltinESMExports();
+  onTestFinished(async () => {
+    release();
+    // No name that still waits may reach the system.
+    await turn();
+    for (const spy of spies) spy.mockRestore();
+    syncBuiltinESMExports();
+  });
+
+  const webhooks = ["first.test", "second.test"].map((name) => systemAddresses([]).resolve(name));
+  const service = new LoginUrl(`http://login.test:${port}`, { loginSecretFile: null, loginCa: null }, 0);
+  onTestFinished(() => service.close());
+  const answer = service.ask({} as never, new AbortController());
+  const issuer = new Jwks({
+    url: `http://issuer.test:${port}`,
+    algorithms: ["RS256"],
+    clock: new ManualClock(),
+    isInUse: () => true,
+    onFailure: expect.unreachable,
+    onWithdrawal: () => undefined,
+  });
+  const fetched = issuer.refresh();
+  await turn();
+  expect(begun).toEqual(["first.test"]);
+  release();
+  await Promise.all([...webhooks, answer, fetched]);
+  expect(begun).toEqual(["first.test", "login.test", "issuer.test", "second.test"]);
+  expect(issuer.keys).toHaveLength(1);
+});
