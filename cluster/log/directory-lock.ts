@@ -74,7 +74,10 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   } catch (error) {
     await release();
     if (error instanceof ClusterError) throw error;
-    const detail = asError(error).message;
+    const detail =
+      process.platform === "win32"
+        ? "Windows has neither of the locks that a node uses; run it in WSL (docs/install.md)"
+        : asError(error).message;
     throw new ClusterError("disk_failed", `cannot lock the data directory ${directory}: ${detail}`, {
       cause: error,
     });

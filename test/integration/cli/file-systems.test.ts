@@ -113,6 +113,14 @@ if (isLinux) {
     );
   });
 
+  it("on Windows the node names WSL", async () => {
+    const windows = encodeURIComponent('Object.defineProperty(process, "platform", { value: "win32" })');
+    const NODE_OPTIONS = `${lacking("")["NODE_OPTIONS"]} --import=data:text/javascript,${windows}`;
+    // LMDB's loader takes the system from this variable.
+    const env = { PATH: directory, NODE_OPTIONS, npm_config_platform: "linux", LIBC: "glibc" };
+    expect(await said("serve", "sockets", env)).toMatch(/disk_failed.*Windows .*; run it in WSL/);
+  });
+
   it.each(["nothing", "frsize"])(
     "free space on a bind mount from a Mac is right when Node lacks %s",
     async (features) => {
