@@ -40,7 +40,7 @@ export function writeText(file, text) {
   writeFileSync(file, text);
 }
 
-/** @type {(directory: string) => { name: string, version: string, license?: string, author?: string | { name: string } }} */
+/** @type {(directory: string) => { name: string, version: string, license?: string, author?: string | { name: string }, optionalDependencies?: object }} */
 export function manifestOf(directory) {
   return JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
 }

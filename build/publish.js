@@ -15,6 +15,7 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 import { DIST, filesIn, hashOf, writeText } from "./files.js";
+import { traceHints } from "./trace-hints.js";
 
 const ENTRY = "jangada.js";
 const THREAD_ENTRY = "embed/jangada-thread.js";
@@ -64,7 +65,8 @@ export function publish(stage, program, sources) {
   renameSync(program, join(stage, "program", hash));
   const files = new Set([...filesIn(stage), "program/.npmignore", THREAD_ENTRY, ENTRY]);
   writeText(join(stage, ENTRY), `#!/usr/bin/env node\nimport "./program/${hash}/dist/jangada.js";\n`);
-  writeText(join(stage, THREAD_ENTRY), `import "../program/${hash}/dist/thread.js";\n`);
+  const hints = traceHints(`../program/${hash}`);
+  writeText(join(stage, THREAD_ENTRY), `import "../program/${hash}/dist/thread.js";\n${hints}`);
   // In a clone, `npx` keeps the path that it found first, which may be the unbundled entry.
   for (const file of [ENTRY, "src/cli/jangada.js"]) chmodSync(join(stage, file), 0o755);
   writeText(join(stage, STAMP), [sources, ...files].join("\n"));

@@ -5,6 +5,9 @@ import { suggestion } from "../config/nearest.js";
 import { NAMED_SETTINGS, type NamedSetting } from "../config/settings.js";
 import { Layer } from "../config/sources.js";
 import { ConfigError } from "../errors.js";
+import type { GivenMemory } from "../limits/limits.js";
+
+const MIB = 1024 * 1024;
 
 export function optionOf(name: string): string {
   return name.replace(/-(.)/g, (_all, letter: string) => letter.toUpperCase());
@@ -44,10 +47,25 @@ function hint(option: string): string {
 /** A node's messages name their remedies by flags, which a host program cannot give. */
 export function withOptionNames(text: string): string {
   return text
-    .replace(/start it with NODE_OPTIONS=--max-old-space-size=\d+/, "give that in the option memory")
+    .replace(
+      /start it with NODE_OPTIONS=(--max-old-space-size)=(\d+)/,
+      "give that in the option memory. If the program has $1, raise that to $2",
+    )
+    .replace(
+      /give the node more memory$/,
+      "raise the option memory, and --max-old-space-size if the program has it",
+    )
     .replace(/(?<![\w-])--([a-z]+(?:-[a-z]+)*)/g, (flag, name: string, at: number, whole: string) => {
       // The flags of a command in backquotes are still flags.
       const isInCommand = whole.slice(0, at).split("`").length % 2 === 0;
       return !isInCommand && BY_OPTION.has(optionOf(name)) ? optionOf(name) : flag;
     });
+}
+
+export function heapWarnings(asked: GivenMemory, got: GivenMemory): string[] {
+  const [askedMib, gotMib] = [Math.floor(asked.heapBytes / MIB), Math.floor(got.heapBytes / MIB)];
+  if (gotMib >= askedMib) return [];
+  return [
+    `the program's --max-old-space-size limits the broker's heap to ${gotMib} MiB, where the option memory allows ${askedMib} MiB: raise the flag, or lower the option`,
+  ];
 }

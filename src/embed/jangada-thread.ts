@@ -8,11 +8,11 @@ import { ConfigError } from "../errors.js";
 import { loadAndStart, warnOfChoices } from "../node/launch.js";
 import { StoppedEarly } from "../node/lifecycle.js";
 import type { RunningNode } from "../node/node.js";
-import { limitMemory } from "../runtime/given-memory.js";
+import { givenMemory, limitMemory } from "../runtime/given-memory.js";
 import { createLogger, keepingEscapes, type Logger, parseLine, silentLogger } from "../runtime/logger.js";
 import { keepTickShape } from "../runtime/tick-shape.js";
 import type { Addresses } from "./broker.js";
-import { configOfOptions, withOptionNames } from "./config.js";
+import { configOfOptions, heapWarnings, withOptionNames } from "./config.js";
 import { HostLogins } from "./logins.js";
 import type { Failure, FromThread, ThreadData, ToThread } from "./messages.js";
 
@@ -32,8 +32,8 @@ const stopAsked = new Promise<void>((resolve) => {
     if (message.kind === "stop") {
       isStopAsked = true;
       resolve();
-    } else if (message.kind !== "role") logins.take(message);
-    else if (node !== undefined) tell({ kind: "role", role: node.role() });
+    } else if (message.kind === "answer" || message.kind === "no-answer") logins.take(message);
+    else if (message.kind === "role" && node !== undefined) tell({ kind: "role", role: node.role() });
   });
 });
 
@@ -100,7 +100,7 @@ async function untilVoter({ role }: RunningNode): Promise<void> {
 }
 
 async function run(): Promise<void> {
-  const warnings: string[] = [];
+  const warnings = heapWarnings(data.memory, givenMemory());
   const config = configOfOptions(data.settings, (warning) => warnings.push(warning));
   const logger = data.waitingLines === null ? quietLogger() : loggerOf(config, data.waitingLines);
   warnOfChoices(config, logger, warnings);
@@ -116,7 +116,7 @@ async function run(): Promise<void> {
 }
 
 keepTickShape();
-limitMemory(data.memory);
+limitMemory(data.memory, data.hostFlags);
 // Without a top-level await: V8 aborts the whole process if a thread is terminated just as one settles.
 void run()
   .catch((error: unknown) => {

@@ -8,6 +8,8 @@ export interface ThreadData {
   /** The user's values by the names of the options, not yet checked. */
   readonly settings: Readonly<Record<string, unknown>>;
   readonly memory: GivenMemory;
+  /** The options of Node in the host, which the thread does not see. */
+  readonly hostFlags: string;
   readonly hasAuthenticate: boolean;
   /** One shared counter: the log lines that the host has yet to take. `null` if the host has no logger. */
   readonly waitingLines: Int32Array | null;

@@ -1,12 +1,13 @@
 /** The host's end of the thread in which a node runs: starts it, takes its messages, and makes sure that it ends. */
 
 import { existsSync } from "node:fs";
+import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { systemCode } from "../../common/errors.js";
 import { limits, memoryBounds } from "../limits/limits.js";
-import { SEMI_SPACES } from "../runtime/given-memory.js";
+import { nodeFlags, SEMI_SPACES } from "../runtime/given-memory.js";
 import { BrokerError, type Role } from "./broker.js";
 import { log } from "./log.js";
 import { LoginAnswerer } from "./logins.js";
@@ -23,8 +24,11 @@ const SCRIPT = "jangada-thread.js";
 export function threadScript(): string {
   // In a bundle of CommonJS, `import.meta` is an empty object.
   const url: string | undefined = import.meta.url;
-  const script = url?.startsWith("file:") ? join(dirname(fileURLToPath(url)), SCRIPT) : "";
-  if (existsSync(script)) return script;
+  if (url?.startsWith("file:")) {
+    // The tracers of Next.js find the script by this line, but not all of them within a conditional expression.
+    const script = join(dirname(fileURLToPath(url)), SCRIPT);
+    if (existsSync(script)) return script;
+  }
   throw new BrokerError(
     "bundled",
     'the files of the package "jangada" are not beside its code, probably because a bundler has copied it. Keep it external, and install it ' +
@@ -48,15 +52,15 @@ export class NodeThread {
     const workerData: ThreadData = {
       settings,
       memory,
+      hostFlags: nodeFlags(),
       hasAuthenticate: authenticate !== undefined,
       waitingLines: logger === undefined ? null : waitingLines,
     };
-    // Without the host's flags, so that its loaders, instruments and debugger do not run in the node or in its worker processes.
-    const { NODE_OPTIONS: _flags, ...env } = process.env;
     const resourceLimits = {
       maxOldGenerationSizeMb: Math.floor(memory.heapBytes / MIB),
       maxYoungGenerationSizeMb: (SEMI_SPACES * memoryBounds(memory.totalBytes).semiSpaceBytes) / MIB,
     };
+    const env = threadEnv(script);
     const worker = new Worker(script, { name: "jangada", workerData, execArgv: [], env, resourceLimits });
     this.#worker = worker;
     const logins = authenticate && new LoginAnswerer(authenticate, (message) => this.#tell(message));
@@ -68,8 +72,8 @@ export class NodeThread {
         else if (message.kind === "warning") process.emitWarning(message.text, "JangadaWarning");
         else if (message.kind === "failed") this.#fail(errorOf(message.failure));
         else if (message.kind === "ended") this.#hasEnded = true;
-        else if (message.kind !== "log") void logins?.take(message);
-        else if (logger !== undefined) {
+        else if (message.kind === "question" || message.kind === "withdrawn") void logins?.take(message);
+        else if (message.kind === "log" && logger !== undefined) {
           Atomics.sub(waitingLines, 0, 1);
           log(logger, message.line);
         }
@@ -134,7 +138,20 @@ function errorOf({ code, message, stack }: Failure): BrokerError {
 function crashOf(cause: Error): BrokerError {
   if (systemCode(cause) !== "ERR_WORKER_OUT_OF_MEMORY")
     return new BrokerError("internal", cause.message, { cause });
-  return new BrokerError("memory_too_small", "the broker has run out of memory: raise the option memory", {
-    cause,
-  });
+  const remedy = "raise the option memory, and --max-old-space-size if the program has it";
+  return new BrokerError("memory_too_small", `the broker has run out of memory: ${remedy}`, { cause });
+}
+
+/** Without the host's flags, so that its loaders, instruments, debugger and `--watch` do not run in the node or in its worker processes. */
+function threadEnv(script: string): NodeJS.ProcessEnv {
+  const { NODE_OPTIONS: _flags, WATCH_REPORT_DEPENDENCIES: _watch, ...env } = process.env;
+  if (process.versions["pnp"] === undefined) return env;
+  // With Yarn's Plug'n'Play only the host's loader knows where the packages are. The variable tells LMDB where to look for its binary.
+  try {
+    const binary = createRequire(script).resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`);
+    return { LMDB_PREBUILD: dirname(binary), ...env };
+  } catch {
+    // The node names the package that is missing.
+    return env;
+  }
 }

@@ -6,6 +6,7 @@ import { DirectFetch } from "./direct-fetch.js";
 import { log } from "./log.js";
 import { NodeThread, type Ready, threadScript } from "./node-thread.js";
 import { checkedOptions } from "./options.js";
+import { warnOfRestartLoop } from "./restart-loop.js";
 import { makeTemporaryFolder, removeTemporaryFolder } from "./temporary-folder.js";
 
 export type { Authenticate, LoginAnswer, LoginGrant, LoginQuestion } from "../security/login-question.js";
@@ -28,6 +29,7 @@ export async function startBroker(options: BrokerOptions = {}): Promise<Broker> 
   const { settings, logger, signal } = checked;
   const script = threadScript();
   signal?.throwIfAborted();
+  warnOfRestartLoop(settings["dataDir"]);
   const isEdge = (options.edgeOf?.toString() ?? "") !== "";
   const folder = isEdge || "dataDir" in settings ? null : await makeTemporaryFolder();
   const tidy = async (): Promise<void> => (folder === null ? undefined : removeTemporaryFolder(folder));

@@ -103,7 +103,7 @@ function heard(message: ToWorker, handle: unknown): void {
   else if (message.kind === "stop") {
     arrivals?.giveAllBack();
     askToStop();
-  } else {
+  } else if (message.kind === "start") {
     const leave = (): void => tell({ kind: "failed", reason: "it was told to stop" }, () => process.exit(0));
     run(unpack(message.start)).then(leave, (error) =>
       error instanceof StoppedEarly ? leave() : fail(error),

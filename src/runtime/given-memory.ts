@@ -1,6 +1,7 @@
 /** The memory that a node may use, by V8's flags, the container's limit and the budget that a host program gives it. */
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
+import { resourceLimits } from "node:worker_threads";
 
 const MIB = 1024 * 1024;
 /** V8's young generation is three times `--max-semi-space-size`. */
@@ -17,15 +18,28 @@ interface Memory {
 /** Each thread has its own copy of this module. */
 let budget: Memory = { heapBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY };
 
-/** For a node in a thread, which shares the process's memory with its host. */
-export function limitMemory(memory: Memory): void {
-  budget = memory;
+/**
+ * For a node in a thread, which shares the process's memory with its host. V8's flags hold for all threads and override a thread's own
+ * limits (nodejs/node 43991), so its heap may be smaller than the one that it was given.
+ */
+export function limitMemory({ heapBytes, totalBytes }: Memory, hostFlags: string): void {
+  const { maxOldGenerationSizeMb: old = 0, maxYoungGenerationSizeMb: young = 0 } = resourceLimits;
+  // V8 rounds it up to a power of two.
+  const semi = 2 ** Math.ceil(Math.log2(young / SEMI_SPACES));
+  const limitBytes = getHeapStatistics().heap_size_limit;
+  // A host may have changed NODE_OPTIONS since its start, so its flags count only if the limit shows an effect.
+  const flags = limitBytes === (old + SEMI_SPACES * semi) * MIB ? "" : hostFlags;
+  const oldBytes = oldSpaceBytes(limitBytes, `--max-semi-space-size=${semi} ${flags}`);
+  budget = { heapBytes: Math.min(heapBytes, oldBytes), totalBytes };
+}
+
+export function nodeFlags(): string {
+  return [process.env["NODE_OPTIONS"] ?? "", ...process.execArgv].join(" ");
 }
 
 export function givenMemory(): Memory {
-  const flags = [process.env["NODE_OPTIONS"] ?? "", ...process.execArgv].join(" ");
   return {
-    heapBytes: Math.min(budget.heapBytes, oldSpaceBytes(getHeapStatistics().heap_size_limit, flags)),
+    heapBytes: Math.min(budget.heapBytes, oldSpaceBytes(getHeapStatistics().heap_size_limit, nodeFlags())),
     totalBytes: Math.min(budget.totalBytes, containerBytes()),
   };
 }

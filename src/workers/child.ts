@@ -140,6 +140,7 @@ export class Child implements Taker, Borrower {
     this.#options.onChange(this);
   }
 
+  /** Node sends messages of its own on this channel under `--watch`, and so may a preloaded module. */
   #heard(message: FromWorker, server: Server | undefined): void {
     if (message.kind === "counts") {
       this.#accepted = message.accepted;
@@ -151,7 +152,9 @@ export class Child implements Taker, Borrower {
     else if (message.kind === "failed") {
       this.reason = message.reason;
       this.stack = message.stack;
-    } else if (this.phase !== "stopping") this.#enter(message.kind);
+    } else if (message.kind === "loaded" || message.kind === "serving") {
+      if (this.phase !== "stopping") this.#enter(message.kind);
+    }
   }
 
   /** One process writes all lines, so that none is cut by another. The worker has applied the log's level. */

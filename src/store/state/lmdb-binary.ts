@@ -10,6 +10,12 @@ const CONTAINER = "run Jangada in its container image (docs/install.md)";
 
 /** Throws `FatalError` `lmdb_unavailable`. */
 export function loadLmdb(): void {
+  // The loader does not find the bundle's copy of lmdb, and replaces Node's file handles by ones that cannot sync. A broker's thread has none.
+  if (process.versions["pnp"] !== undefined)
+    throw new FatalError(
+      "lmdb_unavailable",
+      "under Yarn's Plug'n'Play a node runs only in a program, with startBroker: for this command, set nodeLinker: node-modules in .yarnrc.yml",
+    );
   try {
     // Not `import()`: Node 20 reports its failure a second time, as an unhandled rejection.
     Module.createRequire(import.meta.url)("lmdb");

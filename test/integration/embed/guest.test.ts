@@ -1,13 +1,15 @@
 /** What a broker does to the process of its host. Each host is a program of its own, which has to end by itself. */
-import { spawn } from "node:child_process";
-import { readdirSync } from "node:fs";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { expect, it, onTestFinished } from "vitest";
-import { repositoryRoot } from "../../../load/lib/paths.js";
+import { builtFile, repositoryRoot } from "../../../load/lib/paths.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { memoryLimitOf } from "../../../src/limits/memory.js";
 import { readText } from "../../tidy/source.js";
-import { outcomeOf } from "../cli/support.js";
+import { outcomeOf, saying, start } from "../cli/support.js";
 
 const PRELUDE = `
   import fs from "node:fs";
@@ -21,9 +23,12 @@ function folder(): string {
   return path;
 }
 
-async function run(args: string[]) {
+async function run(args: string[], env = {}) {
   const TMPDIR = folder();
-  const child = spawn(process.execPath, args, { cwd: repositoryRoot(), env: { ...process.env, TMPDIR } });
+  const child = spawn(process.execPath, args, {
+    cwd: repositoryRoot(),
+    env: { ...process.env, ...env, TMPDIR },
+  });
   onTestFinished(() => void child.kill("SIGKILL"));
   const { code, signal, stdout, stderr } = await outcomeOf(child);
   const said = String(stdout).split("\n").filter(Boolean);
@@ -37,6 +42,14 @@ async function run(args: string[]) {
 
 const host = (code: string) => run(["--expose-gc", "--input-type=module", "--eval", PRELUDE + code]);
 const CLEAN = { ended: 0, stderr: "", left: [] };
+
+function endWithTest(child: ChildProcess): void {
+  const exited = once(child, "exit");
+  onTestFinished(async () => {
+    child.kill();
+    await exited;
+  });
+}
 
 it("it writes nothing, listens for nothing of the process, and lets it end after a close", async () => {
   const outcome = await host(`
@@ -148,6 +161,86 @@ it("a host that blocks its event loop for five seconds causes no election, and o
   expect(before).toEqual(Array(3).fill(expect.any(Number)));
 });
 
+it.each([
+  ["--max-old-space-size=128", "", 128],
+  ["", "--max-old-space-size=128 --max-semi-space-size=64", 128],
+  // This one leaves no trace in the flags.
+  ["", "", 128, 'v8.setFlagsFromString("--max-old-space-size=128");'],
+  ["--max-semi-space-size=64", "", 384],
+  ["--max-old-space-size=2048", "", 384],
+  ["", "", 384, 'process.env.NODE_OPTIONS = "--max-semi-space-size=256";'],
+])(
+  "with the flags %j and the options %j, it counts on a heap of %i MiB",
+  async (flag, NODE_OPTIONS, mib, first = "") => {
+    const code = `import v8 from "node:v8"; ${first}
+    const skip = () => {};
+    const broker = await startBroker({ memory: "512MiB", logger: { debug: skip, info: skip, warn: say, error: say } });
+    say(Number(/^jangada_memory_limit_bytes.* (\\d+)/m.exec(await (await fetch(broker.url + "/metrics")).text())[1]));
+    await broker.close();`;
+    const args = [flag, "--input-type=module", "--eval", PRELUDE + code].filter(Boolean);
+    const { said } = await run(args, { NODE_OPTIONS });
+    const warning = expect.stringMatching(
+      /--max-old-space-size limits the broker's heap to 128 MiB.* option memory/,
+    );
+    const limit = memoryLimitOf({ heapBytes: mib * 2 ** 20, totalBytes: 512 * 2 ** 20 });
+    expect(new Set(said)).toEqual(new Set([...(mib === 128 ? [warning] : []), limit]));
+  },
+);
+
+it("in a host with a small heap it refuses to grow, and names the flag", async () => {
+  const code = `const skip = () => {};
+    let error;
+    const logged = new Promise((resolve) => (error = resolve));
+    const broker = await startBroker({ logger: { debug: skip, info: skip, warn: skip, error: (text) => error(text) } });
+    const payload = "x".repeat(400);
+    const fill = async () => {
+      for (let round = 0; ; round++)
+        await broker.client.transaction({ publish: Array.from({ length: 500 }, (_, at) => ({ topic: round + "/" + at, payload, retain: true })) });
+    };
+    const refused = await fill().catch(({ code }) => code);
+    say(await logged);
+    say(refused);
+    say((await broker.client.retained("0/0")).text() === payload);
+    await broker.close();`;
+  const { said, ...outcome } = await run(["--input-type=module", "--eval", PRELUDE + code], {
+    NODE_OPTIONS: "--max-old-space-size=80 --max-semi-space-size=64",
+  });
+  expect(outcome).toEqual(CLEAN);
+  const advice = expect.stringMatching(/memory is full.*raise the option memory, and --max-old-space-size/);
+  expect(said).toEqual([advice, "memory_full", true]);
+});
+
+it("under node --watch, no report of a loaded file passes for a login", async () => {
+  const app = join(folder(), "app.mjs");
+  writeFileSync(
+    app,
+    `import { startBroker } from ${JSON.stringify(builtFile("embed/server.js"))};
+    const asked = [];
+    const broker = await startBroker({ workers: 2, authenticate: (question) => (asked.push(question?.user), { user: "ana" }) });
+    const { status } = await fetch(broker.url + "/topics", { headers: { authorization: "Basic " + btoa("ana:coconut") } });
+    await broker.close();
+    console.log(JSON.stringify([status, asked]));`,
+  );
+  const child = spawn(process.execPath, ["--watch", app], { env: { ...process.env, TMPDIR: folder() } });
+  endWithTest(child);
+  expect(await saying(child.stdout, "]]")).toContain('[200,["ana"]]');
+});
+
+it("a node and its workers ignore such reports on their channel", async () => {
+  const reporter = `const send = process.send?.bind(process);
+    if (send) process.send = (...args) => {
+      send(...args);
+      send({ "watch:import": [] });
+      process.emit("message", { "watch:import": [] });
+    };`;
+  const node = start(["serve", "--workers=2", "--mqtt-port=0", "--http-port=0", `--data-dir=${folder()}`], {
+    NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(reporter)}`,
+  });
+  endWithTest(node);
+  const [, http] = /"http":"(.+?)"/.exec(await saying(node.stdout, '"ready"')) ?? [];
+  expect((await fetch(`http://${http}/topics/a/messages`, { method: "POST", body: "b" })).status).toBe(201);
+});
+
 it("200 brokers leave no handle, thread, folder or growing memory", { timeout: 900_000 }, async () => {
   const { said, ...outcome } = await host(`
     const count = (folder) => fs.readdirSync("/proc/self/" + folder).length;
@@ -194,7 +287,7 @@ it("the programs of the manual work", async () => {
   expect(await program(cluster)).toEqual({ ...CLEAN, said: [] });
   const local = withOptions!
     .replace(/1883|8080/g, "0")
-    .replace('"data"', JSON.stringify(folder()))
+    .replace('".data"', JSON.stringify(folder()))
     .replace("console", "undefined");
   const device = `const headers = { authorization: "Basic " + btoa("ana:coconut") };
     console.log((await fetch(broker.url + "/topic/messages?topic=devices/ana/up", { method: "POST", headers, body: "1" })).status);
