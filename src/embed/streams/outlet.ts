@@ -18,6 +18,8 @@ const RETRY_MS = 1_000;
 const HEARTBEAT_MS = 15_000;
 
 export abstract class Outlet {
+  /** True already in `open` if the stream ends as it begins. */
+  protected isEnding = false;
   readonly #over = new AbortController();
   #hasBegun = false;
   #isFull = false;
@@ -71,6 +73,7 @@ export abstract class Outlet {
 
   /** Even a stream that never began gets status 200, since a browser gives up after any other. It will ask again. */
   readonly end = (): void => {
+    this.isEnding = true;
     this.write("");
     this.leave();
     if (this.#hasBegun) this.close();

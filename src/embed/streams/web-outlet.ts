@@ -47,7 +47,10 @@ export class WebOutlet extends Outlet {
       },
       { highWaterMark: WAITING_BYTES_MAX, size: (chunk) => chunk.length },
     );
-    this.give(new Response(body, { headers: STREAM_HEADERS }));
+    // On a kept connection the reader would come back again and again to a server that is closing, and keep it from ending. Only an empty
+    // stream says so, because a request does not tell whether it came by HTTP/2, where Node warns of this header.
+    const headers = { ...STREAM_HEADERS, ...(this.isEnding && { connection: "close" }) };
+    this.give(new Response(body, { headers }));
     // An app may drop the response for another one, and nobody would ever cancel it.
     this.beat(() => body.locked);
   }
