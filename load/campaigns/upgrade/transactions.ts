@@ -128,6 +128,8 @@ export class Transactions {
 
   /** After a restart of every node. Resolves with a line for the log. */
   async check(): Promise<string> {
+    // The links between the nodes pass through this process, and its check of the crowd can hold them up long enough for an election.
+    await waitForTransactions(this.#cluster);
     const sinceMs = Date.now();
     for (const node of [...this.#cluster.nodes, ...this.#cluster.edges]) {
       const ask = askAt(node);
