@@ -148,7 +148,8 @@ export class Jwks {
 /** The body, or one of `GONE_STATUSES`. Not by `fetch`, whose look-up could take the thread that is kept for peers. */
 async function download(url: URL, signal: AbortSignal): Promise<Buffer | number> {
   const headers = { accept: "application/json, application/jwk-set+json", "user-agent": "jangada" };
-  const options = { signal, headers, agent: false, lookup: urgentLookup };
+  // The global agent goes through a proxy under NODE_USE_ENV_PROXY, which may be the only way to the issuer.
+  const options = { signal, headers: { ...headers, connection: "close" }, lookup: urgentLookup };
   const response = await new Promise<IncomingMessage>((resolve, reject) =>
     (url.protocol === "https:" ? https : http).get(url, options, resolve).on("error", reject),
   );
