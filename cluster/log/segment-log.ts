@@ -211,7 +211,11 @@ export class SegmentLog implements LogStore {
       for (const segment of this.#segments) this.#retired.add(segment);
       spares = this.#pool.takeUsed();
     });
-    for (const path of spares) await this.#pool.discard(path);
+    try {
+      for (const path of spares) await this.#pool.discard(path);
+    } catch (error) {
+      throw this.#fail(error, `removing spare segments in ${this.#options.dir}`);
+    }
     return async () => {
       const isDropped = await this.#dropAll(this.#retired);
       await this.#dropping;

@@ -3,11 +3,12 @@
  * there, and nothing else but the one call that was under way.
  */
 
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { SegmentLog } from "../../../../cluster/log/segment-log.js";
 import { seededRandom } from "../../../../load/lib/support.js";
 import { sample } from "../../../support/effort.js";
 import { type FaultKind, SimulatedDisk } from "../../../support/simulated-disk.js";
+import { marker } from "../../contracts/log-store.contract.js";
 import { comparable, contentsOf, NOTHING, type Outcome, runScript, script } from "./log-scenario.js";
 
 const SEGMENT_BYTES = 4096;
@@ -68,6 +69,20 @@ async function callsOfTheScript(): Promise<number> {
   expect(outcome.error).toBeNull();
   return disk.calls;
 }
+
+it("a full disk that refuses to remove a spare segment is named as the cause", async () => {
+  const disk = new SimulatedDisk(seededRandom(1));
+  const log = logOn(disk);
+  await log.open();
+  for (let index = 1; index <= 12; index += 1)
+    await log.append({ entries: [{ index, term: 1, kind: 0, data: Buffer.alloc(1_000) }] });
+  await log.compact(marker(12, 1));
+  vi.spyOn(disk, "unlink").mockRejectedValue(Object.assign(new Error("ENOSPC"), { code: "ENOSPC" }));
+  await expect(log.retireFiles()).rejects.toMatchObject({
+    code: "disk_full",
+    message: expect.stringContaining("spare"),
+  });
+});
 
 describe("a log whose Nth disk call fails", () => {
   it("rolls, recycles and drops segments in the script", async () => {
