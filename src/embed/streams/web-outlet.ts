@@ -51,7 +51,7 @@ export class WebOutlet extends Outlet {
     // stream says so, because a request does not tell whether it came by HTTP/2, where Node warns of this header.
     const headers = { ...STREAM_HEADERS, ...(this.isEnding && { connection: "close" }) };
     this.give(new Response(body, { headers }));
-    // An app may drop the response for another one, and nobody would ever cancel it.
+    // An app may drop this response for another one. The server then never cancels its body, and the subscription would stay.
     this.beat(() => body.locked);
   }
 

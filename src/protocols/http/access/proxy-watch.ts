@@ -1,4 +1,4 @@
-/** Notices a proxy in front of a node without users. Such a node trusts whoever reaches it, and the proxy lets everybody do so. */
+/** Notices a proxy in front of a node without users. Such a node takes every client for an administrator, and so every visitor of the proxy. */
 import type { IncomingMessage } from "node:http";
 import type { Clock } from "../../../runtime/clock.js";
 import type { Logger } from "../../../runtime/logger.js";
