@@ -165,8 +165,8 @@ describe("a silence", () => {
   it("of 10,000 devices is published in small portions", () => {
     const cluster = new Cluster(QUIET, ...Array.from({ length: 10_000 }, (_, n) => reports(1, `d/${n}`)));
     cluster.pass(2 * HOUR - 1).timeMs += 1;
-    expect(cluster.news(TICK)).toHaveLength(64);
-    expect(new Set(cluster.pass(0).news()).size).toBe(10_000 - 64);
+    expect(cluster.news(TICK)).toHaveLength(256);
+    expect(new Set(cluster.pass(0).news()).size).toBe(10_000 - 256);
   });
 });
 

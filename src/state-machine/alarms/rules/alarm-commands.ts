@@ -19,8 +19,8 @@ import type {
 } from "../commands.js";
 import { isSameSettings, problemOfAlarm } from "../criteria.js";
 
-/** Bounds how long the live messages of an envelope wait, at about 40 µs for each alarm. The other alarms go with the next. */
-const SENT_PER_ENVELOPE_MAX = 64;
+/** Bounds the pause of one envelope; the other alarms wait for the next. */
+const SENT_PER_ENVELOPE_MAX = 256;
 const ENCODER = new TextEncoder();
 
 export function applySet({ behaviour, alarms }: State, { name, settings }: SetAlarmCommand): CommandResult {
