@@ -62,7 +62,7 @@ async function bundleLmdb(directory) {
  */
 async function bundleThreads(stage, program) {
   const entryPoints = {
-    "hash-worker": "src/security/hash-worker.js",
+    "hash-worker": "src/services/security/hash-worker.js",
     "chores-worker": "src/store/chores-worker.js",
   };
   const { metafile } = await build({

@@ -3,10 +3,10 @@
  * figures. Edges hold sockets and decide nothing durable.
  */
 
-import type { Login } from "./access/model.js";
-import type { AccessRules } from "./access/rules.js";
-import type { Command, Retention, RetentionChange, RetentionRule } from "./commands/command.js";
+import type { Login } from "./base/access/model.js";
+import type { AccessRules } from "./base/access/rules.js";
 import type { AlarmsView } from "./state-machine/alarms/alarms.js";
+import type { Command, Retention, RetentionChange, RetentionRule } from "./state-machine/command.js";
 import type { DelayedView } from "./state-machine/delays/delay-view.js";
 import type { CommandResult, Effect, StoredMessage, TopicRef } from "./state-machine/effects.js";
 import type { Session } from "./state-machine/sessions/session-view.js";

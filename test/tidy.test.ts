@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { ERROR_CODES } from "../src/errors.js";
+import { ERROR_CODES } from "../src/base/errors.js";
 import { FAILURES } from "../src/protocols/listen/failures.js";
 import { DETERMINISTIC, type Exemption, outsideWorld } from "./tidy/determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./tidy/error-docs.js";
@@ -46,10 +46,10 @@ const EXEMPT: readonly Exemption[] = [
   },
   { path: "cluster/transport/peer-sockets.ts", reason: "the real network behind the Transport port" },
   { path: "cluster/transport/peer-tls.ts", reason: "the encryption of that network" },
-  { path: "src/feed/net/dial-member.ts", reason: "the real network behind the FeedSocket port" },
-  { path: "src/feed/net/edge-gate.ts", reason: "the real network behind the FeedSocket port" },
-  { path: "src/feed/net/feed-socket.ts", reason: "the real network behind the FeedSocket port" },
-  { path: "src/feed/net/proof.ts", reason: "the real network behind the FeedSocket port" },
+  { path: "src/replica/feed/net/dial-member.ts", reason: "the real network behind the FeedSocket port" },
+  { path: "src/replica/feed/net/edge-gate.ts", reason: "the real network behind the FeedSocket port" },
+  { path: "src/replica/feed/net/feed-socket.ts", reason: "the real network behind the FeedSocket port" },
+  { path: "src/replica/feed/net/proof.ts", reason: "the real network behind the FeedSocket port" },
   { path: "src/replica/reserve.ts", reason: "holds room on the real disk, behind the Disk port" },
   { path: "src/replica/data-directory.ts", reason: "makes and locks the directory, before anything runs" },
 ];
@@ -145,7 +145,7 @@ describe("docs/errors.md", () => {
       ...Object.keys(FAILURES),
       ...wordsOfUnion(find("cluster/base/errors.ts"), "ClusterErrorCode"),
       ...wordsOfUnion(find("src/protocols/mqtt/packets/refusal.ts"), "RefusalCode"),
-      ...wordsOfUnion(find("src/feed/protocol.ts"), "LastingRefusal"),
+      ...wordsOfUnion(find("src/replica/feed/protocol.ts"), "LastingRefusal"),
       ...thrownCodes(core),
     ]);
     expect(codes.size).toBeGreaterThan(Object.keys(ERROR_CODES).length);

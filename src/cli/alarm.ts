@@ -1,8 +1,8 @@
 /** `jangada alarm`: the rules that tell when a topic falls silent or has a wrong value. */
 import { type Alarm, type AlarmRule, Alarms, type AlarmTopic } from "../../clients/js/src/alarms.js";
 import { formatSpan, quoted } from "../../common/format.js";
+import { ConfigError } from "../base/errors.js";
 import { printable, toggle } from "../config/kinds.js";
-import { ConfigError } from "../errors.js";
 import { jsonOption, report } from "./access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "./base/command.js";
 import { counted, note, oneLine, print, table } from "./base/output.js";

@@ -3,10 +3,10 @@
 import { Agent, request as send } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { formatNumber, formatSpan } from "../../common/format.js";
+import { ConfigError } from "../base/errors.js";
+import { limits } from "../base/limits/limits.js";
+import { systemRandom } from "../base/runtime/random.js";
 import { bytes, count, duration } from "../config/kinds.js";
-import { ConfigError } from "../errors.js";
-import { limits } from "../limits/limits.js";
-import { systemRandom } from "../runtime/random.js";
 import { type CliCommand, optionsHelp, readArguments } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";
 import { note, print } from "./base/output.js";

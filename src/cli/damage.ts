@@ -6,7 +6,7 @@ import {
   damagedFile,
   damageReport,
   damageText,
-} from "../overview/damage.js";
+} from "../services/overview/damage.js";
 import { call } from "./access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";

@@ -1,5 +1,5 @@
 /** `jangada presence`: whether the cluster publishes the comings and goings of MQTT clients. */
-import { ConfigError } from "../errors.js";
+import { ConfigError } from "../base/errors.js";
 import { jsonOption, report } from "./access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
 import { askedVerb, type Verbs } from "./base/verbs.js";

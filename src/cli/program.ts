@@ -1,9 +1,9 @@
 /** The list of commands and their help. Runs the command that the arguments name, and turns an error into one line and an exit code. */
 
+import { ConfigError, FatalError } from "../base/errors.js";
+import { version } from "../base/runtime/package.js";
 import { inColumns } from "../config/columns.js";
 import { suggestion } from "../config/nearest.js";
-import { ConfigError, FatalError } from "../errors.js";
-import { version } from "../runtime/package.js";
 import { access } from "./access/access.js";
 import { grant, revoke } from "./access/grant.js";
 import { issuer } from "./access/issuer.js";

@@ -9,9 +9,9 @@ import {
   type RuleChange,
 } from "../../clients/js/src/retention.js";
 import { formatSpan, quoted } from "../../common/format.js";
+import { ConfigError } from "../base/errors.js";
 import { bytes, count, type Kind, oneOf, printable, toggle } from "../config/kinds.js";
 import { approximateBytes, formatBytes, formatDurationMs } from "../config/units.js";
-import { ConfigError } from "../errors.js";
 import { postponedText } from "../replica/rule-advice.js";
 import { call, jsonOption, report } from "./access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";

@@ -1,7 +1,7 @@
 /** `jangada ticket`: makes an address that streams some filters without any other login. */
 import { ticketBody } from "../../clients/js/src/tickets.js";
+import { ConfigError } from "../base/errors.js";
 import { seconds } from "../config/kinds.js";
-import { ConfigError } from "../errors.js";
 import { jsonOption, report } from "./access/api.js";
 import { type CliCommand, optionsHelp, readArguments } from "./base/command.js";
 import { explained, withJson } from "./consumers/api.js";

@@ -3,9 +3,9 @@
 import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
 import type { RetentionInForce } from "../../clients/js/src/retention.js";
+import { ConfigError } from "../base/errors.js";
 import { bytes, duration, oneOf, text, toggle } from "../config/kinds.js";
 import { approximateBytes } from "../config/units.js";
-import { ConfigError } from "../errors.js";
 import { call } from "./access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";

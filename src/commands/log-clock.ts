@@ -9,8 +9,8 @@
 
 import type { LogTime, TimeBounds } from "../../common/log-time.js";
 import type { Scheduler } from "../../common/scheduler.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
-import { SLEW } from "./command.js";
+import type { Cancel, Clock } from "../base/runtime/clock.js";
+import { SLEW } from "../state-machine/command.js";
 
 export interface LogClockOptions {
   /** The node's system clock. */

@@ -1,6 +1,6 @@
 /** The configuration of `jangada serve`: parsed once from flags, variables and file, checked, frozen. config/settings.ts lists the settings. */
 import { systemCode } from "../../common/errors.js";
-import { ConfigError } from "../errors.js";
+import { ConfigError } from "../base/errors.js";
 import { checkTogether, type PlaceOf } from "./cross-checks.js";
 import { isLoopback } from "./hosts.js";
 import type { ServeConfig, SettingKey } from "./serve-config.js";

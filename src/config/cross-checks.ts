@@ -1,5 +1,5 @@
 /** Checks settings that contradict or need one another. Each message names the remedy. */
-import { ConfigError } from "../errors.js";
+import { ConfigError } from "../base/errors.js";
 import { isLoopback } from "./hosts.js";
 import { isLoopbackPeer, isWildcard, peerSettings } from "./peer-address.js";
 import type { ServeConfig, SettingKey } from "./serve-config.js";

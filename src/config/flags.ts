@@ -1,6 +1,6 @@
 /** Parses the command line of every command, on top of `node:util`. An error is one line and suggests the flag that was probably meant. */
 import { parseArgs } from "node:util";
-import { ConfigError } from "../errors.js";
+import { ConfigError } from "../base/errors.js";
 import { suggestion } from "./nearest.js";
 
 /** A switch takes no value (or `=true`, `=false`); any other flag needs one. */

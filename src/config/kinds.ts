@@ -3,8 +3,8 @@
  * (flags, variables) and YAML's own types (numbers, booleans, lists).
  */
 import * as z from "zod";
-import { ConfigError } from "../errors.js";
-import { isPrintable, isTopicFilter } from "../topic-names/topic-name.js";
+import { ConfigError } from "../base/errors.js";
+import { isPrintable, isTopicFilter } from "../base/topic-names/topic-name.js";
 import { ADDRESS_CLASSES, isNetwork } from "./networks.js";
 import { doubtOfPath, withHome } from "./paths.js";
 import { isHost, splitPeer } from "./peer-address.js";

@@ -2,7 +2,7 @@
 
 import { closeSync, constants, fstatSync, openSync, readFileSync } from "node:fs";
 import { systemCode } from "../../common/errors.js";
-import { ConfigError } from "../errors.js";
+import { ConfigError } from "../base/errors.js";
 import { markedEncoding } from "./encoding.js";
 
 /** A shorter secret could be found by brute force from one captured handshake. */

@@ -1,5 +1,5 @@
 /** The configuration of `jangada serve` as a value: made once from flags, variables, file and defaults, then frozen. */
-import type { LogLevel } from "../runtime/logger.js";
+import type { LogLevel } from "../base/runtime/logger.js";
 
 /** A founding voter and where its peers dial it (`host:port`). */
 export interface Founder {

@@ -1,7 +1,7 @@
 /** The file of `--config` as names and values. An error says what kind of file it is instead, where that shows. */
 import { isScalar, parseDocument } from "yaml";
 import { asError } from "../../common/errors.js";
-import { ConfigError } from "../errors.js";
+import { ConfigError } from "../base/errors.js";
 import { pastedFault, yamlText } from "./encoding.js";
 import { shown } from "./kinds.js";
 import { formatBytes } from "./units.js";

@@ -2,7 +2,7 @@
  * The one table of settings: flags, environment variables, file keys, checks, defaults, `--help` and docs/configuration.md
  * all come from its rows.
  */
-import { limits } from "../limits/limits.js";
+import { limits } from "../base/limits/limits.js";
 import {
   bytes,
   count,

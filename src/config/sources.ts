@@ -2,7 +2,7 @@
  * The sources of settings: flags, environment variables and the file. Each is read into a layer of checked values that remember where they
  * were written, for error messages.
  */
-import { ConfigError } from "../errors.js";
+import { ConfigError } from "../base/errors.js";
 import { type CommandLine, type FlagShape, parseFlags } from "./flags.js";
 import { checkValue, type Kind, opposite, shown, warningOf } from "./kinds.js";
 import { suggestion } from "./nearest.js";

@@ -1,5 +1,5 @@
 /** Time zones, by this process's zone data. */
-import { JangadaError } from "../errors.js";
+import { JangadaError } from "../base/errors.js";
 
 /** Completes a sentence that ends in "is". */
 export const ZONE_RULE = "UTC or the IANA name of a time zone, such as Europe/Berlin";

@@ -1,7 +1,7 @@
 /** The public types of `jangada/server`. They name no type of Node, so a project needs no further typings. */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { Jangada } from "jangada";
-import type { Authenticate } from "../security/login-question.js";
+import type { Authenticate } from "../services/security/login-question.js";
 import type { BrokerSettings } from "./settings.js";
 
 export interface BrokerOptions extends BrokerSettings {

@@ -1,11 +1,12 @@
 /** The settings of `jangada serve` as the options of `startBroker`: `--max-payload-bytes` is `maxPayloadBytes`. */
+
+import { ConfigError } from "../base/errors.js";
+import type { GivenMemory } from "../base/limits/limits.js";
 import { configOf, defaultConfig, type ServeConfig } from "../config/config.js";
 import { shown } from "../config/kinds.js";
 import { suggestion } from "../config/nearest.js";
 import { NAMED_SETTINGS, type NamedSetting } from "../config/settings.js";
 import { Layer } from "../config/sources.js";
-import { ConfigError } from "../errors.js";
-import type { GivenMemory } from "../limits/limits.js";
 
 const MIB = 1024 * 1024;
 

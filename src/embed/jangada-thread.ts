@@ -2,15 +2,21 @@
 import { setTimeout as wait } from "node:timers/promises";
 import { parentPort, workerData } from "node:worker_threads";
 import { asError } from "../../common/errors.js";
+import { ConfigError } from "../base/errors.js";
+import { givenMemory, limitMemory } from "../base/runtime/given-memory.js";
+import {
+  createLogger,
+  keepingEscapes,
+  type Logger,
+  parseLine,
+  silentLogger,
+} from "../base/runtime/logger.js";
+import { keepTickShape } from "../base/runtime/tick-shape.js";
 import type { ServeConfig } from "../config/config.js";
 import { localAddress } from "../config/hosts.js";
-import { ConfigError } from "../errors.js";
 import { loadAndStart, warnOfChoices } from "../node/launch.js";
 import { StoppedEarly } from "../node/lifecycle.js";
 import type { RunningNode } from "../node/node.js";
-import { givenMemory, limitMemory } from "../runtime/given-memory.js";
-import { createLogger, keepingEscapes, type Logger, parseLine, silentLogger } from "../runtime/logger.js";
-import { keepTickShape } from "../runtime/tick-shape.js";
 import type { Addresses } from "./broker.js";
 import { configOfOptions, heapWarnings, withOptionNames } from "./config.js";
 import { HostLogins } from "./logins.js";

@@ -1,5 +1,5 @@
 /** Writes a line to the logger of a host program. */
-import type { LogLine } from "../runtime/logger.js";
+import type { LogLine } from "../base/runtime/logger.js";
 import type { BrokerLogger } from "./broker.js";
 
 export function log(logger: BrokerLogger, { level, facts, text }: LogLine): void {

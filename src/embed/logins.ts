@@ -1,6 +1,6 @@
 /** Carries the node's questions to the host's `authenticate`, and the answers back. The node checks them, and has the time-out. */
 import { asError } from "../../common/errors.js";
-import type { Authenticate, LoginAnswer } from "../security/login-question.js";
+import type { Authenticate, LoginAnswer } from "../services/security/login-question.js";
 import type { FromThread, ToThread } from "./messages.js";
 
 type Asked = Extract<FromThread, { readonly id: number }>;

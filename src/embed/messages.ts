@@ -1,7 +1,7 @@
 /** What a host program and the thread of its node tell each other. All of it survives a structured clone. */
-import type { GivenMemory } from "../limits/limits.js";
-import type { LogLine } from "../runtime/logger.js";
-import type { LoginQuestion } from "../security/login-question.js";
+import type { GivenMemory } from "../base/limits/limits.js";
+import type { LogLine } from "../base/runtime/logger.js";
+import type { LoginQuestion } from "../services/security/login-question.js";
 import type { Addresses, Role } from "./broker.js";
 
 export interface ThreadData {

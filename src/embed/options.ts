@@ -1,10 +1,10 @@
 /** The options that the host has to check before it can start a thread. The thread checks the settings. */
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { type GivenMemory, MEMORY_BYTES_MIN } from "../base/limits/limits.js";
+import { containerBytes, HEAP_SHARE } from "../base/runtime/given-memory.js";
 import { withHome } from "../config/paths.js";
 import { formatBytes, parseBytes } from "../config/units.js";
-import { type GivenMemory, MEMORY_BYTES_MIN } from "../limits/limits.js";
-import { containerBytes, HEAP_SHARE } from "../runtime/given-memory.js";
 import { BrokerError, type BrokerOptions } from "./broker.js";
 
 const MIB = 1024 * 1024;

@@ -9,7 +9,12 @@ import { checkedOptions } from "./options.js";
 import { warnOfRestartLoop } from "./restart-loop.js";
 import { makeTemporaryFolder, removeTemporaryFolder } from "./temporary-folder.js";
 
-export type { Authenticate, LoginAnswer, LoginGrant, LoginQuestion } from "../security/login-question.js";
+export type {
+  Authenticate,
+  LoginAnswer,
+  LoginGrant,
+  LoginQuestion,
+} from "../services/security/login-question.js";
 export {
   type Broker,
   BrokerError,

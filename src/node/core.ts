@@ -2,8 +2,9 @@
  * Everything behind the edges: a member's half (member.ts) and a serving half (serving.ts) on the ports of ports.ts, with
  * the order of their start and stop. Real nodes and the simulator both run this. Nothing is decided here.
  */
+
+import { everyStep } from "../base/runtime/every-step.js";
 import type { Edge } from "../protocols/edge.js";
-import { everyStep } from "../runtime/every-step.js";
 import { sleep } from "./lifecycle.js";
 import { Member } from "./member.js";
 import type { CorePorts, MemberLimits } from "./ports.js";

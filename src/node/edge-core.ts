@@ -3,16 +3,16 @@
  * Real edges, workers and the simulator all run this.
  */
 import { COPIES } from "../../cluster/disk-pressure.js";
+import { type ErrorCode, JangadaError, PAUSED } from "../base/errors.js";
+import type { Cancel } from "../base/runtime/clock.js";
+import type { Random } from "../base/runtime/random.js";
 import type { NodeStatus } from "../broker.js";
-import type { Command } from "../commands/command.js";
-import { type ErrorCode, JangadaError, PAUSED } from "../errors.js";
-import { Mirror } from "../feed/mirror.js";
-import { MirrorStore } from "../feed/mirror-store.js";
-import type { MemberStatus } from "../feed/protocol.js";
-import { noMember, Uplink, type UplinkOptions } from "../feed/uplink.js";
 import { GROUP } from "../replica/data-directory.js";
-import type { Cancel } from "../runtime/clock.js";
-import type { Random } from "../runtime/random.js";
+import { Mirror } from "../replica/feed/mirror.js";
+import { MirrorStore } from "../replica/feed/mirror-store.js";
+import type { MemberStatus } from "../replica/feed/protocol.js";
+import { noMember, Uplink, type UplinkOptions } from "../replica/feed/uplink.js";
+import type { Command } from "../state-machine/command.js";
 import { freesRoom, needsRoom } from "../state-machine/disk-space.js";
 import type { MachineOptions } from "../state-machine/machine.js";
 import type { Half } from "./core.js";

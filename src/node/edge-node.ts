@@ -1,18 +1,18 @@
 /** Wires an edge together: a node without a disk, which a member feeds. Nothing is decided here. */
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
+import { assertInvariant } from "../base/errors.js";
+import { everyStep } from "../base/runtime/every-step.js";
+import { version } from "../base/runtime/package.js";
+import { systemRandom } from "../base/runtime/random.js";
 import type { ClusterControl } from "../cluster-control.js";
 import type { ServeConfig } from "../config/config.js";
-import { assertInvariant } from "../errors.js";
-import { dialMember } from "../feed/net/dial-member.js";
-import { feedSocketOf } from "../feed/net/feed-socket.js";
-import type { Purpose } from "../feed/net/proof.js";
 import type { EdgeGate } from "../protocols/http/context.js";
+import { dialMember } from "../replica/feed/net/dial-member.js";
+import { feedSocketOf } from "../replica/feed/net/feed-socket.js";
+import type { Purpose } from "../replica/feed/net/proof.js";
 import { registerServingGauges } from "../replica/gauges.js";
-import { everyStep } from "../runtime/every-step.js";
-import { version } from "../runtime/package.js";
-import { systemRandom } from "../runtime/random.js";
-import { newLocalSecret } from "../security/local-secret.js";
+import { newLocalSecret } from "../services/security/local-secret.js";
 import { startCore, stopCore } from "./core.js";
 import { EdgeCore } from "./edge-core.js";
 import {

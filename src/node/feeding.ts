@@ -1,8 +1,8 @@
 /** Wires the feeds of a member's edges to its log, its stores and its peers. Nothing is decided here. */
 import type { RaftNode } from "../../cluster/node.js";
-import { EdgeList } from "../feed/edge-list.js";
-import { Feeds } from "../feed/feeds.js";
-import type { MemberStatus } from "../feed/protocol.js";
+import { EdgeList } from "../replica/feed/edge-list.js";
+import { Feeds } from "../replica/feed/feeds.js";
+import type { MemberStatus } from "../replica/feed/protocol.js";
 import type { GroupControl } from "../replica/group-control.js";
 import type { Replica } from "../replica/replica.js";
 import { roomRefusal } from "../replica/storage.js";

@@ -2,11 +2,11 @@
 import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
 import { asError } from "../../common/errors.js";
+import { FatalError } from "../base/errors.js";
+import { sendRequest, textOf } from "../base/runtime/http-request.js";
+import type { Logger } from "../base/runtime/logger.js";
 import type { JoinTicket, NewMember } from "../cluster-control.js";
-import { FatalError } from "../errors.js";
-import { sendRequest, textOf } from "../runtime/http-request.js";
-import type { Logger } from "../runtime/logger.js";
-import { JOIN_PROOF_HEADER, joinProof } from "../security/join-proof.js";
+import { JOIN_PROOF_HEADER, joinProof } from "../services/security/join-proof.js";
 
 const ticketShape = z.object({
   clusterId: z.string(),

@@ -1,12 +1,12 @@
 /** What the command line and a host program both do to start a node. */
 
+import { FatalError } from "../base/errors.js";
+import { MEMORY_BYTES_MIN } from "../base/limits/limits.js";
+import { containerBytes } from "../base/runtime/given-memory.js";
+import type { Logger } from "../base/runtime/logger.js";
 import type { ServeConfig } from "../config/config.js";
 import { readClusterSecret } from "../config/secret-file.js";
 import { formatBytes } from "../config/units.js";
-import { FatalError } from "../errors.js";
-import { MEMORY_BYTES_MIN } from "../limits/limits.js";
-import { containerBytes } from "../runtime/given-memory.js";
-import type { Logger } from "../runtime/logger.js";
 import { loadLmdb } from "../store/state/lmdb-binary.js";
 import type { RunningNode, StartOptions } from "./node.js";
 
@@ -29,7 +29,7 @@ export async function loadAndStart(config: ServeConfig, options: StartOptions): 
     );
   loadLmdb();
   // Loaded in parts: opening all modules at once can exceed a small descriptor limit.
-  await import("../runtime/metrics.js");
+  await import("../base/runtime/metrics.js");
   await import("../protocols/mqtt/server.js");
   const { startNode } = await import("./node.js");
   return await startNode(config, options);

@@ -1,9 +1,10 @@
 /** The node's phase, readiness and fatal error, shared by all its parts. */
+
+import { type ErrorCode, PAUSED } from "../base/errors.js";
+import { limits } from "../base/limits/limits.js";
+import type { Clock } from "../base/runtime/clock.js";
 import type { Readiness } from "../broker.js";
-import type { Command } from "../commands/command.js";
-import { type ErrorCode, PAUSED } from "../errors.js";
-import { limits } from "../limits/limits.js";
-import type { Clock } from "../runtime/clock.js";
+import type { Command } from "../state-machine/command.js";
 
 const CUT_OFF = "this node is cut off from its cluster or far behind it: use another node";
 

@@ -1,7 +1,7 @@
 /** Carries the questions of `Inquiry` between members, edges and workers. Nothing is decided here. */
 import type { CallParams } from "../../cluster/transport/transport.js";
-import type { Answer } from "../feed/link.js";
-import { MY_MEMBER, type NodeLinks } from "../overview/inquiry.js";
+import type { Answer } from "../replica/feed/link.js";
+import { MY_MEMBER, type NodeLinks } from "../services/overview/inquiry.js";
 import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import type { Core } from "./core.js";
 import type { EdgeCore } from "./edge-core.js";

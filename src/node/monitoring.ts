@@ -1,18 +1,25 @@
 /** Wires the overview to the core, the edges and the peers. Nothing is decided here. */
 
-import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../limits/limits.js";
-import { registerAlarmMetrics } from "../overview/alarm-metrics.js";
-import { nodeCeiling, stateCeilings } from "../overview/ceilings.js";
-import { ClientFinder } from "../overview/clients/finder.js";
-import { NodeClients } from "../overview/clients/node-clients.js";
-import { registerConsumerMetrics } from "../overview/consumer-metrics.js";
-import { cutOffProblem } from "../overview/cut-off.js";
-import { type DamageReport, damageProblems } from "../overview/damage.js";
-import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../overview/inquiry.js";
-import { forScrapes, registerLagGauge } from "../overview/lags.js";
-import { Meters, STEP_MS } from "../overview/meters.js";
-import { NodeMetrics } from "../overview/node-metrics.js";
-import { Overview, type OverviewSources } from "../overview/overview.js";
+import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../base/limits/limits.js";
+import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
+import { givenMemory } from "../base/runtime/given-memory.js";
+import type { ConnectedClient, Edge } from "../protocols/edge.js";
+import type { MemberFacts, NodeServices } from "../protocols/http/context.js";
+import type { TlsService } from "../protocols/listen/tls-service.js";
+import type { SocketBudget } from "../protocols/socket-budget.js";
+import type { RetentionReport } from "../replica/housekeeping.js";
+import { registerAlarmMetrics } from "../services/overview/alarm-metrics.js";
+import { nodeCeiling, stateCeilings } from "../services/overview/ceilings.js";
+import { ClientFinder } from "../services/overview/clients/finder.js";
+import { NodeClients } from "../services/overview/clients/node-clients.js";
+import { registerConsumerMetrics } from "../services/overview/consumer-metrics.js";
+import { cutOffProblem } from "../services/overview/cut-off.js";
+import { type DamageReport, damageProblems } from "../services/overview/damage.js";
+import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../services/overview/inquiry.js";
+import { forScrapes, registerLagGauge } from "../services/overview/lags.js";
+import { Meters, STEP_MS } from "../services/overview/meters.js";
+import { NodeMetrics } from "../services/overview/node-metrics.js";
+import { Overview, type OverviewSources } from "../services/overview/overview.js";
 import {
   ceilingProblems,
   certificateProblem,
@@ -21,19 +28,12 @@ import {
   proxyProblem,
   removalProblems,
   userProblems,
-} from "../overview/problems.js";
-import { overviewQuestions, type Problem } from "../overview/report.js";
-import { postponedProblem } from "../overview/retention.js";
-import type { ConnectedClient, Edge } from "../protocols/edge.js";
-import type { MemberFacts, NodeServices } from "../protocols/http/context.js";
-import type { TlsService } from "../protocols/listen/tls-service.js";
-import type { SocketBudget } from "../protocols/socket-budget.js";
-import type { RetentionReport } from "../replica/housekeeping.js";
-import { type Cancel, systemClock as clock } from "../runtime/clock.js";
-import { givenMemory } from "../runtime/given-memory.js";
-import { expiresSoon } from "../security/served-certificate.js";
-import type { LoginService } from "../security/service/login-service.js";
-import type { Usage } from "../security/usage.js";
+} from "../services/overview/problems.js";
+import { overviewQuestions, type Problem } from "../services/overview/report.js";
+import { postponedProblem } from "../services/overview/retention.js";
+import { expiresSoon } from "../services/security/served-certificate.js";
+import type { LoginService } from "../services/security/service/login-service.js";
+import type { Usage } from "../services/security/usage.js";
 import { isEdge, nodeOf } from "../state-machine/effects.js";
 import type { Core } from "./core.js";
 import type { EdgeCore } from "./edge-core.js";

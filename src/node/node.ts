@@ -1,24 +1,22 @@
 /** Wires one node together: lock, open, connect, listen; closes in reverse order. Nothing is decided here. */
 
-import { takeBackup } from "../backup/take-backup.js";
+import { limits } from "../base/limits/limits.js";
+import { systemClock } from "../base/runtime/clock.js";
+import { everyStep } from "../base/runtime/every-step.js";
 import type { ServeConfig } from "../config/config.js";
-import { EdgeGate } from "../feed/net/edge-gate.js";
-import { feedSocketOf } from "../feed/net/feed-socket.js";
-import { limits } from "../limits/limits.js";
 import type { TlsService } from "../protocols/listen/tls-service.js";
 import { TLS_MARK } from "../protocols/mqtt/refusal-notices.js";
-import { registerDamageGauges } from "../repair/damage-gauges.js";
 import { type DataDirectory, GROUP, openDataDirectory } from "../replica/data-directory.js";
+import { EdgeGate } from "../replica/feed/net/edge-gate.js";
+import { feedSocketOf } from "../replica/feed/net/feed-socket.js";
 import { registerGauges } from "../replica/gauges.js";
 import { createStorage, diskNotice, type FileStorage } from "../replica/storage.js";
-import { systemClock } from "../runtime/clock.js";
-import { everyStep } from "../runtime/every-step.js";
-import { isCertified } from "../security/certificate-files.js";
-import { LocalSecretFile } from "../security/local-secret.js";
+import { takeBackup } from "../services/backup/take-backup.js";
+import { registerDamageGauges } from "../services/repair/damage-gauges.js";
+import { isCertified } from "../services/security/certificate-files.js";
+import { LocalSecretFile } from "../services/security/local-secret.js";
 import { EDGES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import { nodeOfWorker } from "../state-machine/effects.js";
-import { ownBounds, workerCount } from "../workers/sizing.js";
-import { Workers, type WorkersNode } from "../workers/workers.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
 import { startEdge } from "./edge-node.js";
 import {
@@ -34,6 +32,8 @@ import { StoppedEarly, sleep } from "./lifecycle.js";
 import { memberSources } from "./monitoring.js";
 import { systemPorts } from "./ports.js";
 import { keepLimitsOfNode } from "./shared-limits.js";
+import { ownBounds, workerCount } from "./workers/sizing.js";
+import { Workers, type WorkersNode } from "./workers/workers.js";
 
 export type { RunningNode, StartOptions } from "./front.js";
 

@@ -10,15 +10,15 @@ import type { PeerIdentity, RefusalCode } from "../../cluster/transport/handshak
 import { TcpTransport, type TcpTransportOptions } from "../../cluster/transport/tcp-transport.js";
 import { timingsFor } from "../../cluster/transport/timings.js";
 import type { PeerView, Transport } from "../../cluster/transport/transport.js";
+import { FatalError } from "../base/errors.js";
+import { systemClock } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
+import { systemRandom } from "../base/runtime/random.js";
 import type { JoinTicket, NewMember } from "../cluster-control.js";
 import type { Founder, ServeConfig } from "../config/config.js";
 import { joinPeer, peerSettings } from "../config/peer-address.js";
 import { readClusterSecret } from "../config/secret-file.js";
-import { FatalError } from "../errors.js";
 import type { DataDirectory } from "../replica/data-directory.js";
-import { systemClock } from "../runtime/clock.js";
-import type { Logger } from "../runtime/logger.js";
-import { systemRandom } from "../runtime/random.js";
 import { joinCluster } from "./join.js";
 
 /** The Raft node as the transport sees it. */

@@ -4,12 +4,14 @@
  */
 
 import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
+import { type GivenMemory, limits } from "../base/limits/limits.js";
+import { type Clock, systemClock, systemUptimeMs } from "../base/runtime/clock.js";
+import { givenMemory } from "../base/runtime/given-memory.js";
+import type { Logger } from "../base/runtime/logger.js";
+import type { Metrics } from "../base/runtime/metrics.js";
+import { type Random, systemRandom } from "../base/runtime/random.js";
+import type { StallSensor } from "../base/runtime/stall-sensor.js";
 import type { ServeConfig } from "../config/config.js";
-import type { Dialer } from "../consumers/bridge/link.js";
-import type { PushSender } from "../consumers/sender.js";
-import type { FeedLimits } from "../feed/link.js";
-import { type GivenMemory, limits } from "../limits/limits.js";
-import type { ClientEvents } from "../overview/clients/events.js";
 import { createDialer } from "../protocols/bridge/link.js";
 import { envelopeJson } from "../protocols/http/message/envelope.js";
 import { propertyHeaders } from "../protocols/http/message/properties.js";
@@ -17,24 +19,22 @@ import type { SocketBudget } from "../protocols/socket-budget.js";
 import { systemAddresses } from "../protocols/webhook/addresses.js";
 import { systemDial } from "../protocols/webhook/connect.js";
 import { createWebhookSender } from "../protocols/webhook/sender.js";
-import type { ScrubLimits } from "../repair/scrubber.js";
 import type { DataDirectory } from "../replica/data-directory.js";
 import type { ErasureLimits } from "../replica/eraser.js";
+import type { FeedLimits } from "../replica/feed/link.js";
 import type { HousekeepingOptions } from "../replica/housekeeping.js";
 import type { FileStorage, Storage } from "../replica/storage.js";
 import type { SubmitterOptions } from "../replica/submitter.js";
-import { type Clock, systemClock, systemUptimeMs } from "../runtime/clock.js";
-import { givenMemory } from "../runtime/given-memory.js";
-import type { Logger } from "../runtime/logger.js";
-import type { Metrics } from "../runtime/metrics.js";
-import { type Random, systemRandom } from "../runtime/random.js";
-import type { StallSensor } from "../runtime/stall-sensor.js";
+import type { Dialer } from "../services/consumers/bridge/link.js";
+import type { PushSender } from "../services/consumers/sender.js";
+import type { ClientEvents } from "../services/overview/clients/events.js";
+import type { ScrubLimits } from "../services/repair/scrubber.js";
 import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import type { MachineOptions } from "../state-machine/machine.js";
 import type { FanoutLimits } from "../topics/registry.js";
-import { ownBounds, ownMemory } from "../workers/sizing.js";
 import type { Lifecycle } from "./lifecycle.js";
 import { type PeerPorts, systemNetwork } from "./peers.js";
+import { ownBounds, ownMemory } from "./workers/sizing.js";
 
 /** What the serving half needs. It has no log, no disk and no peers. */
 export interface ServingPorts {
@@ -87,7 +87,7 @@ export interface MemberPorts extends PeerPorts {
   readonly crashPoint?: RaftNodeOptions["crashPoint"];
 }
 
-/** Those without a comment are described in src/limits/. */
+/** Those without a comment are described in src/base/limits/. */
 export interface MemberLimits
   extends Pick<HousekeepingOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs"> {
   readonly raft: RaftNodeLimits;

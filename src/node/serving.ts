@@ -2,13 +2,10 @@
  * The serving half of a core: the topic brokers, the submitter and the `Broker` that the edges use. It follows a state
  * and hands proposals on, and knows nothing of Raft, the log or the disk. Nothing is decided here.
  */
-import type { Command } from "../commands/command.js";
+
+import type { ErrorCode } from "../base/errors.js";
+import { memoryLimitOf } from "../base/limits/limits.js";
 import { LogClock } from "../commands/log-clock.js";
-import { bridgesBy } from "../consumers/bridge/bridge.js";
-import { ConsumerService } from "../consumers/consumer-service.js";
-import type { ErrorCode } from "../errors.js";
-import { memoryLimitOf } from "../limits/limits.js";
-import { Presences } from "../presence/presences.js";
 import { ContactWatch, type ContactWatchOptions } from "../replica/contact-watch.js";
 import { DiskShares, type DiskSharesOptions } from "../replica/disk-shares.js";
 import { SessionEvents } from "../replica/edge-events.js";
@@ -18,8 +15,12 @@ import { MemoryWatch, type MemoryWatchOptions } from "../replica/memory-watch.js
 import type { ReplicaOptions } from "../replica/replica.js";
 import { Submitter, type SubmitterOptions } from "../replica/submitter.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
-import { Requests } from "../requests/requests.js";
+import { bridgesBy } from "../services/consumers/bridge/bridge.js";
+import { ConsumerService } from "../services/consumers/consumer-service.js";
+import { Presences } from "../services/presences.js";
+import { Requests } from "../services/requests/requests.js";
 import { CORRECTIONS_SINCE, DEADLINES_SINCE } from "../state-machine/behaviour.js";
+import type { Command } from "../state-machine/command.js";
 import { isEdge, isSameOwner, nodeOf } from "../state-machine/effects.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";

@@ -1,23 +1,24 @@
 /** Wires a node's processes together for the users' limits, the guard against guessed passwords and the login service. Nothing is decided here. */
-import type { Feeds } from "../feed/feeds.js";
-import type { Uplink } from "../feed/uplink.js";
-import { loginLimits } from "../limits/limits.js";
-import { type Cancel, systemClock as clock } from "../runtime/clock.js";
-import type { LoginQuestion } from "../security/login-question.js";
-import type { Passwords } from "../security/password-checker.js";
-import type { Accepted } from "../security/service/answer.js";
-import type { Verdicts } from "../security/service/login-service.js";
+
+import { loginLimits } from "../base/limits/limits.js";
+import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
+import type { Feeds } from "../replica/feed/feeds.js";
+import type { Uplink } from "../replica/feed/uplink.js";
+import type { LoginQuestion } from "../services/security/login-question.js";
+import type { Passwords } from "../services/security/password-checker.js";
+import type { Accepted } from "../services/security/service/answer.js";
+import type { Verdicts } from "../services/security/service/login-service.js";
 import {
   answerPassword,
   NodePasswords,
   type PasswordAnswer,
   type PasswordQuestion,
-} from "../security/shared/node-passwords.js";
-import { type Answered, answered } from "../security/shared/node-questions.js";
-import { nodeVerdicts } from "../security/shared/node-verdicts.js";
-import { type UsageAnswer, UsageLedger, type UsageReport } from "../security/shared/usage-ledger.js";
-import { UsageReporter } from "../security/shared/usage-reporter.js";
-import type { Usage, UsageRow } from "../security/usage.js";
+} from "../services/security/shared/node-passwords.js";
+import { type Answered, answered } from "../services/security/shared/node-questions.js";
+import { nodeVerdicts } from "../services/security/shared/node-verdicts.js";
+import { type UsageAnswer, UsageLedger, type UsageReport } from "../services/security/shared/usage-ledger.js";
+import { UsageReporter } from "../services/security/shared/usage-reporter.js";
+import type { Usage, UsageRow } from "../services/security/usage.js";
 
 /** The node answers every question about a login sooner. */
 const PASSWORD_PATIENCE_MS = 2 * loginLimits.hashWaitMs;

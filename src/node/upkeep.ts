@@ -4,18 +4,17 @@
  */
 
 import type { RaftNode } from "../../cluster/node.js";
+import { limits as usualLimits } from "../base/limits/limits.js";
 import type { LogClock } from "../commands/log-clock.js";
-import { EdgeBehaviours } from "../feed/edge-behaviours.js";
-import type { EdgeList } from "../feed/edge-list.js";
-import type { Feeds } from "../feed/feeds.js";
-import { limits as usualLimits } from "../limits/limits.js";
-import { SelfRepair } from "../repair/self-repair.js";
 import { BehaviourKeeper } from "../replica/behaviour-keeper.js";
 import { CatchUpWatch } from "../replica/catch-up-watch.js";
 import type { ContactWatch } from "../replica/contact-watch.js";
 import type { DiskShares } from "../replica/disk-shares.js";
 import type { DueRoom } from "../replica/due-room.js";
 import { Eraser } from "../replica/eraser.js";
+import { EdgeBehaviours } from "../replica/feed/edge-behaviours.js";
+import type { EdgeList } from "../replica/feed/edge-list.js";
+import type { Feeds } from "../replica/feed/feeds.js";
 import { Housekeeping } from "../replica/housekeeping.js";
 import { NodeLiveness } from "../replica/node-liveness.js";
 import { Postponement } from "../replica/postponement.js";
@@ -25,9 +24,10 @@ import { RuleKeeper } from "../replica/rule-keeper.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
 import { TopicKeeper } from "../replica/topic-keeper.js";
-import { nextOccurrence } from "../schedules/cron.js";
-import { CronTimes } from "../schedules/cron-times.js";
-import { ScheduleKeeper } from "../schedules/schedule-keeper.js";
+import { SelfRepair } from "../services/repair/self-repair.js";
+import { nextOccurrence } from "../services/schedules/cron.js";
+import { CronTimes } from "../services/schedules/cron-times.js";
+import { ScheduleKeeper } from "../services/schedules/schedule-keeper.js";
 import { isEdge } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
 

@@ -1,13 +1,15 @@
 /** The program of a worker: an edge that gets its settings, its certificate and its connections from the node that started it. */
 import type { Server, Socket } from "node:net";
 import { asError } from "../../common/errors.js";
-import { FatalError } from "../errors.js";
-import { createLogger, type Logger, type LogLevel } from "../runtime/logger.js";
-import { version } from "../runtime/package.js";
-import { keepTickShape } from "../runtime/tick-shape.js";
-import type { ServedCertificate } from "../security/served-certificate.js";
-import { Arrivals } from "../workers/arrivals.js";
-import { EdgeRelay } from "../workers/edge-relay.js";
+import { FatalError } from "../base/errors.js";
+import { createLogger, type Logger, type LogLevel } from "../base/runtime/logger.js";
+import { version } from "../base/runtime/package.js";
+import { keepTickShape } from "../base/runtime/tick-shape.js";
+import type { ServedCertificate } from "../services/security/served-certificate.js";
+import { startEdge } from "./edge-node.js";
+import { StoppedEarly } from "./lifecycle.js";
+import { Arrivals } from "./workers/arrivals.js";
+import { EdgeRelay } from "./workers/edge-relay.js";
 import {
   type FromWorker,
   pairIn,
@@ -15,11 +17,9 @@ import {
   type Start,
   type ToWorker,
   unpack,
-} from "../workers/messages.js";
-import { dialNode } from "../workers/private-port.js";
-import { workerConfig } from "../workers/sizing.js";
-import { startEdge } from "./edge-node.js";
-import { StoppedEarly } from "./lifecycle.js";
+} from "./workers/messages.js";
+import { dialNode } from "./workers/private-port.js";
+import { workerConfig } from "./workers/sizing.js";
 
 let arrivals: Arrivals | undefined;
 let renewTls = (_tls: SentTls): void => undefined;

@@ -1,9 +1,10 @@
 /**
  * One log line and one event for each client that arrives or leaves, on every edge. In a crowd the lines past a limit are only counted.
  */
-import type { ClientEvents, Happening } from "../overview/clients/events.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
-import type { Logger } from "../runtime/logger.js";
+
+import type { Cancel, Clock } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
+import type { ClientEvents, Happening } from "../services/overview/clients/events.js";
 import type { ClientView } from "./edge.js";
 
 /** Lines are written synchronously, so a fleet that reconnects must not get one for each of its devices. */

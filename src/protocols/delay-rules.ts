@@ -1,11 +1,11 @@
 /** The rules for a delay, its key and its schedule, which are the same on every edge. */
 
-import type { DelayCommand, Schedule } from "../commands/command.js";
+import { JangadaError } from "../base/errors.js";
+import { limits } from "../base/limits/limits.js";
+import { isPrintable, utf8Bytes } from "../base/topic-names/topic-name.js";
 import { DAY_MS, readDuration, type Warn } from "../config/units.js";
-import { JangadaError } from "../errors.js";
-import { limits } from "../limits/limits.js";
-import { doubtOfCron, nextOccurrence } from "../schedules/cron.js";
-import { isPrintable, utf8Bytes } from "../topic-names/topic-name.js";
+import { doubtOfCron, nextOccurrence } from "../services/schedules/cron.js";
+import type { DelayCommand, Schedule } from "../state-machine/command.js";
 
 /** Each rule completes a sentence that ends in "is". */
 export const DELAY_RULE = `a number of seconds or a time with a unit, such as 600, 10m or 1h30m, up to ${limits.delayDaysMax} days`;

@@ -1,6 +1,7 @@
 /** What the edges do about a doubtful duration where they do not warn. */
+
+import { JangadaError } from "../base/errors.js";
 import type { Warn } from "../config/units.js";
-import { JangadaError } from "../errors.js";
 
 /** For a place that has never taken such a duration, so that no program can rely on it. Throws `invalid_request`. */
 export function refuseDoubt(label: string): Warn {

@@ -1,6 +1,6 @@
 /** Port: an edge is a listener that turns bytes into commands and batches into bytes. */
-import type { MqttFacts } from "../overview/clients/own-clients.js";
-import type { Subscriber } from "../overview/lags.js";
+import type { MqttFacts } from "../services/overview/clients/own-clients.js";
+import type { Subscriber } from "../services/overview/lags.js";
 
 /** A connected client, as GET /clients shows it. */
 export interface ClientView {

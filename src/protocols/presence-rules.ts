@@ -1,9 +1,10 @@
 /** The rules for a presence's topic, info and grace, which are the same on every edge. */
+
+import { JangadaError } from "../base/errors.js";
+import { limits } from "../base/limits/limits.js";
+import { isTopicName, utf8Bytes } from "../base/topic-names/topic-name.js";
 import { readDuration } from "../config/units.js";
-import { JangadaError } from "../errors.js";
-import { limits } from "../limits/limits.js";
-import type { PresenceRequest } from "../presence/presences.js";
-import { isTopicName, utf8Bytes } from "../topic-names/topic-name.js";
+import type { PresenceRequest } from "../services/presences.js";
 import { refuseDoubt } from "./duration-rules.js";
 
 /** The texts as a client gave them. */

@@ -2,11 +2,12 @@
  * Retained messages that a client has still to be sent: after SUBSCRIBE (MQTT-3.3.1-6), before an SSE stream that asks for them. It keeps topic names, not messages: each is looked
  * up when its turn comes, so that a slow client holds no payloads, and a deleted message does not come back.
  */
+
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../base/errors.js";
+import { limits } from "../base/limits/limits.js";
+import { isWildcard } from "../base/topic-names/topic-name.js";
 import type { Broker } from "../broker.js";
-import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../errors.js";
-import { limits } from "../limits/limits.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
-import { isWildcard } from "../topic-names/topic-name.js";
 import { type Filter, FilterSet } from "../topics/filter-set.js";
 
 /** The topics that matched the filters of one chunk's SUBSCRIBEs. */

@@ -4,13 +4,13 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import type { OutgoingMessage } from "../commands/command.js";
+import { limits } from "../base/limits/limits.js";
+import type { OutgoingMessage } from "../state-machine/command.js";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   readMessageProperties,
-} from "../commands/message-properties.js";
-import { limits } from "../limits/limits.js";
+} from "../state-machine/message-properties.js";
 
 type Pairs = readonly (readonly [string, string])[];
 

@@ -1,6 +1,7 @@
 /** Conditions and their versions, as HTTP and MQTT clients write them. */
-import type { Version, VersionCondition } from "../commands/command.js";
-import { JangadaError } from "../errors.js";
+
+import { JangadaError } from "../base/errors.js";
+import type { Version, VersionCondition } from "../state-machine/command.js";
 
 /** A proxy that compresses an answer marks its ETag: nginx with `W/`, Apache and Caddy with the coding. People leave out the quotes. */
 const VERSION = /^(?:W\/)?("?)([1-9]\d{0,14})-0-([a-z0-9]{4})(?:-(?:gzip|br|zstd|deflate))?\1$/;

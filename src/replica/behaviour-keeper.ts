@@ -2,10 +2,11 @@
  * Makes the group adopt the next behaviour (state-machine/behaviour.ts) once every member and every live edge supports it.
  * The leader asks the members, and all have to answer: an absent member may return with its old release.
  */
-import type { Command } from "../commands/command.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
-import type { Logger } from "../runtime/logger.js";
+
+import type { Cancel, Clock } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
 import { EDGES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import type { Command } from "../state-machine/command.js";
 import type { Done } from "./submitter.js";
 
 export interface BehaviourKeeperOptions {

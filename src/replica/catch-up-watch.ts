@@ -2,9 +2,9 @@
 import type { CatchUp } from "../../cluster/catch-ups.js";
 import type { RaftNode } from "../../cluster/node.js";
 import { RestingTimer } from "../../common/resting-timer.js";
+import type { Clock } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
 import { approximateBytes } from "../config/units.js";
-import type { Clock } from "../runtime/clock.js";
-import type { Logger } from "../runtime/logger.js";
 
 const ASK_MS = 500;
 /** A node that has been up to date for this long asks only once in this time. */

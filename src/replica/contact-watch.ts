@@ -3,8 +3,8 @@
  * direction only, the disk may stand still, or an edge's member may be far behind. A read barrier fails in each of these cases.
  */
 import { RestingTimer } from "../../common/resting-timer.js";
-import type { Clock } from "../runtime/clock.js";
-import type { Logger } from "../runtime/logger.js";
+import type { Clock } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
 import type { Submitter } from "./submitter.js";
 
 export interface ContactWatchOptions {

@@ -4,7 +4,7 @@
  * operator.
  */
 import type { RaftNode } from "../../cluster/node.js";
-import type { Logger } from "../runtime/logger.js";
+import type { Logger } from "../base/runtime/logger.js";
 import type { DataDirectory } from "./data-directory.js";
 import type { Replica } from "./replica.js";
 

@@ -10,8 +10,8 @@ import { lockDirectory } from "../../cluster/log/directory-lock.js";
 import { writeAside } from "../../common/disk.js";
 import { asError, DAMAGE_REMEDY, isDiskFull } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
+import { FatalError } from "../base/errors.js";
 import type { JoinTicket } from "../cluster-control.js";
-import { FatalError } from "../errors.js";
 import { fileSystemWarnings } from "../store/file-system.js";
 import {
   encodeIdentity,

@@ -1,6 +1,6 @@
 /** Keeps the last room on a disk for the users that write little, so that one user cannot stop the writes of all. */
 import { COPIES } from "../../cluster/disk-pressure.js";
-import type { Command } from "../commands/command.js";
+import type { Command } from "../state-machine/command.js";
 import { needsRoom } from "../state-machine/disk-space.js";
 import { bodyBytes, type Failed } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";

@@ -4,10 +4,10 @@
  */
 import type { Floor } from "../../cluster/disk-pressure.js";
 import { RestingTimer } from "../../common/resting-timer.js";
-import type { Command } from "../commands/command.js";
-import { type DiskBounds, diskBounds } from "../limits/limits.js";
-import type { Clock } from "../runtime/clock.js";
-import type { Logger } from "../runtime/logger.js";
+import { type DiskBounds, diskBounds } from "../base/limits/limits.js";
+import type { Clock } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
+import type { Command } from "../state-machine/command.js";
 import { freesRoom, needsRoom } from "../state-machine/disk-space.js";
 import type { DiskSpace } from "../store/file-system.js";
 import type { Reserve } from "./reserve.js";

@@ -2,10 +2,11 @@
  * Finds room on the disks for what becomes due: delayed messages, wills, alarms, the ends of presences. The machine cannot look at a disk, so
  * the leader marks each entry for which it has none. The mark holds for that entry alone, so none is left over or missing after a restart.
  */
-import type { Command } from "../commands/command.js";
-import { withoutRoom } from "../commands/envelope/date.js";
-import type { Logger } from "../runtime/logger.js";
+
+import type { Logger } from "../base/runtime/logger.js";
+import { withoutRoom } from "../commands/date.js";
 import { ADMISSION_SINCE } from "../state-machine/behaviour.js";
+import type { Command } from "../state-machine/command.js";
 import type { Machine } from "../state-machine/machine.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../state-machine/needs.js";
 

@@ -2,7 +2,7 @@
  * Notifies the edges of changes to the access rules and to their connected sessions, whether an entry or a snapshot
  * made them.
  */
-import type { AccessRules } from "../access/rules.js";
+import type { AccessRules } from "../base/access/rules.js";
 import type { AccessListener, SessionListener } from "../broker.js";
 import {
   asGiven,

@@ -5,10 +5,10 @@
 import * as z from "zod";
 import type { RaftNode } from "../../cluster/node.js";
 import { asError } from "../../common/errors.js";
+import { JangadaError } from "../base/errors.js";
+import type { Cancel, Clock } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
 import type { ErasureProgress } from "../broker.js";
-import { JangadaError } from "../errors.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
-import type { Logger } from "../runtime/logger.js";
 import { askingMembers } from "./ask-members.js";
 import type { Housekeeping } from "./housekeeping.js";
 import type { Replica } from "./replica.js";

@@ -2,12 +2,12 @@
  * What one copy of the data has yet to erase. It is no replicated state, because it describes files: it is stored beside the mark of
  * the messages, and so travels with those files in snapshots and backups.
  */
-import { limits } from "../limits/limits.js";
+import { limits } from "../base/limits/limits.js";
+import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import { ERASED_LETTERS_SINCE } from "../state-machine/behaviour.js";
 import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { DeletedNames } from "../store/erased-letters.js";
-import { DEAD_PREFIX } from "../topic-names/topic-name.js";
 
 export interface StoredDebt {
   /** The log's time of the first deletion that is not erased. */

@@ -2,7 +2,7 @@
  * Event ids, the public form of a position: `<position>-<group>-<stream tag>`. The random tag exposes ids of another
  * stream. It is renewed when a stream continues from an older copy, because positions are then reused.
  */
-import { JangadaError } from "../errors.js";
+import { JangadaError } from "../base/errors.js";
 import type { Machine } from "../state-machine/machine.js";
 import { tagAt } from "../state-machine/records/records.js";
 

@@ -2,9 +2,9 @@
 
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { RaftNode } from "../../cluster/node.js";
+import type { Metrics } from "../base/runtime/metrics.js";
 import type { RuleView } from "../broker.js";
 import type { LogClock } from "../commands/log-clock.js";
-import type { Metrics } from "../runtime/metrics.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";

@@ -3,8 +3,8 @@
 import { asError } from "../../common/errors.js";
 import { asJob } from "../../common/job-notes.js";
 import { RestingTimer } from "../../common/resting-timer.js";
+import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { PostponedRemoval } from "../broker.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
 import { PACKING_SINCE, SPARSE_FILES_SINCE } from "../state-machine/behaviour.js";
 import type {
   EarlyRemoval,

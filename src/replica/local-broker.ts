@@ -1,8 +1,12 @@
 /** The edges' view of this node (src/broker.ts), put together from the machine, the store, the topic brokers and the proposer. */
 
 import type { Scheduler } from "../../common/scheduler.js";
-import type { Login } from "../access/model.js";
-import type { AccessRules } from "../access/rules.js";
+import type { Login } from "../base/access/model.js";
+import type { AccessRules } from "../base/access/rules.js";
+import { assertInvariant, JangadaError, PAUSED } from "../base/errors.js";
+import { limits } from "../base/limits/limits.js";
+import type { StallSensor } from "../base/runtime/stall-sensor.js";
+import { clientTopicOf } from "../base/topic-names/topic-name.js";
 import type {
   AccessListener,
   Broker,
@@ -17,17 +21,14 @@ import type {
   SessionListener,
   TopicView,
 } from "../broker.js";
+import type { AlarmsView } from "../state-machine/alarms/alarms.js";
+import { REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
 import {
   type Command,
   DELAY_CORRECTION_MS_MAX,
   type DelayCommand,
   type OpenSessionCommand,
-} from "../commands/command.js";
-import { assertInvariant, JangadaError, PAUSED } from "../errors.js";
-import { limits } from "../limits/limits.js";
-import type { StallSensor } from "../runtime/stall-sensor.js";
-import type { AlarmsView } from "../state-machine/alarms/alarms.js";
-import { REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
+} from "../state-machine/command.js";
 import type { DelayedView } from "../state-machine/delays/delay-view.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import { PUBLISH, rulesOf } from "../state-machine/features.js";
@@ -37,7 +38,6 @@ import type { Session } from "../state-machine/sessions/session-view.js";
 import type { CalendarView } from "../state-machine/stream/calendar.js";
 import type { Topic } from "../state-machine/topics/topics.js";
 import type { MessageStore, ReadPage, ReadQuery, TopicStats } from "../store/message-store.js";
-import { clientTopicOf } from "../topic-names/topic-name.js";
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";

@@ -5,9 +5,7 @@
  */
 
 import type { MemberMemory } from "../../cluster/disk-pressure.js";
-import type { Command } from "../commands/command.js";
-import { formatBytes } from "../config/units.js";
-import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../errors.js";
+import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../base/errors.js";
 import {
   ALLOWANCES,
   CLIENTS_SHARE_MIN,
@@ -19,8 +17,10 @@ import {
   IN_FLIGHT_SHARE,
   type MemoryUse,
   WORK_SHARE,
-} from "../limits/limits.js";
-import type { Logger } from "../runtime/logger.js";
+} from "../base/limits/limits.js";
+import type { Logger } from "../base/runtime/logger.js";
+import { formatBytes } from "../config/units.js";
+import type { Command } from "../state-machine/command.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { Growth, Needs } from "../state-machine/needs.js";
 import { memoryAdvice } from "./memory-advice.js";

@@ -1,8 +1,8 @@
 /** The format of node.json: node id, directory tag and incarnation. Parsing gives a complete identity or throws. */
 import { crc32 } from "node:zlib";
 import { fieldsOf, isCount } from "../../cluster/log/snapshot-meta.js";
+import { FatalError } from "../base/errors.js";
 import type { JoinTicket } from "../cluster-control.js";
-import { FatalError } from "../errors.js";
 
 /** 2: tag, incarnation and ticket. */
 export const IDENTITY_VERSION = 2;

@@ -4,10 +4,10 @@
  */
 
 import { RestingTimer } from "../../common/resting-timer.js";
-import type { Command } from "../commands/command.js";
-import type { ErrorCode } from "../errors.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
-import type { Logger } from "../runtime/logger.js";
+import type { ErrorCode } from "../base/errors.js";
+import type { Cancel, Clock } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
+import type { Command } from "../state-machine/command.js";
 import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import type { Done } from "./submitter.js";
 

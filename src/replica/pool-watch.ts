@@ -2,9 +2,10 @@
  * Refuses a command that would take its user beyond a fair share of a counted limit, such as that of topics. Like a lack of memory,
  * this is decided before the command is submitted. The limits themselves are checked elsewhere.
  */
-import type { Command } from "../commands/command.js";
-import type { ErrorCode } from "../errors.js";
-import { fairRoom, GROWTH_SHARE, WORK_SHARE } from "../limits/limits.js";
+
+import type { ErrorCode } from "../base/errors.js";
+import { fairRoom, GROWTH_SHARE, WORK_SHARE } from "../base/limits/limits.js";
+import type { Command } from "../state-machine/command.js";
 import { Holdings } from "../state-machine/holdings.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { Demand, Needs, Pool } from "../state-machine/needs.js";

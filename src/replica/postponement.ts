@@ -4,9 +4,9 @@
  */
 import * as z from "zod";
 import { formatBytes, formatSpan } from "../../common/format.js";
+import type { Clock } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
 import type { PostponedRemoval } from "../broker.js";
-import type { Clock } from "../runtime/clock.js";
-import type { Logger } from "../runtime/logger.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { DataDirectory } from "./data-directory.js";
 import { POSTPONED_REMEDY, postponedText } from "./rule-advice.js";

@@ -1,5 +1,5 @@
 /** Each user's part in the commands that wait for their commit, so that a full queue refuses the user that fills it. */
-import { fairRoom, GROWTH_SHARE } from "../limits/limits.js";
+import { fairRoom, GROWTH_SHARE } from "../base/limits/limits.js";
 
 export interface QueueUse {
   bytes: number;

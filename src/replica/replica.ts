@@ -9,9 +9,9 @@ import type { SnapshotFile, SnapshotSink, SnapshotSource } from "../../cluster/l
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
 import { asError, isDamage, systemCode } from "../../common/errors.js";
 import { asJob, beginPiece, notePiece } from "../../common/job-notes.js";
-import { decodeEnvelope } from "../commands/envelope/decode.js";
-import { assertInvariant, FatalError } from "../errors.js";
-import { canHold, type GivenMemory, limits } from "../limits/limits.js";
+import { assertInvariant, FatalError } from "../base/errors.js";
+import { canHold, type GivenMemory, limits } from "../base/limits/limits.js";
+import { decodeEnvelope } from "../commands/decode.js";
 import type { Applied, Effect } from "../state-machine/effects.js";
 import { tooLittleMemory } from "../state-machine/footprint.js";
 import {

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { isSpareName } from "../../cluster/log/segment-pool.js";
 import type { Disk, DiskFile } from "../../common/disk.js";
 import { isDiskFull } from "../../common/errors.js";
-import { diskBounds } from "../limits/limits.js";
+import { diskBounds } from "../base/limits/limits.js";
 import { diskSpace } from "../store/file-system.js";
 
 const CHUNK_BYTES = 1024 * 1024;

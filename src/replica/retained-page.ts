@@ -1,9 +1,9 @@
 /** A page of the retained messages that match some filters, in the order of their topics' names. */
 import type { Scheduler } from "../../common/scheduler.js";
+import { stemsOf } from "../base/topic-names/topic-name.js";
 import type { RetainedPage, RetainedQuery } from "../broker.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
-import { stemsOf } from "../topic-names/topic-name.js";
 
 const TOPICS_PER_STEP = 256;
 

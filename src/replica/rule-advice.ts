@@ -1,7 +1,7 @@
 /** Judges a retention rule by its figures, and words the warnings about a change. Pure. */
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../common/format.js";
 import type { PostponedRemoval, RetentionControl, RuleView } from "../broker.js";
-import type { RetentionRule } from "../commands/command.js";
+import type { RetentionRule } from "../state-machine/command.js";
 import type { RuleFigures } from "../store/message-store.js";
 
 /** A forecast counts from this part of a budget on. Before that, the newest messages weigh too much, because they are not packed yet. */

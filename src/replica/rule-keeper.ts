@@ -2,6 +2,10 @@
  * Joins the replicated retention rules to this member's store: it gives each round its limits, keeps the figures, answers operators,
  * and on the leader tells the machine how full the refusing budgets are.
  */
+
+import { JangadaError } from "../base/errors.js";
+import type { Clock } from "../base/runtime/clock.js";
+import { filterMatches } from "../base/topic-names/topic-name.js";
 import type {
   PostponedRemovals,
   RetentionControl,
@@ -9,9 +13,13 @@ import type {
   RuleView,
   TopicRetention,
 } from "../broker.js";
-import type { BudgetUse, Command, Retention, RetentionChange, RetentionRule } from "../commands/command.js";
-import { JangadaError } from "../errors.js";
-import type { Clock } from "../runtime/clock.js";
+import type {
+  BudgetUse,
+  Command,
+  Retention,
+  RetentionChange,
+  RetentionRule,
+} from "../state-machine/command.js";
 import type { Machine, Topic } from "../state-machine/machine.js";
 import { RuleSet } from "../state-machine/retention/rule-set.js";
 import { checkChange } from "../state-machine/retention/rules/rule-commands.js";
@@ -23,7 +31,6 @@ import type {
   Survey,
   TopicLimits,
 } from "../store/message-store.js";
-import { filterMatches } from "../topic-names/topic-name.js";
 import type { Excess, Terms } from "./postponement.js";
 import {
   diskWarning,

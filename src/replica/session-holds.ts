@@ -4,12 +4,12 @@
  */
 
 import type { Scheduler } from "../../common/scheduler.js";
+import { isWildcard } from "../base/topic-names/topic-name.js";
+import { TopicTrie } from "../base/topic-names/topic-trie.js";
 import type { BacklogHold } from "../state-machine/holdings.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { RetainedPass, Session } from "../state-machine/sessions/session-view.js";
 import type { HeldTable } from "../store/message-store.js";
-import { isWildcard } from "../topic-names/topic-name.js";
-import { TopicTrie } from "../topic-names/topic-trie.js";
 import { BacklogRanks, type Need } from "./backlog-ranks.js";
 
 type HoldSource = Pick<Machine, "sessions" | "sharedHolds" | "consumers" | "topicByName" | "topicById">;

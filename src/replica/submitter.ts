@@ -7,12 +7,12 @@
  * sequence.
  */
 
-import type { Command, Deadline } from "../commands/command.js";
-import { outlived, overdue } from "../commands/envelope/date.js";
-import { EnvelopeEncoder } from "../commands/envelope/encode.js";
-import { ERROR_CODES, type ErrorCode, FatalError } from "../errors.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
-import type { Timing } from "../runtime/metrics.js";
+import { ERROR_CODES, type ErrorCode, FatalError } from "../base/errors.js";
+import type { Cancel, Clock } from "../base/runtime/clock.js";
+import type { Timing } from "../base/runtime/metrics.js";
+import { outlived, overdue } from "../commands/date.js";
+import { EnvelopeEncoder } from "../commands/encode.js";
+import type { Command, Deadline } from "../state-machine/command.js";
 import { type Applied, type CommandResult, LATE } from "../state-machine/effects.js";
 import { QueueShares } from "./queue-shares.js";
 

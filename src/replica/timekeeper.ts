@@ -4,10 +4,10 @@
  */
 
 import type { WallClocks } from "../../cluster/wall-clocks.js";
-import type { Command } from "../commands/command.js";
+import type { Cancel } from "../base/runtime/clock.js";
+import type { Logger } from "../base/runtime/logger.js";
 import type { LogClock } from "../commands/log-clock.js";
-import type { Cancel } from "../runtime/clock.js";
-import type { Logger } from "../runtime/logger.js";
+import type { Command } from "../state-machine/command.js";
 import type { CommandResult } from "../state-machine/effects.js";
 import type { Done } from "./submitter.js";
 

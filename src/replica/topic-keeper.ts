@@ -2,8 +2,9 @@
  * Ends auto-created topics that have been empty for a while. The leader proposes the topics without stored messages;
  * the machine checks that nothing else of them is left (state-machine/topics/rules/topic-commands.ts).
  */
-import type { Command, EmptyTopic } from "../commands/command.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
+
+import type { Cancel, Clock } from "../base/runtime/clock.js";
+import type { Command, EmptyTopic } from "../state-machine/command.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { Done } from "./submitter.js";

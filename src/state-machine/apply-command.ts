@@ -1,9 +1,9 @@
 /** Checks the right of a command's actor and the budgets of its topics, and hands the command to the function that applies it. */
 
-import type { Login } from "../access/model.js";
-import type { Command, Envelope } from "../commands/command.js";
-import { LOGIN_ENDED } from "../errors.js";
+import type { Login } from "../base/access/model.js";
+import { LOGIN_ENDED } from "../base/errors.js";
 import type { Actor } from "./access/commands.js";
+import type { Command, Envelope } from "./command.js";
 import { type CommandResult, DISPLACED, type EffectList } from "./effects.js";
 import { needsOf, PUBLISH, rulesOf } from "./features.js";
 import type { State } from "./state.js";

@@ -18,7 +18,7 @@
  *     8   a correction of the clocks changes dates and no duration; what becomes due waits for room; late occurrences keep their order;
  *         every held job gets its probe; the dead letters of a deleted topic are erased; a user's pins are a topic; alarms
  */
-import { FatalError } from "../errors.js";
+import { FatalError } from "../base/errors.js";
 
 /** A new group starts here, because its members may run any release. */
 export const FIRST_BEHAVIOUR = 1;

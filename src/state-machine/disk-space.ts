@@ -1,5 +1,5 @@
 /** Decides which commands a node refuses while its disk is full. */
-import type { Command } from "../commands/command.js";
+import type { Command } from "./command.js";
 import { rulesOf } from "./features.js";
 
 /** Whether a command adds stored data. Deleting, ending and acknowledging stay allowed, or a full disk would stay full. */

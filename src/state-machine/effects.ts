@@ -1,5 +1,5 @@
 /** The output of the state machine: a result for each command's caller, and effects that the replica carries out. */
-import type { ErrorCode } from "../errors.js";
+import type { ErrorCode } from "../base/errors.js";
 import { hashText } from "./hash.js";
 
 /** `id` is never reused after the topic is deleted. */

@@ -2,10 +2,10 @@
  * The declaration of a replicated feature, which features.ts gathers. A field that every command has to decide has no default, so that a
  * forgotten one does not compile. CONTRIBUTING.md has an example.
  */
-import type { Login } from "../access/model.js";
-import type { CommandCodec } from "../commands/codec/command-codec.js";
-import type { DelayCommand, Envelope } from "../commands/command.js";
+import type { Login } from "../base/access/model.js";
+import type { CommandCodec } from "../base/codec/command-codec.js";
 import type { Actor } from "./access/commands.js";
+import type { DelayCommand, Envelope } from "./command.js";
 import type { CommandResult, EffectList } from "./effects.js";
 import type { Needs } from "./needs.js";
 import type { RecordBatch } from "./records/record-batch.js";

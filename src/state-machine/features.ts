@@ -1,9 +1,9 @@
 /** The table of all replicated features, and the look-ups that follow from it. */
 
-import type { Command } from "../commands/command.js";
-import type { StateSize } from "../limits/limits.js";
+import type { StateSize } from "../base/limits/limits.js";
 import { ACCESS } from "./access/rules/feature.js";
 import { ALARMS } from "./alarms/rules/feature.js";
+import type { Command } from "./command.js";
 import { CONSUMERS } from "./consumers/rules/feature.js";
 import { DELAYS } from "./delays/rules/feature.js";
 import type { CommandRules, Feature, StoredName } from "./feature.js";

@@ -4,8 +4,8 @@
  *
  * The figures are those of V8 on 64 bits, with hash tables a third empty. test/unit/state-machine/footprint.test.ts compares them with the heap.
  */
-import { FatalError } from "../errors.js";
-import { type GivenMemory, memoryFor, type StateSize, TOPIC_AT_WORK_BYTES } from "../limits/limits.js";
+import { FatalError } from "../base/errors.js";
+import { type GivenMemory, memoryFor, type StateSize, TOPIC_AT_WORK_BYTES } from "../base/limits/limits.js";
 
 export const COSTS = Object.freeze({
   /** 290 in the machine, the rest in the message store's tables. */

@@ -1,5 +1,5 @@
 /** Rebuilds the state from the records of a checkpoint or snapshot. Inconsistent records stop the node. */
-import { canHold, type GivenMemory, type StateSize } from "../limits/limits.js";
+import { canHold, type GivenMemory, type StateSize } from "../base/limits/limits.js";
 import { NEWEST_BEHAVIOUR, unknownBehaviour } from "./behaviour.js";
 import type { Loader, Loading } from "./feature.js";
 import { FEATURES, sizeOf } from "./features.js";

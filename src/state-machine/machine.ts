@@ -3,14 +3,14 @@
  * clock, randomness or I/O. The replica stores the records from `takeChanges`.
  */
 
-import type { Login } from "../access/model.js";
-import type { AccessRules } from "../access/rules.js";
-import type { Command, Envelope } from "../commands/command.js";
-import { assertInvariant } from "../errors.js";
-import type { GivenMemory, StateSize } from "../limits/limits.js";
+import type { Login } from "../base/access/model.js";
+import type { AccessRules } from "../base/access/rules.js";
+import { assertInvariant } from "../base/errors.js";
+import type { GivenMemory, StateSize } from "../base/limits/limits.js";
 import type { AlarmsView } from "./alarms/alarms.js";
 import { applyCommand } from "./apply-command.js";
 import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE } from "./behaviour.js";
+import type { Command, Envelope } from "./command.js";
 import type { Consumer } from "./consumers/consumer-view.js";
 import type { DelayedView } from "./delays/delay-view.js";
 import { type SchedulesView, schedulesOf } from "./delays/rules/recur.js";

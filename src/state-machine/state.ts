@@ -1,11 +1,11 @@
 /** The whole replicated state. `Machine` owns it and passes it to the functions that apply commands. */
 
-import { AccessRules } from "../access/rules.js";
-import { SLEW } from "../commands/command.js";
-import { limits, TOPIC_AT_WORK_BYTES } from "../limits/limits.js";
+import { AccessRules } from "../base/access/rules.js";
+import { limits, TOPIC_AT_WORK_BYTES } from "../base/limits/limits.js";
 import { AccessRecords } from "./access/access-records.js";
 import { Alarms } from "./alarms/alarms.js";
 import { ROOM_SINCE } from "./behaviour.js";
+import { SLEW } from "./command.js";
 import { Consumers } from "./consumers/consumers.js";
 import { Delays } from "./delays/delays.js";
 import { COSTS } from "./footprint.js";

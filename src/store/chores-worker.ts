@@ -5,9 +5,9 @@ import { parentPort } from "node:worker_threads";
 import { asError, FatalError } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { systemScheduler } from "../../common/scheduler.js";
-import { systemClock } from "../runtime/clock.js";
-import { containerBytes } from "../runtime/given-memory.js";
-import { guardMemory } from "../runtime/memory-guard.js";
+import { systemClock } from "../base/runtime/clock.js";
+import { containerBytes } from "../base/runtime/given-memory.js";
+import { guardMemory } from "../base/runtime/memory-guard.js";
 import { type ChoreKind, choresInLine, type Job } from "./chores.js";
 
 export type Order =

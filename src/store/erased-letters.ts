@@ -1,8 +1,9 @@
 /** What is left of a dead letter once its message's topic is deleted. */
-import { buildMessageProperties, readMessageProperties } from "../commands/message-properties.js";
+
+import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import { EXPIRY, ORIGIN } from "../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../state-machine/effects.js";
-import { DEAD_PREFIX } from "../topic-names/topic-name.js";
+import { buildMessageProperties, readMessageProperties } from "../state-machine/message-properties.js";
 
 const ERASED = "its topic was deleted, so its payload is erased";
 

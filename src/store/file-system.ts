@@ -6,7 +6,7 @@ import Module from "node:module";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { isUnsupported, LOCAL_DISK_REMEDY, trySyncDirectory } from "../../common/node-disk.js";
-import { FatalError } from "../errors.js";
+import { FatalError } from "../base/errors.js";
 
 const run = promisify(execFile);
 

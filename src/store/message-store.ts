@@ -1,10 +1,11 @@
 /** Port: the stored messages, written behind the log and read by cursor. segment-store.ts implements it. */
-import type { RetentionRule } from "../commands/command.js";
-import { JangadaError } from "../errors.js";
-import type { ScanPlan, Summed } from "../series/scan.js";
+
+import { JangadaError } from "../base/errors.js";
+import type { RetentionRule } from "../state-machine/command.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import type { DeletedNames } from "./erased-letters.js";
 import type { Repairs } from "./repairs.js";
+import type { ScanPlan, Summed } from "./series/scan.js";
 
 /** A place up to which everything appended is durable; after a restart the store is cut back to the mark it is opened with. */
 export interface StoreMark {

@@ -10,11 +10,10 @@
 import type { Disk } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { type Scheduler, systemScheduler } from "../../common/scheduler.js";
-import { assertInvariant, FatalError } from "../errors.js";
-import { limits, memoryBounds } from "../limits/limits.js";
-import type { ScanPlan, Summed } from "../series/scan.js";
+import { assertInvariant, FatalError } from "../base/errors.js";
+import { limits, memoryBounds } from "../base/limits/limits.js";
+import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
-import { DEAD_PREFIX } from "../topic-names/topic-name.js";
 import { type Chores, choresInLine } from "./chores.js";
 import { type DeletedNames, unlessErased } from "./erased-letters.js";
 import type {
@@ -58,6 +57,7 @@ import { SegmentRepairs } from "./repair/segment-repairs.js";
 import type { Repairs } from "./repairs.js";
 import { PACK_SIZES, type PackSizes } from "./retention/packer.js";
 import { NO_BYTES, Reclaimer } from "./retention/reclaimer.js";
+import type { ScanPlan, Summed } from "./series/scan.js";
 
 export interface SegmentStoreOptions {
   /** The store keeps to `messages/` in it, and to `messages.incoming/` while a snapshot is taken over. */

@@ -3,7 +3,7 @@
  * so that a thousand replays do not hold up the node.
  */
 
-import type { Clock } from "../runtime/clock.js";
+import type { Clock } from "../base/runtime/clock.js";
 import { FlushTimer } from "./flush-timer.js";
 import { type Page, PageReader, type PageSource } from "./page-reader.js";
 import { RecentBatches } from "./recent-batches.js";

@@ -4,9 +4,9 @@
  */
 
 import { firstIndex } from "../../common/search.js";
-import { limits } from "../limits/limits.js";
-import { filterMatches, isWildcard } from "../topic-names/topic-name.js";
-import { TopicTrie } from "../topic-names/topic-trie.js";
+import { limits } from "../base/limits/limits.js";
+import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
+import { TopicTrie } from "../base/topic-names/topic-trie.js";
 
 /** One filter with its options. Edges that know no QoS use 0 and leave the rest out. */
 export interface Filter {

@@ -2,7 +2,7 @@
  * A running subscription: live (handed every batch of its broker at the flush) or behind (goes through recent batches and pages
  * of the store, as fast as its sink takes them, until its cursor meets the broker's). A slow sink costs a cursor, not memory.
  */
-import { extraBytesOf } from "../limits/limits.js";
+import { extraBytesOf } from "../base/limits/limits.js";
 import type { CatchUp, Straggler } from "./catch-up.js";
 import type { FilterSet } from "./filter-set.js";
 import type { Page, PageReader, PageWaiter } from "./page-reader.js";

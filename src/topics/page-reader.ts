@@ -1,6 +1,6 @@
 /** Reads from the store the pages that the subscribers of one topic broker need to catch up. */
 
-import { assertInvariant } from "../errors.js";
+import { assertInvariant } from "../base/errors.js";
 import type { MessageStore, ReadPage, ReadQuery, TopicSelection } from "../store/message-store.js";
 import type { FilterSet } from "./filter-set.js";
 import type { KeptBatches, RecentBatches } from "./recent-batches.js";

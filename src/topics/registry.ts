@@ -3,13 +3,13 @@
  * distinct filter set that has a subscriber. From here a message goes to topic-broker.ts (queue, batch),
  * live-subscription.ts (cursor) and the edge's sink. Nothing in this folder is durable.
  */
-import { limits, memoryBounds } from "../limits/limits.js";
-import type { Clock } from "../runtime/clock.js";
-import type { Timing } from "../runtime/metrics.js";
+import { limits, memoryBounds } from "../base/limits/limits.js";
+import type { Clock } from "../base/runtime/clock.js";
+import type { Timing } from "../base/runtime/metrics.js";
+import { isWildcard } from "../base/topic-names/topic-name.js";
+import { TopicTrie } from "../base/topic-names/topic-trie.js";
 import type { Effect, StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { MessageStore, TopicSelection } from "../store/message-store.js";
-import { isWildcard } from "../topic-names/topic-name.js";
-import { TopicTrie } from "../topic-names/topic-trie.js";
 import { CatchUp, type CatchUpOptions } from "./catch-up.js";
 import type { FilterSet } from "./filter-set.js";
 import { type Fanout, LiveSubscription, Slices } from "./live-subscription.js";

@@ -5,10 +5,10 @@
  */
 
 import { beginPiece, notePiece } from "../../common/job-notes.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
-import type { Timing } from "../runtime/metrics.js";
+import type { Cancel, Clock } from "../base/runtime/clock.js";
+import type { Timing } from "../base/runtime/metrics.js";
+import { SmallSet } from "../base/topic-names/small-set.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
-import { SmallSet } from "../topic-names/small-set.js";
 import type { FilterSet } from "./filter-set.js";
 import { FlushTimer } from "./flush-timer.js";
 import type { PageReader } from "./page-reader.js";

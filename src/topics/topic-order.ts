@@ -3,7 +3,7 @@
  * and after a mismatch the search jumps to the next candidate. Costs 8 to 16 bytes a topic, since the strings are
  * shared.
  */
-import { filterMatches, isWildcard } from "../topic-names/topic-name.js";
+import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
 
 /** Names in one array; bounds the cost of an insertion. */
 const RUN_MAX = 512;

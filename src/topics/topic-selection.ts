@@ -1,7 +1,8 @@
 /** Resolves a filter set to the existing topics that it matches, for reads of the store. */
+
+import { isWildcard } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { TopicSelection } from "../store/message-store.js";
-import { isWildcard } from "../topic-names/topic-name.js";
 import type { FilterSet } from "./filter-set.js";
 import type { Kept } from "./recent-batches.js";
 import { TopicOrder } from "./topic-order.js";

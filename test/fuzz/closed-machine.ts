@@ -1,7 +1,7 @@
 /** A state with every kind of access rule and a narrowed session, and commands that change it: where the fuzzers begin. */
-import { type AccessChange, type Login, NO_LIMITS, NO_LOGIN } from "../../src/access/model.js";
-import type { Command } from "../../src/commands/command.js";
+import { type AccessChange, type Login, NO_LIMITS, NO_LOGIN } from "../../src/base/access/model.js";
 import { ACCESS_SINCE } from "../../src/state-machine/behaviour.js";
+import type { Command } from "../../src/state-machine/command.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { must } from "./target.js";
 

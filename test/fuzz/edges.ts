@@ -4,11 +4,11 @@
  */
 import type { Server } from "node:http";
 import { Duplex } from "node:stream";
-import { NO_PROPERTIES, type OutgoingMessage } from "../../src/commands/command.js";
+import { type Clock, systemClock } from "../../src/base/runtime/clock.js";
 import { HttpListener } from "../../src/protocols/http/server/listener.js";
 import type { HttpEdgeOptions } from "../../src/protocols/http/server/server.js";
 import type { MqttEdge } from "../../src/protocols/mqtt/server.js";
-import { type Clock, systemClock } from "../../src/runtime/clock.js";
+import { NO_PROPERTIES, type OutgoingMessage } from "../../src/state-machine/command.js";
 import { createSimEdge } from "../sim/sim-edge.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-edge-host.js";
 import { seededRandom } from "../support/seeded-random.js";

@@ -2,7 +2,7 @@
  * The loop: an input out of those that are worth it, changed, tried; whatever reached something new is worth it from then on. What does
  * not hold is a finding, made short, told once. Without coverage the loop tries changes of the inputs that it was given.
  */
-import type { Random } from "../../src/runtime/random.js";
+import type { Random } from "../../src/base/runtime/random.js";
 import { seededRandom } from "../support/seeded-random.js";
 import { minimised, type Reached } from "./corpus.js";
 import type { Coverage } from "./coverage.js";

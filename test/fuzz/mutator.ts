@@ -1,5 +1,5 @@
 /** Makes inputs out of others: bits, bytes, numbers at the edges of their ranges, pieces moved, words of the format. One seed decides all. */
-import type { Random } from "../../src/runtime/random.js";
+import type { Random } from "../../src/base/runtime/random.js";
 
 const INTERESTING_BYTES = [0, 1, 2, 4, 8, 16, 32, 63, 64, 100, 127, 128, 192, 254, 255];
 const INTERESTING_NUMBERS = [

@@ -5,7 +5,11 @@ export const TARGETS: readonly TargetPlace[] = [
   {
     name: "mqtt-packets",
     module: "mqtt-packets",
-    covers: ["src/protocols/mqtt/packets/", "src/protocols/message-properties", "src/topic-names/topic-name"],
+    covers: [
+      "src/protocols/mqtt/packets/",
+      "src/protocols/message-properties",
+      "src/base/topic-names/topic-name",
+    ],
   },
   {
     name: "peer-frames",
@@ -46,12 +50,17 @@ export const TARGETS: readonly TargetPlace[] = [
   {
     name: "commands",
     module: "commands",
-    covers: ["src/commands/codec/", "src/commands/envelope/", "src/state-machine/", "src/access/"],
+    covers: ["src/base/codec/", "src/commands/", "src/state-machine/", "src/base/access/"],
   },
   {
     name: "state-file",
     module: "state-file",
-    covers: ["src/replica/state-file", "src/state-machine/", "src/access/", "src/commands/codec/byte-reader"],
+    covers: [
+      "src/replica/state-file",
+      "src/state-machine/",
+      "src/base/access/",
+      "src/base/codec/byte-reader",
+    ],
   },
   { name: "raft-log", module: "raft-log", covers: ["cluster/log/"] },
   { name: "node-file", module: "node-file", covers: ["src/replica/node-identity"] },
@@ -79,13 +88,13 @@ export const TARGETS: readonly TargetPlace[] = [
       "src/protocols/http/",
       "src/protocols/message-properties",
       "src/replica/event-id",
-      "src/topic-names/topic-name",
+      "src/base/topic-names/topic-name",
     ],
   },
   {
     name: "mqtt-connection",
     module: "mqtt-connection",
-    covers: ["src/protocols/mqtt/", "src/topic-names/", "src/topics/"],
+    covers: ["src/protocols/mqtt/", "src/base/topic-names/", "src/topics/"],
   },
   {
     name: "websocket",

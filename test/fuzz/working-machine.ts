@@ -1,4 +1,6 @@
 /** A state with consumers, jobs in every state and delayed publishes, and commands that change it: where the fuzzers begin. */
+
+import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
 import {
   ACK_OUTCOMES,
   type Command,
@@ -7,8 +9,7 @@ import {
   NO_PROPERTIES,
   type PublishCommand,
   type PutConsumerCommand,
-} from "../../src/commands/command.js";
-import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+} from "../../src/state-machine/command.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { must } from "./target.js";
 

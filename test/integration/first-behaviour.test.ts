@@ -1,6 +1,6 @@
 /** A script that has waited until a new node is ready can use every feature at once. */
 import { expect, it, onTestFinished, vi } from "vitest";
-import { limits } from "../../src/limits/limits.js";
+import { limits } from "../../src/base/limits/limits.js";
 import { BehaviourKeeper } from "../../src/replica/behaviour-keeper.js";
 import { startTestNode } from "../support/test-node.js";
 import { Api } from "./consumers/api.js";

@@ -3,10 +3,10 @@
  * user only if the user had the right at some point since both the message and the connection were committed. A user's publish is
  * stored only if the user has the right at its place in the log, and is refused for lack of the right only if not.
  */
-import type { AccessChange } from "../../src/access/model.js";
-import type { Command, PublishCommand } from "../../src/commands/command.js";
+import type { AccessChange } from "../../src/base/access/model.js";
+import { filterMatches } from "../../src/base/topic-names/topic-name.js";
+import type { Command, PublishCommand } from "../../src/state-machine/command.js";
 import type { CommandResult } from "../../src/state-machine/effects.js";
-import { filterMatches } from "../../src/topic-names/topic-name.js";
 import { type Fact, identityOf } from "./ledger.js";
 import { guestReads, guestWrites } from "./sim-logins.js";
 import type { World } from "./world.js";

@@ -1,5 +1,5 @@
 /** The part of a session client that takes the messages of one subscription identifier, or all where it uses none. */
-import { filterMatches } from "../../src/topic-names/topic-name.js";
+import { filterMatches } from "../../src/base/topic-names/topic-name.js";
 import type { Fact, Ledger } from "./ledger.js";
 import type { Setting } from "./setting.js";
 import type { World } from "./world.js";

@@ -6,8 +6,8 @@
 import { EntryKind, type MembershipChange, type NodeId } from "../../cluster/base/types.js";
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { CommittedEntry } from "../../cluster/state-machine.js";
-import type { Envelope } from "../../src/commands/command.js";
-import { decodeEnvelope } from "../../src/commands/envelope/decode.js";
+import { decodeEnvelope } from "../../src/commands/decode.js";
+import type { Envelope } from "../../src/state-machine/command.js";
 import { type Applied, LATE } from "../../src/state-machine/effects.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { AlarmBook } from "./alarms/alarm-book.js";

@@ -3,8 +3,8 @@
  * one may come in the next.
  */
 import type { IPublishPacket } from "mqtt-packet";
+import { filterMatches } from "../../src/base/topic-names/topic-name.js";
 import { PACKET_IDS } from "../../src/protocols/mqtt/delivery/packet-id.js";
-import { filterMatches } from "../../src/topic-names/topic-name.js";
 import { Interest } from "./interest.js";
 import { type Fact, identityOf, payloadOf } from "./ledger.js";
 import type { Level } from "./mqtt-client.js";

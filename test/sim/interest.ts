@@ -2,7 +2,7 @@
  * What a session of one client has asked for with its own subscriptions, and got: parts of the stream, and what was retained as it asked. Between
  * asking and the answer nobody outside knows whether a position is due; before and after that it is certain.
  */
-import { filterMatches } from "../../src/topic-names/topic-name.js";
+import { filterMatches } from "../../src/base/topic-names/topic-name.js";
 import type { Fact, Ledger } from "./ledger.js";
 import type { World } from "./world.js";
 

@@ -2,9 +2,10 @@
  * What the outside knows of the stream: which message was seen at which position and offset, by whomever. It never changes; an
  * identity stands at one place at most; positions and offsets have no holes.
  */
-import { readMessageProperties } from "../../src/commands/message-properties.js";
+
 import { BRIDGE_PUBLISHERS } from "../../src/state-machine/consumers/consumer-view.js";
 import type { Published, StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
+import { readMessageProperties } from "../../src/state-machine/message-properties.js";
 import type { World } from "./world.js";
 
 export interface Fact {

@@ -1,15 +1,15 @@
 /** One life of a member, an edge or a worker, as its clients see it. Nothing that a life does after its end is observed. */
 import type { Duplex } from "node:stream";
-import type { Login } from "../../src/access/model.js";
+import type { Login } from "../../src/base/access/model.js";
 import type { ClusterControl } from "../../src/cluster-control.js";
-import type { Command } from "../../src/commands/command.js";
-import type { ConsumerPort } from "../../src/consumers/consumers.js";
 import type { Serving } from "../../src/node/serving.js";
-import type { Presences } from "../../src/presence/presences.js";
 import type { LocalBroker } from "../../src/replica/local-broker.js";
 import type { Replica } from "../../src/replica/replica.js";
 import type { Done } from "../../src/replica/submitter.js";
-import type { Requests } from "../../src/requests/requests.js";
+import type { ConsumerPort } from "../../src/services/consumers/consumers.js";
+import type { Presences } from "../../src/services/presences.js";
+import type { Requests } from "../../src/services/requests/requests.js";
+import type { Command } from "../../src/state-machine/command.js";
 import type { MessageStore } from "../../src/store/message-store.js";
 import type { Scope } from "./event-queue.js";
 import type { Setting } from "./setting.js";

@@ -2,7 +2,7 @@
  * A publisher: commands one after the other or in bursts, with and without keys, answered or cut off. What a cut left unknown it
  * asks again, if it has a key. Every answer is checked against what the outside knows.
  */
-import type { Command, OutgoingMessage } from "../../src/commands/command.js";
+import type { Command, OutgoingMessage } from "../../src/state-machine/command.js";
 import type { CommandResult, Published } from "../../src/state-machine/effects.js";
 import type { Chance } from "./chance.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";

@@ -2,7 +2,7 @@
  * A reader that asks for a linearizable read on some node, or on all of them at once: after the barrier that node has everything that was
  * acknowledged anywhere before the barrier began, and knows of nothing beyond its head.
  */
-import { JangadaError } from "../../src/errors.js";
+import { JangadaError } from "../../src/base/errors.js";
 import type { Chance } from "./chance.js";
 import type { Life } from "./life.js";
 import { calmly, type Setting } from "./setting.js";

@@ -3,7 +3,7 @@
  * subscribes and unsubscribes, or is a member of a share. What the committed log says of its session is what it goes by.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
-import { SESSION_NEVER_EXPIRES } from "../../src/commands/command.js";
+import { SESSION_NEVER_EXPIRES } from "../../src/state-machine/command.js";
 import type { Chance } from "./chance.js";
 import { Inbox } from "./inbox.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";

@@ -3,7 +3,7 @@
  * which wills are due. Whatever the machine beside it does otherwise breaks a rule at that very entry.
  */
 
-import { type Command, type Envelope, SESSION_NEVER_EXPIRES } from "../../src/commands/command.js";
+import { type Command, type Envelope, SESSION_NEVER_EXPIRES } from "../../src/state-machine/command.js";
 import type { Applied, CommandResult } from "../../src/state-machine/effects.js";
 import { AccessBook } from "./access-book.js";
 import { identityOf, isDeadLetter } from "./ledger.js";

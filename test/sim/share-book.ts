@@ -2,9 +2,14 @@
  * Shared subscriptions as they look from outside: which messages a group has to get, by the committed log, and who got them. Each goes to one member
  * at a time; to another only when the first is gone and has not said that it is done.
  */
-import type { SessionProgress, SubscribeCommand, UnsubscribeCommand } from "../../src/commands/command.js";
+
+import { filterMatches } from "../../src/base/topic-names/topic-name.js";
+import type {
+  SessionProgress,
+  SubscribeCommand,
+  UnsubscribeCommand,
+} from "../../src/state-machine/command.js";
 import type { CommandResult, StoredMessage } from "../../src/state-machine/effects.js";
-import { filterMatches } from "../../src/topic-names/topic-name.js";
 import type { Ledger } from "./ledger.js";
 import type { Stay } from "./session-book.js";
 import type { World } from "./world.js";

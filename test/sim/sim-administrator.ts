@@ -1,5 +1,5 @@
 /** Closes the cluster, then grants, revokes and blocks at any node while there are faults. Publishes follow each change at once. */
-import type { AccessChange, AccessGrant, Login } from "../../src/access/model.js";
+import type { AccessChange, AccessGrant, Login } from "../../src/base/access/model.js";
 import type { Chance } from "./chance.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";
 import type { Life } from "./life.js";

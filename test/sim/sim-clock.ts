@@ -1,7 +1,7 @@
 /** The clock of one life of a node: timers are events of the world, and end with the life. */
 
 import { Scheduler } from "../../common/scheduler.js";
-import type { Cancel, Clock } from "../../src/runtime/clock.js";
+import type { Cancel, Clock } from "../../src/base/runtime/clock.js";
 import type { Chance } from "./chance.js";
 import type { Scope } from "./event-queue.js";
 import type { World } from "./world.js";

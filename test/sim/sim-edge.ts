@@ -1,18 +1,18 @@
 /** The MQTT edge of a life: the production code without a listener, serving the streams that clients of the simulation make. */
 
 import assert from "node:assert";
-import type { Login } from "../../src/access/model.js";
+import type { Login } from "../../src/base/access/model.js";
+import type { Clock } from "../../src/base/runtime/clock.js";
+import { silentLogger } from "../../src/base/runtime/logger.js";
+import type { EdgeMetrics } from "../../src/base/runtime/metrics.js";
+import type { Random } from "../../src/base/runtime/random.js";
 import type { Broker, Management } from "../../src/broker.js";
-import { SESSION_NEVER_EXPIRES } from "../../src/commands/command.js";
-import type { Presences } from "../../src/presence/presences.js";
 import { createMqttEdge, type MqttEdge } from "../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
-import type { Clock } from "../../src/runtime/clock.js";
-import { silentLogger } from "../../src/runtime/logger.js";
-import type { EdgeMetrics } from "../../src/runtime/metrics.js";
-import type { Random } from "../../src/runtime/random.js";
-import type { Authenticator } from "../../src/security/credentials.js";
-import { Gate } from "../../src/security/gate.js";
+import type { Presences } from "../../src/services/presences.js";
+import type { Authenticator } from "../../src/services/security/credentials.js";
+import { Gate } from "../../src/services/security/gate.js";
+import { SESSION_NEVER_EXPIRES } from "../../src/state-machine/command.js";
 import type { Host } from "./setting.js";
 import { simLogin } from "./sim-logins.js";
 

@@ -1,6 +1,6 @@
 /** A user that submits a flood of one kind of command in one turn. A modest user comes right behind it, and must not be refused for that. */
-import { type Login, NO_LOGIN } from "../../src/access/model.js";
-import { type Command, immediateWrite } from "../../src/commands/command.js";
+import { type Login, NO_LOGIN } from "../../src/base/access/model.js";
+import { type Command, immediateWrite } from "../../src/state-machine/command.js";
 import type { Chance } from "./chance.js";
 import { DELAYED } from "./delays/delay-book.js";
 import type { Life } from "./life.js";

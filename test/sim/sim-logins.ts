@@ -1,5 +1,5 @@
 /** The logins of the simulator's users. A guest's comes from a login service, whose answer differs from one connection to the next. */
-import { type Login, NO_LOGIN } from "../../src/access/model.js";
+import { type Login, NO_LOGIN } from "../../src/base/access/model.js";
 
 /** No stored grant gives it to a guest by name. */
 const ANSWERED_TOPIC = "keep/b";

@@ -1,8 +1,8 @@
 /** A node of the simulation: a disk that stays, lives that come and go, and an end when it does not belong any more. */
 
 import { CRASH_POINTS, type CrashPoint } from "../../cluster/ready-loop.js";
+import type { Clock } from "../../src/base/runtime/clock.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../../src/cluster-control.js";
-import type { Clock } from "../../src/runtime/clock.js";
 import { FIRST_BEHAVIOUR, NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { Chance } from "./chance.js";

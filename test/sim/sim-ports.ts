@@ -1,12 +1,12 @@
 /** The ports of one life's core (src/node/ports.ts): virtual time, seeded randomness, a simulated disk and network, and small limits. */
 
-import { JangadaError } from "../../src/errors.js";
+import { JangadaError } from "../../src/base/errors.js";
+import type { Logger } from "../../src/base/runtime/logger.js";
+import { StallSensor } from "../../src/base/runtime/stall-sensor.js";
 import { Lifecycle } from "../../src/node/lifecycle.js";
 import type { PeerGate, PeerNetwork } from "../../src/node/peers.js";
 import type { CorePorts, ServingPorts } from "../../src/node/ports.js";
 import type { Storage, StorageSpace } from "../../src/replica/storage.js";
-import type { Logger } from "../../src/runtime/logger.js";
-import { StallSensor } from "../../src/runtime/stall-sensor.js";
 import { PLENTY, type Profile } from "./profile.js";
 import type { Host } from "./setting.js";
 import { addressOf } from "./sim-network.js";

@@ -1,15 +1,15 @@
 /** The production broker, state machine and topic brokers over an array of messages. A subclass stands in for the log. */
 
+import { limits } from "../../src/base/limits/limits.js";
+import type { Clock } from "../../src/base/runtime/clock.js";
 import type { Readiness } from "../../src/broker.js";
-import type { Command } from "../../src/commands/command.js";
-import { limits } from "../../src/limits/limits.js";
 import { AccessEvents } from "../../src/replica/edge-events.js";
 import { EventIds } from "../../src/replica/event-id.js";
 import { LocalBroker } from "../../src/replica/local-broker.js";
 import { RuleKeeper } from "../../src/replica/rule-keeper.js";
 import type { Done } from "../../src/replica/submitter.js";
 import { topicsOf } from "../../src/replica/topic-directory.js";
-import type { Clock } from "../../src/runtime/clock.js";
+import type { Command } from "../../src/state-machine/command.js";
 import type { Effect } from "../../src/state-machine/effects.js";
 import type { Machine } from "../../src/state-machine/machine.js";
 import { type FanoutLimits, TopicBrokers } from "../../src/topics/registry.js";

@@ -1,5 +1,5 @@
 /** The settings of a bridge with nothing but an address. */
-import { type BridgeSettings, LATER_UNSET } from "../../src/consumers/bridge/bridge-settings.js";
+import { type BridgeSettings, LATER_UNSET } from "../../src/services/consumers/bridge/bridge-settings.js";
 
 export function bridgeSettings(more: Partial<BridgeSettings> = {}): BridgeSettings {
   return {

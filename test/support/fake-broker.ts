@@ -3,17 +3,17 @@
  * is missing: what is proposed is applied at the end of the turn, or when the test says so.
  */
 
-import type { Login } from "../../src/access/model.js";
+import type { Login } from "../../src/base/access/model.js";
+import type { ErrorCode } from "../../src/base/errors.js";
+import { limits } from "../../src/base/limits/limits.js";
+import { type Clock, systemClock } from "../../src/base/runtime/clock.js";
 import type { SessionListener } from "../../src/broker.js";
-import type { Command, PublishCommand } from "../../src/commands/command.js";
-import { decodeEnvelope } from "../../src/commands/envelope/decode.js";
-import type { ErrorCode } from "../../src/errors.js";
-import { limits } from "../../src/limits/limits.js";
+import { decodeEnvelope } from "../../src/commands/decode.js";
 import { SessionEvents } from "../../src/replica/edge-events.js";
 import { withActor } from "../../src/replica/local-broker.js";
 import { Submitter } from "../../src/replica/submitter.js";
-import { type Clock, systemClock } from "../../src/runtime/clock.js";
 import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+import type { Command, PublishCommand } from "../../src/state-machine/command.js";
 import type { CommandResult } from "../../src/state-machine/effects.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { ArrayBroker, adoptBehaviour, type SessionEffect } from "./array-broker.js";

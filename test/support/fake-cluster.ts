@@ -1,7 +1,8 @@
 /** The group in a test's hand: remembers what was asked of it, lags behind and refuses when told to. */
+
+import { type ErrorCode, JangadaError } from "../../src/base/errors.js";
 import type { Management, NodeStatus } from "../../src/broker.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../../src/cluster-control.js";
-import { type ErrorCode, JangadaError } from "../../src/errors.js";
 
 export class FakeCluster implements ClusterControl {
   /** Every call, in order, with its arguments. */

@@ -1,9 +1,9 @@
 /** A gate for edges in tests: the stored "hash" of a password is the password itself. */
-import { NO_LOGIN } from "../../src/access/model.js";
-import { JangadaError } from "../../src/errors.js";
-import type { Clock } from "../../src/runtime/clock.js";
-import type { Authenticator } from "../../src/security/credentials.js";
-import { Gate, type GateOptions } from "../../src/security/gate.js";
+import { NO_LOGIN } from "../../src/base/access/model.js";
+import { JangadaError } from "../../src/base/errors.js";
+import type { Clock } from "../../src/base/runtime/clock.js";
+import type { Authenticator } from "../../src/services/security/credentials.js";
+import { Gate, type GateOptions } from "../../src/services/security/gate.js";
 
 export function plainGate(broker: GateOptions["broker"], clock: Clock): Gate {
   const authenticator: Authenticator = {

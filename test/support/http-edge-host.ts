@@ -3,22 +3,22 @@
  * disk), for what a whole node cannot be told to do: refuse, hold commits, trim, be not ready.
  */
 
-import { ClientEvents } from "../../src/overview/clients/events.js";
-import { ClientFinder } from "../../src/overview/clients/finder.js";
-import { NodeClients } from "../../src/overview/clients/node-clients.js";
-import { Meters } from "../../src/overview/meters.js";
-import { Overview } from "../../src/overview/overview.js";
-import { Presences } from "../../src/presence/presences.js";
+import { systemClock } from "../../src/base/runtime/clock.js";
+import { type Logger, silentLogger } from "../../src/base/runtime/logger.js";
+import { createMetrics } from "../../src/base/runtime/metrics.js";
 import {
   createHttpEdge,
   type HttpEdge,
   type HttpEdgeOptions,
 } from "../../src/protocols/http/server/server.js";
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
-import { Requests } from "../../src/requests/requests.js";
-import { systemClock } from "../../src/runtime/clock.js";
-import { type Logger, silentLogger } from "../../src/runtime/logger.js";
-import { createMetrics } from "../../src/runtime/metrics.js";
+import { ClientEvents } from "../../src/services/overview/clients/events.js";
+import { ClientFinder } from "../../src/services/overview/clients/finder.js";
+import { NodeClients } from "../../src/services/overview/clients/node-clients.js";
+import { Meters } from "../../src/services/overview/meters.js";
+import { Overview } from "../../src/services/overview/overview.js";
+import { Presences } from "../../src/services/presences.js";
+import { Requests } from "../../src/services/requests/requests.js";
 import { FakeBroker } from "./fake-broker.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { plainGate } from "./gate.js";

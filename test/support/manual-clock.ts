@@ -1,6 +1,6 @@
 /** The twin of the system's clock: time stands still until a test moves it, and what is due runs in order, one by one. */
 import { Scheduler } from "../../common/scheduler.js";
-import type { Cancel, Clock } from "../../src/runtime/clock.js";
+import type { Cancel, Clock } from "../../src/base/runtime/clock.js";
 
 interface Task {
   readonly dueMs: number;

@@ -2,7 +2,7 @@
  * Memory twin of the state store. What a crash would leave lives in an image that a new store can be opened on: the result of
  * the last commit that resolved.
  */
-import { assertInvariant } from "../../src/errors.js";
+import { assertInvariant } from "../../src/base/errors.js";
 import {
   checkKey,
   firstChunk,

@@ -2,7 +2,7 @@
  * Memory twin of the message store: one array, the same answers. What a crash would leave lives in an image that a new store can
  * be opened on. Retention is by message here, where the disk goes by block and segment.
  */
-import { assertInvariant } from "../../src/errors.js";
+import { assertInvariant } from "../../src/base/errors.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import {
   type HeldBytes,

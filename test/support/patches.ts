@@ -1,5 +1,9 @@
 /** A large retained document, and the patch of a few bytes that stores all of it again. */
-import { immediateWrite, type PublishCommand, type TransactionCommand } from "../../src/commands/command.js";
+import {
+  immediateWrite,
+  type PublishCommand,
+  type TransactionCommand,
+} from "../../src/state-machine/command.js";
 import { publishOf } from "../unit/commands/arbitrary-command.js";
 
 function retained(topic: string, json: object): PublishCommand {

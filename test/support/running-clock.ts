@@ -2,7 +2,7 @@
  * A clock for tests of deadlines over real sockets. It runs by itself, but only while this process does: a step that comes late counts
  * as one step. So a busy machine neither ends a deadline nor lengthens a measured time.
  */
-import { type Cancel, systemClock } from "../../src/runtime/clock.js";
+import { type Cancel, systemClock } from "../../src/base/runtime/clock.js";
 import { ManualClock } from "./manual-clock.js";
 
 const STEP_MS = 5;

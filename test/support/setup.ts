@@ -1,7 +1,7 @@
 /** Runs before each test file, and makes the process and its assertions cheaper. */
 import fc from "fast-check";
 import { chai, expect } from "vitest";
-import { keepTickShape } from "../../src/runtime/tick-shape.js";
+import { keepTickShape } from "../../src/base/runtime/tick-shape.js";
 import { sample } from "./effort.js";
 
 /** vitest compares bytes one by one, and then again as properties. Arrays of different classes are left to it. */

@@ -1,5 +1,5 @@
 /** MQTT on WebSockets as a node wires it, both edges over brokers of tests; what a client has to say is put into frames byte by byte. */
-import type { Clock } from "../../src/runtime/clock.js";
+import type { Clock } from "../../src/base/runtime/clock.js";
 import { startEdge, type TestEdge } from "../integration/mqtt/support/edge.js";
 import type { RawConnection } from "./raw-http.js";
 import { clientFrame, Opcode } from "./websocket-frames.js";

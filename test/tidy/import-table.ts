@@ -20,23 +20,23 @@ const COMMON = [
   "common/fair-queue.ts",
   "common/job-notes.ts",
   "common/scheduler.ts",
-  "src/errors.ts",
-  "src/limits/",
+  "src/base/errors.ts",
+  "src/base/limits/",
 ];
 
 /** Ports of time, chance, counting and logging, with their real versions beside them. */
-const RUNTIME = "src/runtime/";
+const RUNTIME = "src/base/runtime/";
 
 /** What a message, a command and an effect are. */
 const VALUES = [
-  "src/access/",
-  "src/commands/command.ts",
+  "src/base/access/",
+  "src/state-machine/command.ts",
   "src/state-machine/behaviour.ts",
   ...["alarms", "alarm-message", "alarm-rule", "criteria", "hearing"].map(
     (name) => `src/state-machine/alarms/${name}.ts`,
   ),
   "src/state-machine/delays/delay-view.ts",
-  "src/commands/message-properties.ts",
+  "src/state-machine/message-properties.ts",
   "src/state-machine/consumers/consumer-view.ts",
   "src/state-machine/effects.ts",
   "src/state-machine/sessions/session-view.ts",
@@ -52,7 +52,7 @@ const EDGES_SHARE = [
   "src/protocols/delay-rules.ts",
   "src/protocols/duration-rules.ts",
   "src/config/units.ts",
-  "src/schedules/cron.ts",
+  "src/services/schedules/cron.ts",
   "src/config/zone.ts",
   "src/protocols/edge.ts",
   "src/protocols/trace.ts",
@@ -70,33 +70,33 @@ const EDGE_VIEW = [
   RUNTIME,
   "src/broker.ts",
   "src/cluster-control.ts",
-  "src/consumers/bridge/bridge-settings.ts",
-  "src/consumers/bridge/link.ts",
-  "src/consumers/bridge/mapping.ts",
-  "src/consumers/consumers.ts",
-  "src/consumers/failed-jobs.ts",
-  "src/consumers/receipt.ts",
+  "src/services/consumers/bridge/bridge-settings.ts",
+  "src/services/consumers/bridge/link.ts",
+  "src/services/consumers/bridge/mapping.ts",
+  "src/services/consumers/consumers.ts",
+  "src/services/consumers/failed-jobs.ts",
+  "src/services/consumers/receipt.ts",
   "src/state-machine/transactions/merge-patch.ts",
-  "src/consumers/sender.ts",
-  "src/overview/",
-  "src/presence/",
-  "src/fields/",
-  "src/requests/",
-  "src/security/",
-  "src/series/",
+  "src/services/consumers/sender.ts",
+  "src/services/overview/",
+  "src/services/presences.ts",
+  "src/base/fields/",
+  "src/services/requests/",
+  "src/services/security/",
+  "src/store/series/",
   ...EDGES_SHARE,
   "src/store/message-store.ts",
   "src/topics/subscriber.ts",
   "src/topics/filter-set.ts",
-  "src/topic-names/topic-name.ts",
+  "src/base/topic-names/topic-name.ts",
 ];
 
 const STORE = [
   ...COMMON,
-  "src/commands/message-properties.ts",
-  "src/commands/command.ts",
+  "src/state-machine/message-properties.ts",
+  "src/state-machine/command.ts",
   "src/state-machine/",
-  "src/topic-names/topic-name.ts",
+  "src/base/topic-names/topic-name.ts",
   "common/",
   "node:",
 ];
@@ -109,16 +109,19 @@ export const IMPORT_TABLE: readonly Row[] = [
   // Leaves.
   { files: "common/", may: [] },
   { files: "common/node-disk.ts", may: ["common/", "node:"] },
-  { files: "src/errors.ts", may: ["common/errors.ts"] },
-  { files: "src/limits/", may: ["src/errors.ts"] },
-  { files: "src/runtime/", may: ["common/", "src/limits/", "node:", "npm:pino", "npm:prom-client"] },
+  { files: "src/base/errors.ts", may: ["common/errors.ts"] },
+  { files: "src/base/limits/", may: ["src/base/errors.ts"] },
+  {
+    files: "src/base/runtime/",
+    may: ["common/", "src/base/limits/", "node:", "npm:pino", "npm:prom-client"],
+  },
   {
     files: "src/config/",
     may: [
       ...COMMON,
-      "src/runtime/logger.ts",
+      "src/base/runtime/logger.ts",
       // What a topic filter is.
-      "src/topic-names/topic-name.ts",
+      "src/base/topic-names/topic-name.ts",
       "node:",
       "npm:zod",
       "npm:yaml",
@@ -126,35 +129,35 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
 
   // Pure: no Node, no npm.
-  { files: "src/access/", may: [...COMMON, "src/topic-names/topic-name.ts"] },
+  { files: "src/base/access/", may: [...COMMON, "src/base/topic-names/topic-name.ts"] },
   {
     files: "src/state-machine/",
     // Which shares a message is for is decided here, by the same pure tree that the edges' side of the broker uses.
     may: [
       ...COMMON,
-      "src/commands/command.ts",
-      "src/commands/codec/",
-      "src/commands/message-properties.ts",
-      "src/access/",
-      "src/fields/",
-      "src/topic-names/topic-name.ts",
-      "src/topic-names/topic-trie.ts",
+      "src/state-machine/command.ts",
+      "src/base/codec/",
+      "src/state-machine/message-properties.ts",
+      "src/base/access/",
+      "src/base/fields/",
+      "src/base/topic-names/topic-name.ts",
+      "src/base/topic-names/topic-trie.ts",
     ],
   },
 
   // The only way to change state: commands and their encoding.
   { files: "src/commands/", may: [...COMMON, RUNTIME, "common/log-time.ts"] },
   // Each feature defines its commands as values, which know neither the state nor their bytes.
-  { files: "src/commands/command.ts", may: [FEATURE_COMMANDS] },
-  { files: FEATURE_COMMANDS, may: [FEATURE_COMMANDS, "src/access/model.ts"] },
+  { files: "src/state-machine/command.ts", may: [FEATURE_COMMANDS] },
+  { files: FEATURE_COMMANDS, may: [FEATURE_COMMANDS, "src/base/access/model.ts"] },
   // Byte encoding without Node: the state machine's records use it too.
-  { files: "src/commands/codec/", may: ["src/errors.ts"] },
+  { files: "src/base/codec/", may: ["src/base/errors.ts"] },
   // The envelope finds the codec of each command in the table of features.
   {
-    files: "src/commands/envelope/",
+    files: "src/commands/",
     may: [
       "common/log-time.ts",
-      "src/errors.ts",
+      "src/base/errors.ts",
       "src/commands/",
       "src/state-machine/access/codec.ts",
       "src/state-machine/behaviour.ts",
@@ -168,7 +171,7 @@ export const IMPORT_TABLE: readonly Row[] = [
   ...["src/store/messages/series-scan.ts", "src/store/message-store.ts", "src/store/segment-store.ts"].map(
     (files) => ({
       files,
-      may: [...STORE, "src/store/", "src/series/scan.ts"],
+      may: [...STORE, "src/store/", "src/store/series/scan.ts"],
     }),
   ),
   // The program of a thread, which has no wiring around it.
@@ -186,28 +189,28 @@ export const IMPORT_TABLE: readonly Row[] = [
       RUNTIME,
       "src/state-machine/effects.ts",
       "src/store/message-store.ts",
-      "src/topic-names/",
+      "src/base/topic-names/",
     ],
   },
-  { files: "src/topic-names/", may: ["src/limits/limits.ts"] },
+  { files: "src/base/topic-names/", may: ["src/base/limits/limits.ts"] },
 
   // The fields of payloads, and their sums by steps of time.
-  { files: "src/fields/", may: ["common/fields.ts", "src/limits/limits.ts"] },
+  { files: "src/base/fields/", may: ["common/fields.ts", "src/base/limits/limits.ts"] },
   {
-    files: "src/series/",
+    files: "src/store/series/",
     may: [
       ...COMMON,
       ...VALUES,
       "common/fields.ts",
       "src/config/units.ts",
-      "src/fields/",
+      "src/base/fields/",
       "src/config/zone.ts",
     ],
   },
 
   // Pulls, pushes and dead letters: reads the state and the store, and submits commands.
   {
-    files: "src/consumers/",
+    files: "src/services/consumers/",
     may: [
       ...COMMON,
       ...VALUES,
@@ -215,40 +218,40 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/broker.ts",
       "src/state-machine/machine.ts",
       "src/store/message-store.ts",
-      "src/topic-names/topic-name.ts",
+      "src/base/topic-names/topic-name.ts",
       "src/topics/filter-set.ts",
     ],
   },
 
   {
-    files: "src/requests/",
+    files: "src/services/requests/",
     may: [
       ...COMMON,
       RUNTIME,
-      "src/access/",
+      "src/base/access/",
       "src/broker.ts",
       "src/commands/",
-      "src/fields/",
+      "src/base/fields/",
       "src/state-machine/behaviour.ts",
       "src/state-machine/effects.ts",
-      "src/topic-names/topic-name.ts",
+      "src/base/topic-names/topic-name.ts",
       "src/topics/filter-set.ts",
       "src/topics/subscriber.ts",
     ],
   },
-  { files: "src/presence/", may: [...COMMON, RUNTIME, "src/access/", "src/broker.ts"] },
+  { files: "src/services/presences.ts", may: [...COMMON, RUNTIME, "src/base/access/", "src/broker.ts"] },
 
   // The calendar, which the machine must not know, and the leader's task that proposes occurrences.
   {
-    files: "src/schedules/",
+    files: "src/services/schedules/",
     may: [
       ...COMMON,
       RUNTIME,
       "cluster/",
-      "src/commands/command.ts",
+      "src/state-machine/command.ts",
       "src/config/units.ts",
       "src/config/zone.ts",
-      "src/security/usage.ts",
+      "src/services/security/usage.ts",
       "src/state-machine/",
       "npm:croner",
     ],
@@ -262,7 +265,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       RUNTIME,
       "cluster/",
       "common/",
-      "src/access/",
+      "src/base/access/",
       "src/broker.ts",
       "src/cluster-control.ts",
       "src/commands/",
@@ -270,7 +273,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/config/units.ts",
       "src/state-machine/",
       "src/store/",
-      "src/topic-names/",
+      "src/base/topic-names/",
       "src/topics/",
       "node:",
       "npm:zod",
@@ -278,7 +281,7 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
   // A replica without a disk, and the link by which a member feeds it.
   {
-    files: "src/feed/",
+    files: "src/replica/feed/",
     may: [
       ...COMMON,
       RUNTIME,
@@ -292,18 +295,18 @@ export const IMPORT_TABLE: readonly Row[] = [
     ],
   },
   {
-    files: "src/feed/net/",
-    may: [...COMMON, RUNTIME, "cluster/", "src/config/hosts.ts", "src/feed/link.ts", "node:"],
+    files: "src/replica/feed/net/",
+    may: [...COMMON, RUNTIME, "cluster/", "src/config/hosts.ts", "src/replica/feed/link.ts", "node:"],
   },
   // Replaces a member's damaged files, and reports in the shape that operators get.
   {
-    files: "src/repair/",
+    files: "src/services/repair/",
     may: [
       ...COMMON,
       RUNTIME,
       "cluster/",
       "common/",
-      "src/overview/damage.ts",
+      "src/services/overview/damage.ts",
       "src/replica/",
       "src/state-machine/behaviour.ts",
       "src/store/",
@@ -312,7 +315,7 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
   // A replica's state as a file, and as the beginning of a new cluster.
   {
-    files: "src/backup/",
+    files: "src/services/backup/",
     may: [
       ...COMMON,
       RUNTIME,
@@ -333,21 +336,21 @@ export const IMPORT_TABLE: readonly Row[] = [
 
   // Figures for operators: reads the node, changes nothing.
   {
-    files: "src/overview/",
+    files: "src/services/overview/",
     may: [
       ...COMMON,
       RUNTIME,
-      "src/access/",
-      "src/topic-names/topic-name.ts",
+      "src/base/access/",
+      "src/base/topic-names/topic-name.ts",
       "src/broker.ts",
-      "src/commands/command.ts",
-      "src/consumers/bridge/bridge-settings.ts",
+      "src/state-machine/command.ts",
+      "src/services/consumers/bridge/bridge-settings.ts",
       "src/replica/housekeeping.ts",
       "src/replica/rule-advice.ts",
       "src/replica/rule-keeper.ts",
       "src/state-machine/",
       "src/store/message-store.ts",
-      "src/topic-names/",
+      "src/base/topic-names/",
       "src/topics/filter-set.ts",
       "node:timers/promises",
       "npm:zod",
@@ -355,20 +358,20 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
 
   // Bytes to commands, batches to bytes. One edge knows nothing of another, but some things are the same for all.
-  { files: "src/protocols/edge.ts", may: ["src/overview/"] },
+  { files: "src/protocols/edge.ts", may: ["src/services/overview/"] },
   {
     files: "src/protocols/connection-log.ts",
-    may: [RUNTIME, "src/protocols/edge.ts", "src/overview/clients/events.ts"],
+    may: [RUNTIME, "src/protocols/edge.ts", "src/services/overview/clients/events.ts"],
   },
   // A delay is written as the times of the settings are.
   {
     files: "src/protocols/delay-rules.ts",
     may: [
       ...COMMON,
-      "src/commands/command.ts",
+      "src/state-machine/command.ts",
       "src/config/units.ts",
-      "src/schedules/cron.ts",
-      "src/topic-names/topic-name.ts",
+      "src/services/schedules/cron.ts",
+      "src/base/topic-names/topic-name.ts",
     ],
   },
   { files: "src/protocols/version-rules.ts", may: EDGE_VIEW },
@@ -410,29 +413,39 @@ export const IMPORT_TABLE: readonly Row[] = [
   { files: "src/protocols/webhook/", may: [...EDGE_VIEW, "src/config/", "node:"] },
   {
     files: "src/protocols/bridge/",
-    may: [...EDGE_VIEW, "src/protocols/webhook/", "src/mqtt-client/", "node:", "npm:mqtt-packet", "npm:ws"],
+    may: [
+      ...EDGE_VIEW,
+      "src/protocols/webhook/",
+      "src/protocols/mqtt-client/",
+      "node:",
+      "npm:mqtt-packet",
+      "npm:ws",
+    ],
   },
   // The client of bridges and the import reads packets with the server's code.
-  { files: "src/mqtt-client/", may: ["src/protocols/mqtt/packets/", "node:stream", "npm:mqtt-packet"] },
+  {
+    files: "src/protocols/mqtt-client/",
+    may: ["src/protocols/mqtt/packets/", "node:stream", "npm:mqtt-packet"],
+  },
   // Ports, TLS and the PROXY protocol for both edges; addresses are read as the settings have them.
   { files: "src/protocols/listen/", may: [...EDGE_VIEW, "src/config/", "node:"] },
   { files: "src/protocols/mqtt/", may: [...EDGE_VIEW, "src/config/peer-address.ts", "node:"] },
   // Bytes and values: pure, so that any bytes can be tried on it.
   {
     files: "src/protocols/mqtt/packets/",
-    may: [...COMMON, "src/commands/command.ts", "src/topic-names/topic-name.ts", "node:buffer"],
+    may: [...COMMON, "src/state-machine/command.ts", "src/base/topic-names/topic-name.ts", "node:buffer"],
   },
 
   // Who may do what: proofs of identity, and the gate that edges ask.
   {
-    files: "src/security/",
+    files: "src/services/security/",
     may: [
       ...COMMON,
       RUNTIME,
-      "src/access/",
+      "src/base/access/",
       "src/broker.ts",
       "src/config/",
-      "src/topic-names/topic-name.ts",
+      "src/base/topic-names/topic-name.ts",
       "node:",
       "npm:hash-wasm",
       "npm:jose",
@@ -448,31 +461,39 @@ export const IMPORT_TABLE: readonly Row[] = [
       RUNTIME,
       "cluster/",
       "common/",
-      "src/backup/",
+      "src/services/backup/",
       "src/broker.ts",
       "src/cluster-control.ts",
       "src/commands/",
       "src/config/",
-      "src/consumers/",
+      "src/services/consumers/",
       "src/protocols/",
-      "src/feed/",
-      "src/overview/",
-      "src/repair/",
+      "src/replica/feed/",
+      "src/services/overview/",
+      "src/services/repair/",
       "src/replica/",
-      "src/schedules/",
-      "src/security/",
+      "src/services/schedules/",
+      "src/services/security/",
       "src/state-machine/",
       "src/store/",
       "src/topics/",
-      "src/workers/",
+      "src/node/workers/",
       "node:",
       "npm:zod",
     ],
   },
   // The child processes of a node, and the ways between them and it.
   {
-    files: "src/workers/",
-    may: [...COMMON, RUNTIME, "src/config/", "src/protocols/", "src/feed/net/", "src/security/", "node:"],
+    files: "src/node/workers/",
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "src/config/",
+      "src/protocols/",
+      "src/replica/feed/net/",
+      "src/services/security/",
+      "node:",
+    ],
   },
   // The serving half needs neither Raft nor a store on disk.
   {
@@ -480,11 +501,11 @@ export const IMPORT_TABLE: readonly Row[] = [
     may: [
       ...COMMON,
       "src/commands/",
-      "src/consumers/",
+      "src/services/consumers/",
       "src/node/ports.ts",
-      "src/presence/",
-      "src/requests/",
-      "src/runtime/stall-watch.ts",
+      "src/services/presences.ts",
+      "src/services/requests/",
+      "src/base/runtime/stall-watch.ts",
       "src/state-machine/behaviour.ts",
       "src/state-machine/effects.ts",
       "src/replica/",
@@ -494,7 +515,14 @@ export const IMPORT_TABLE: readonly Row[] = [
   // A node in another program's process. Only its thread loads the node, and the host's side uses the client.
   {
     files: "src/embed/",
-    may: [...COMMON, RUNTIME, "src/config/", "src/security/login-question.ts", "node:", "npm:jangada"],
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "src/config/",
+      "src/services/security/login-question.ts",
+      "node:",
+      "npm:jangada",
+    ],
   },
   {
     files: "src/embed/streams/",
@@ -525,16 +553,16 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/node/launch.ts",
       "src/node/lifecycle.ts",
       "src/node/node.ts",
-      "src/access/",
-      "src/overview/damage.ts",
-      "src/overview/report.ts",
-      "src/backup/",
-      "src/security/",
-      "src/topic-names/topic-name.ts",
+      "src/base/access/",
+      "src/services/overview/damage.ts",
+      "src/services/overview/report.ts",
+      "src/services/backup/",
+      "src/services/security/",
+      "src/base/topic-names/topic-name.ts",
       // `series` writes its rows, and `pub --records` its times, as a node does.
-      "src/commands/message-properties.ts",
+      "src/state-machine/message-properties.ts",
       "src/config/zone.ts",
-      "src/series/",
+      "src/store/series/",
       // `cluster status` words a member's progress as that member's log does.
       "cluster/catch-ups.ts",
       "src/replica/catch-up-watch.ts",
@@ -549,7 +577,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "clients/figures.ts",
       // Retries, following a stream and addresses are the client package's.
       "clients/js/src/",
-      "src/mqtt-client/",
+      "src/protocols/mqtt-client/",
       "node:",
       "npm:@peculiar/x509",
       "npm:js-yaml",

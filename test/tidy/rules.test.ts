@@ -38,7 +38,7 @@ describe("the scanner", () => {
 describe("imports", () => {
   const table: Row[] = [
     { files: "src/", may: ["node:"] },
-    { files: "src/pure/", may: ["src/errors.ts"] },
+    { files: "src/pure/", may: ["src/base/errors.ts"] },
     { files: "src/pure/door.ts", may: ["npm:lmdb"] },
     { files: "src/pure/*/values.ts", may: ["src/pure/*/values.ts"] },
   ];

@@ -15,7 +15,7 @@ export interface SyntaxNode {
 
 /** Something that a file refers to. */
 export interface Import {
-  /** A path from the repository's root (`src/errors.ts`), `node:fs`, or `npm:pkg`. */
+  /** A path from the repository's root (`src/base/errors.ts`), `node:fs`, or `npm:pkg`. */
   readonly target: string;
   readonly line: number;
 }

@@ -3,12 +3,12 @@
  * parser of the settings keeps a syntax tree, which takes over fifty times the size of a file.
  */
 import yaml from "js-yaml";
-import { LIMIT_NAMES } from "../../access/model.js";
+import { LIMIT_NAMES } from "../../base/access/model.js";
+import { documentEntriesMax, limits, VALUES_PER_ENTRY } from "../../base/limits/limits.js";
+import { givenMemory } from "../../base/runtime/given-memory.js";
 import { pastedFault } from "../../config/encoding.js";
 import { switchOf } from "../../config/kinds.js";
 import { parseBytes } from "../../config/units.js";
-import { documentEntriesMax, limits, VALUES_PER_ENTRY } from "../../limits/limits.js";
-import { givenMemory } from "../../runtime/given-memory.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
 import type { Fields } from "../remote/http.js";

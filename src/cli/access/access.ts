@@ -1,8 +1,8 @@
 /** `jangada access`: explains a decision, and reads and writes all rules at once. */
 import type * as z from "zod";
-import { ANONYMOUS, EVERYONE } from "../../access/model.js";
+import { ANONYMOUS, EVERYONE } from "../../base/access/model.js";
+import { ConfigError } from "../../base/errors.js";
 import { path, text, toggle } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { counted, note, oneLine, print } from "../base/output.js";

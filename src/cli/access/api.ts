@@ -1,10 +1,10 @@
 /** The node's /access routes: requests with checked answers, and the output that the access commands share. */
 import * as z from "zod";
 import { quoted } from "../../../common/format.js";
-import type { AccessGrant } from "../../access/model.js";
+import type { AccessGrant } from "../../base/access/model.js";
+import { limits } from "../../base/limits/limits.js";
 import { toggle } from "../../config/kinds.js";
 import { approximateBytes } from "../../config/units.js";
-import { limits } from "../../limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine, print } from "../base/output.js";
 import { address, jsonOf, request } from "../remote/http.js";

@@ -1,8 +1,9 @@
 /** The files and passwords that the access commands read. */
+
+import { ConfigError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
 import { yamlText } from "../../config/encoding.js";
 import { formatBytes } from "../../config/units.js";
-import { ConfigError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import { askHidden } from "../base/hidden-input.js";
 import { inputOf, readAll } from "../base/input.js";

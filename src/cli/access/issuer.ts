@@ -1,6 +1,7 @@
 /** `jangada issuer`: the services whose tokens (JWT) the cluster accepts. */
+
+import { ConfigError, JangadaError } from "../../base/errors.js";
 import { path, printable } from "../../config/kinds.js";
-import { ConfigError, JangadaError } from "../../errors.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
@@ -77,7 +78,7 @@ ${optionsHelp(options)}`,
 
 /** Read here, so that the private part of a key never leaves this machine. */
 async function keysOf(file: string, algorithms: readonly string[]): Promise<unknown> {
-  const { keysOfFile } = await import("../../security/issuers.js");
+  const { keysOfFile } = await import("../../services/security/issuers.js");
   try {
     return keysOfFile(await fileBytes(file), algorithms);
   } catch (error) {

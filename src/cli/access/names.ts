@@ -1,6 +1,6 @@
 /** Groups and rights as people type them. */
-import { ANONYMOUS, EVERYONE, type Right, USERS } from "../../access/model.js";
-import { ConfigError } from "../../errors.js";
+import { ANONYMOUS, EVERYONE, type Right, USERS } from "../../base/access/model.js";
+import { ConfigError } from "../../base/errors.js";
 
 export function listOf(text: string): string[] {
   return text.split(",").flatMap((word) => word.trim() || []);

@@ -1,8 +1,8 @@
 /** `jangada user`: users, their passwords, groups and limits. */
-import { problemOfChange } from "../../access/check.js";
-import { ADMINS, LIMIT_NAMES, NO_LIMITS } from "../../access/model.js";
+import { problemOfChange } from "../../base/access/check.js";
+import { ADMINS, LIMIT_NAMES, NO_LIMITS } from "../../base/access/model.js";
+import { ConfigError } from "../../base/errors.js";
 import { bytes, count, text, toggle } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";

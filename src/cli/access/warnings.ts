@@ -1,7 +1,7 @@
 /** Warnings about changes that are valid but probably unintended. */
 
-import { covers, expand, overlap } from "../../access/filters.js";
-import { ADMINS, ANONYMOUS, BUILT_IN_GROUPS, EVERYONE, type Right, USERS } from "../../access/model.js";
+import { covers, expand, overlap } from "../../base/access/filters.js";
+import { ADMINS, ANONYMOUS, BUILT_IN_GROUPS, EVERYONE, type Right, USERS } from "../../base/access/model.js";
 import { suggestion } from "../../config/nearest.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";

@@ -1,8 +1,8 @@
 /** `jangada backup`, `restore` and `recover`. Their work is loaded only when they run, so that the other commands start quickly. */
 import { resolve } from "node:path";
 import { asError, isDiskFull, systemCode } from "../../../common/errors.js";
+import { ConfigError } from "../../base/errors.js";
 import { path, toggle } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
 import { loadLmdb } from "../../store/state/lmdb-binary.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";

@@ -6,16 +6,16 @@ import { dirname } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { asError, systemCode } from "../../../common/errors.js";
 import { nodeDisk } from "../../../common/node-disk.js";
+import { ConfigError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import { approximateBytes } from "../../config/units.js";
 import {
   BACKUP_MAGIC,
   type BackupHeader,
   BackupReader,
   PAYLOAD_BYTES_MAX,
   type WriteBytes,
-} from "../../backup/backup-file.js";
-import { approximateBytes } from "../../config/units.js";
-import { ConfigError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
+} from "../../services/backup/backup-file.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, print } from "../base/output.js";
 import { address, open, withRetryAfter } from "../remote/http.js";

@@ -1,11 +1,11 @@
 /** The dialogue of `jangada restore` and `jangada recover`. */
 import { createInterface } from "node:readline";
-import { BackupReader } from "../../backup/backup-file.js";
-import type { Contents } from "../../backup/offline-replica.js";
-import { recoverDirectory, type Survivor } from "../../backup/recover.js";
-import { restoreInto } from "../../backup/restore.js";
-import { limits } from "../../limits/limits.js";
-import { systemClock } from "../../runtime/clock.js";
+import { limits } from "../../base/limits/limits.js";
+import { systemClock } from "../../base/runtime/clock.js";
+import { BackupReader } from "../../services/backup/backup-file.js";
+import type { Contents } from "../../services/backup/offline-replica.js";
+import { recoverDirectory, type Survivor } from "../../services/backup/recover.js";
+import { restoreInto } from "../../services/backup/restore.js";
 import { ClientFailure } from "../base/failure.js";
 import { deferOutputErrors, print } from "../base/output.js";
 import { described, inputOf } from "./files.js";

@@ -1,10 +1,10 @@
 /** The interface of a command, and the parsing of its flags. */
 
+import { ConfigError } from "../../base/errors.js";
 import { inColumns } from "../../config/columns.js";
 import { type Advice, type FlagShape, parseFlags } from "../../config/flags.js";
 import type { Kind } from "../../config/kinds.js";
 import { checkValue, warningOf } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
 import { note, oneLine } from "./output.js";
 import type { Verbs } from "./verbs.js";
 

@@ -2,7 +2,7 @@
 import { openSync, writeSync } from "node:fs";
 import { ReadStream } from "node:tty";
 import { stripVTControlCharacters } from "node:util";
-import { ConfigError } from "../../errors.js";
+import { ConfigError } from "../../base/errors.js";
 import { oneLine } from "./output.js";
 
 const CTRL_C = "\u0003";

@@ -1,8 +1,8 @@
 /** An installed command cannot pass options to Node, so `jangada serve` replaces its process with one that has them. */
 import { readdirSync, readlinkSync } from "node:fs";
-import { usableCores } from "../../runtime/cores.js";
-import { givenMemory } from "../../runtime/given-memory.js";
-import { sizedStart } from "../../runtime/sized-start.js";
+import { usableCores } from "../../base/runtime/cores.js";
+import { givenMemory } from "../../base/runtime/given-memory.js";
+import { sizedStart } from "../../base/runtime/sized-start.js";
 
 /** Since Node 22.15. It keeps the process id, and closes all descriptors but the standard ones. */
 type Execve = (file: string, argv: readonly string[], env: NodeJS.ProcessEnv) => never;

@@ -1,6 +1,7 @@
 /** Subcommands (`cluster add`, `sessions rm`): finds the verb and validates its arguments and flags. */
+
+import { ConfigError } from "../../base/errors.js";
 import { suggestion } from "../../config/nearest.js";
-import { ConfigError } from "../../errors.js";
 
 /** A subcommand. `Base` is its target: a node's address, or a folder. */
 export interface Verb<Given, Base = URL> {

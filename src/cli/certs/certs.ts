@@ -4,8 +4,8 @@ import { join } from "node:path";
 // Unless this module is loaded first, `toLegacyObject` leaves it without `createSecureContext` for the whole process.
 import "node:tls";
 import { quoted } from "../../../common/format.js";
+import { ConfigError } from "../../base/errors.js";
 import { count, path, printable, text, toggle } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { note, oneLine, print } from "../base/output.js";
 import { askedVerb, type Verbs } from "../base/verbs.js";

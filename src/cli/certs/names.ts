@@ -2,9 +2,9 @@
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { domainToASCII } from "node:url";
-import { isGroupName, isUserName } from "../../access/check.js";
-import { BUILT_IN_GROUPS } from "../../access/model.js";
-import { ConfigError } from "../../errors.js";
+import { isGroupName, isUserName } from "../../base/access/check.js";
+import { BUILT_IN_GROUPS } from "../../base/access/model.js";
+import { ConfigError } from "../../base/errors.js";
 import { groupOf, listOf } from "../access/names.js";
 import { oneLine } from "../base/output.js";
 

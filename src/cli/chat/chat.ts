@@ -5,9 +5,9 @@ import { clearLine, createInterface, cursorTo, type Interface } from "node:readl
 import { setTimeout as pause } from "node:timers/promises";
 import { LAST_MESSAGES, People, type Said, Seen, saidIn, saidTopic } from "../../../clients/chat/words.js";
 import { escaped } from "../../../common/format.js";
+import { ConfigError } from "../../base/errors.js";
+import { systemRandom } from "../../base/runtime/random.js";
 import { text } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
-import { systemRandom } from "../../runtime/random.js";
 import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
 import { note, oneLine } from "../base/output.js";
 import { address, type Fields, fieldsOf, jsonOf, request, topicPath, urlOption } from "../remote/http.js";

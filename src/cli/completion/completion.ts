@@ -5,10 +5,10 @@
 
 import { parseArgs } from "node:util";
 import { escaped } from "../../../common/format.js";
-import { BUILT_IN_GROUPS } from "../../access/model.js";
+import { BUILT_IN_GROUPS } from "../../base/access/model.js";
+import { ConfigError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
 import { suggestion } from "../../config/nearest.js";
-import { ConfigError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
 import type { CliCommand } from "../base/command.js";
 import { print } from "../base/output.js";
 import { address, fieldsOf, jsonOf, request } from "../remote/http.js";

@@ -1,10 +1,15 @@
 /** The flags of a bridge, and the fields that they become. The files that they name are read here, and their text goes to the node. */
 import { readFile } from "node:fs/promises";
 import * as z from "zod";
+import { ConfigError } from "../../base/errors.js";
 import { yamlText } from "../../config/encoding.js";
 import { type Kind, oneOf, path, printable, seconds, text, toggle } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
-import { certificatesIn, keyIn, readTlsFile, type TlsFile } from "../../security/certificate-files.js";
+import {
+  certificatesIn,
+  keyIn,
+  readTlsFile,
+  type TlsFile,
+} from "../../services/security/certificate-files.js";
 import { type Given, repeatable } from "../base/command.js";
 
 export function isBrokerAddress(address: string | undefined): boolean {

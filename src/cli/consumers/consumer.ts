@@ -1,10 +1,10 @@
 /** `jangada consumer`: manages the named cursors that workers pull from, or that the cluster pushes. */
 
 import { consumerPath } from "../../../clients/js/src/pulling.js";
+import { ConfigError } from "../../base/errors.js";
+import { textOf } from "../../base/runtime/http-request.js";
 import type { Advice } from "../../config/flags.js";
 import { oneOf, text, time, toggle } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
-import { textOf } from "../../runtime/http-request.js";
 import { jsonOption, report } from "../access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.js";
 import { note, print } from "../base/output.js";

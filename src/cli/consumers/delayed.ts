@@ -1,7 +1,8 @@
 /** `jangada delayed`: the messages that wait to be published. */
+
+import { ConfigError } from "../../base/errors.js";
 import { printable, toggle } from "../../config/kinds.js";
 import { formatBytes } from "../../config/units.js";
-import { ConfigError } from "../../errors.js";
 import { jsonOption, report } from "../access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { askedVerb, type Verbs } from "../base/verbs.js";

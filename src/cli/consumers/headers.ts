@@ -1,8 +1,8 @@
 /** The flags for a webhook's headers. No message here repeats a line, which holds a secret. */
 import { readFile } from "node:fs/promises";
+import { ConfigError } from "../../base/errors.js";
 import { yamlText } from "../../config/encoding.js";
 import { path, text } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
 import { type Given, repeatable } from "../base/command.js";
 
 export const headerSettings = {

@@ -1,6 +1,6 @@
 /** The verbs of `jangada consumer` for jobs that have failed: lists, and acts on one job or on all dead letters. */
 import { consumerPath } from "../../../clients/js/src/pulling.js";
-import { ConfigError } from "../../errors.js";
+import { ConfigError } from "../../base/errors.js";
 import { report } from "../access/api.js";
 import { print } from "../base/output.js";
 import type { Verb } from "../base/verbs.js";

@@ -1,7 +1,7 @@
 /** A consumer's settings as flags, and as the body of a request. */
 import * as z from "zod";
+import { limits } from "../../base/limits/limits.js";
 import { count, type Kind, oneOf, printable, seconds, times } from "../../config/kinds.js";
-import { limits } from "../../limits/limits.js";
 import { type Given, repeatable } from "../base/command.js";
 import { bridgeBodyOf, bridgeSettings, isBrokerAddress } from "./bridge-flags.js";
 import { headerSettings, headersOf } from "./headers.js";

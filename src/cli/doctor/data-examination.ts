@@ -3,7 +3,7 @@
 import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { asError, systemCode } from "../../../common/errors.js";
-import { DAMAGE_ADVICE, damageReport, damageText } from "../../overview/damage.js";
+import { DAMAGE_ADVICE, damageReport, damageText } from "../../services/overview/damage.js";
 import { loadLmdb } from "../../store/state/lmdb-binary.js";
 import { call } from "../access/api.js";
 import { ClientFailure } from "../base/failure.js";
@@ -43,7 +43,7 @@ export async function* examineDirectory(
   let isEmpty = true;
   try {
     loadLmdb();
-    const { checkDirectory } = await import("../../backup/check-directory.js");
+    const { checkDirectory } = await import("../../services/backup/check-directory.js");
     for await (const { part, faults } of checkDirectory(root)) {
       isEmpty = false;
       if (faults.length === 0) yield { verdict: "good", text: `no damage in ${part}` };

@@ -1,11 +1,11 @@
 /** `jangada doctor`: examines this machine for the settings that `serve` would have, and the node that is running. */
 
+import { ConfigError } from "../../base/errors.js";
 import type { ServeConfig } from "../../config/config.js";
 import { parseFlags } from "../../config/flags.js";
 import { localAddress, plainHost } from "../../config/hosts.js";
 import { toggle } from "../../config/kinds.js";
 import { joinPeer } from "../../config/peer-address.js";
-import { ConfigError } from "../../errors.js";
 import { type CliCommand, optionsHelp, readArguments, shapesOf } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine, print } from "../base/output.js";

@@ -4,14 +4,14 @@ import { createServer } from "node:net";
 import { dirname, join, resolve } from "node:path";
 import { asError } from "../../../common/errors.js";
 import { nodeDisk } from "../../../common/node-disk.js";
+import { type GivenMemory, memoryLimitOf } from "../../base/limits/limits.js";
+import { givenMemory } from "../../base/runtime/given-memory.js";
+import { openFilesMax, socketsWithin } from "../../base/runtime/open-files.js";
 import type { ServeConfig } from "../../config/config.js";
 import { plainHost } from "../../config/hosts.js";
 import { peerSettings } from "../../config/peer-address.js";
 import { approximateBytes } from "../../config/units.js";
-import { type GivenMemory, memoryLimitOf } from "../../limits/limits.js";
 import { openDataDirectory } from "../../replica/data-directory.js";
-import { givenMemory } from "../../runtime/given-memory.js";
-import { openFilesMax, socketsWithin } from "../../runtime/open-files.js";
 import { diskSpace } from "../../store/file-system.js";
 import { loadLmdb } from "../../store/state/lmdb-binary.js";
 

@@ -5,15 +5,15 @@ import { stat } from "node:fs/promises";
 import type { AddressInfo } from "node:net";
 import { checkServerIdentity, connect, createServer, type DetailedPeerCertificate } from "node:tls";
 import { asError } from "../../../common/errors.js";
+import { ConfigError } from "../../base/errors.js";
 import type { ServeConfig } from "../../config/config.js";
-import { ConfigError } from "../../errors.js";
-import { clientAuthorities, ROOT_IN_DOUBT, rootsInDoubt } from "../../security/authorities.js";
+import { clientAuthorities, ROOT_IN_DOUBT, rootsInDoubt } from "../../services/security/authorities.js";
 import {
   authoritiesOf,
   type CertificatePair,
   readCertificatePair,
   readTlsFile,
-} from "../../security/certificate-files.js";
+} from "../../services/security/certificate-files.js";
 import { namesIn } from "../certs/names.js";
 import { clientContext } from "../tls/client-files.js";
 import { type ClientTls, clientTls } from "../tls/client-tls.js";

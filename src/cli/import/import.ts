@@ -1,6 +1,6 @@
 /** `jangada import mosquitto`: moves a broker in. */
 
-import { ConfigError } from "../../errors.js";
+import { ConfigError } from "../../base/errors.js";
 import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
 import { askedVerb, type Verbs } from "../base/verbs.js";
 import { type ImportOptions, importOptions } from "./options.js";

@@ -3,8 +3,8 @@ import { createHash } from "node:crypto";
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { stringify } from "yaml";
 import { systemCode } from "../../../common/errors.js";
+import { ConfigError } from "../../base/errors.js";
 import { settingsIn } from "../../config/settings-file.js";
-import { ConfigError } from "../../errors.js";
 import { ClientFailure } from "../base/failure.js";
 import type { SettingValue } from "./plan/draft.js";
 

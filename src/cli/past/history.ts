@@ -1,7 +1,7 @@
 /** `jangada history`: prints stored messages and ends. */
 import { historyRecords } from "../../../clients/js/src/history.js";
+import { ConfigError } from "../../base/errors.js";
 import { printable, text, toggle } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
 import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
 import { print } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";

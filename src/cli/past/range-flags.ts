@@ -1,6 +1,7 @@
 /** The flags with which `history` and `series` choose their messages. */
+
+import { limits } from "../../base/limits/limits.js";
 import { count, printable } from "../../config/kinds.js";
-import { limits } from "../../limits/limits.js";
 
 export const rangeFlags = {
   since: {

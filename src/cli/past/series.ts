@@ -1,12 +1,12 @@
 /** `jangada series`: topics' numbers by steps of time, as a table, CSV or JSON. */
 import { askList, askSeries, type Series, type SeriesList } from "../../../clients/js/src/series.js";
+import { ConfigError } from "../../base/errors.js";
+import { isWildcard } from "../../base/topic-names/topic-name.js";
 import { oneOf, printable, toggle } from "../../config/kinds.js";
 import { zoneNamed } from "../../config/zone.js";
-import { ConfigError } from "../../errors.js";
-import { cellsOf, csvText, figuresOf } from "../../series/csv.js";
-import { LocalTime } from "../../series/local-time.js";
-import { KINDS } from "../../series/points.js";
-import { isWildcard } from "../../topic-names/topic-name.js";
+import { cellsOf, csvText, figuresOf } from "../../store/series/csv.js";
+import { LocalTime } from "../../store/series/local-time.js";
+import { KINDS } from "../../store/series/points.js";
 import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.js";
 import { counted, note, oneLine, print, table } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";

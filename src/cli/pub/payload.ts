@@ -1,7 +1,8 @@
 /** The topic and the message of `pub` and `request`. */
+
+import { ConfigError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
 import type { Advice } from "../../config/flags.js";
-import { ConfigError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
 import { inputOf, readAll } from "../base/input.js";
 
 /** For the flags with which other programs take these arguments. */

@@ -1,8 +1,8 @@
 /** The flags of `jangada pub`, and which of them go together. */
 import { isScheduled } from "../../../clients/js/src/delays.js";
 import type { Conditional } from "../../../clients/js/src/transactions.js";
+import { ConfigError } from "../../base/errors.js";
 import { count, path, printable, seconds, toggle } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
 import type { Given } from "../base/command.js";
 import { nodeOptions } from "../remote/log-in.js";
 import { type LineKind, PAYLOADS, RECORDS } from "./pub-lines.js";

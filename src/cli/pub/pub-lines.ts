@@ -3,7 +3,7 @@
  * interruption the user is told how many lines are done and how to resume.
  */
 import { constants } from "node:os";
-import { limits } from "../../limits/limits.js";
+import { limits } from "../../base/limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import { type Input, inputOf, type LineBatch, lineBatches } from "../base/input.js";
 import { note } from "../base/output.js";

@@ -3,7 +3,7 @@
  * refused one is halved. That finds a bad record, and also the size that an earlier run sent under the same key, however its input
  * arrived. A single record is an ordinary publish, which an older node takes too.
  */
-import { limits } from "../../limits/limits.js";
+import { limits } from "../../base/limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import type { LineBatch } from "../base/input.js";
 import type { Fields } from "../remote/http.js";

@@ -8,9 +8,9 @@ import {
   transactionRequest,
 } from "../../../clients/js/src/transactions.js";
 import { isPatch, PATCH_RULE, sendPatch } from "../../../clients/js/src/values.js";
+import { ConfigError } from "../../base/errors.js";
+import { systemRandom } from "../../base/runtime/random.js";
 import type { Advice } from "../../config/flags.js";
-import { ConfigError } from "../../errors.js";
-import { systemRandom } from "../../runtime/random.js";
 import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { deferOutputErrors, oneLine, print } from "../base/output.js";

@@ -1,7 +1,7 @@
 /** Posts to one topic, for `jangada pub`: one request after another, each tried again under its key until it is known to be committed. */
 import { retrying } from "../../../clients/js/src/retry.js";
 import type { Ask } from "../../../clients/js/src/transactions.js";
-import { type Clock, systemClock } from "../../runtime/clock.js";
+import { type Clock, systemClock } from "../../base/runtime/clock.js";
 import { ClientFailure } from "../base/failure.js";
 import { note } from "../base/output.js";
 import { ATTEMPTS_MAX, askOnce, type Fields, fieldsOf, jsonOf, requestOnce } from "../remote/http.js";

@@ -1,7 +1,8 @@
 /** Messages as records, a JSON line each: as `jangada topics export` takes them out of a topic, and how they are published again. */
-import { TIME_PROPERTY } from "../../commands/message-properties.js";
-import { limits } from "../../limits/limits.js";
-import { isPrintable } from "../../topic-names/topic-name.js";
+
+import { limits } from "../../base/limits/limits.js";
+import { isPrintable } from "../../base/topic-names/topic-name.js";
+import { TIME_PROPERTY } from "../../state-machine/message-properties.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";
 import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "../remote/http.js";

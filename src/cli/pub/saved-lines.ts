@@ -3,8 +3,8 @@
  * bytes change only where the start of the input shows such a text. The result does not depend on how the input is cut into chunks.
  */
 import { isUtf8 } from "node:buffer";
+import { limits } from "../../base/limits/limits.js";
 import { type Encoding, markedEncoding } from "../../config/encoding.js";
-import { limits } from "../../limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import type { Input } from "../base/input.js";
 

@@ -1,6 +1,7 @@
 /** Reads paged lists from a node, and formats answers for a terminal. */
+
+import { limits } from "../../base/limits/limits.js";
 import { formatBytes, formatDurationMs } from "../../config/units.js";
-import { limits } from "../../limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
 import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";

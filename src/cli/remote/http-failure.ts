@@ -7,7 +7,7 @@ import {
   retryAfterMsIn,
 } from "../../../clients/js/src/errors.js";
 import { fullJitterMs } from "../../../clients/js/src/retry.js";
-import { type HttpAnswer, SilenceError, textOf } from "../../runtime/http-request.js";
+import { type HttpAnswer, SilenceError, textOf } from "../../base/runtime/http-request.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
 import { tlsCause } from "../tls/tls-failure.js";

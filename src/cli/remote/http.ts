@@ -8,8 +8,8 @@ import {
 import type { Request } from "../../../clients/js/src/exchange.js";
 import { retrying } from "../../../clients/js/src/retry.js";
 import { isNewWarning, WARNING_HEADER } from "../../../clients/js/src/warnings.js";
+import { type HttpAnswer, type HttpRequest, sendRequest, textOf } from "../../base/runtime/http-request.js";
 import { checkValue, httpUrl } from "../../config/kinds.js";
-import { type HttpAnswer, type HttpRequest, sendRequest, textOf } from "../../runtime/http-request.js";
 import type { Option } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";

@@ -4,11 +4,15 @@ import { connect } from "node:net";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { asError } from "../../../common/errors.js";
+import { ConfigError } from "../../base/errors.js";
 import { isLoopback } from "../../config/hosts.js";
 import { readUpTo, withHome } from "../../config/paths.js";
 import { SETTINGS } from "../../config/settings.js";
-import { ConfigError } from "../../errors.js";
-import { LOCAL_SECRET_FILE, type LocalSecret, readLocalSecret } from "../../security/local-secret.js";
+import {
+  LOCAL_SECRET_FILE,
+  type LocalSecret,
+  readLocalSecret,
+} from "../../services/security/local-secret.js";
 
 export const DEFAULT_DIRECTORY: string = SETTINGS.dataDir.defaultValue;
 

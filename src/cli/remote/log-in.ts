@@ -1,8 +1,8 @@
 /** The flags and variables by which every client command finds its node and logs in. */
 import { resolve } from "node:path";
+import { ConfigError } from "../../base/errors.js";
 import { path, printable } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
-import type { LocalSecret } from "../../security/local-secret.js";
+import type { LocalSecret } from "../../services/security/local-secret.js";
 import type { Given } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { askHidden } from "../base/hidden-input.js";

@@ -6,16 +6,16 @@
 import { closeSync } from "node:fs";
 import { isatty } from "node:tty";
 import { asError } from "../../../common/errors.js";
+import { ConfigError, FatalError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import { systemClock } from "../../base/runtime/clock.js";
+import { createLogger, keepingEscapes, type Logger, type LogLevel } from "../../base/runtime/logger.js";
+import { keepTickShape } from "../../base/runtime/tick-shape.js";
 import type { ServeConfig } from "../../config/config.js";
-import { ConfigError, FatalError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
 import { loadAndStart, warnOfChoices } from "../../node/launch.js";
 import { StoppedEarly } from "../../node/lifecycle.js";
 import type { RunningNode, StartOptions } from "../../node/node.js";
-import { systemClock } from "../../runtime/clock.js";
-import { createLogger, keepingEscapes, type Logger, type LogLevel } from "../../runtime/logger.js";
-import { keepTickShape } from "../../runtime/tick-shape.js";
-import type { ServedCertificate } from "../../security/served-certificate.js";
+import type { ServedCertificate } from "../../services/security/served-certificate.js";
 import { greeting } from "./greeting.js";
 
 async function loggerFor(level: LogLevel): Promise<Logger> {

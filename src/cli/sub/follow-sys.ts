@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import mqtt, { type IClientOptions } from "mqtt";
-import { isTopicFilter } from "../../topic-names/topic-name.js";
+import { isTopicFilter } from "../../base/topic-names/topic-name.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
 import { address, SILENCE_MS_MAX } from "../remote/http.js";

@@ -4,8 +4,8 @@ import type { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type MessageRecord, propertyOf, TopicMessage } from "../../../clients/js/src/message.js";
 import type { HeldJob } from "../../../clients/js/src/pulling.js";
-import { ConfigError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
+import { ConfigError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
 import { note, oneLine } from "../base/output.js";
 import { hasProcesses, IS_WINDOWS, SHELL, signalSession, Watchdog } from "./job-processes.js";
 

@@ -1,7 +1,7 @@
 /** How `jangada sub` writes a message: its bytes, its record, or a text with letters that stand for its parts. */
 
 import { eventOf } from "../../../clients/js/src/message.js";
-import { ConfigError } from "../../errors.js";
+import { ConfigError } from "../../base/errors.js";
 import { oneLine } from "../base/output.js";
 import { recordLine } from "../pub/records.js";
 import type { PrintedRecord } from "./stream.js";

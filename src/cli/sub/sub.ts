@@ -1,10 +1,10 @@
 /** `jangada sub`: prints messages as payloads or records, across disconnections and restarts. */
 
 import { partsOf } from "../../../clients/js/src/tickets.js";
+import { ConfigError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
 import type { Advice } from "../../config/flags.js";
 import { count, printable, text, toggle, topicFilters } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { endWithin, note, oneLine, print } from "../base/output.js";
 import { mayHaveLostItsDollar, QUOTING_HINT } from "../base/shell-slips.js";

@@ -2,10 +2,10 @@
 import { existsSync } from "node:fs";
 import { format, parse } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
+import { ConfigError } from "../../base/errors.js";
 import { yamlText } from "../../config/encoding.js";
-import { ConfigError } from "../../errors.js";
-import { trustedPems } from "../../security/authorities.js";
-import { authoritiesOf, pairOf, readTlsFile } from "../../security/certificate-files.js";
+import { trustedPems } from "../../services/security/authorities.js";
+import { authoritiesOf, pairOf, readTlsFile } from "../../services/security/certificate-files.js";
 
 /** The reader's messages are about a node's flags. */
 const CLIENT_WORDS = [

@@ -1,9 +1,9 @@
 /** The CA that the client commands trust and the certificate that they show, for this run of the program. */
 import type { Agent } from "node:https";
 import type { SecureContext } from "node:tls";
+import { ConfigError } from "../../base/errors.js";
 import { path } from "../../config/kinds.js";
 import { withHome } from "../../config/paths.js";
-import { ConfigError } from "../../errors.js";
 import type { Given } from "../base/command.js";
 
 export const tlsOptions = {

@@ -1,6 +1,6 @@
 /** GET /overview as text for `jangada top`, and lag as text. */
 import { formatBytes, formatNumber } from "../../../common/format.js";
-import type { ClientRow, OverviewReport, Problem } from "../../overview/report.js";
+import type { ClientRow, OverviewReport, Problem } from "../../services/overview/report.js";
 import { oneLine, table } from "../base/output.js";
 import type { Fields } from "../remote/http.js";
 

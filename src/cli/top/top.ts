@@ -3,9 +3,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Figures, figuresOf, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
+import { ConfigError } from "../../base/errors.js";
 import { count, duration, oneOf } from "../../config/kinds.js";
-import { ConfigError } from "../../errors.js";
-import { type OverviewReport, shapes } from "../../overview/report.js";
+import { type OverviewReport, shapes } from "../../services/overview/report.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { print } from "../base/output.js";

@@ -1,5 +1,5 @@
 /** The addresses of a bridge as users write them. No error here repeats an address, which may hold a password or a token. */
-import { JangadaError } from "../../errors.js";
+import { JangadaError } from "../../base/errors.js";
 import { MASK, URL_LENGTH_MAX } from "../webhook/destination.js";
 
 const BROKER_SCHEME = /^\s*(mqtts?|wss?):/i;

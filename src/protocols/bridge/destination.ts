@@ -1,5 +1,7 @@
 /** Makes a bridge's settings from the fields of a request, and shows them. No error here repeats an address or a secret. */
 import { randomBytes } from "node:crypto";
+import { JangadaError } from "../../base/errors.js";
+import { isTopicName } from "../../base/topic-names/topic-name.js";
 import {
   type BridgeSettings,
   LATER_UNSET,
@@ -7,11 +9,9 @@ import {
   type Mapping,
   notificationTopicOf,
   readBridge,
-} from "../../consumers/bridge/bridge-settings.js";
-import { remoteFiltersOf } from "../../consumers/bridge/mapping.js";
-import { JangadaError } from "../../errors.js";
+} from "../../services/consumers/bridge/bridge-settings.js";
+import { remoteFiltersOf } from "../../services/consumers/bridge/mapping.js";
 import { isBridge } from "../../state-machine/consumers/consumer-view.js";
-import { isTopicName } from "../../topic-names/topic-name.js";
 import { MASK } from "../webhook/destination.js";
 import { type BrokerAddress, isEncrypted, maskedAddress, parseBrokerAddress } from "./address.js";
 import { checkedAuthorities, checkedPair } from "./pem.js";

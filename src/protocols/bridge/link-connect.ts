@@ -1,7 +1,7 @@
 /** The CONNECT of a bridge, in each version that it speaks. Pure. */
 import type { IConnectPacket } from "mqtt-packet";
-import { type BridgeSettings, notificationTopicOf } from "../../consumers/bridge/bridge-settings.js";
-import { limits } from "../../limits/limits.js";
+import { limits } from "../../base/limits/limits.js";
+import { type BridgeSettings, notificationTopicOf } from "../../services/consumers/bridge/bridge-settings.js";
 
 /** "bridge" is 3.1.1 with mosquitto's flag in the version byte, which asks for No Local and Retain As Published. */
 export type Dialect = "5.0" | "bridge" | "3.1.1";

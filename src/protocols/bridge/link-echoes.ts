@@ -1,7 +1,7 @@
 /** Recognises a bridge's own messages when a broker sends them back: plain MQTT 3.1.1 has no No Local, and some brokers of 5.0 ignore it. */
 import { createHash } from "node:crypto";
-import type { LinkMessage } from "../../consumers/bridge/link.js";
-import type { Clock } from "../../runtime/clock.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { LinkMessage } from "../../services/consumers/bridge/link.js";
 
 /** An echo that never comes must not hide an equal message of another client for long. */
 const KEPT_MS = 30_000;

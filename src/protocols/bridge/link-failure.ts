@@ -1,6 +1,6 @@
 /** Why a bridge's connection has failed, with the remedy. Pure. No reason holds a secret, and of the other broker's texts only host names. */
 import type { PeerCertificate } from "node:tls";
-import type { BridgeSettings } from "../../consumers/bridge/bridge-settings.js";
+import type { BridgeSettings } from "../../services/consumers/bridge/bridge-settings.js";
 import { RefusedAddress } from "../webhook/addresses.js";
 import { isEncrypted } from "./address.js";
 

@@ -2,8 +2,8 @@
 import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
-import type { BridgeSettings } from "../../consumers/bridge/bridge-settings.js";
-import { limits } from "../../limits/limits.js";
+import { limits } from "../../base/limits/limits.js";
+import type { BridgeSettings } from "../../services/consumers/bridge/bridge-settings.js";
 import { Connecting, type ConnectParts } from "../webhook/connect.js";
 import { isEncrypted } from "./address.js";
 

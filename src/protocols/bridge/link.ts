@@ -1,14 +1,25 @@
 /** A bridge's connection: finds the version that the other broker speaks, subscribes, and carries messages. */
 import type { IConnackPacket, Packet } from "mqtt-packet";
-import { NO_PROPERTIES } from "../../commands/command.js";
-import { type BridgeSettings, notificationTopicOf } from "../../consumers/bridge/bridge-settings.js";
-import type { BridgeLink, Dialer, LinkEnd, LinkListener, LinkMessage } from "../../consumers/bridge/link.js";
-import { isShared, remoteFiltersOf, TopicMap, withoutShare } from "../../consumers/bridge/mapping.js";
-import { limits } from "../../limits/limits.js";
-import type { MqttClient } from "../../mqtt-client/client.js";
-import { type Publish, publishOf } from "../../mqtt-client/publish.js";
-import type { Cancel } from "../../runtime/clock.js";
-import { filterMatches } from "../../topic-names/topic-name.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Cancel } from "../../base/runtime/clock.js";
+import { filterMatches } from "../../base/topic-names/topic-name.js";
+import { type BridgeSettings, notificationTopicOf } from "../../services/consumers/bridge/bridge-settings.js";
+import type {
+  BridgeLink,
+  Dialer,
+  LinkEnd,
+  LinkListener,
+  LinkMessage,
+} from "../../services/consumers/bridge/link.js";
+import {
+  isShared,
+  remoteFiltersOf,
+  TopicMap,
+  withoutShare,
+} from "../../services/consumers/bridge/mapping.js";
+import { NO_PROPERTIES } from "../../state-machine/command.js";
+import type { MqttClient } from "../mqtt-client/client.js";
+import { type Publish, publishOf } from "../mqtt-client/publish.js";
 import type { ConnectParts } from "../webhook/connect.js";
 import { connectOf, DIALECTS, type Dialect } from "./link-connect.js";
 import { Echoes } from "./link-echoes.js";
@@ -266,7 +277,7 @@ class MqttLink implements BridgeLink {
     isToBeUsed: boolean,
   ): Promise<{ peer: Peer; outcome: "used" | "accepted" | "failed" }> {
     // A node without bridges does not load the codec.
-    const { MqttClient } = await import("../../mqtt-client/client.js");
+    const { MqttClient } = await import("../mqtt-client/client.js");
     const stream = await openStream(this.#url, this.#settings, this.#parts, this.#closed.signal);
     return new Promise((resolve) => {
       const client = new MqttClient(stream, connectOf(this.#settings, dialect), {

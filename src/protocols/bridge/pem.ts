@@ -1,6 +1,6 @@
 /** Checks the certificates and the key of a bridge, and rewrites them as plain PEM. */
-import { ConfigError, JangadaError } from "../../errors.js";
-import { certificatesIn, pairOf, type TlsFile } from "../../security/certificate-files.js";
+import { ConfigError, JangadaError } from "../../base/errors.js";
+import { certificatesIn, pairOf, type TlsFile } from "../../services/security/certificate-files.js";
 
 function fileOf(field: string, text: string): TlsFile {
   if (!text.includes("-----BEGIN "))

@@ -1,9 +1,10 @@
 /** Checks that the filters, prefixes and mappings of a bridge give valid filters on both sides. */
-import type { BridgeSettings, Mapping } from "../../consumers/bridge/bridge-settings.js";
-import { JangadaError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
+
+import { JangadaError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import { isTopicFilter } from "../../base/topic-names/topic-name.js";
+import type { BridgeSettings, Mapping } from "../../services/consumers/bridge/bridge-settings.js";
 import { problemOfFilter } from "../../state-machine/consumers/consumer-view.js";
-import { isTopicFilter } from "../../topic-names/topic-name.js";
 
 const quoted = (text: string): string => JSON.stringify(text.slice(0, 200));
 

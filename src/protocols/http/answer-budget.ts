@@ -3,9 +3,9 @@
  * request waits, and a response that has been unread for long is dropped.
  */
 import type { ServerResponse } from "node:http";
-import { JangadaError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
+import { JangadaError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 /** Smaller responses are bounded by the connection limit alone. */
 const SMALL_ANSWER_BYTES = 64 * 1024;

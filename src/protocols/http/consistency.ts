@@ -4,7 +4,7 @@
  */
 
 import * as z from "zod";
-import { JangadaError } from "../../errors.js";
+import { JangadaError } from "../../base/errors.js";
 import type { HttpContext } from "./context.js";
 
 /** The event id of the newest message that this node has applied. */

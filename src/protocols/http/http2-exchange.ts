@@ -8,7 +8,7 @@ import { type IncomingHttpHeaders, type OutgoingHttpHeaders, validateHeaderValue
 import { constants, type IncomingHttpHeaders as Http2Headers, type ServerHttp2Stream } from "node:http2";
 import { Readable } from "node:stream";
 import type { PeerCertificate, TLSSocket } from "node:tls";
-import { certificateOf, noteCertificate } from "../../security/client-certificate.js";
+import { certificateOf, noteCertificate } from "../../services/security/client-certificate.js";
 
 /** HTTP/2 forbids these (RFC 9113, 8.2.2). */
 const CONNECTION_HEADERS = new Set(["connection", "keep-alive", "transfer-encoding", "upgrade"]);

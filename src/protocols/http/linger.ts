@@ -4,8 +4,8 @@
  * closes.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { limits } from "../../limits/limits.js";
-import type { Clock } from "../../runtime/clock.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Clock } from "../../base/runtime/clock.js";
 import { type DenialContext, noteDenial } from "./access/denials.js";
 import { type HttpContext, refusalHeaders } from "./context.js";
 import { type Problem, sendProblem } from "./problem.js";

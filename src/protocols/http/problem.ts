@@ -1,7 +1,7 @@
 /** Errors as `application/problem+json` (RFC 9457). Each code has one status; stacks, paths and causes go only to the log. */
 import { STATUS_CODES } from "node:http";
 import * as z from "zod";
-import { ERROR_CODES, type ErrorCode, JangadaError } from "../../errors.js";
+import { ERROR_CODES, type ErrorCode, JangadaError } from "../../base/errors.js";
 import { ACCEPTED_CODINGS, UnknownCoding } from "./request/body.js";
 import type { WholeResponse } from "./request/request-head.js";
 

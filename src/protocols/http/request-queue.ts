@@ -6,9 +6,9 @@ import type { ServerResponse } from "node:http";
 import { setTimeout as wait } from "node:timers/promises";
 import { FairQueue } from "../../../common/fair-queue.js";
 import { systemScheduler } from "../../../common/scheduler.js";
-import { JangadaError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
+import { JangadaError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { isReading } from "./context.js";
 
 /** A commit takes several turns of the event loop. So that each does not wait for a costly request, a pause follows such a one. */

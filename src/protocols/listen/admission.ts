@@ -1,7 +1,7 @@
 /** `--admission-rate`: a limit on the connections that one port lets in each second. The others wait for their turn. */
 
 import type { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { WaitingLine } from "./waiting-line.js";
 
 /** Unused turns are saved up for this time, so that a late timer does not lower the rate. */

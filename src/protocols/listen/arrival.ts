@@ -3,8 +3,8 @@
  * and has had its turn, so a silent client costs a socket and a timer.
  */
 import type { Socket } from "node:net";
-import { limits } from "../../limits/limits.js";
-import { type Cancel, type Clock, systemClock } from "../../runtime/clock.js";
+import { limits } from "../../base/limits/limits.js";
+import { type Cancel, type Clock, systemClock } from "../../base/runtime/clock.js";
 import type { Admissions } from "./admission.js";
 import { offeredProtocols } from "./client-hello.js";
 import { type Failure, handshakeFailure, isTlsStart, misdirectionOf } from "./failures.js";

@@ -1,7 +1,7 @@
 /** The protection of a connection, for the parts of an edge that see only its stream of bytes. */
 import type { Socket } from "node:net";
-import { certificateOf } from "../../security/client-certificate.js";
-import type { ClientCertificate } from "../../security/credentials.js";
+import { certificateOf } from "../../services/security/client-certificate.js";
+import type { ClientCertificate } from "../../services/security/credentials.js";
 
 export interface Channel {
   readonly isEncrypted: boolean;

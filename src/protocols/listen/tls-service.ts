@@ -9,11 +9,14 @@ import {
   type TLSSocket,
   type TlsOptions,
 } from "node:tls";
-import { limits } from "../../limits/limits.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
-import type { Metrics } from "../../runtime/metrics.js";
-import { noteCertificate } from "../../security/client-certificate.js";
-import type { ServedCertificate, ServedCertificateOptions } from "../../security/served-certificate.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Metrics } from "../../base/runtime/metrics.js";
+import { noteCertificate } from "../../services/security/client-certificate.js";
+import type {
+  ServedCertificate,
+  ServedCertificateOptions,
+} from "../../services/security/served-certificate.js";
 import { WaitingLine } from "./waiting-line.js";
 
 export interface HandshakeListener {

@@ -2,7 +2,7 @@
  * Connections that wait for a turn: the oldest goes first while the wait is short, and the newest when it is long. A client gives up after a
  * while and dials again. In a long line the oldest is always about to give up, so its turn would be wasted, and so would every other.
  */
-import type { Cancel, Clock } from "../../runtime/clock.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 type Turn = () => void;
 

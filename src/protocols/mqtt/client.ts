@@ -2,11 +2,11 @@
  * A connected client, from CONNACK to the end of its connection: dispatches each packet and owns the parts that serve the client. State that
  * outlives the connection is in the replicated session.
  */
-import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../errors.js";
-import type { MqttFacts } from "../../overview/clients/own-clients.js";
-import type { Backlog } from "../../overview/lags.js";
-import type { Meter } from "../../overview/meters.js";
-import { hasRates } from "../../security/usage.js";
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
+import type { MqttFacts } from "../../services/overview/clients/own-clients.js";
+import type { Backlog } from "../../services/overview/lags.js";
+import type { Meter } from "../../services/overview/meters.js";
+import { hasRates } from "../../services/security/usage.js";
 import type { DisplacedReason } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import { type Departure, DISCONNECTED } from "../connection-log.js";

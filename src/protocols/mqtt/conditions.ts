@@ -1,7 +1,8 @@
 /** The user properties by which a client of MQTT 5 makes a retained publish conditional, and asks for versions. */
-import type { VersionCondition } from "../../commands/command.js";
-import { buildMessageProperties, readMessageProperties } from "../../commands/message-properties.js";
-import { JangadaError } from "../../errors.js";
+
+import { JangadaError } from "../../base/errors.js";
+import type { VersionCondition } from "../../state-machine/command.js";
+import { buildMessageProperties, readMessageProperties } from "../../state-machine/message-properties.js";
 import { conditionOf, EMPTY_LOCK, isGuardName, ownNameOf } from "../version-rules.js";
 import type { ConnectPacket } from "./packets/connect.js";
 import type { MessageFault, PublishPacket } from "./packets/publish.js";

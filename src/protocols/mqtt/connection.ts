@@ -5,11 +5,11 @@
 
 import type { Duplex } from "node:stream";
 import { beginPiece, notePiece } from "../../../common/job-notes.js";
-import { FatalError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
-import type { Clock } from "../../runtime/clock.js";
-import type { Logger } from "../../runtime/logger.js";
-import type { EdgeMetrics } from "../../runtime/metrics.js";
+import { FatalError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import type { EdgeMetrics } from "../../base/runtime/metrics.js";
 import { connectionLost, type Departure, STOPPING } from "../connection-log.js";
 import type { Channel } from "../listen/channel.js";
 import { type FrameHandler, Framer } from "./packets/framer.js";

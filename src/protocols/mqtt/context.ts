@@ -1,15 +1,15 @@
 /** The options and the state that all connections of one MQTT edge share. */
 
 import type { RateLimitedLog } from "../../../common/rate-limited-log.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import type { EdgeMetrics } from "../../base/runtime/metrics.js";
+import type { Random } from "../../base/runtime/random.js";
 import type { Broker, Management } from "../../broker.js";
-import type { NodeLinks } from "../../overview/inquiry.js";
-import type { Meters } from "../../overview/meters.js";
-import type { Presences } from "../../presence/presences.js";
-import type { Clock } from "../../runtime/clock.js";
-import type { Logger } from "../../runtime/logger.js";
-import type { EdgeMetrics } from "../../runtime/metrics.js";
-import type { Random } from "../../runtime/random.js";
-import type { Gate } from "../../security/gate.js";
+import type { NodeLinks } from "../../services/overview/inquiry.js";
+import type { Meters } from "../../services/overview/meters.js";
+import type { Presences } from "../../services/presences.js";
+import type { Gate } from "../../services/security/gate.js";
 import type { ConnectionLog } from "../connection-log.js";
 import type { TransportOptions } from "../listen/ports.js";
 import type { SocketBudget } from "../socket-budget.js";

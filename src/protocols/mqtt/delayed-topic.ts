@@ -1,10 +1,10 @@
 /** Reads a publish to `$delayed/SECONDS/topic`, which is published to `topic` after so many seconds. */
 
-import { readMessageProperties } from "../../commands/message-properties.js";
+import { ERROR_CODES, JangadaError } from "../../base/errors.js";
+import type { Random } from "../../base/runtime/random.js";
+import { isTopicName } from "../../base/topic-names/topic-name.js";
 import type { Warn } from "../../config/units.js";
-import { ERROR_CODES, JangadaError } from "../../errors.js";
-import type { Random } from "../../runtime/random.js";
-import { isTopicName } from "../../topic-names/topic-name.js";
+import { readMessageProperties } from "../../state-machine/message-properties.js";
 import {
   DELAY_RULE,
   delayMsOf,

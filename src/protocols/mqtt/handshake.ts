@@ -3,11 +3,11 @@
  * CONNACK, and all packets behind CONNECT, wait until the group has committed the session.
  */
 import type { Duplex } from "node:stream";
-import type { Login } from "../../access/model.js";
-import { limits } from "../../limits/limits.js";
-import type { PresenceRequest } from "../../presence/presences.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
-import { tooManyLogins } from "../../security/login-queue.js";
+import type { Login } from "../../base/access/model.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { PresenceRequest } from "../../services/presences.js";
+import { tooManyLogins } from "../../services/security/login-queue.js";
 import { ACCESS_SINCE, DEADLINES_SINCE } from "../../state-machine/behaviour.js";
 import type { CommandResult, Opened } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";

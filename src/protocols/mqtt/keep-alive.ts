@@ -2,7 +2,7 @@
  * Disconnects a client that was silent for one and a half times its keep-alive (MQTT-3.1.2-24). One timer a connection, set
  * again only when it fires: a packet costs no more than noting the time.
  */
-import type { Cancel, Clock } from "../../runtime/clock.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 /** How much longer than its own keep-alive a client may be silent. */
 const GRACE = 1.5;

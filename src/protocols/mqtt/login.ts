@@ -1,17 +1,17 @@
 /** Checks the credentials of CONNECT (MQTT 5.0, 3.1.3.5 and 3.1.3.6), and the login's rights and quotas. */
-import type { Login } from "../../access/model.js";
-import type { Rights } from "../../access/rights.js";
+import type { Login } from "../../base/access/model.js";
+import type { Rights } from "../../base/access/rights.js";
+import { ERROR_CODES, JangadaError } from "../../base/errors.js";
+import type { Cancel } from "../../base/runtime/clock.js";
+import { isTopicName } from "../../base/topic-names/topic-name.js";
 import type { Broker } from "../../broker.js";
-import type { Will } from "../../commands/command.js";
-import { ERROR_CODES, JangadaError } from "../../errors.js";
-import type { Hold as PresenceHold, PresenceRequest } from "../../presence/presences.js";
-import type { Cancel } from "../../runtime/clock.js";
-import { needsNoName } from "../../security/authenticator.js";
-import type { Credentials } from "../../security/credentials.js";
-import type { Gate } from "../../security/gate.js";
-import type { Account } from "../../security/usage.js";
+import type { Hold as PresenceHold, PresenceRequest } from "../../services/presences.js";
+import { needsNoName } from "../../services/security/authenticator.js";
+import type { Credentials } from "../../services/security/credentials.js";
+import type { Gate } from "../../services/security/gate.js";
+import type { Account } from "../../services/security/usage.js";
+import type { Will } from "../../state-machine/command.js";
 import { nodeOfWorker } from "../../state-machine/effects.js";
-import { isTopicName } from "../../topic-names/topic-name.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";
 import { DELAYED_PREFIX } from "./delayed-topic.js";

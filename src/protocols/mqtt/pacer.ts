@@ -2,8 +2,8 @@
  * Slows the publishes of one connection to its user's rates. They queue here while later pings and acknowledgements are still handled: a
  * client that is not read at all would time out and lose its QoS 0 messages.
  */
-import { limits } from "../../limits/limits.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { type Connection, Hold } from "./connection.js";
 import type { ClientAccess } from "./login.js";
 import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";

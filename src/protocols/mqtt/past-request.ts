@@ -1,8 +1,9 @@
 /** The stored messages that a SUBSCRIBE asks for by the user properties `jangada-last` and `jangada-since`, and what its SUBACK says of them. */
-import type { SubscriptionOptions } from "../../commands/command.js";
+
+import { ERROR_CODES, type ErrorCode, JangadaError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
 import type { Warn } from "../../config/units.js";
-import { ERROR_CODES, type ErrorCode, JangadaError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
+import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import { type Past, sinceOf, startOfPast } from "../past-rules.js";
 import type { SubackDetails } from "./packets/subscribe.js";

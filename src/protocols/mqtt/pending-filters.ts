@@ -2,8 +2,8 @@
  * Bounds the decoded filters of all SUBSCRIBEs and UNSUBSCRIBEs that wait for an answer. A filter of three bytes takes some hundred
  * in the heap until then, so the limit on the bytes that wait for commit does not bound them. Further packets wait undecoded.
  */
-import { limits } from "../../limits/limits.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 export class PendingFilters {
   readonly #clock: Clock;

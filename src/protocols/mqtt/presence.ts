@@ -1,6 +1,6 @@
 /** The presence that a client of MQTT 5 asks for by the user properties of its CONNECT. */
-import { JangadaError } from "../../errors.js";
-import type { PresenceRequest } from "../../presence/presences.js";
+import { JangadaError } from "../../base/errors.js";
+import type { PresenceRequest } from "../../services/presences.js";
 import { presenceOf } from "../presence-rules.js";
 import type { ConnectPacket } from "./packets/connect.js";
 import { PacketRefused } from "./packets/refusal.js";

@@ -3,16 +3,16 @@
  * commit. A refused message does not end the connection (MQTT 5.0, 4.13.2), unless the client has to send it again.
  */
 
+import { ERROR_CODES } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import { isReplyTopic } from "../../base/topic-names/topic-name.js";
 import {
   immediateWrite,
   type OutgoingMessage,
   type PublishCommand,
   replyCommand,
-} from "../../commands/command.js";
-import { ERROR_CODES } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
+} from "../../state-machine/command.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
-import { isReplyTopic } from "../../topic-names/topic-name.js";
 import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";

@@ -4,12 +4,12 @@
  */
 
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import { withoutReplySecret } from "../../base/topic-names/topic-name.js";
 import type { Broker } from "../../broker.js";
 import type { Warn } from "../../config/units.js";
-import type { ClientEvents } from "../../overview/clients/events.js";
-import type { Clock } from "../../runtime/clock.js";
-import type { Logger } from "../../runtime/logger.js";
-import { withoutReplySecret } from "../../topic-names/topic-name.js";
+import type { ClientEvents } from "../../services/overview/clients/events.js";
 import type { Connection } from "./connection.js";
 import { encodeConnack } from "./packets/connack.js";
 import type { ConnectFields, ConnectPacket } from "./packets/connect.js";

@@ -3,10 +3,10 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
+import { ERROR_CODES } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
 import type { SessionListener } from "../../broker.js";
 import { joinPeer } from "../../config/peer-address.js";
-import { ERROR_CODES } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
 import { ConnectionLog } from "../connection-log.js";
 import type { ConnectedClient, Edge } from "../edge.js";
 import { type Admissions, createAdmissions } from "../listen/admission.js";

@@ -2,10 +2,11 @@
  * Submits `close-session` for ended connections, and retries until it is committed or another connection has the session. The will and the
  * session's expiry depend on that command.
  */
+
+import type { ErrorCode } from "../../base/errors.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Broker, Management } from "../../broker.js";
-import type { CloseSessionCommand } from "../../commands/command.js";
-import type { ErrorCode } from "../../errors.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
+import type { CloseSessionCommand } from "../../state-machine/command.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 

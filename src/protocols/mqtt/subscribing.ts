@@ -1,9 +1,9 @@
 /** Handles SUBSCRIBE: finds its past, checks rights and room for each filter, and answers. */
-import { isUnreadable, narrowedBytes } from "../../access/rights.js";
-import type { SubscriptionOptions } from "../../commands/command.js";
-import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
-import type { Account } from "../../security/usage.js";
+import { isUnreadable, narrowedBytes } from "../../base/access/rights.js";
+import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Account } from "../../services/security/usage.js";
+import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { type CommandResult, LATE } from "../../state-machine/effects.js";
 import type { Departure } from "../connection-log.js";
 import { Hold } from "./connection.js";

@@ -5,10 +5,10 @@
  * SUBSCRIBE and UNSUBSCRIBE (MQTT 3.1.1 and 5.0, 3.8 and 3.10) accept or refuse each filter separately. For replicated subscriptions the
  * answer waits for the commit; local ones take effect at the end of the received chunk.
  */
-import type { Rights } from "../../access/rights.js";
-import type { SubscriptionOptions } from "../../commands/command.js";
-import { limits } from "../../limits/limits.js";
-import type { Cancel } from "../../runtime/clock.js";
+import type { Rights } from "../../base/access/rights.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Cancel } from "../../base/runtime/clock.js";
+import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { LATE } from "../../state-machine/effects.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";

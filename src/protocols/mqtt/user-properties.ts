@@ -1,7 +1,8 @@
 /** The user properties `jangada-NAME`, by which a client of MQTT 5 asks for more than the standard has. */
-import { readMessageProperties } from "../../commands/message-properties.js";
-import { JangadaError } from "../../errors.js";
-import { limits } from "../../limits/limits.js";
+
+import { JangadaError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import { readMessageProperties } from "../../state-machine/message-properties.js";
 
 export const named = (name: string): string => `the user property jangada-${name}`;
 

@@ -1,8 +1,8 @@
 /** From a destination's host to the IP addresses that may be dialled. */
 import { isIP } from "node:net";
-import { JangadaError } from "../../errors.js";
-import { type Clock, systemClock } from "../../runtime/clock.js";
-import { type Resolve, systemResolve } from "../../runtime/resolver.js";
+import { JangadaError } from "../../base/errors.js";
+import { type Clock, systemClock } from "../../base/runtime/clock.js";
+import { type Resolve, systemResolve } from "../../base/runtime/resolver.js";
 import { type AddressCheck, createGuard } from "./guard.js";
 
 export interface AddressParts {

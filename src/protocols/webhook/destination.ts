@@ -4,7 +4,7 @@
  * which may hold a password or a token.
  */
 import { randomBytes } from "node:crypto";
-import { JangadaError } from "../../errors.js";
+import { JangadaError } from "../../base/errors.js";
 import { checkedHeaders, invalidHeaders, type OwnHeaders, valueIn } from "./headers.js";
 
 /** The JSON record of a message, or its bare payload. */

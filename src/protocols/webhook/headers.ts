@@ -1,5 +1,5 @@
 /** The headers that an operator adds to a webhook's requests. Their values are secrets, so no error here repeats one. */
-import { JangadaError } from "../../errors.js";
+import { JangadaError } from "../../base/errors.js";
 
 export type OwnHeaders = Readonly<Record<string, string>>;
 

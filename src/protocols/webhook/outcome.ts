@@ -3,7 +3,7 @@
  * error pages repeat the path, which may be secret.
  */
 import { type IncomingHttpHeaders, STATUS_CODES } from "node:http";
-import type { PushOutcome } from "../../consumers/sender.js";
+import type { PushOutcome } from "../../services/consumers/sender.js";
 import { RefusedAddress } from "./addresses.js";
 import { masked } from "./destination.js";
 

@@ -1,6 +1,6 @@
 /** A push as an HTTP request, signed as Standard Webhooks 1.0.0 has it. */
 import { createHash, createHmac } from "node:crypto";
-import type { Push } from "../../consumers/sender.js";
+import type { Push } from "../../services/consumers/sender.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { isTraceName, traceHeaders } from "../trace.js";
 import { type Destination, readDestination, SECRET_PREFIX } from "./destination.js";

@@ -1,7 +1,7 @@
 /** Takes a consumer's messages to its address: one request for each push, within its time, whatever the endpoint does. */
 import type { ClientRequest, IncomingMessage } from "node:http";
-import type { Push, PushOutcome, PushSender } from "../../consumers/sender.js";
-import { type Cancel, TIMER_MS_MAX } from "../../runtime/clock.js";
+import { type Cancel, TIMER_MS_MAX } from "../../base/runtime/clock.js";
+import type { Push, PushOutcome, PushSender } from "../../services/consumers/sender.js";
 import { Connecting, type ConnectParts } from "./connect.js";
 import { readDestination } from "./destination.js";
 import { outcomeOfAnswer, outcomeOfError } from "./outcome.js";

@@ -7,10 +7,10 @@
  *     a/o/<name>   endsBefore untilMs count (cookie revision)...   a user's logouts, since behaviour 6
  */
 
-import type { UserLogouts } from "../../access/logouts.js";
-import { type AccessChange, NO_LIMITS } from "../../access/model.js";
-import type { AccessRules } from "../../access/rules.js";
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import type { UserLogouts } from "../../base/access/logouts.js";
+import { type AccessChange, NO_LIMITS } from "../../base/access/model.js";
+import type { AccessRules } from "../../base/access/rules.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
 import { readChanges, writeChanges } from "./codec.js";

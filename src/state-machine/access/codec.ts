@@ -22,10 +22,10 @@ import {
   NO_LIMITS,
   PROOFS,
   type User,
-} from "../../access/model.js";
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import type { CommandCodec } from "../../commands/codec/command-codec.js";
+} from "../../base/access/model.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { LOGIN_SERVICES_SINCE, REVOCATIONS_SINCE } from "../behaviour.js";
 import type { Actor, ChangeAccessCommand, LogOutCommand } from "./commands.js";
 

@@ -1,5 +1,5 @@
 /** The commands about access, and the actor that any command may name. */
-import type { AccessChange, Login } from "../../access/model.js";
+import type { AccessChange, Login } from "../../base/access/model.js";
 
 /** Changes users, grants, limits and issuers: all of the changes or none. Since behaviour 4. */
 export interface ChangeAccessCommand {

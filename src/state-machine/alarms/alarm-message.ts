@@ -1,6 +1,6 @@
 /** The messages under `$alarms/`. Their bytes are replicated results, so nothing here may depend on a locale or a version of Unicode. */
-import type { Condition } from "../../fields/syntax.js";
-import { ALARMS_PREFIX, isAlarmTopic } from "../../topic-names/topic-name.js";
+import type { Condition } from "../../base/fields/syntax.js";
+import { ALARMS_PREFIX, isAlarmTopic } from "../../base/topic-names/topic-name.js";
 import { hashText } from "../hash.js";
 import type { Watch } from "./alarm-rule.js";
 

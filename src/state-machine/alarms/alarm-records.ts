@@ -6,8 +6,8 @@
  *                2 rule topic user phase sinceMs heardMs turn value isUnreadable
  *                3 topic user count [payload]...
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { AlarmRule, PHASES, Watch } from "./alarm-rule.js";
 import { readSettings, writeSettings } from "./codec.js";
 

@@ -2,8 +2,8 @@
  * The alarm rules, and the state of each topic under each. They see every message as it is applied, so all nodes raise and clear the
  * same alarms at the same entry. Since behaviour 8.
  */
-import { filterMatches } from "../../topic-names/topic-name.js";
-import { TopicTrie } from "../../topic-names/topic-trie.js";
+import { filterMatches } from "../../base/topic-names/topic-name.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { StoredMessage } from "../effects.js";
 import { COSTS } from "../footprint.js";
 import type { Holdings } from "../holdings.js";

@@ -7,9 +7,9 @@
  *     mute     name forMs
  *     forget   name topic
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { CommandCodec } from "../../base/codec/command-codec.js";
 import {
   type AlarmSettings,
   type ForgetTopicCommand,

@@ -1,6 +1,6 @@
 /** The commands about alarms, since behaviour 8. */
 
-/** Conditions are kept as they were written; src/fields/syntax.ts reads them. */
+/** Conditions are kept as they were written; src/base/fields/syntax.ts reads them. */
 export interface AlarmSettings {
   readonly filter: string;
   /** Only the messages that meet all of these count. */

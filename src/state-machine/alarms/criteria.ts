@@ -1,8 +1,8 @@
 /** The conditions of an alarm rule, and what they make of a message. The scanner thus decides replicated results. */
-import { compared, holds, textAt } from "../../fields/scanner.js";
-import { CONDITION_RULE, type Condition, parseCondition } from "../../fields/syntax.js";
-import { limits } from "../../limits/limits.js";
-import { CLIENTS_PREFIX, isConsumerName, isTopicFilter } from "../../topic-names/topic-name.js";
+import { compared, holds, textAt } from "../../base/fields/scanner.js";
+import { CONDITION_RULE, type Condition, parseCondition } from "../../base/fields/syntax.js";
+import { limits } from "../../base/limits/limits.js";
+import { CLIENTS_PREFIX, isConsumerName, isTopicFilter } from "../../base/topic-names/topic-name.js";
 import type { StoredMessage } from "../effects.js";
 import type { AlarmSettings, Reading } from "./commands.js";
 

@@ -3,8 +3,8 @@
  * that comes late, or from another leader, the gap before it does not count: the cluster was down, asleep or without a majority, or its
  * clock has leapt.
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
 
 /** A tick that is later than this shows that the leader stood still. */
 const LATE_MS = 1_000;

@@ -13,9 +13,9 @@
  *     report   consumer revision endpoint reason
  *     receive  consumer topic autoCreate message
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { decodeMessage, encodeMessage } from "../topics/message-codec.js";
 import {
   ACK_OUTCOMES,

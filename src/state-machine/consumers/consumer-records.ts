@@ -11,8 +11,8 @@
  *     pull               owner pull max untilMs
  *     owner              node [incarnation]
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { SessionOwner } from "../effects.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import {

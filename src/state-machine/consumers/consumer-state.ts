@@ -5,10 +5,10 @@
  * Only the jobs that can run fill the window. A job that has failed is set aside with a due time, and a topic whose lane is full
  * gets a bookmark, from which the leader reads that topic when the lane runs low.
  */
-import { ALL_RIGHTS, type Rights } from "../../access/rights.js";
-import type { AccessRules } from "../../access/rules.js";
-import { limits } from "../../limits/limits.js";
-import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../topic-names/topic-name.js";
+import { ALL_RIGHTS, type Rights } from "../../base/access/rights.js";
+import type { AccessRules } from "../../base/access/rules.js";
+import { limits } from "../../base/limits/limits.js";
+import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";
 import { bodyBytes, type Lease, leaseOf, type SessionOwner, type StoredMessage } from "../effects.js";
 import { COSTS } from "../footprint.js";
 import {

@@ -4,8 +4,8 @@
  *     settings   count filter... user flags maxOpen ackWaitMs maxAttempts count backoffMs... destination [count worker...] [giveUpMs]
  *     job        position topicId lane bytes
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
 const ORDERED = 1;

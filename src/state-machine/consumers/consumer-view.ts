@@ -1,15 +1,15 @@
 /** A consumer as the rest of the node may read it, and the rules about it that edges and the machine share. */
-import { ADMINS, type Login } from "../../access/model.js";
-import type { Rights } from "../../access/rights.js";
-import type { AccessRules } from "../../access/rules.js";
-import { limits } from "../../limits/limits.js";
+import { ADMINS, type Login } from "../../base/access/model.js";
+import type { Rights } from "../../base/access/rights.js";
+import type { AccessRules } from "../../base/access/rules.js";
+import { limits } from "../../base/limits/limits.js";
 import {
   ALARMS_PREFIX,
   CLIENTS_PREFIX,
   DEAD_PREFIX,
   isConsumerName,
   isTopicFilter,
-} from "../../topic-names/topic-name.js";
+} from "../../base/topic-names/topic-name.js";
 import type { SessionOwner } from "../effects.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
@@ -137,7 +137,7 @@ export function deadTopicOf(consumer: string): string {
   return DEAD_PREFIX + consumer;
 }
 
-/** src/consumers/bridge/bridge-settings.ts has the format. */
+/** src/services/consumers/bridge/bridge-settings.ts has the format. */
 export function isBridge(destination: string): boolean {
   return destination.startsWith('{"bridge":');
 }

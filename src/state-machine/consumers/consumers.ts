@@ -3,8 +3,8 @@
  * process at the end of an envelope, so that a batch of messages is leased together.
  */
 
-import { limits } from "../../limits/limits.js";
-import { TopicTrie } from "../../topic-names/topic-trie.js";
+import { limits } from "../../base/limits/limits.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import { LASTING_PROBES_SINCE, SET_ASIDE_SINCE } from "../behaviour.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner, StoredMessage, TopicRef } from "../effects.js";

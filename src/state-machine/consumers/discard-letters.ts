@@ -1,5 +1,5 @@
 /** Discarding all of a consumer's dead letters. */
-import { consumerOfDeadTopic } from "../../topic-names/topic-name.js";
+import { consumerOfDeadTopic } from "../../base/topic-names/topic-name.js";
 import type { ConsumerState } from "./consumer-state.js";
 import type { Consumers } from "./consumers.js";
 

@@ -5,7 +5,7 @@
  * the job is held until the endpoint takes one, so an outage makes a backlog. Meanwhile the held jobs take turns as probes, and if
  * nothing is taken for `giveUpMs`, one of them is given up.
  */
-import { limits } from "../../limits/limits.js";
+import { limits } from "../../base/limits/limits.js";
 import type { Acknowledgement } from "./commands.js";
 import type { ConsumerState } from "./consumer-state.js";
 import { backoffMs } from "./consumer-view.js";

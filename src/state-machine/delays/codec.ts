@@ -7,9 +7,9 @@
  *     recur     count (number dueMs nextMs)..., or 0 delaysThroughMs count (number dueMs nextMs lastMs)...
  *     schedule  startMs everyMs, or startMs 0 cron zone
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import type { CommandCodec, EnvelopeSoFar } from "../../commands/codec/command-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.js";
 import { PUBLISH_CODEC } from "../topics/codec.js";
 import type { CancelDelayCommand, DelayCommand, Occurrence, RecurCommand, Schedule } from "./commands.js";
 

@@ -8,9 +8,9 @@
  * `expiry` is 0 for never, else the seconds plus 1. A waiting publish keeps its body in this form in memory too, where it takes
  * a fraction of the room of its objects.
  */
-import type { Login } from "../../access/model.js";
-import { ByteReader } from "../../commands/codec/byte-reader.js";
-import { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { Login } from "../../base/access/model.js";
+import { ByteReader } from "../../base/codec/byte-reader.js";
+import { ByteWriter } from "../../base/codec/byte-writer.js";
 import { readLogin, writeLogin } from "../access/codec.js";
 import { openRecord, RECORD_VERSION } from "../records/records.js";
 import { NO_PROPERTIES, type OutgoingMessage } from "../topics/commands.js";

@@ -1,5 +1,5 @@
 /** A delayed publish that waits, as the edges see it. */
-import type { AccessRules } from "../../access/rules.js";
+import type { AccessRules } from "../../base/access/rules.js";
 import type { Schedule } from "./commands.js";
 
 /** The publisher may not write the topic; the topic is missing, and may not be made by a publish. */

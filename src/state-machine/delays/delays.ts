@@ -1,7 +1,7 @@
 /** The delayed publishes that wait: by topic and key, and by due time. */
 
-import type { AccessRules } from "../../access/rules.js";
-import { ownedCopy, packed, unpacked } from "../../commands/codec/owned-copy.js";
+import type { AccessRules } from "../../base/access/rules.js";
+import { ownedCopy, packed, unpacked } from "../../base/codec/owned-copy.js";
 import { DueTimes } from "../due-times.js";
 import { INLINE_BYTES_MAX } from "../footprint.js";
 import type { Holdings } from "../holdings.js";

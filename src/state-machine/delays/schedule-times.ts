@@ -1,5 +1,5 @@
 /** The arithmetic of schedules, which needs no calendar. */
-import { limits } from "../../limits/limits.js";
+import { limits } from "../../base/limits/limits.js";
 import type { Schedule } from "./commands.js";
 
 const DELAY_MS_MAX = limits.delayDaysMax * 86_400_000;

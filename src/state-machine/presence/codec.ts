@@ -5,7 +5,7 @@
  *     release   hold
  *     announce  isOn
  */
-import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import type { CommandCodec } from "../../base/codec/command-codec.js";
 import type { AnnounceClientsCommand, HoldPresenceCommand, ReleasePresenceCommand } from "./commands.js";
 
 const FIRST_BYTE = 0x40;

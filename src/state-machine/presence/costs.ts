@@ -1,5 +1,5 @@
 /** The memory of the retained messages that the machine writes; see footprint.ts. */
-import { clientTopicOf } from "../../topic-names/topic-name.js";
+import { clientTopicOf } from "../../base/topic-names/topic-name.js";
 import type { Alarms } from "../alarms/alarms.js";
 import { COSTS, newTopicCost } from "../footprint.js";
 import type { RetainedMessages } from "../topics/retained.js";

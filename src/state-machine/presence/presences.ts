@@ -4,7 +4,7 @@
  *     v/<number>  topic endsAtMs count (node incarnation hold graceMs)...
  *     v/0         no fields; it exists while the cluster announces its clients
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
 import { DueTimes } from "../due-times.js";
 import { nodeOf, type SessionOwner } from "../effects.js";
 import { COSTS, textCost } from "../footprint.js";

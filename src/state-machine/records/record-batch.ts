@@ -1,7 +1,7 @@
 /**
  * Gathers records one after the other in one buffer: a checkpoint of many small records costs one allocation, not one each.
  */
-import { ByteWriter } from "../../commands/codec/byte-writer.js";
+import { ByteWriter } from "../../base/codec/byte-writer.js";
 
 /** One key of the state; `null` deletes it. The same shape as the state store's changes. */
 export interface StateChange {

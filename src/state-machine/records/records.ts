@@ -8,9 +8,9 @@
  * A record is written in the oldest version that can represent it, so that the same state is always the same bytes.
  */
 import { DAMAGE_REMEDY } from "../../../common/errors.js";
-import { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import { FatalError } from "../../errors.js";
+import { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import { FatalError } from "../../base/errors.js";
 
 /** One record; the same shape as the state store's entries. */
 export interface StateRecord {

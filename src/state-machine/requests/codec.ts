@@ -3,7 +3,7 @@
  *
  *     reply     topic message
  */
-import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { decodeMessage, encodeMessage } from "../topics/message-codec.js";
 import { type ReplyCommand, replyCommand } from "./commands.js";
 

@@ -5,9 +5,9 @@
  *     remove    filter
  *     measure   count [filter usedBytes addedBytes]...
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { CommandCodec } from "../../base/codec/command-codec.js";
 import type {
   BudgetUse,
   MeasureBudgetsCommand,

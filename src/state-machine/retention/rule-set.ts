@@ -1,5 +1,5 @@
 /** Finds the rule that holds for a topic. A set never changes, so a round of retention can work on one from start to end. */
-import { TopicTrie } from "../../topic-names/topic-trie.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { RetentionRule } from "./commands.js";
 
 /** The outcome of a search. All topics with the same outcome share the object. */

@@ -17,10 +17,10 @@
  *
  * The decoder checks every count against the bytes that are left.
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import type { CommandCodec } from "../../commands/codec/command-codec.js";
-import { readPacketId, writePacketId } from "../../commands/codec/packet-id.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { CommandCodec } from "../../base/codec/command-codec.js";
+import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
 import { readLogin, writeLogin } from "../access/codec.js";
 import { NO_PROPERTIES } from "../topics/commands.js";
 import {

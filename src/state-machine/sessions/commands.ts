@@ -1,5 +1,5 @@
 /** The commands about sessions, and about the nodes that serve them. */
-import type { Login } from "../../access/model.js";
+import type { Login } from "../../base/access/model.js";
 
 /** Outlives its connection for ever: Session Expiry Interval 0xFFFFFFFF (MQTT 5.0, 3.1.2.11.2), Clean Session 0 of 3.1.1. */
 export const SESSION_NEVER_EXPIRES = 0xffff_ffff;

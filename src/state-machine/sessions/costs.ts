@@ -1,5 +1,5 @@
 /** The memory of sessions and their parts; see footprint.ts. */
-import type { Login } from "../../access/model.js";
+import type { Login } from "../../base/access/model.js";
 import { bodyCost, COSTS, newTopicCost, textCost } from "../footprint.js";
 import type { SubscriptionOptions, Will } from "./commands.js";
 

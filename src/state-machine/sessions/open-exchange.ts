@@ -3,9 +3,9 @@
  *
  *     flags position packetId [subscriptionId]
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import { readPacketId, writePacketId } from "../../commands/codec/packet-id.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
 import type { OpenExchange } from "./commands.js";
 
 const QOS_2 = 0x01;

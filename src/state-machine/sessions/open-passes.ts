@@ -3,8 +3,8 @@
  * client may have received that message and still wait for the PUBREL.
  */
 import { firstIndex } from "../../../common/search.js";
-import { limits } from "../../limits/limits.js";
-import { filterMatches } from "../../topic-names/topic-name.js";
+import { limits } from "../../base/limits/limits.js";
+import { filterMatches } from "../../base/topic-names/topic-name.js";
 import { clientNumberOf, type StoredMessage } from "../effects.js";
 import { passCost } from "./costs.js";
 import type { PassProgress } from "./delivery-progress.js";

@@ -16,8 +16,8 @@
  * Version 5 has a login before the subscriptions, `flag [count part...]` after each subscription and option, and a flag before `inflight`.
  * Version 7 of progress adds `flag [pastAfter]` after the options of each pass.
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { readLogin, writeLogin } from "../access/codec.js";
 import {
   openRecord,

@@ -2,8 +2,8 @@
  * The mutable state of one session. Most sessions are idle, so empty fields share constants. Every change must be followed by
  * `Sessions.touch`.
  */
-import { type Login, OPEN_LOGIN } from "../../access/model.js";
-import { ownedCopy } from "../../commands/codec/owned-copy.js";
+import { type Login, OPEN_LOGIN } from "../../base/access/model.js";
+import { ownedCopy } from "../../base/codec/owned-copy.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
 import { NO_PROPERTIES } from "../topics/commands.js";
 import type { OpenExchange, Will } from "./commands.js";

@@ -2,7 +2,7 @@
  * The read-only view of a session, from which any node can serve its client. The objects are live, and valid until the next envelope
  * is applied.
  */
-import type { Login } from "../../access/model.js";
+import type { Login } from "../../base/access/model.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
 import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
 

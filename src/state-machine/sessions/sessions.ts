@@ -4,7 +4,7 @@
  */
 
 import { firstIndex } from "../../../common/search.js";
-import type { Login } from "../../access/model.js";
+import type { Login } from "../../base/access/model.js";
 import { DueTimes } from "../due-times.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";

@@ -1,5 +1,5 @@
 /** The compact form of stored subscriptions. They far outnumber sessions and mostly have equal options, so they share those. */
-import { areSameParts } from "../../access/filters.js";
+import { areSameParts } from "../../base/access/filters.js";
 import type { SubscriptionOptions } from "./commands.js";
 import type { SessionSubscription } from "./session-view.js";
 

@@ -3,8 +3,8 @@
  * envelope, so that a member is not assigned messages just before it leaves.
  */
 
-import { levelFor } from "../../limits/limits.js";
-import { TopicTrie } from "../../topic-names/topic-trie.js";
+import { levelFor } from "../../base/limits/limits.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import { FAIR_SHARES_SINCE, SHARE_WINDOWS_SINCE } from "../behaviour.js";
 import type { EffectList, StoredMessage, TopicRef } from "../effects.js";
 import { COSTS } from "../footprint.js";

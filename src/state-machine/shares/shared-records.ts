@@ -7,8 +7,8 @@
  *
  * A member has a record while it holds messages or has a window. Only the record with a window has version 6, and may have no items.
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { SharedItem } from "../effects.js";
 import {
   numberOf,

@@ -5,8 +5,8 @@
  *     y   count (fromMs idleMs offset)...     an offset is its size, and 1 if it is negative or else 0
  */
 import { lowerBound } from "../../../common/search.js";
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { openRecord, type StateRecord } from "../records/records.js";
 

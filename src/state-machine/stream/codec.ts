@@ -6,7 +6,7 @@
  *     adopt     behaviour
  *     correct   offset, as in calendar.ts
  */
-import type { CommandCodec } from "../../commands/codec/command-codec.js";
+import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { readOffset, writeOffset } from "./calendar.js";
 import type { AdoptBehaviourCommand, CorrectDatesCommand, GenesisCommand, TickCommand } from "./commands.js";
 

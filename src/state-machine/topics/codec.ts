@@ -10,11 +10,11 @@
  *     end       count (topicId newestPosition)...
  */
 
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import type { CommandCodec, EnvelopeSoFar } from "../../commands/codec/command-codec.js";
-import { readPacketId, writePacketId } from "../../commands/codec/packet-id.js";
-import { FatalError } from "../../errors.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.js";
+import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
+import { FatalError } from "../../base/errors.js";
 import type {
   CreateTopicCommand,
   DeleteTopicCommand,

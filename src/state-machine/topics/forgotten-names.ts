@@ -4,7 +4,7 @@
  *
  *     f/<bucket>   (hash position)...   in 4 and 6 bytes, the oldest first
  */
-import { ownedCopy } from "../../commands/codec/owned-copy.js";
+import { ownedCopy } from "../../base/codec/owned-copy.js";
 import { COSTS } from "../footprint.js";
 import { hashText } from "../hash.js";
 import type { RecordBatch } from "../records/record-batch.js";

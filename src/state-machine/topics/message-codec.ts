@@ -3,8 +3,8 @@
  *
  *     flags [contentType] [expiresAtMs] [properties] payload
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { NO_PROPERTIES, type OutgoingMessage } from "./commands.js";
 
 /** Flags of a message; the low two bits are its QoS. */

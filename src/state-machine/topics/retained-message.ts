@@ -1,5 +1,5 @@
 /** The compact form of a retained message. It holds no view: that would keep a whole log entry in memory. */
-import { ownedCopy, packed, unpacked } from "../../commands/codec/owned-copy.js";
+import { ownedCopy, packed, unpacked } from "../../base/codec/owned-copy.js";
 import type { StoredMessage, TopicRef } from "../effects.js";
 import { INLINE_BYTES_MAX, type Sized } from "../footprint.js";
 import { NO_PROPERTIES } from "./commands.js";

@@ -3,7 +3,7 @@
  * empty payload deletes it. An expired one is left out of answers, and goes when its room is needed.
  */
 
-import { TopicTrie } from "../../topic-names/topic-trie.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import { type Due, DueTimes } from "../due-times.js";
 import { bodyBytes, type StoredMessage } from "../effects.js";
 import { retainedCost, retainedOutside, type Sized, treeCostMax } from "../footprint.js";

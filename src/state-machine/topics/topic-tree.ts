@@ -2,7 +2,7 @@
  * Topics by the levels of their names, so that a filter visits only its matches. Otherwise each subscription to one device would
  * scan all retained messages. The tree branches only as far as two names share their levels: a branch costs four times a leaf.
  */
-import { filterMatches } from "../../topic-names/topic-name.js";
+import { filterMatches } from "../../base/topic-names/topic-name.js";
 import type { TopicRef } from "../effects.js";
 import { COSTS } from "../footprint.js";
 

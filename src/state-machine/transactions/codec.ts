@@ -7,9 +7,9 @@
  *     write         a delay with its code | a publish with its code and its topic, then expiry patchedBytesMax
  *                   expiry is 0 for none, else the seconds plus 1
  */
-import type { ByteReader } from "../../commands/codec/byte-reader.js";
-import type { ByteWriter } from "../../commands/codec/byte-writer.js";
-import type { CommandCodec, EnvelopeSoFar } from "../../commands/codec/command-codec.js";
+import type { ByteReader } from "../../base/codec/byte-reader.js";
+import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.js";
 import { DELAY_CODEC } from "../delays/codec.js";
 import { PUBLISH_CODEC } from "../topics/codec.js";
 import {

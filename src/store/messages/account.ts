@@ -1,5 +1,5 @@
 /** An account stands for the topics whose bytes count together. Equal accounts are one object, so that they can be keys. */
-import type { RetentionRule } from "../../commands/command.js";
+import type { RetentionRule } from "../../state-machine/command.js";
 import type { TopicLimits } from "../message-store.js";
 
 /** See `TopicLimits`. */

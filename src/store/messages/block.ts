@@ -12,8 +12,8 @@
  */
 
 import { crc32 } from "node:zlib";
-import { NO_PROPERTIES } from "../../commands/command.js";
-import { assertInvariant } from "../../errors.js";
+import { assertInvariant } from "../../base/errors.js";
+import { NO_PROPERTIES } from "../../state-machine/command.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 
 export const GROUP_HEADER_BYTES = 32;

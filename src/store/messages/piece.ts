@@ -13,8 +13,8 @@
  * of times come first in their group: with them, a search for a time inflates no message.
  */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
-import { NO_PROPERTIES } from "../../commands/command.js";
-import { assertInvariant } from "../../errors.js";
+import { assertInvariant } from "../../base/errors.js";
+import { NO_PROPERTIES } from "../../state-machine/command.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 import {
   BLOCK_HEADER_BYTES,

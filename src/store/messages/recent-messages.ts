@@ -2,7 +2,7 @@
  * The newest messages in memory: they serve readers near the head and wait here to be written. Positions are contiguous, so a
  * position is an index.
  */
-import { assertInvariant } from "../../errors.js";
+import { assertInvariant } from "../../base/errors.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
 import { BODY_BYTES, type Figure, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.js";
 

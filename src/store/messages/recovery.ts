@@ -14,7 +14,7 @@ import {
 } from "../../../common/disk.js";
 import { unlessDamaged } from "../../../common/errors.js";
 import { lowerBound } from "../../../common/search.js";
-import { FatalError } from "../../errors.js";
+import { FatalError } from "../../base/errors.js";
 import type { StoreMark } from "../message-store.js";
 import { UNKNOWN_TOPIC } from "../repairs.js";
 import { type BlockEntry, decodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "./block.js";

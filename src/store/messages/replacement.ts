@@ -3,7 +3,7 @@
  * one of the two. The mark is committed with the state, so after any crash messages and state belong together.
  */
 import { type Disk, readWhole, unlessMissing, writeFully } from "../../../common/disk.js";
-import { assertInvariant } from "../../errors.js";
+import { assertInvariant } from "../../base/errors.js";
 import type { StoreMark } from "../message-store.js";
 import { corrupt, parseStoreFileName, storeFileName } from "./segment-format.js";
 import { GrowingIndex } from "./segment-index.js";

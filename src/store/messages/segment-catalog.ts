@@ -6,7 +6,7 @@
 import type { Disk, DiskFile } from "../../../common/disk.js";
 import type { Scheduler } from "../../../common/scheduler.js";
 import { lowerBound } from "../../../common/search.js";
-import { JangadaError } from "../../errors.js";
+import { JangadaError } from "../../base/errors.js";
 import { UNKNOWN_TOPIC } from "../repairs.js";
 import type { OpenPiece } from "./piece.js";
 import { ReadCache } from "./read-cache.js";

@@ -9,7 +9,7 @@
  */
 import { crc32 } from "node:zlib";
 import { asError, DAMAGE_REMEDY, isDiskFull } from "../../../common/errors.js";
-import { FatalError } from "../../errors.js";
+import { FatalError } from "../../base/errors.js";
 
 export const SEGMENT_HEADER_BYTES = 40;
 const MAGIC = 0x4753_474a; // "JGSG"

@@ -2,7 +2,7 @@
  * Reads by cursor: older messages from the segments, newer ones from memory. A few topics are read by index and merged by position;
  * many topics are read by scanning whole groups.
  */
-import { JangadaError } from "../../errors.js";
+import { JangadaError } from "../../base/errors.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { ReadPage, ReadQuery } from "../message-store.js";
 import { type BlockEntry, decodeBlock, decodeBlockEntry, type Scratch } from "./block.js";

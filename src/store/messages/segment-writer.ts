@@ -3,7 +3,7 @@
  * gathered or on `sync`, and are safe in the Raft log until then. Sealing and retention share the queue of writes.
  */
 import { writeFully } from "../../../common/disk.js";
-import { assertInvariant, type FatalError } from "../../errors.js";
+import { assertInvariant, type FatalError } from "../../base/errors.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { StoreMark } from "../message-store.js";
 import {

@@ -1,8 +1,8 @@
 /** Sums up a long run of one topic's blocks as a chore, so that none of their messages reaches the serving thread. */
-import { limits } from "../../limits/limits.js";
-import { type ScanPlan, type Summed, sumUpPages } from "../../series/scan.js";
+import { limits } from "../../base/limits/limits.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { ScanQuery } from "../message-store.js";
+import { type ScanPlan, type Summed, sumUpPages } from "../series/scan.js";
 import type { BlockEntry } from "./block.js";
 import { type BlockFile, readBlocks } from "./block-reader.js";
 import { peek } from "./piece.js";

@@ -3,7 +3,7 @@
  * segments and then over the groups of one, by the header of a group's first block.
  */
 import { lowerBound } from "../../../common/search.js";
-import { JangadaError } from "../../errors.js";
+import { JangadaError } from "../../base/errors.js";
 import {
   BLOCK_HEADER_BYTES,
   decodeBlock,

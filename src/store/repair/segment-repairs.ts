@@ -6,7 +6,7 @@
 import { type Pace, readWhole } from "../../../common/disk.js";
 import { isDamage, unlessDamaged } from "../../../common/errors.js";
 import { firstIndex } from "../../../common/search.js";
-import { JangadaError } from "../../errors.js";
+import { JangadaError } from "../../base/errors.js";
 import { scratch } from "../messages/block.js";
 import { checkStoreFile } from "../messages/file-check.js";
 import { HoleList, isLive } from "../messages/holes.js";

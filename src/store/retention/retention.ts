@@ -4,8 +4,8 @@
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
-import type { RetentionRule } from "../../commands/command.js";
-import { levelFor } from "../../limits/limits.js";
+import { levelFor } from "../../base/limits/limits.js";
+import type { RetentionRule } from "../../state-machine/command.js";
 import type {
   EarlyRemoval,
   HoldAbove,

@@ -6,7 +6,7 @@
 
 import type { Pace } from "../../../common/disk.js";
 import { asError, isDiskFull, systemCode, unlessDamaged } from "../../../common/errors.js";
-import { DEAD_PREFIX } from "../../topic-names/topic-name.js";
+import { DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
 import type { Erasure, ErasureStep, RewriteOutcome, RewritePolicy } from "../message-store.js";
 import {
   diskBytes,

@@ -1,7 +1,7 @@
 /** Loads the state store's prebuilt binary ahead of its users, so that a failure comes with its cause and its remedy. */
 import Module from "node:module";
 import { asError } from "../../../common/errors.js";
-import { FatalError } from "../../errors.js";
+import { FatalError } from "../../base/errors.js";
 
 /** The newest version that the binaries for Linux ask for; a test compares. */
 export const GLIBC_MIN = "2.34";

@@ -31,7 +31,7 @@ import { open, type RangeOptions, type RootDatabase, type Transaction } from "lm
 import { asError } from "../../../common/errors.js";
 import { nodeDisk } from "../../../common/node-disk.js";
 import { systemScheduler } from "../../../common/scheduler.js";
-import { assertInvariant, FatalError, JangadaError } from "../../errors.js";
+import { assertInvariant, FatalError, JangadaError } from "../../base/errors.js";
 import { isFull } from "../file-system.js";
 import { corrupt } from "../messages/segment-format.js";
 import { checkLmdbFile } from "./lmdb-file.js";

@@ -1,5 +1,5 @@
 /** Port: the machine's records as keys and values, committed in one transaction with the applied index. lmdb-state-store.ts implements it. */
-import { assertInvariant } from "../../errors.js";
+import { assertInvariant } from "../../base/errors.js";
 
 /** One key of the small state; `null` deletes it. Keys are at most 511 bytes. */
 export interface StateChange {

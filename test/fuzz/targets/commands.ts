@@ -3,11 +3,11 @@
  * encoded and decoded again; and it can be applied: one that could not would stop every node of the group, at every start.
  */
 
-import type { Envelope } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
-import { FatalError } from "../../../src/errors.js";
+import { FatalError } from "../../../src/base/errors.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Envelope } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ACCESS_COMMANDS, ACCESS_WORDS, closedMachine } from "../closed-machine.js";
 import { goldenCases } from "../golden.js";

@@ -3,8 +3,8 @@
  * headers, then after an empty line the body. Only coded errors; what is let in is what its type says.
  */
 import { isDeepStrictEqual } from "node:util";
-import { readMessageProperties } from "../../../src/commands/message-properties.js";
-import { JangadaError } from "../../../src/errors.js";
+import { JangadaError } from "../../../src/base/errors.js";
+import { isTopicFilter, isTopicName } from "../../../src/base/topic-names/topic-name.js";
 import { splitLines } from "../../../src/protocols/http/message/ndjson.js";
 import { propertiesOf, propertyHeaders } from "../../../src/protocols/http/message/properties.js";
 import { publishTargetOf } from "../../../src/protocols/http/publish/publish-target.js";
@@ -16,7 +16,7 @@ import {
   withTopicInPath,
 } from "../../../src/protocols/http/request/topic-path.js";
 import { EventIds } from "../../../src/replica/event-id.js";
-import { isTopicFilter, isTopicName } from "../../../src/topic-names/topic-name.js";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import { must, type Target } from "../target.js";
 
 const HEAD = 1_000;

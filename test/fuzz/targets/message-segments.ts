@@ -3,7 +3,7 @@
  * not; nothing is missing without a word. A segment that somebody made up, checksums and all: coded errors, or messages that can be read.
  */
 import { crc32 } from "node:zlib";
-import { FatalError } from "../../../src/errors.js";
+import { FatalError } from "../../../src/base/errors.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { MessageStore, StoreMark } from "../../../src/store/message-store.js";
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../../../src/store/messages/segment-format.js";

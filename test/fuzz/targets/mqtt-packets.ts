@@ -3,17 +3,17 @@
  * packets are the same; only `PacketRefused` is thrown; properties that are let in can be read by everybody behind.
  */
 import { isDeepStrictEqual } from "node:util";
-import {
-  buildMessageProperties,
-  type MessageProperties,
-  readMessageProperties,
-} from "../../../src/commands/message-properties.js";
 import { decodeConnect, readLevel } from "../../../src/protocols/mqtt/packets/connect.js";
 import { checkHeader, checkLength } from "../../../src/protocols/mqtt/packets/fixed-header.js";
 import { Framer } from "../../../src/protocols/mqtt/packets/framer.js";
 import { PacketType } from "../../../src/protocols/mqtt/packets/protocol.js";
 import { readPublish } from "../../../src/protocols/mqtt/packets/publish.js";
 import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.js";
+import {
+  buildMessageProperties,
+  type MessageProperties,
+  readMessageProperties,
+} from "../../../src/state-machine/message-properties.js";
 import { decodeSimple } from "../../integration/mqtt/support/decode-simple.js";
 import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.js";
 import { must, type Target } from "../target.js";

@@ -1,5 +1,5 @@
 /** node.json: an identity that is whole, or one of two coded errors; what is written is read back as it was. */
-import { FatalError } from "../../../src/errors.js";
+import { FatalError } from "../../../src/base/errors.js";
 import { encodeIdentity, newIdentity, parseIdentity } from "../../../src/replica/node-identity.js";
 import { must, type Target } from "../target.js";
 

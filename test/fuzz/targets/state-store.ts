@@ -6,7 +6,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { FatalError } from "../../../src/errors.js";
+import { FatalError } from "../../../src/base/errors.js";
 import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
 import type { StateChange } from "../../../src/store/state/state-store.js";
 import { damaged } from "../damage.js";

@@ -5,7 +5,7 @@
 
 import { crc32 } from "node:zlib";
 import { systemScheduler } from "../../../common/scheduler.js";
-import { FatalError } from "../../../src/errors.js";
+import { FatalError } from "../../../src/base/errors.js";
 import { ROW_BYTES } from "../../../src/store/messages/block.js";
 import { SealedIndex } from "../../../src/store/messages/sealed-index.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";

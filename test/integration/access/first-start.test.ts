@@ -4,10 +4,10 @@ import { join } from "node:path";
 import mqtt from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { startNode } from "../../../src/node/node.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
-import { readLocalSecret } from "../../../src/security/local-secret.js";
+import { readLocalSecret } from "../../../src/services/security/local-secret.js";
 
 function newDirectory(): string {
   const directory = temporaryDirectory("first-start");

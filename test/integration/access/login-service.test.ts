@@ -1,7 +1,7 @@
 /** Whole nodes with a login service: the host's function, and mocks on loopback for `--login-url`. */
 import { describe, expect, it } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
-import type { Authenticate } from "../../../src/security/login-question.js";
+import type { Authenticate } from "../../../src/services/security/login-question.js";
 import {
   asLocalAdministrator,
   clientAt,

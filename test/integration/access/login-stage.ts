@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import type { IClientOptions, MqttClient } from "mqtt";
 import { onTestFinished } from "vitest";
-import type { Authenticate, LoginQuestion } from "../../../src/security/login-question.js";
+import type { Authenticate, LoginQuestion } from "../../../src/services/security/login-question.js";
 import { asLocalAdministrator, clientAt, type Logged, started } from "../edge/stage.js";
 import { server as certified, middle } from "../tls/certificates.js";
 

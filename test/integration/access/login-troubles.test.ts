@@ -6,7 +6,7 @@ import { SignJWT } from "jose";
 import { generate, type Packet } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import {
   clientAt,
   edgeOf,

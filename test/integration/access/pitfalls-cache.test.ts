@@ -1,8 +1,8 @@
 /** Cache keys must not collide: after any changes and questions, a remembered answer equals that of rules that were never asked before. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type AccessChange, type Login, NO_LOGIN } from "../../../src/access/model.js";
-import { AccessRules } from "../../../src/access/rules.js";
+import { type AccessChange, type Login, NO_LOGIN } from "../../../src/base/access/model.js";
+import { AccessRules } from "../../../src/base/access/rules.js";
 
 /** Names that run together when they are joined, or differ only in case. */
 const USERS = ["a", "A", "a:b", "ab"];

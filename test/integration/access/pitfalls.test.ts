@@ -2,7 +2,7 @@
 import type { IClientOptions } from "mqtt";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { Account } from "../../../load/lib/accounts.js";
-import { readLocalSecret } from "../../../src/security/local-secret.js";
+import { readLocalSecret } from "../../../src/services/security/local-secret.js";
 import { ask, Device, NOT_AUTHORIZED, PATIENT, type Ports, Stage, tokenOf, urlOf } from "./matrix-stage.js";
 
 let stage: Stage;

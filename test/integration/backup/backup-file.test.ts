@@ -1,7 +1,7 @@
 /** The format of a backup: its golden file, and every way to damage one. */
 import { Readable } from "node:stream";
 import { expect, it } from "vitest";
-import { BackupReader, BackupWriter } from "../../../src/backup/backup-file.js";
+import { BackupReader, BackupWriter } from "../../../src/services/backup/backup-file.js";
 import { readGolden } from "../../unit/golden/read-golden.js";
 
 const HEADER = {

@@ -1,6 +1,6 @@
 /** Numbers that the old cluster gave out after a backup mean nothing in the new one. */
 import { expect, it } from "vitest";
-import { NO_LOGIN } from "../../../src/access/model.js";
+import { NO_LOGIN } from "../../../src/base/access/model.js";
 import { Driver } from "../../unit/state-machine/driver.js";
 import { open, TICK } from "../../unit/state-machine/session-script.js";
 import { publishCommand } from "./support.js";

@@ -1,7 +1,7 @@
 /** Nodes and commands within the test's process. */
 import { onTestFinished } from "vitest";
-import type { PublishCommand } from "../../../src/commands/command.js";
 import type { ServeConfig } from "../../../src/config/config.js";
+import type { PublishCommand } from "../../../src/state-machine/command.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { jangada } from "../cli/in-process.js";
 

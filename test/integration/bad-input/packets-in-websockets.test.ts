@@ -1,6 +1,6 @@
 /** A WebSocket is no way round the rules of MQTT: what ends a connection over TCP ends it here too, for the same reason, and nobody else's. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import type { RawConnection } from "../../support/raw-http.js";
 import { until } from "../../support/until.js";
 import { clientFrame, Opcode } from "../../support/websocket-frames.js";

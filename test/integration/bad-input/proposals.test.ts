@@ -9,7 +9,7 @@ import {
   WireKind,
 } from "../../../cluster/transport/frame-codec.js";
 import { DialerHandshake } from "../../../cluster/transport/handshake.js";
-import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
+import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { sendRequest } from "../../../src/runtime/http-request.js";
+import { sendRequest } from "../../../src/base/runtime/http-request.js";
 import { run } from "./support.js";
 
 const REFUSAL = JSON.stringify({ code: "member_removed", detail: "ids are never used again" });

@@ -2,7 +2,7 @@
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
-import { createLogger } from "../../../src/runtime/logger.js";
+import { createLogger } from "../../../src/base/runtime/logger.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { jangada } from "./in-process.js";
 

@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { afterEach, describe, expect, it, onTestFinished, test, vi } from "vitest";
+import { ERROR_CODES } from "../../../src/base/errors.js";
 import { jsonOf, open, request } from "../../../src/cli/remote/http.js";
 import { connectionFailure, inCommandWords } from "../../../src/cli/remote/http-failure.js";
-import { ERROR_CODES } from "../../../src/errors.js";
 import { json, type StandIn, standIn } from "./support.js";
 
 let server: StandIn | undefined;

@@ -4,8 +4,8 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { consumerTable } from "../../../src/cli/top/overview-text.js";
-import { CONSUMERS_IN_METRICS } from "../../../src/overview/consumer-metrics.js";
-import { type OverviewReport, shapes } from "../../../src/overview/report.js";
+import { CONSUMERS_IN_METRICS } from "../../../src/services/overview/consumer-metrics.js";
+import { type OverviewReport, shapes } from "../../../src/services/overview/report.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api, receiptsOf } from "./api.js";
 

@@ -1,7 +1,7 @@
 /** Who may pull, see and manage a consumer, on a whole node; and where its secrets must not appear. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { createLogger } from "../../../src/runtime/logger.js";
-import { readLocalSecret } from "../../../src/security/local-secret.js";
+import { createLogger } from "../../../src/base/runtime/logger.js";
+import { readLocalSecret } from "../../../src/services/security/local-secret.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { as, PASSWORD } from "../http/access/closed-host.js";
 import { Api, payloadsOf, receiptsOf } from "./api.js";

@@ -10,9 +10,9 @@ import { setTimeout as wait } from "node:timers/promises";
 import { checkStore, type Stored } from "../../../load/campaigns/harness/checker.js";
 import { History } from "../../../load/campaigns/harness/history.js";
 import type { HistoryRecord } from "../../../load/lib/http-client.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { type RunningNode, startNode } from "../../../src/node/node.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
 import { PATIENCE_MS } from "../../support/until.js";
 import { FailingCalls, type Failure } from "./failing-calls.js";
 

@@ -18,7 +18,7 @@ import {
 } from "../../../load/lib/support.js";
 import { chooseTls } from "../../../src/cli/tls/client-tls.js";
 import { loadConfig } from "../../../src/config/config.js";
-import { readLocalSecret } from "../../../src/security/local-secret.js";
+import { readLocalSecret } from "../../../src/services/security/local-secret.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 import { jangada } from "../cli/in-process.js";

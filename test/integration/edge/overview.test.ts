@@ -2,10 +2,10 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
+import { version } from "../../../src/base/runtime/package.js";
 import { edgeTable } from "../../../src/cli/cluster.js";
-import { clientList, clientReport } from "../../../src/overview/clients/shapes.js";
-import { shapes } from "../../../src/overview/report.js";
-import { version } from "../../../src/runtime/package.js";
+import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.js";
+import { shapes } from "../../../src/services/overview/report.js";
 import type { TestNode } from "../../support/test-node.js";
 import { eventually } from "../tls/support.js";
 import { clientAt, edgeOf, type Logged, post, started, streamAt, threeMembers } from "./stage.js";

@@ -1,13 +1,13 @@
 /** An edge that cannot serve says why, and what to do. */
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
 import { defaultConfig } from "../../../src/config/config.js";
-import { Link } from "../../../src/feed/link.js";
-import { dialMember } from "../../../src/feed/net/dial-member.js";
-import { feedSocketOf } from "../../../src/feed/net/feed-socket.js";
-import { FEED_VERSION, type Notice } from "../../../src/feed/protocol.js";
 import { feedLimits } from "../../../src/node/ports.js";
-import { systemClock } from "../../../src/runtime/clock.js";
+import { Link } from "../../../src/replica/feed/link.js";
+import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
+import { feedSocketOf } from "../../../src/replica/feed/net/feed-socket.js";
+import { FEED_VERSION, type Notice } from "../../../src/replica/feed/protocol.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { eventually } from "../tls/support.js";
 import { asLocalAdministrator, clientAt, edgeOf, post, secretFile, started } from "./stage.js";

@@ -5,7 +5,7 @@
 import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import { onTestFinished, vi } from "vitest";
 import { TcpTransport } from "../../../cluster/transport/tcp-transport.js";
-import { systemClock } from "../../../src/runtime/clock.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { TcpProxy } from "../../support/tcp-proxy.js";
 import { edgeOf, type Logged, type Settings, threeMembers } from "./stage.js";

@@ -7,7 +7,7 @@ import { build } from "esbuild";
 import { expect, it, onTestFinished } from "vitest";
 import { builtFile, repositoryRoot } from "../../../load/lib/paths.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { memoryLimitOf } from "../../../src/limits/memory.js";
+import { memoryLimitOf } from "../../../src/base/limits/memory.js";
 import { readText } from "../../tidy/source.js";
 import { outcomeOf, saying, start } from "../cli/support.js";
 

@@ -1,7 +1,7 @@
 /** Packed bodies: what is published is what was packed, and nothing of it can fill the memory. */
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { expectProblem, jsonOf } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
 

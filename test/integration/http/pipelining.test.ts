@@ -3,7 +3,7 @@
  * without end. A thousand requests of one packet must not become a thousand answers in memory.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import type { TopicRef } from "../../../src/state-machine/effects.js";
 import type { ReadPage } from "../../../src/store/message-store.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-edge-host.js";

@@ -1,9 +1,9 @@
 /** Publishing over real sockets: one message, batches, acknowledgements, refusals. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { PublishCommand } from "../../../src/commands/command.js";
-import { ERROR_CODES, type ErrorCode } from "../../../src/errors.js";
-import { limits } from "../../../src/limits/limits.js";
+import { ERROR_CODES, type ErrorCode } from "../../../src/base/errors.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { STATUS_BY_CODE } from "../../../src/protocols/http/problem.js";
+import type { PublishCommand } from "../../../src/state-machine/command.js";
 import { expectProblem, jsonOf } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";

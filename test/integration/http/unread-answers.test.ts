@@ -2,8 +2,8 @@
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
+import { limits } from "../../../src/base/limits/limits.js";
 import type { TopicView } from "../../../src/broker.js";
-import { limits } from "../../../src/limits/limits.js";
 import { AnswerBudget } from "../../../src/protocols/http/answer-budget.js";
 import type { TopicRef } from "../../../src/state-machine/effects.js";
 import type { ReadPage } from "../../../src/store/message-store.js";

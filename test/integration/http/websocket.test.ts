@@ -1,7 +1,7 @@
 /** What travels on a WebSocket at GET /mqtt, what it may cost, and how it ends. Who serves MQTT is in the test's hand. */
 import { once } from "node:events";
 import { afterEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { clientFrame, Opcode } from "../../support/websocket-frames.js";
 import {

@@ -1,7 +1,7 @@
 /** Rights that change under a connection, and the limits of a user. test/integration/access has the matrix of rights. */
 import { afterEach, beforeEach, expect, it } from "vitest";
-import type { AccessChange } from "../../../src/access/model.js";
-import { systemClock } from "../../../src/runtime/clock.js";
+import type { AccessChange } from "../../../src/base/access/model.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
 import { until } from "../../support/until.js";
 import { change, grant, limit, revoke, user } from "../../unit/access/changes.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";

@@ -1,7 +1,7 @@
 /** Windows and back-pressure: what is not acknowledged, not read or not committed yet stays bounded, and nothing is lost. */
 import { connect } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { until } from "../../support/until.js";
 import { startEdge, type TestEdge } from "./support/edge.js";
 import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";

@@ -1,6 +1,6 @@
 /** What the group holds of a session: its subscriptions are committed before they are answered, and so is what PUBREL relies on. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { FIRST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { until } from "../../support/until.js";

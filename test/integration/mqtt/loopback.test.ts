@@ -4,7 +4,7 @@ import { networkInterfaces } from "node:os";
 import mqtt from "mqtt";
 import { beforeEach, describe, expect, it } from "vitest";
 import { accepts, freePort } from "../../../load/lib/support.js";
-import { type Logger, silentLogger } from "../../../src/runtime/logger.js";
+import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
 import { startHttpHost } from "../../support/http-edge-host.js";
 import { startTestNode } from "../../support/test-node.js";
 import { startEdge } from "./support/edge.js";

@@ -3,7 +3,7 @@
  * the clause of MQTT 3.1.1 that it breaks. The decoders' own tables are in test/unit/mqtt/packets.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { until } from "../../support/until.js";
 import { startEdge, type TestEdge } from "./support/edge.js";
 import { bytes, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";

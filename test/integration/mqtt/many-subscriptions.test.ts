@@ -1,7 +1,7 @@
 /** As many subscriptions as home automation and gateways have; past the ceiling each filter gets its code (MQTT-3.8.4-6), and the client stays. */
 import { afterEach, expect, it } from "vitest";
-import { type Clock, systemClock } from "../../../src/runtime/clock.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import { type Clock, systemClock } from "../../../src/base/runtime/clock.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import type { SubscribeRequest, Subscription } from "../../../src/topics/subscriber.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { startEdge, type TestEdge } from "./support/edge.js";

@@ -10,9 +10,9 @@ import {
   type UserProperties,
 } from "mqtt-packet";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import type { OutgoingMessage } from "../../../src/commands/command.js";
-import { JangadaError } from "../../../src/errors.js";
-import { systemClock } from "../../../src/runtime/clock.js";
+import { JangadaError } from "../../../src/base/errors.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
+import type { OutgoingMessage } from "../../../src/state-machine/command.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { until } from "../../support/until.js";

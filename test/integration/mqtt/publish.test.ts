@@ -1,7 +1,7 @@
 /** PUBLISH and PUBACK towards the server (MQTT 3.1.1, 3.3 and 3.4). */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { until } from "../../support/until.js";

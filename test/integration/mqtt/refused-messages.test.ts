@@ -3,9 +3,9 @@
  * (MQTT-3.3.5-2), and what comes behind it on the same connection arrives.
  */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import type { ErrorCode } from "../../../src/errors.js";
-import { limits } from "../../../src/limits/limits.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import type { ErrorCode } from "../../../src/base/errors.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { startEdge, type TestEdge } from "./support/edge.js";
 import { packet, RawClient, text } from "./support/raw-client.js";
 import { connected, properties } from "./support/v5.js";

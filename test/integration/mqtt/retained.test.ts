@@ -1,6 +1,6 @@
 /** Retained messages (MQTT 3.1.1, 3.3.1.3), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
 import { startEdge, type TestEdge } from "./support/edge.js";

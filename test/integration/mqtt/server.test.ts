@@ -1,8 +1,8 @@
 /** The edge as the node sees it: start, stop, ceilings. */
 import { type AddressInfo, createServer } from "node:net";
 import { expect, it } from "vitest";
-import { FatalError } from "../../../src/errors.js";
-import { limits } from "../../../src/limits/limits.js";
+import { FatalError } from "../../../src/base/errors.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { until } from "../../support/until.js";
 import { startEdge } from "./support/edge.js";

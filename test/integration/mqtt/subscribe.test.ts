@@ -1,6 +1,6 @@
 /** SUBSCRIBE, UNSUBSCRIBE and what they bring (MQTT 3.1.1, 3.8 to 3.11 and 4.7), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
 import { startEdge, type TestEdge } from "./support/edge.js";
 import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";

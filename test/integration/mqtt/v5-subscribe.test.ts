@@ -1,6 +1,6 @@
 /** SUBSCRIBE and UNSUBSCRIBE of MQTT 5.0 (3.8 to 3.11, 4.8), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { startEdge, type TestEdge } from "./support/edge.js";
 import type { RawClient } from "./support/raw-client.js";
 import { connected, KEPT, publish, publishPacket, subscribe, subscribePacket } from "./support/v5.js";

@@ -1,6 +1,6 @@
 /** Wills (MQTT 3.1.1, 3.1.2.5): published when a connection ends without DISCONNECT, whatever the reason. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
 import { startEdge, type TestEdge } from "./support/edge.js";

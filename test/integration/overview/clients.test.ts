@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { connectPacket, packet } from "../../../load/lib/mqtt-packets.js";
 import { freePort } from "../../../load/lib/support.js";
-import { clientList, clientReport } from "../../../src/overview/clients/shapes.js";
+import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { placeOf, startTlsNode } from "../tls/support.js";

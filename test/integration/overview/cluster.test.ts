@@ -4,7 +4,7 @@ import { connectMqtt } from "../../../load/bench/clients/mqtt-socket.js";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { publishPacket } from "../../../load/lib/mqtt-packets.js";
 import { freePort } from "../../../load/lib/support.js";
-import { shapes } from "../../../src/overview/report.js";
+import { shapes } from "../../../src/services/overview/report.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "../cli/support.js";

@@ -1,12 +1,12 @@
 /** Rates, history, lag and ranking under a manual clock. */
 import fc from "fast-check";
 import { expect, it, onTestFinished } from "vitest";
-import { History } from "../../../src/overview/history.js";
-import { type Backlog, Lags } from "../../../src/overview/lags.js";
-import { Meters, STEP_MS } from "../../../src/overview/meters.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import { Ranking } from "../../../src/protocols/http/routes/ranking.js";
-import { createMetrics } from "../../../src/runtime/metrics.js";
-import { filterMatches } from "../../../src/topic-names/topic-name.js";
+import { History } from "../../../src/services/overview/history.js";
+import { type Backlog, Lags } from "../../../src/services/overview/lags.js";
+import { Meters, STEP_MS } from "../../../src/services/overview/meters.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { startHttpHost } from "../../support/http-edge-host.js";
 import { ManualClock } from "../../support/manual-clock.js";

@@ -1,7 +1,7 @@
 /** The thresholds at which figures become problems. */
 import { expect, it, test } from "vitest";
-import * as rules from "../../../src/overview/problems.js";
-import type { NodeReport, Problem } from "../../../src/overview/report.js";
+import * as rules from "../../../src/services/overview/problems.js";
+import type { NodeReport, Problem } from "../../../src/services/overview/report.js";
 
 const told = (problems: Iterable<Problem>): string =>
   [...problems].map(({ severity, kind, node }) => `${severity} ${kind} ${node}`).join();

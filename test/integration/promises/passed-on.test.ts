@@ -2,8 +2,8 @@
 import { once } from "node:events";
 import { request } from "node:http";
 import { expect, it } from "vitest";
-import { OPEN_LOGIN } from "../../../src/access/model.js";
-import { dialMember } from "../../../src/feed/net/dial-member.js";
+import { OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
 import { post, started } from "../edge/stage.js";
 
 it("a deletion that was held up for a minute deletes nothing", async () => {

@@ -1,9 +1,9 @@
 /** Three members and an edge on the simulator's clock, network and disks, with the times of production. Only the test causes faults. */
 import type { IConnectPacket, Packet } from "mqtt-packet";
 import { expect } from "vitest";
-import { OPEN_LOGIN } from "../../../src/access/model.js";
-import { type Command, NO_PROPERTIES, type PublishCommand } from "../../../src/commands/command.js";
-import { limits } from "../../../src/limits/limits.js";
+import { OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import { type Command, NO_PROPERTIES, type PublishCommand } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { OtherBroker } from "../../sim/bridge/other-broker.js";
 import { SimEndpoint } from "../../sim/consumers/sim-endpoint.js";

@@ -1,6 +1,6 @@
 /** Nothing happens early, by the true time. */
 import { beforeEach, expect, it } from "vitest";
-import { OPEN_LOGIN } from "../../../src/access/model.js";
+import { OPEN_LOGIN } from "../../../src/base/access/model.js";
 import type { Life } from "../../sim/life.js";
 import { EPOCH_MS } from "../../sim/sim-clock.js";
 import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.js";

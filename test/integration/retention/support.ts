@@ -1,6 +1,6 @@
 /** Rules, publishes and histories over HTTP. */
 import { expect } from "vitest";
-import type { OverviewReport, RuleRow } from "../../../src/overview/report.js";
+import type { OverviewReport, RuleRow } from "../../../src/services/overview/report.js";
 import { eventually } from "../tls/support.js";
 
 /** A new cluster refuses rules until it has adopted their behaviour. */

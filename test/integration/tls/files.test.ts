@@ -3,14 +3,14 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import {
   authoritiesOf,
   pairOf,
   readCertificatePair,
   type TlsFile,
-} from "../../../src/security/certificate-files.js";
-import { loadCertificate } from "../../../src/security/served-certificate.js";
+} from "../../../src/services/security/certificate-files.js";
+import { loadCertificate } from "../../../src/services/security/served-certificate.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { certify, DAY_MS, middle, type Pair, root, server } from "./certificates.js";
 import { eventually, type Line, loggerInto } from "./support.js";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { StreamWindow } from "../../../src/protocols/mqtt/delivery/stream-window.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

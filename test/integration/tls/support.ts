@@ -8,9 +8,9 @@ import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { connectAsync, type IClientOptions, type MqttClient } from "mqtt";
 import { onTestFinished } from "vitest";
+import { createLogger, type Logger } from "../../../src/base/runtime/logger.js";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { type RunningNode, startNode } from "../../../src/node/node.js";
-import { createLogger, type Logger } from "../../../src/runtime/logger.js";
 import { eventually } from "../../support/eventually.js";
 import { middle, root, server } from "./certificates.js";
 

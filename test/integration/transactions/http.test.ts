@@ -1,7 +1,7 @@
 /** Versions, conditions, patches and transactions on a whole node. */
 import { cpSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { replyTopicOf } from "../../../src/requests/reply-topic.js";
+import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api } from "../consumers/api.js";

@@ -11,7 +11,7 @@ import type { IClientOptions, MqttClient } from "mqtt";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { type Address, spawnServer } from "../../../load/lib/server.js";
 import { freePort } from "../../../load/lib/support.js";
-import { readLocalSecret } from "../../../src/security/local-secret.js";
+import { readLocalSecret } from "../../../src/services/security/local-secret.js";
 import { clientAt, edgeOf, secretFile, started, subscribed } from "../edge/stage.js";
 import { certify, middle, root, server } from "../tls/certificates.js";
 import { eventually, mqttAt } from "../tls/support.js";

@@ -2,10 +2,11 @@
  * Alarms as docs/alarms.md describes them, in a model that shares no code with the product. What a message or a command changes at
  * once is owed, and has to be published in that order. Any other message has to raise an alarm whose time is up, by true time.
  */
-import type { AlarmSettings, Command, Envelope, LastReading } from "../../../src/commands/command.js";
+
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
+import type { AlarmSettings, Command, Envelope, LastReading } from "../../../src/state-machine/command.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
-import { filterMatches } from "../../../src/topic-names/topic-name.js";
 import { ALARMS } from "../ledger.js";
 import type { Proposal } from "../order/proposals.js";
 import { PRECISION_MS, type TimeBook } from "../time/time-book.js";

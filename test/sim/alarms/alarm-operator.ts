@@ -1,8 +1,9 @@
 /** Sets, changes, mutes and removes alarm rules at any member or edge, and takes sensors away. The book learns from the log what was done. */
-import type { AlarmSettings, Command } from "../../../src/commands/command.js";
-import { JangadaError } from "../../../src/errors.js";
+
+import { JangadaError } from "../../../src/base/errors.js";
 import { survey } from "../../../src/protocols/http/alarms/last-readings.js";
 import type { HttpContext } from "../../../src/protocols/http/context.js";
+import type { AlarmSettings, Command } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
 import type { Setting } from "../setting.js";

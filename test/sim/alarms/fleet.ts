@@ -2,8 +2,9 @@
  * Sensors and their operator. In the calm at the end, each sensor gets one habit, and one mishap may strike. Then exactly the
  * planted silences and excesses have to be raised.
  */
+
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
-import { filterMatches } from "../../../src/topic-names/topic-name.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
 import { MISHAPS, type Stage, strike } from "../lull/mishaps.js";

@@ -1,6 +1,7 @@
 /** Adds the bridge at any node, and pauses, resumes and changes it. When the faults are over, it leaves the bridge running. */
-import type { Command, ConsumerSettings } from "../../../src/commands/command.js";
-import { writeBridge } from "../../../src/consumers/bridge/bridge-settings.js";
+
+import { writeBridge } from "../../../src/services/consumers/bridge/bridge-settings.js";
+import type { Command, ConsumerSettings } from "../../../src/state-machine/command.js";
 import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
 import { bridgeSettings } from "../../support/bridge-settings.js";
 import type { Chance } from "../chance.js";

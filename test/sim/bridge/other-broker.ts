@@ -3,8 +3,9 @@
  * to the newest connection. It refuses some messages, and while there are faults it is slow, goes down, cuts connections, and
  * for a time refuses one topic or all.
  */
-import { NO_PROPERTIES } from "../../../src/commands/command.js";
-import type { Dialer, LinkMessage } from "../../../src/consumers/bridge/link.js";
+
+import type { Dialer, LinkMessage } from "../../../src/services/consumers/bridge/link.js";
+import { NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
 import { contentTypeOf, type Fact, payloadOf } from "../ledger.js";
 import type { Life } from "../life.js";

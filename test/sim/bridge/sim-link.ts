@@ -5,7 +5,7 @@ import type {
   LinkListener,
   LinkMessage,
   LinkTerms,
-} from "../../../src/consumers/bridge/link.js";
+} from "../../../src/services/consumers/bridge/link.js";
 import { type Fact, identityOf, payloadOf } from "../ledger.js";
 import type { Life } from "../life.js";
 import { BRIDGE, PREFIX } from "./bridge-operator.js";

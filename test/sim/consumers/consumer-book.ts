@@ -3,6 +3,7 @@
  * and compares what workers and endpoints get with it.
  */
 
+import type { Delivery } from "../../../src/services/consumers/consumers.js";
 import {
   type AckCommand,
   type BuryCommand,
@@ -11,9 +12,7 @@ import {
   type PutConsumerCommand,
   SEEK_LATEST,
   type TransactionCommand,
-} from "../../../src/commands/command.js";
-import { readMessageProperties } from "../../../src/commands/message-properties.js";
-import type { Delivery } from "../../../src/consumers/consumers.js";
+} from "../../../src/state-machine/command.js";
 import {
   type Applied,
   type CommandResult,
@@ -22,6 +21,7 @@ import {
   type StoredMessage,
 } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import type { AccessBook } from "../access-book.js";
 import { isDeadLetter, isFromBridge, isFromDeleted } from "../ledger.js";
 import type { TimeBook } from "../time/time-book.js";

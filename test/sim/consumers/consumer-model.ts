@@ -3,11 +3,11 @@
  * messages are owed, and judges each lease, answer and dead letter in the order of the log.
  */
 
-import type { Acknowledgement, ConsumerSettings } from "../../../src/commands/command.js";
-import { readMessageProperties } from "../../../src/commands/message-properties.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
+import type { Acknowledgement, ConsumerSettings } from "../../../src/state-machine/command.js";
 import { isBridge } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { Lease, StoredMessage } from "../../../src/state-machine/effects.js";
-import { filterMatches } from "../../../src/topic-names/topic-name.js";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import { isFromDeleted } from "../ledger.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";

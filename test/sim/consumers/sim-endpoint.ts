@@ -1,5 +1,5 @@
 /** The address that consumers push to. It takes or refuses messages, is slow, goes down for a while, or says that it is gone. */
-import type { Push, PushOutcome, PushSender } from "../../../src/consumers/sender.js";
+import type { Push, PushOutcome, PushSender } from "../../../src/services/consumers/sender.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { Chance } from "../chance.js";
 import type { History } from "../history.js";

@@ -1,11 +1,12 @@
 /** Adds, changes, pauses, seeks, redrives and deletes consumers at any node. When the faults are over, it resumes them all. */
+
+import { SET_ASIDE_SINCE } from "../../../src/state-machine/behaviour.js";
 import {
   type Command,
   type ConsumerSettings,
   type PutConsumerCommand,
   SEEK_LATEST,
-} from "../../../src/commands/command.js";
-import { SET_ASIDE_SINCE } from "../../../src/state-machine/behaviour.js";
+} from "../../../src/state-machine/command.js";
 import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { Chance } from "../chance.js";
 import { ALARMS } from "../ledger.js";

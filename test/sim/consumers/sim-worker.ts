@@ -3,11 +3,11 @@
  * never. The consumer book judges what it gets.
  */
 
-import { type Login, NO_LOGIN } from "../../../src/access/model.js";
-import { immediateWrite } from "../../../src/commands/command.js";
-import type { Answer, Delivery } from "../../../src/consumers/consumers.js";
-import { parseReceipt } from "../../../src/consumers/receipt.js";
-import { JangadaError } from "../../../src/errors.js";
+import { type Login, NO_LOGIN } from "../../../src/base/access/model.js";
+import { JangadaError } from "../../../src/base/errors.js";
+import type { Answer, Delivery } from "../../../src/services/consumers/consumers.js";
+import { parseReceipt } from "../../../src/services/consumers/receipt.js";
+import { immediateWrite } from "../../../src/state-machine/command.js";
 import { type Consumer, mayPull } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";

@@ -14,10 +14,10 @@ import type {
   Envelope,
   Occurrence,
   RecurCommand,
-} from "../../../src/commands/command.js";
-import { readMessageProperties } from "../../../src/commands/message-properties.js";
+} from "../../../src/state-machine/command.js";
 import type { DelayedView } from "../../../src/state-machine/delays/delay-view.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import type { AccessBook } from "../access-book.js";
 import { identityOf, isDeadLetter } from "../ledger.js";
 import type { TimeBook } from "../time/time-book.js";

@@ -1,6 +1,6 @@
 /** Delays publishes at any node, replaces and cancels them by their keys, and repeats requests. The delay book judges the log. */
-import { type Login, NO_LOGIN } from "../../../src/access/model.js";
-import { type DelayCommand, NO_PROPERTIES } from "../../../src/commands/command.js";
+import { type Login, NO_LOGIN } from "../../../src/base/access/model.js";
+import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
 import { contentTypeOf, payloadOf } from "../ledger.js";
 import type { Life } from "../life.js";

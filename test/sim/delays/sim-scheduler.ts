@@ -1,6 +1,7 @@
 /** Registers schedules at any node, mostly the same ones again, and replaces and cancels them. The delay book judges the log. */
-import { type DelayCommand, NO_PROPERTIES } from "../../../src/commands/command.js";
+
 import { type Timing, timingAt } from "../../../src/protocols/delay-rules.js";
+import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
 import { contentTypeOf, payloadOf, REPEATED } from "../ledger.js";
 import type { Life } from "../life.js";

@@ -2,7 +2,7 @@
  * The edges that the committed log has admitted and not forgotten. No incarnation is given twice, and only the present one
  * of an edge changes the state. The books of sessions and presences check what the end of an edge does to its clients.
  */
-import type { Envelope } from "../../../src/commands/command.js";
+import type { Envelope } from "../../../src/state-machine/command.js";
 import { type Applied, isEdge } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { World } from "../world.js";

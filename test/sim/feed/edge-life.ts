@@ -1,19 +1,19 @@
 /** The life of an edge or a worker: the product's `EdgeCore` and MQTT edge on simulated ports, and the watch over its state. */
 import type { Duplex } from "node:stream";
-import type { Login } from "../../../src/access/model.js";
-import type { Command } from "../../../src/commands/command.js";
-import type { ConsumerPort } from "../../../src/consumers/consumers.js";
-import { JangadaError, PAUSED } from "../../../src/errors.js";
-import type { FeedSocket } from "../../../src/feed/link.js";
-import type { Mirror } from "../../../src/feed/mirror.js";
+import type { Login } from "../../../src/base/access/model.js";
+import { JangadaError, PAUSED } from "../../../src/base/errors.js";
 import { startCore, stopCore } from "../../../src/node/core.js";
 import { EdgeCore } from "../../../src/node/edge-core.js";
-import type { Presences } from "../../../src/presence/presences.js";
 import type { MqttEdge } from "../../../src/protocols/mqtt/server.js";
+import type { FeedSocket } from "../../../src/replica/feed/link.js";
+import type { Mirror } from "../../../src/replica/feed/mirror.js";
 import type { LocalBroker } from "../../../src/replica/local-broker.js";
 import type { Done } from "../../../src/replica/submitter.js";
-import type { Requests } from "../../../src/requests/requests.js";
+import type { ConsumerPort } from "../../../src/services/consumers/consumers.js";
+import type { Presences } from "../../../src/services/presences.js";
+import type { Requests } from "../../../src/services/requests/requests.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import type { Chance } from "../chance.js";
 import { Scope } from "../event-queue.js";

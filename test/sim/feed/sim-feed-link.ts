@@ -2,7 +2,7 @@
  * The connection between an edge and its member, as TCP has it: bytes arrive in order, in pieces of any size, and wait
  * while the way is cut or the reader stands still.
  */
-import type { FeedSocket } from "../../../src/feed/link.js";
+import type { FeedSocket } from "../../../src/replica/feed/link.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
 import type { Setting } from "../setting.js";

@@ -3,8 +3,9 @@
  * nodes' clocks right, and every election has lost batches proposed again. In a lull, clients settle at one process, nothing is
  * written for seconds or minutes, and then one mishap strikes. Some clients go on elsewhere, and others wait for the healing.
  */
-import type { Command } from "../../../src/commands/command.js";
+
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
 import { SimScheduler } from "../delays/sim-scheduler.js";
 import type { Life } from "../life.js";

@@ -1,6 +1,6 @@
 /** Clients of one process that begin every kind of duration there. The time book judges when those end. */
-import { NO_LOGIN } from "../../../src/access/model.js";
-import type { Hold } from "../../../src/presence/presences.js";
+import { NO_LOGIN } from "../../../src/base/access/model.js";
+import type { Hold } from "../../../src/services/presences.js";
 import type { Chance } from "../chance.js";
 import { DELAYED } from "../delays/delay-book.js";
 import type { Life } from "../life.js";

@@ -2,7 +2,7 @@
  * Clients that wait at one process through a fault: a pull, an MQTT subscriber and a stream. Soon after the healing each is served,
  * or has been told to go elsewhere. None is left waiting at a process that looks well.
  */
-import type { Command } from "../../../src/commands/command.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import type { Chance } from "../chance.js";
 import { putOf } from "../consumers/sim-operator.js";

@@ -1,7 +1,7 @@
 /** The bugs that are planted in bridges. */
 import { bridging, edit, type Mutant } from "./mutant.js";
 
-const BRIDGE = "dist/src/consumers/bridge";
+const BRIDGE = "dist/src/services/consumers/bridge";
 const OF_ONE_NODE = { nodes: 1, conditions: bridging() } as const;
 
 export const BRIDGES: readonly Mutant[] = [
@@ -25,7 +25,11 @@ export const BRIDGES: readonly Mutant[] = [
     rule: "nothing echoes",
     nodes: 1,
     conditions: bridging({ ceilings: { jobsMax: 3, delayedMessagesMax: 8 } }),
-    edits: edit("dist/src/consumers/fills.js", "message.publisher === publisherOf(consumer)", "false"),
+    edits: edit(
+      "dist/src/services/consumers/fills.js",
+      "message.publisher === publisherOf(consumer)",
+      "false",
+    ),
     shows: /never to read|echoes/,
   },
   {

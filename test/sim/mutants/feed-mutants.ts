@@ -1,8 +1,8 @@
 /** The bugs that are planted in the feed between members and their edges. */
 import { edit, type Mutant, withEdges } from "./mutant.js";
 
-const FEED_OF_ONE = "dist/src/feed/feed.js";
-const UPLINK = "dist/src/feed/uplink.js";
+const FEED_OF_ONE = "dist/src/replica/feed/feed.js";
+const UPLINK = "dist/src/replica/feed/uplink.js";
 const EDGE_CORE = "dist/src/node/edge-core.js";
 const SAME_STATE = "an edge has the state of the members";
 const STAYS = "the clients of an edge stay connected through a change of member";
@@ -16,7 +16,7 @@ export const FEED: readonly Mutant[] = [
     // The edge's own assertion would stop it first.
     edits: [
       ...edit(FEED_OF_ONE, '"" ? null : hello.index;', '"" ? null : hello.index + 1;'),
-      ...edit("dist/src/feed/mirror.js", "index === machine.appliedIndex + 1", "true"),
+      ...edit("dist/src/replica/feed/mirror.js", "index === machine.appliedIndex + 1", "true"),
     ],
     shows: /another state|was seen before|after \d+$|applied out of turn/,
   },
@@ -53,7 +53,7 @@ export const FEED: readonly Mutant[] = [
     nodes: 1,
     conditions: withEdges({ subscribers: 4 }, { recentBytesMax: 0 }),
     edits: edit(
-      "dist/src/feed/mirror-store.js",
+      "dist/src/replica/feed/mirror-store.js",
       "?.newestPosition ?? 0) > after",
       "?.newestPosition ?? 0) > after + 1",
     ),
@@ -72,7 +72,7 @@ export const FEED: readonly Mutant[] = [
     rule: STAYS,
     nodes: 3,
     conditions: withEdges({ hostileMs: 1_000 }),
-    edits: edit("dist/src/feed/edge-list.js", "names.has(name)", "false"),
+    edits: edit("dist/src/replica/feed/edge-list.js", "names.has(name)", "false"),
     shows: /does not stay connected/,
   },
   {

@@ -4,7 +4,7 @@ import { edit, type Mutant, withTabs } from "./mutant.js";
 const MACHINE = "dist/src/state-machine";
 const TABLE = `${MACHINE}/presence/presences.js`;
 const NODE_COMMANDS = `${MACHINE}/sessions/rules/node-commands.js`;
-const SERVICE = "dist/src/presence/presences.js";
+const SERVICE = "dist/src/services/presences.js";
 const NOT_OUTLIVED = "no presence outlives its connections";
 const HELD = "a live holder at a connected node is present";
 const AGREES = "$clients/ID says whether the client is connected";

@@ -120,7 +120,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "time: entries do not tell that the log's time lags",
     rule: TIME,
     nodes: 3,
-    edits: edit("dist/src/commands/envelope/date.js", "hasDeadline && lagMs > 0", "false"),
+    edits: edit("dist/src/commands/date.js", "hasDeadline && lagMs > 0", "false"),
     conditions: struckBy("outage"),
     shows: EARLY,
   },

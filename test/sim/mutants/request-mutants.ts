@@ -1,7 +1,7 @@
 /** The bugs that are planted in requests and their replies. */
 import { calling, edit, type Mutant } from "./mutant.js";
 
-const SERVICE = "dist/src/requests/requests.js";
+const SERVICE = "dist/src/services/requests/requests.js";
 const OWN_REPLY = "a request gets its own reply";
 
 export const REQUESTS: readonly Mutant[] = [
@@ -18,7 +18,7 @@ export const REQUESTS: readonly Mutant[] = [
     rule: OWN_REPLY,
     nodes: 1,
     conditions: calling(),
-    edits: edit("dist/src/requests/topic-reply.js", "packed(correlationData)", '""'),
+    edits: edit("dist/src/services/requests/topic-reply.js", "packed(correlationData)", '""'),
     shows: /of another request/,
   },
   {

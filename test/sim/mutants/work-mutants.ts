@@ -2,7 +2,7 @@
 import { consuming, delaying, edit, type Mutant, withLulls } from "./mutant.js";
 
 const MACHINE = "dist/src/state-machine";
-const SERVICE = "dist/src/consumers";
+const SERVICE = "dist/src/services/consumers";
 const SMALL_WINDOW = { jobsMax: 3, delayedMessagesMax: 8 };
 
 const CONSUMERS: readonly Mutant[] = [
@@ -324,7 +324,11 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "no occurrence is dropped",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit("dist/src/schedules/schedule-keeper.js", "nowMs + offsetMs)", "nowMs + offsetMs + 1000)"),
+    edits: edit(
+      "dist/src/services/schedules/schedule-keeper.js",
+      "nowMs + offsetMs)",
+      "nowMs + offsetMs + 1000)",
+    ),
     shows: /goes on at/,
   },
   {

@@ -3,7 +3,7 @@
  * repeats what is open and publishes on. The order book judges what becomes of the packets that it left behind.
  */
 import type { IConnackPacket, Packet } from "mqtt-packet";
-import { SESSION_NEVER_EXPIRES } from "../../../src/commands/command.js";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
 import { type Level, MqttConnection } from "../mqtt-client.js";

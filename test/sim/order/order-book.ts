@@ -2,7 +2,7 @@
  * A command that its sender has given up does not overtake what came after it. Clients tell this book what they send, and it judges
  * the committed log: each publisher's order across its connections, the deadline of writes, and which CONNECT may take over which.
  */
-import type { Envelope } from "../../../src/commands/command.js";
+import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied, StoredMessage } from "../../../src/state-machine/effects.js";
 import { identityOf, isDeadLetter, isFromBridge } from "../ledger.js";
 import type { MqttConnection } from "../mqtt-client.js";

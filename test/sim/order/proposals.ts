@@ -1,9 +1,9 @@
 /** When each batch was first handed on by its node, in true time. The log does not tell that, and the rules of order and time need it. */
 
-import type { Envelope } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Serving } from "../../../src/node/serving.js";
 import { DEADLINES_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { Envelope } from "../../../src/state-machine/command.js";
 import { intercept } from "../life.js";
 import type { World } from "../world.js";
 

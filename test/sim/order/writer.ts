@@ -2,10 +2,10 @@
  * A writer like one over HTTP: one write at a time, without a session. After any failure, `outcome_unknown` among them, it writes a
  * newer value elsewhere at once. The order book sees to it that the older one never comes after that.
  */
-import { NO_LOGIN, OPEN_LOGIN } from "../../../src/access/model.js";
-import { type Command, NO_PROPERTIES } from "../../../src/commands/command.js";
-import { limits } from "../../../src/limits/limits.js";
+import { NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { DEADLINES_SINCE } from "../../../src/state-machine/behaviour.js";
+import { type Command, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import type { Chance } from "../chance.js";
 import { contentTypeOf, payloadOf } from "../ledger.js";

@@ -2,7 +2,7 @@
  * The messages under `$clients/`. Each client's alternate between connected and gone. After every entry, the retained ones name exactly
  * the connections of the session book, with their nodes. While the announcements are off, there are none.
  */
-import type { Envelope } from "../../../src/commands/command.js";
+import type { Envelope } from "../../../src/state-machine/command.js";
 import { type Applied, nodeOf, type StoredMessage } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import { CLIENTS } from "../ledger.js";

@@ -4,7 +4,7 @@
  * the last grace that has room on the disks, and only then. A hold is released only when its tab has closed or its node counts as dead.
  */
 
-import type { Command, Envelope, HoldPresenceCommand } from "../../../src/commands/command.js";
+import type { Command, Envelope, HoldPresenceCommand } from "../../../src/state-machine/command.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";

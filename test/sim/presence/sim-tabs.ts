@@ -2,8 +2,8 @@
  * Tabs that open, reload and close at any node, as an edge reports them to its node's presences. Several share a topic, with
  * different graces. An operator beside them changes their users' right, and turns `$clients/` on and off.
  */
-import { type Login, NO_LOGIN } from "../../../src/access/model.js";
-import type { Hold } from "../../../src/presence/presences.js";
+import { type Login, NO_LOGIN } from "../../../src/base/access/model.js";
+import type { Hold } from "../../../src/services/presences.js";
 import { PRESENCE_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";

@@ -3,12 +3,12 @@
  * gets the first of its own replies that its process applies, or ends when it has expired. One with a key is repeated at other
  * processes, and the ledger sees to it that it is stored once.
  */
-import { NO_LOGIN, OPEN_LOGIN } from "../../../src/access/model.js";
-import type { PublishCommand } from "../../../src/commands/command.js";
-import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/commands/message-properties.js";
-import { replyTopicOf } from "../../../src/requests/reply-topic.js";
-import type { RequestOutcome } from "../../../src/requests/requests.js";
+import { NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
+import type { RequestOutcome } from "../../../src/services/requests/requests.js";
 import { REQUESTS_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { PublishCommand } from "../../../src/state-machine/command.js";
+import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
 import type { Chance } from "../chance.js";
 import { identityOf } from "../ledger.js";
 import { intercept, type Life } from "../life.js";

@@ -2,11 +2,12 @@
  * Retention rules, as the committed history gives them. A member may remove a message only if, at some time of the message's life,
  * the rule then in force allowed that.
  */
-import type { Envelope, RetentionRule } from "../../../src/commands/command.js";
+
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
+import type { Envelope, RetentionRule } from "../../../src/state-machine/command.js";
 import type { Applied, StoredMessage } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { MessageStore } from "../../../src/store/message-store.js";
-import { filterMatches } from "../../../src/topic-names/topic-name.js";
 import { PLENTY, type Profile } from "../profile.js";
 import type { World } from "../world.js";
 

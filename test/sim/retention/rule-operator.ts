@@ -1,6 +1,7 @@
 /** Previews, sets and removes retention rules, and writes an audit under a rule that refuses. */
-import type { RetentionChange } from "../../../src/commands/command.js";
-import { JangadaError } from "../../../src/errors.js";
+
+import { JangadaError } from "../../../src/base/errors.js";
+import type { RetentionChange } from "../../../src/state-machine/command.js";
 import { isEdge } from "../../../src/state-machine/effects.js";
 import type { Chance } from "../chance.js";
 import { contentTypeOf, payloadOf } from "../ledger.js";

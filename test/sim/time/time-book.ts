@@ -3,7 +3,7 @@
  * log's time does not say so early: each duration lasts from the moment at which its command was proposed, at least. That is promised
  * as long as the clocks of a majority are right. Whatever the clocks do, the date is never ahead of what a majority's have shown.
  */
-import type { Envelope } from "../../../src/commands/command.js";
+import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import type { CalendarView } from "../../../src/state-machine/stream/calendar.js";
 import { identityOf } from "../ledger.js";

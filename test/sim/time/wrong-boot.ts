@@ -2,8 +2,9 @@
  * The last act: all members boot with a wrong clock, which is then put right, with or without another boot. The dates have to follow
  * within a minute, a delay keeps its length, and what was published before has its date and its age.
  */
-import type { Command } from "../../../src/commands/command.js";
+
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import type { Life } from "../life.js";
 import type { Stage } from "../lull/mishaps.js";

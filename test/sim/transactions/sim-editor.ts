@@ -1,12 +1,13 @@
 /** Reads values at one node and changes them at another: with conditions, expiries, patches and delays, and often twice under one key. */
+
+import { versionOf } from "../../../src/protocols/version-rules.js";
 import {
   type Condition,
   immediateWrite,
   type OutgoingMessage,
   type TransactionCommand,
   type Write,
-} from "../../../src/commands/command.js";
-import { versionOf } from "../../../src/protocols/version-rules.js";
+} from "../../../src/state-machine/command.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import type { Chance } from "../chance.js";
 import { DELAYED } from "../delays/delay-book.js";

@@ -8,7 +8,7 @@ import type {
   ImmediateWrite,
   TransactionCommand,
   VersionCondition,
-} from "../../../src/commands/command.js";
+} from "../../../src/state-machine/command.js";
 import {
   type Applied,
   type CommandResult,

@@ -6,8 +6,8 @@ import {
   NO_LOGIN,
   type Right,
   type UserLimits,
-} from "../../../src/access/model.js";
-import type { Command } from "../../../src/commands/command.js";
+} from "../../../src/base/access/model.js";
+import type { Command } from "../../../src/state-machine/command.js";
 
 export const change = (...changes: AccessChange[]): Command => ({ kind: "change-access", changes });
 export const user = (name: string, ...groups: string[]): AccessChange => ({

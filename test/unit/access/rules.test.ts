@@ -1,11 +1,11 @@
 /** The decisions that follow from users and grants. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { covers, expand, overlap } from "../../../src/access/filters.js";
-import { type AccessChange, NO_LOGIN, OPEN_LOGIN } from "../../../src/access/model.js";
-import { Rights } from "../../../src/access/rights.js";
-import { AccessRules } from "../../../src/access/rules.js";
-import { filterMatches, isTopicFilter } from "../../../src/topic-names/topic-name.js";
+import { covers, expand, overlap } from "../../../src/base/access/filters.js";
+import { type AccessChange, NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { Rights } from "../../../src/base/access/rights.js";
+import { AccessRules } from "../../../src/base/access/rules.js";
+import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { EVERY_KIND, grant, limit, loginOf, TOKEN, user } from "./changes.js";
 

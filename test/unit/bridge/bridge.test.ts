@@ -1,6 +1,6 @@
 /** How a bridge connects, and what it reports. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { destination, dialing, linked, local } from "./played-bridge.js";
 
 it("tries its addresses in turn, and doubles the pause with each round up to a limit", async () => {

@@ -1,7 +1,7 @@
 /** What a bridge stores. */
 import { describe, expect, it } from "vitest";
-import type { LinkTerms } from "../../../src/consumers/bridge/link.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import type { LinkTerms } from "../../../src/services/consumers/bridge/link.js";
 import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.js";
 
 const RETAIN = { retain: true };

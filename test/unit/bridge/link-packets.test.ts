@@ -1,10 +1,10 @@
 /** A bridge's PUBLISH, as an independent codec writes the same message. */
 import { generate } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { NO_PROPERTIES } from "../../../src/commands/command.js";
-import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/commands/message-properties.js";
-import type { LinkMessage } from "../../../src/consumers/bridge/link.js";
-import { publishOf } from "../../../src/mqtt-client/publish.js";
+import { publishOf } from "../../../src/protocols/mqtt-client/publish.js";
+import type { LinkMessage } from "../../../src/services/consumers/bridge/link.js";
+import { NO_PROPERTIES } from "../../../src/state-machine/command.js";
+import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
 
 const PLAIN: LinkMessage = {
   topic: "site/café",

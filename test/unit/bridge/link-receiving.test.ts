@@ -2,10 +2,13 @@
 import fc from "fast-check";
 import { generate, type IPublishPacket } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { buildMessageProperties, readMessageProperties } from "../../../src/commands/message-properties.js";
-import type { LinkMessage } from "../../../src/consumers/bridge/link.js";
-import { limits } from "../../../src/limits/limits.js";
-import { type Publish, pubackOf, publishIn, publishOf } from "../../../src/mqtt-client/publish.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import { type Publish, pubackOf, publishIn, publishOf } from "../../../src/protocols/mqtt-client/publish.js";
+import type { LinkMessage } from "../../../src/services/consumers/bridge/link.js";
+import {
+  buildMessageProperties,
+  readMessageProperties,
+} from "../../../src/state-machine/message-properties.js";
 
 const V5 = { protocolVersion: 5 };
 const PACKET = {

@@ -1,13 +1,13 @@
 /** Bridges in the state machine, and the bytes of their command and record, which later builds must go on reading. */
 import { expect, it } from "vitest";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
 import {
   type Command,
   type ConsumerSettings,
   NO_PROPERTIES,
   type ReceiveCommand,
   type ReportPushCommand,
-} from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+} from "../../../src/state-machine/command.js";
 import { publisherOf } from "../../../src/state-machine/consumers/consumer-view.js";
 import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
 import { change, grant, revoke, user } from "../access/changes.js";

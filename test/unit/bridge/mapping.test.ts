@@ -1,7 +1,11 @@
 /** Topics here and at the other broker. */
 import { expect, it } from "vitest";
-import { type Mapping, readBridge, writeBridge } from "../../../src/consumers/bridge/bridge-settings.js";
-import { remoteFiltersOf, TopicMap } from "../../../src/consumers/bridge/mapping.js";
+import {
+  type Mapping,
+  readBridge,
+  writeBridge,
+} from "../../../src/services/consumers/bridge/bridge-settings.js";
+import { remoteFiltersOf, TopicMap } from "../../../src/services/consumers/bridge/mapping.js";
 import { isBridge } from "../../../src/state-machine/consumers/consumer-view.js";
 import { bridgeSettings } from "../../support/bridge-settings.js";
 

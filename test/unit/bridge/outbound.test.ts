@@ -1,6 +1,6 @@
 /** What a bridge sends. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { publish } from "../state-machine/fleet-commands.js";
 import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.js";
 

@@ -1,8 +1,14 @@
 /** A bridge on one node, with another broker that the test plays. */
-import { type Command, type ConsumerSettings, NO_PROPERTIES } from "../../../src/commands/command.js";
-import { bridgesBy } from "../../../src/consumers/bridge/bridge.js";
-import { type BridgeSettings, writeBridge } from "../../../src/consumers/bridge/bridge-settings.js";
-import type { BridgeLink, LinkListener, LinkMessage, LinkTerms } from "../../../src/consumers/bridge/link.js";
+
+import { bridgesBy } from "../../../src/services/consumers/bridge/bridge.js";
+import { type BridgeSettings, writeBridge } from "../../../src/services/consumers/bridge/bridge-settings.js";
+import type {
+  BridgeLink,
+  LinkListener,
+  LinkMessage,
+  LinkTerms,
+} from "../../../src/services/consumers/bridge/link.js";
+import { type Command, type ConsumerSettings, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import { bridgeSettings } from "../../support/bridge-settings.js";
 import { Node } from "../consumers/played-node.js";
 import { publish } from "../state-machine/fleet-commands.js";

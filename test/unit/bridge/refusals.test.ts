@@ -1,6 +1,6 @@
 /** A message is blamed for its own refusals, and only for those. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { publish } from "../state-machine/fleet-commands.js";
 import { type BridgeNode, linked, local, text } from "./played-bridge.js";
 

@@ -5,8 +5,8 @@ import { nameOf, settingsOf, thresholdsOf } from "../../../clients/dashboard/src
 import { suggestionsOf } from "../../../clients/dashboard/src/board/suggestions.js";
 import { partsOf } from "../../../clients/dashboard/src/pins.js";
 import { numericFieldsOf, WHOLE } from "../../../common/fields.js";
+import { isConsumerName } from "../../../src/base/topic-names/topic-name.js";
 import { Criteria } from "../../../src/state-machine/alarms/criteria.js";
-import { isConsumerName } from "../../../src/topic-names/topic-name.js";
 
 const RULE = { name: "r", filter: "a/+", silent: null, when: null, for: null, until: null, where: [] };
 const levelsOf = (pin: string, when: string | null, until: string | null = null) =>

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { mayReadTopic, mayWriteTopic } from "../../../clients/dashboard/src/rights.js";
 import type { Identity } from "../../../clients/js/src/index.js";
-import { filterMatches, isTopicFilter, isTopicName } from "../../../src/topic-names/topic-name.js";
+import { filterMatches, isTopicFilter, isTopicName } from "../../../src/base/topic-names/topic-name.js";
 
 const namesOf = (...levels: string[]): fc.Arbitrary<string> =>
   fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((chosen) => chosen.join("/"));

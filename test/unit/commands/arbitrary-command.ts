@@ -1,5 +1,8 @@
 /** Random commands and envelopes for property tests. */
 import fc from "fast-check";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/encode.js";
+import { VERDICTS } from "../../../src/state-machine/alarms/commands.js";
 import type {
   Acknowledgement,
   Command,
@@ -11,11 +14,8 @@ import type {
   SubscriptionOptions,
   TickCommand,
   Will,
-} from "../../../src/commands/command.js";
-import { ACK_OUTCOMES, ENDPOINT_STATES } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
-import { VERDICTS } from "../../../src/state-machine/alarms/commands.js";
+} from "../../../src/state-machine/command.js";
+import { ACK_OUTCOMES, ENDPOINT_STATES } from "../../../src/state-machine/command.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 import { withSchedules } from "./arbitrary-delays.js";
 

@@ -1,6 +1,6 @@
 /** Generates schedules and their occurrences. */
 import fc from "fast-check";
-import type { Command, Schedule } from "../../../src/commands/command.js";
+import type { Command, Schedule } from "../../../src/state-machine/command.js";
 
 const whole = fc.maxSafeNat();
 

@@ -1,10 +1,10 @@
 /** The command codec: what goes in comes out, and bad bytes are one clear error. The bytes themselves: golden-envelopes.test.ts. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command, SessionProgress } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
-import { NEWEST_VERSION } from "../../../src/commands/envelope/format.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/encode.js";
+import { NEWEST_VERSION } from "../../../src/commands/format.js";
+import type { Command, SessionProgress } from "../../../src/state-machine/command.js";
 import { anyEnvelope, codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.js";
 
 const PROGRESS: SessionProgress = {

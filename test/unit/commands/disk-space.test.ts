@@ -1,6 +1,6 @@
 /** Which commands are taken while the disk is full: those that make room or end something. */
 import { describe, expect, test } from "vitest";
-import type { Command, OutgoingMessage, PublishCommand } from "../../../src/commands/command.js";
+import type { Command, OutgoingMessage, PublishCommand } from "../../../src/state-machine/command.js";
 import { needsRoom } from "../../../src/state-machine/disk-space.js";
 import { delayOf } from "../state-machine/delay-script.js";
 import { open } from "../state-machine/session-script.js";

@@ -4,8 +4,13 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { Envelope, SessionProgress, SubscriptionOptions, Will } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type {
+  Envelope,
+  SessionProgress,
+  SubscriptionOptions,
+  Will,
+} from "../../../src/state-machine/command.js";
 import { change, EVERY_KIND, TOKEN } from "../access/changes.js";
 import { readGolden } from "../golden/read-golden.js";
 import { delayOf } from "../state-machine/delay-script.js";

@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
 import { boundsOf } from "../../../cluster/wall-clocks.js";
-import { SLEW } from "../../../src/commands/command.js";
 import { LogClock } from "../../../src/commands/log-clock.js";
+import { SLEW } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const START_MS = 1_780_000_000_000;

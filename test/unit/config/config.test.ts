@@ -2,6 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { describe, expect, it, test } from "vitest";
+import { ConfigError } from "../../../src/base/errors.js";
 import {
   type ConfigSources,
   defaultConfig,
@@ -13,7 +14,6 @@ import { isLoopback } from "../../../src/config/hosts.js";
 import { nearestWord } from "../../../src/config/nearest.js";
 import { SETTINGS, settingKeys, variableOf } from "../../../src/config/settings.js";
 import { formatBytes, formatDurationMs, parseBytes, readDuration } from "../../../src/config/units.js";
-import { ConfigError } from "../../../src/errors.js";
 import { also, other } from "./values.js";
 
 /** Files by path; others do not exist. */

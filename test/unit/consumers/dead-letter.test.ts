@@ -1,13 +1,13 @@
 import { expect, it } from "vitest";
+import { limits } from "../../../src/base/limits/limits.js";
+import { letterOf } from "../../../src/services/consumers/dead-letter.js";
+import type { Job } from "../../../src/state-machine/consumers/consumer-view.js";
+import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   readMessageProperties,
-} from "../../../src/commands/message-properties.js";
-import { letterOf } from "../../../src/consumers/dead-letter.js";
-import { limits } from "../../../src/limits/limits.js";
-import type { Job } from "../../../src/state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+} from "../../../src/state-machine/message-properties.js";
 import { Calendar } from "../../../src/state-machine/stream/calendar.js";
 
 it("letters about letters keep the publisher's properties, and do not grow without end", () => {

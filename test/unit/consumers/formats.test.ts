@@ -1,7 +1,7 @@
 /** The bytes of consumers' commands and records, which later builds must go on reading. */
 import { expect, it } from "vitest";
-import { ACK_OUTCOMES, type Command, SEEK_LATEST } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { ACK_OUTCOMES, type Command, SEEK_LATEST } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";

@@ -1,7 +1,7 @@
 /** Consumers in the state machine. */
 import { describe, expect, it } from "vitest";
-import type { Acknowledgement, Command, ConsumerSettings } from "../../../src/commands/command.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import type { Acknowledgement, Command, ConsumerSettings } from "../../../src/state-machine/command.js";
 import type { Applied, Lease } from "../../../src/state-machine/effects.js";
 import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
 import { change, grant, revoke, user } from "../access/changes.js";

@@ -1,13 +1,13 @@
 /** The consumer service of one node, with a log, a clock and an endpoint that the test plays. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect } from "vitest";
-import type { Command, ConsumerSettings, PutConsumerCommand } from "../../../src/commands/command.js";
-import { ConsumerService } from "../../../src/consumers/consumer-service.js";
-import type { Answer, Delivery } from "../../../src/consumers/consumers.js";
-import type { Bridges } from "../../../src/consumers/pusher.js";
-import type { Push, PushOutcome } from "../../../src/consumers/sender.js";
-import type { ErrorCode } from "../../../src/errors.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import type { ErrorCode } from "../../../src/base/errors.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { ConsumerService } from "../../../src/services/consumers/consumer-service.js";
+import type { Answer, Delivery } from "../../../src/services/consumers/consumers.js";
+import type { Bridges } from "../../../src/services/consumers/pusher.js";
+import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
+import type { Command, ConsumerSettings, PutConsumerCommand } from "../../../src/state-machine/command.js";
 import type { CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import { ArrayMessageStore } from "../../support/array-message-store.js";
 import { ManualClock } from "../../support/manual-clock.js";

@@ -1,7 +1,7 @@
 /** Random histories of consumers: a machine that is loaded from its records again and again decides as one that never stops. */
 import { expect, it } from "vitest";
-import { ACK_OUTCOMES, type Command } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { ACK_OUTCOMES, type Command } from "../../../src/state-machine/command.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import { change, grant, revoke, user } from "../access/changes.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";

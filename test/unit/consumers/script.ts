@@ -1,12 +1,13 @@
 /** Commands about consumers, written short. */
+
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import {
   type Acknowledgement,
   type Command,
   type ConsumerSettings,
   NO_PROPERTIES,
   type PutConsumerCommand,
-} from "../../../src/commands/command.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+} from "../../../src/state-machine/command.js";
 import type { Lease } from "../../../src/state-machine/effects.js";
 import type { Machine, MachineOptions } from "../../../src/state-machine/machine.js";
 import { Driver } from "../state-machine/driver.js";

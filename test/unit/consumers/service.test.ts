@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
+import { limits } from "../../../src/base/limits/limits.js";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   readMessageProperties,
-} from "../../../src/commands/message-properties.js";
-import { limits } from "../../../src/limits/limits.js";
+} from "../../../src/state-machine/message-properties.js";
 import { START_MS } from "../state-machine/driver.js";
 import { publish } from "../state-machine/fleet-commands.js";
 import { Node, short } from "./played-node.js";

@@ -1,6 +1,6 @@
 /** One bad message holds up nothing: the rule of blame, jobs that are set aside, and leases that end through no fault of their job. */
 import { describe, expect, it } from "vitest";
-import type { PushOutcome } from "../../../src/consumers/sender.js";
+import type { PushOutcome } from "../../../src/services/consumers/sender.js";
 import { DEFAULT_RETRIES } from "../../../src/state-machine/consumers/consumer-view.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Node, short } from "./played-node.js";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterEach } from "vitest";
 import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
 import type { StateMachine } from "../../../cluster/state-machine.js";
-import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
+import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { Replica } from "../../../src/replica/replica.js";
 import type { MessageStore } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";

@@ -5,7 +5,7 @@ import { text } from "node:stream/consumers";
 import { expect, it } from "vitest";
 import { parse } from "yaml";
 import { repositoryRoot } from "../../../load/lib/paths.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { ask, startTlsNode } from "../../integration/tls/support.js";
 import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";

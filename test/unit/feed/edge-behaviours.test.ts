@@ -1,6 +1,6 @@
 /** Which edges an upgrade has to wait for. */
 import { expect, it } from "vitest";
-import { EdgeBehaviours, type EdgeBehavioursOptions } from "../../../src/feed/edge-behaviours.js";
+import { EdgeBehaviours, type EdgeBehavioursOptions } from "../../../src/replica/feed/edge-behaviours.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const RETURN_MS = 5_000;

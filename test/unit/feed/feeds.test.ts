@@ -1,10 +1,10 @@
 /** What a member does with edges that the simulator does not have: those of other releases and clusters, and broken ones. */
 import { describe, expect, it } from "vitest";
 import { encodeFrame, encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
-import { Feeds } from "../../../src/feed/feeds.js";
-import { FEED_VERSION, type Hello } from "../../../src/feed/protocol.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { Feeds } from "../../../src/replica/feed/feeds.js";
+import { FEED_VERSION, type Hello } from "../../../src/replica/feed/protocol.js";
 import { Replica } from "../../../src/replica/replica.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
 import { EDGES_SINCE } from "../../../src/state-machine/behaviour.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";

@@ -1,7 +1,7 @@
 /** An edge that is behind gets its member's floors before the messages that they made room for. */
 import { expect, it, vi } from "vitest";
-import { MirrorStore } from "../../../src/feed/mirror-store.js";
-import { encodePage } from "../../../src/feed/protocol.js";
+import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
+import { encodePage } from "../../../src/replica/feed/protocol.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver } from "../state-machine/driver.js";
 

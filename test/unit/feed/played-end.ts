@@ -7,8 +7,8 @@ import {
   type WireFrame,
   WireKind,
 } from "../../../cluster/transport/frame-codec.js";
-import type { FeedLimits, FeedSocket } from "../../../src/feed/link.js";
-import type { MemberStatus, Notice } from "../../../src/feed/protocol.js";
+import type { FeedLimits, FeedSocket } from "../../../src/replica/feed/link.js";
+import type { MemberStatus, Notice } from "../../../src/replica/feed/protocol.js";
 
 export const LIMITS: FeedLimits = {
   beatMs: 100,

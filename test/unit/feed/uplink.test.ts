@@ -2,12 +2,12 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
-import { Mirror } from "../../../src/feed/mirror.js";
-import { MirrorStore } from "../../../src/feed/mirror-store.js";
-import { entriesFrame } from "../../../src/feed/protocol.js";
-import { Uplink } from "../../../src/feed/uplink.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { Mirror } from "../../../src/replica/feed/mirror.js";
+import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
+import { entriesFrame } from "../../../src/replica/feed/protocol.js";
+import { Uplink } from "../../../src/replica/feed/uplink.js";
 import { encodeRecords } from "../../../src/replica/state-file.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { documentOf, patchOf } from "../../support/patches.js";

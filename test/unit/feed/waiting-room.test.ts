@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { Socket } from "node:net";
 import { expect, it } from "vitest";
-import { WaitingRoom } from "../../../src/feed/net/waiting-room.js";
+import { WaitingRoom } from "../../../src/replica/feed/net/waiting-room.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function roomOfTwo() {

@@ -3,9 +3,9 @@ import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
-import { systemClock } from "../../../src/runtime/clock.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 /** A chunked request whose pieces come as the test gives them. */

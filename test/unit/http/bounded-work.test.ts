@@ -5,7 +5,7 @@ import fc from "fast-check";
 import type { FastifyRequest } from "fastify";
 import { expect, it } from "vitest";
 import * as z from "zod";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { AnswerText } from "../../../src/protocols/http/answer-text.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { bodyOf } from "../../../src/protocols/http/request/json-body.js";

@@ -1,6 +1,6 @@
 /** Which `Host` headers are a node's own. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { HostNames } from "../../../src/protocols/http/request/origins.js";
 
 const given = new HostNames(["Broker.example", "10.example"], ["https://app.example:8443"], "Workshop");

@@ -1,9 +1,9 @@
 /** How long a stranger may take over HTTP, where nobody says otherwise. */
 import { expect, it } from "vitest";
+import { systemClock } from "../../../src/base/runtime/clock.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { systemClock } from "../../../src/runtime/clock.js";
-import { createMetrics } from "../../../src/runtime/metrics.js";
 
 it("half a minute for the head of a request", () => {
   const { server } = new HttpListener({

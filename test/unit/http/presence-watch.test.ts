@@ -2,8 +2,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
+import { findUnanswered } from "../../../src/base/runtime/tcp-table.js";
 import { PresenceWatch } from "../../../src/protocols/http/stream/presence-watch.js";
-import { findUnanswered } from "../../../src/runtime/tcp-table.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const table = (peer: string, retransmits: string): string =>

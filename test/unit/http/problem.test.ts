@@ -1,7 +1,7 @@
 /** Errors as problems, and which pages may read them. */
 import type { IncomingMessage } from "node:http";
 import { describe, expect, it } from "vitest";
-import { ERROR_CODES, type ErrorCode, JangadaError } from "../../../src/errors.js";
+import { ERROR_CODES, type ErrorCode, JangadaError } from "../../../src/base/errors.js";
 import {
   problemBytes,
   problemOf,

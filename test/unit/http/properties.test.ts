@@ -2,19 +2,19 @@
 import type { IncomingMessage } from "node:http";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import {
-  buildMessageProperties,
-  EMPTY_PROPERTIES,
-  type MessageProperties,
-  readMessageProperties,
-} from "../../../src/commands/message-properties.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import { isPrintable } from "../../../src/base/topic-names/topic-name.js";
 import {
   propertiesJson,
   propertiesOf,
   propertyHeaders,
 } from "../../../src/protocols/http/message/properties.js";
-import { isPrintable } from "../../../src/topic-names/topic-name.js";
+import {
+  buildMessageProperties,
+  EMPTY_PROPERTIES,
+  type MessageProperties,
+  readMessageProperties,
+} from "../../../src/state-machine/message-properties.js";
 import { anyText } from "../../support/any-text.js";
 
 const request = (headers: Record<string, string>) => ({ headers }) as Pick<IncomingMessage, "headers">;

@@ -1,9 +1,9 @@
 /** W3C Trace Context between headers and properties. */
 import { expect, it } from "vitest";
-import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/commands/message-properties.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { propertyHeaders } from "../../../src/protocols/http/message/properties.js";
 import { traceHeaders, withTrace } from "../../../src/protocols/trace.js";
+import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 
 const traceparent = `00-${"a1".repeat(16)}-${"b2".repeat(8)}-01`;

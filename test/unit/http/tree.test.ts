@@ -1,7 +1,7 @@
 /** The tree over a sorted list, compared with one that is built level by level; and the reuse of large selections. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { ALL_RIGHTS, Rights } from "../../../src/access/rights.js";
+import { ALL_RIGHTS, Rights } from "../../../src/base/access/rights.js";
 import type { ListedTopic } from "../../../src/broker.js";
 import { outlineOf } from "../../../src/protocols/http/tree/outline.js";
 import { Selection } from "../../../src/protocols/http/tree/selection.js";

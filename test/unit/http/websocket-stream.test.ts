@@ -4,7 +4,7 @@ import { createServer, type Server } from "node:http";
 import { connect, type Socket } from "node:net";
 import { afterEach, expect, it } from "vitest";
 import { WebSocketServer } from "ws";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { WebSocketStream } from "../../../src/protocols/http/server/websocket-stream.js";
 import { clientFrame, Opcode, serverFrames } from "../../support/websocket-frames.js";
 import { bytesFrom } from "../../support/websocket-host.js";

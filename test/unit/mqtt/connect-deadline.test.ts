@@ -1,7 +1,7 @@
 /** How long streams may wait without a client: long while they are few, and as long as a CONNECT keeps coming. */
 import { PassThrough } from "node:stream";
 import { beforeEach, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { ConnectDeadline, PendingConnects } from "../../../src/protocols/mqtt/handshake.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

@@ -7,13 +7,13 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
 import { SegmentLog } from "../../../cluster/log/segment-log.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { keptAlive } from "../../../src/node/front.js";
 import { Lifecycle } from "../../../src/node/lifecycle.js";
 import { startNode } from "../../../src/node/node.js";
 import { GROUP, openDataDirectory } from "../../../src/replica/data-directory.js";
-import { systemClock } from "../../../src/runtime/clock.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
 import { turnOfLoop } from "../../support/memory-group.js";
 
 const listeners = (): number =>

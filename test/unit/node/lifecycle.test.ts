@@ -1,6 +1,6 @@
 /** Whether a node serves: what its parts tell each other, and how long a group may be without a leader. */
 import { beforeEach, expect, test } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { Lifecycle, StoppedEarly } from "../../../src/node/lifecycle.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

@@ -4,11 +4,11 @@ import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import type { Roster } from "../../../cluster/base/types.js";
 import type { Origin } from "../../../cluster/node.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import type { JoinTicket } from "../../../src/cluster-control.js";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { createPeerSide, type PeerGate, type PeerSide, systemNetwork } from "../../../src/node/peers.js";
 import type { DataDirectory } from "../../../src/replica/data-directory.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
 
 const TICKET: JoinTicket = {
   clusterId: "c",

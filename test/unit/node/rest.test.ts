@@ -1,7 +1,7 @@
 /** The timers of a node at rest, counted on a manual clock. */
 import { performance } from "node:perf_hooks";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { systemClock } from "../../../src/runtime/clock.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { startTestNode } from "../../support/test-node.js";
 

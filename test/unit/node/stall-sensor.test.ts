@@ -1,10 +1,10 @@
 /** The causes that stalls get, on a manual clock, and then of real stalls. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import { asJob, notePiece } from "../../../common/job-notes.js";
-import { systemClock } from "../../../src/runtime/clock.js";
-import { createMetrics } from "../../../src/runtime/metrics.js";
-import { StallSensor } from "../../../src/runtime/stall-sensor.js";
-import { systemThreadMeter } from "../../../src/runtime/thread-times.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.js";
+import { StallSensor } from "../../../src/base/runtime/stall-sensor.js";
+import { systemThreadMeter } from "../../../src/base/runtime/thread-times.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
 

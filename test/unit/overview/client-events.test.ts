@@ -1,8 +1,12 @@
 /** What a node remembers of its clients, what it forgets first, and what it makes of it. */
 import { beforeEach, describe, expect, it } from "vitest";
-import { adviceOn, diagnose } from "../../../src/overview/clients/advice.js";
-import { ClientEvents, EVENTS_PER_KIND_MAX, type Happening } from "../../../src/overview/clients/events.js";
 import { FAILURES } from "../../../src/protocols/listen/failures.js";
+import { adviceOn, diagnose } from "../../../src/services/overview/clients/advice.js";
+import {
+  ClientEvents,
+  EVENTS_PER_KIND_MAX,
+  type Happening,
+} from "../../../src/services/overview/clients/events.js";
 
 const BYTES_MAX = 400_000;
 const ARRIVED: Happening = { kind: "connected" };

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import * as z from "zod";
-import { Inquiry, type NodeLinks } from "../../../src/overview/inquiry.js";
+import { Inquiry, type NodeLinks } from "../../../src/services/overview/inquiry.js";
 
 it("gathers the answers, and names the nodes that fail or answer in another shape", async () => {
   let served = (_question: unknown): Promise<unknown> => Promise.reject(new Error("nothing is served"));

@@ -1,10 +1,10 @@
 /** How a node adds up the figures of its workers, also of those that are slow, frozen or dead. */
 import { expect, it } from "vitest";
-import type { NodeLinks } from "../../../src/overview/inquiry.js";
-import { NodeMetrics } from "../../../src/overview/node-metrics.js";
-import { silenceProblems } from "../../../src/overview/problems.js";
-import { type Figures, WorkerTally } from "../../../src/overview/worker-tally.js";
-import { createMetrics } from "../../../src/runtime/metrics.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.js";
+import type { NodeLinks } from "../../../src/services/overview/inquiry.js";
+import { NodeMetrics } from "../../../src/services/overview/node-metrics.js";
+import { silenceProblems } from "../../../src/services/overview/problems.js";
+import { type Figures, WorkerTally } from "../../../src/services/overview/worker-tally.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function stage() {

@@ -1,8 +1,8 @@
 /** Presence and the announcements of clients in the state machine. Every step is followed by a restart from the records. */
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { change, grant, revoke, user } from "../access/changes.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { started } from "../consumers/script.js";

@@ -1,12 +1,12 @@
 /** A node's holds, against a log whose answers the test gives. */
 import { expect, it, vi } from "vitest";
-import { OPEN_LOGIN } from "../../../src/access/model.js";
-import { AccessRules } from "../../../src/access/rules.js";
+import { OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { AccessRules } from "../../../src/base/access/rules.js";
+import type { ErrorCode } from "../../../src/base/errors.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import type { AccessListener } from "../../../src/broker.js";
-import type { ErrorCode } from "../../../src/errors.js";
-import { Presences } from "../../../src/presence/presences.js";
 import type { Done } from "../../../src/replica/submitter.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import { Presences } from "../../../src/services/presences.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { user } from "../access/changes.js";
 

@@ -1,5 +1,6 @@
 /** The bound on the lines for arrivals and departures. test/integration/mqtt/connection-lines.test.ts has their content. */
 import { expect, it } from "vitest";
+import { createLogger } from "../../../src/base/runtime/logger.js";
 import {
   ConnectionLog,
   DISCONNECTED,
@@ -7,7 +8,6 @@ import {
   LINES_PER_PERIOD_MAX,
   PERIOD_MS,
 } from "../../../src/protocols/connection-log.js";
-import { createLogger } from "../../../src/runtime/logger.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const CLIENT = { id: "c", user: "", address: "192.0.2.1:9" };

@@ -1,12 +1,12 @@
 /** Properties of a message: what was built is read again, and what nobody built is refused. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { JangadaError } from "../../../src/base/errors.js";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   readMessageProperties,
-} from "../../../src/commands/message-properties.js";
-import { JangadaError } from "../../../src/errors.js";
+} from "../../../src/state-machine/message-properties.js";
 import { bytes } from "../../integration/mqtt/support/raw-client.js";
 
 const text = fc.string({ unit: "grapheme", maxLength: 8 }).filter((one) => !one.includes("\0"));

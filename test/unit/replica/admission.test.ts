@@ -1,15 +1,15 @@
 /** What a node admits, through the front that the edges use, over a real machine. */
 import { describe, expect, it } from "vitest";
-import type { Login } from "../../../src/access/model.js";
-import { type Command, immediateWrite } from "../../../src/commands/command.js";
-import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/limits/limits.js";
+import type { Login } from "../../../src/base/access/model.js";
+import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/base/limits/limits.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { DiskShares } from "../../../src/replica/disk-shares.js";
 import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.js";
 import { MemoryWatch } from "../../../src/replica/memory-watch.js";
 import { Replica } from "../../../src/replica/replica.js";
 import type { Done } from "../../../src/replica/submitter.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { WrittenBytes } from "../../../src/state-machine/written-bytes.js";

@@ -1,8 +1,8 @@
 /** The leader lets the group adopt what every member and edge knows, once. */
 import { beforeEach, expect, it, vi } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
+import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
 import { BehaviourKeeper } from "../../../src/replica/behaviour-keeper.js";
-import { type Logger, silentLogger } from "../../../src/runtime/logger.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 let clock: ManualClock;

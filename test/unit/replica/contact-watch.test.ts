@@ -1,9 +1,9 @@
 /** The watch of a node whose barriers all fail. */
 import { expect, it, vi } from "vitest";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { Lifecycle } from "../../../src/node/lifecycle.js";
 import { ContactWatch } from "../../../src/replica/contact-watch.js";
 import type { Done } from "../../../src/replica/submitter.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function setUp(isAlone = false) {

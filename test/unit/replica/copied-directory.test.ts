@@ -1,7 +1,7 @@
 /** What a node does that was started on a copy of its directory. */
 import { describe, expect, it } from "vitest";
+import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
 import { settleCopy } from "../../../src/replica/copied-directory.js";
-import { type Logger, silentLogger } from "../../../src/runtime/logger.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 
 interface Told {

@@ -1,9 +1,9 @@
 /** Writes are refused before the disk is full, and taken again when there is clearly room. */
 import { tmpdir } from "node:os";
 import { describe, expect, it, vi } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { DiskWatch } from "../../../src/replica/disk-watch.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { type DiskSpace, diskSpace } from "../../../src/store/file-system.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { publishOf } from "../commands/arbitrary-command.js";

@@ -2,12 +2,12 @@
 
 import { describe, expect, it } from "vitest";
 import { systemScheduler } from "../../../common/scheduler.js";
-import type { Command } from "../../../src/commands/command.js";
-import { chargedBytesOf } from "../../../src/limits/limits.js";
+import { chargedBytesOf } from "../../../src/base/limits/limits.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { MemoryWatch } from "../../../src/replica/memory-watch.js";
 import { PoolWatch } from "../../../src/replica/pool-watch.js";
 import { SessionHolds } from "../../../src/replica/session-holds.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
 import { delayOf } from "../state-machine/delay-script.js";
 import type { Driver } from "../state-machine/driver.js";

@@ -1,8 +1,6 @@
 /** What a full member refuses and takes, and the sizes that follow from a process's memory. */
 import { describe, expect, it } from "vitest";
 import type { MemberMemory } from "../../../cluster/disk-pressure.js";
-import { memoryFinding } from "../../../src/cli/doctor/examinations.js";
-import type { Command } from "../../../src/commands/command.js";
 import {
   ALLOWANCES,
   canHold,
@@ -10,9 +8,11 @@ import {
   IN_FLIGHT_SHARE,
   memoryFor,
   memoryLimitOf,
-} from "../../../src/limits/limits.js";
+} from "../../../src/base/limits/limits.js";
+import { oldSpaceBytes } from "../../../src/base/runtime/given-memory.js";
+import { memoryFinding } from "../../../src/cli/doctor/examinations.js";
 import { MemoryWatch } from "../../../src/replica/memory-watch.js";
-import { oldSpaceBytes } from "../../../src/runtime/given-memory.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 import { Driver } from "../state-machine/driver.js";

@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import type { ErrorCode } from "../../../src/errors.js";
+import type { ErrorCode } from "../../../src/base/errors.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { NodeLiveness, type NodeUp } from "../../../src/replica/node-liveness.js";
 import type { Done } from "../../../src/replica/submitter.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 describe("liveness", () => {

@@ -1,11 +1,11 @@
 /** A member through many starts with other settings and clocks: its note, its rounds and its store together. */
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
 import { Housekeeping } from "../../../src/replica/housekeeping.js";
 import { Postponement, type PostponementOptions } from "../../../src/replica/postponement.js";
 import { RuleKeeper } from "../../../src/replica/rule-keeper.js";
-import { systemClock } from "../../../src/runtime/clock.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { Calendar } from "../../../src/state-machine/stream/calendar.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";

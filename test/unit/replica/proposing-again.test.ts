@@ -1,6 +1,6 @@
 /** The proposer when proposals get lost: on the way to a leader, with a leader, or behind a snapshot. Whatever happens, once each. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { Submitter } from "../../../src/replica/submitter.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ManualClock } from "../../support/manual-clock.js";

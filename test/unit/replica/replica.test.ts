@@ -1,9 +1,9 @@
 /** What the replica does when applying an entry fails half way: nothing of it is ever made durable, so that the next start applies it whole. */
 import { beforeEach, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
+import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { Replica } from "../../../src/replica/replica.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
 import { documentOf, patchOf } from "../../support/patches.js";

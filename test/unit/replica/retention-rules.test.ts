@@ -1,12 +1,12 @@
 /** Retention rules on a member: the machine, the rounds and the store of segments together, on a disk in memory. */
 import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import type { Command, RetentionChange } from "../../../src/commands/command.js";
-import { ruleProblems } from "../../../src/overview/retention.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
 import { Housekeeping } from "../../../src/replica/housekeeping.js";
 import { RuleKeeper } from "../../../src/replica/rule-keeper.js";
-import { systemClock } from "../../../src/runtime/clock.js";
+import { ruleProblems } from "../../../src/services/overview/retention.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command, RetentionChange } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";

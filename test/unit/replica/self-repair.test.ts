@@ -3,8 +3,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
 import type { RaftNode } from "../../../cluster/node.js";
-import { RepairPeers } from "../../../src/repair/repair-peers.js";
-import { Scrubber } from "../../../src/repair/scrubber.js";
+import { RepairPeers } from "../../../src/services/repair/repair-peers.js";
+import { Scrubber } from "../../../src/services/repair/scrubber.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 it("reads soon after the start, at its rate, then rests, and stops in the middle of a pass", async () => {

@@ -1,7 +1,7 @@
 /** What GET /metrics says of sessions and shares. */
 import { expect, it } from "vitest";
+import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { registerSessionGauges } from "../../../src/replica/gauges.js";
-import { createMetrics } from "../../../src/runtime/metrics.js";
 import { open, willOf } from "../state-machine/session-script.js";
 import { ShareScript } from "../state-machine/share-script.js";
 

@@ -2,9 +2,9 @@
 
 import { describe, expect, it } from "vitest";
 import { Scheduler, systemScheduler } from "../../../common/scheduler.js";
-import type { Command, SubscriptionOptions } from "../../../src/commands/command.js";
 import { SessionHolds } from "../../../src/replica/session-holds.js";
 import { PAST_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { Command, SubscriptionOptions } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";
 import { close, open, optionsOf, progress, subscribe, unsubscribe } from "../state-machine/session-script.js";

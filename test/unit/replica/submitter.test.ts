@@ -2,11 +2,11 @@
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { Scheduler } from "../../../common/scheduler.js";
-import type { Command } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import type { ErrorCode } from "../../../src/errors.js";
+import type { ErrorCode } from "../../../src/base/errors.js";
+import type { Clock } from "../../../src/base/runtime/clock.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { Submitter, type SubmitterOptions } from "../../../src/replica/submitter.js";
-import type { Clock } from "../../../src/runtime/clock.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 

@@ -1,9 +1,9 @@
 /** Members ask for the voters' clocks, and the leader brings the time into a log where nothing happens. */
 import { beforeEach, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { LogClock } from "../../../src/commands/log-clock.js";
 import { Timekeeper } from "../../../src/replica/timekeeper.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const START_MS = 1_780_000_000_000;

@@ -1,10 +1,10 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { replyCommand } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import { limits } from "../../../src/limits/limits.js";
-import { RecentReplies } from "../../../src/requests/recent-replies.js";
-import { Requests } from "../../../src/requests/requests.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { RecentReplies } from "../../../src/services/requests/recent-replies.js";
+import { Requests } from "../../../src/services/requests/requests.js";
 import { REQUESTS_SINCE } from "../../../src/state-machine/behaviour.js";
+import { replyCommand } from "../../../src/state-machine/command.js";
 import { call, said } from "../../integration/requests/stage.js";
 import { HttpTestBroker, startHttpHost } from "../../support/http-edge-host.js";
 import { ManualClock } from "../../support/manual-clock.js";

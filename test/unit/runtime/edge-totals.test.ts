@@ -1,6 +1,6 @@
 /** `$SYS` reads an edge's totals from the counters that GET /metrics exposes. */
 import { expect, it } from "vitest";
-import { createMetrics } from "../../../src/runtime/metrics.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.js";
 
 it("an edge's totals are its own, and are the ones that are exposed", async () => {
   const metrics = createMetrics();

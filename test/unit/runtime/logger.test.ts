@@ -1,7 +1,7 @@
 /** Clients' text in a log line can neither command a terminal nor forge or turn a line. */
 import { prettyFactory } from "pino-pretty";
 import { expect, it } from "vitest";
-import { createLogger, keepingEscapes } from "../../../src/runtime/logger.js";
+import { createLogger, keepingEscapes } from "../../../src/base/runtime/logger.js";
 import { as, closedHost } from "../../integration/http/access/closed-host.js";
 
 const TEXT = "a\u001b\u007f\u0085\u009b\u061c\u200f\u202e\u2066\u2028\u2029é\\u";

@@ -1,6 +1,6 @@
 /** The second loopback address of a machine that may have none. */
 import { expect, it } from "vitest";
-import { type Listening, listenOnSecondLoopback } from "../../../src/runtime/loopback.js";
+import { type Listening, listenOnSecondLoopback } from "../../../src/base/runtime/loopback.js";
 
 /** A server that fails to listen with a code of the system, or listens where the code is "". */
 function server(code: string): Listening & { readonly asked: unknown[] } {

@@ -1,6 +1,6 @@
 /** How many sockets a process may have when it needs descriptors for its own files. */
 import { describe, expect, it } from "vitest";
-import { openFilesMax, socketsWithin } from "../../../src/runtime/open-files.js";
+import { openFilesMax, socketsWithin } from "../../../src/base/runtime/open-files.js";
 
 const LIMITS = `Limit                     Soft Limit           Hard Limit           Units
 Max cpu time              unlimited            unlimited            seconds

@@ -1,7 +1,7 @@
 /** What happens all the time is one line a minute, and none of it is left uncounted. */
 import { beforeEach, expect, it } from "vitest";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 let clock: ManualClock;

@@ -1,7 +1,7 @@
 /** Look-ups that hang take one thread, and keep as few endpoints waiting as they can. */
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { oneAtATime } from "../../../src/runtime/resolver.js";
+import { oneAtATime } from "../../../src/base/runtime/resolver.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function stage() {

@@ -1,6 +1,6 @@
 import { closeSync, openSync } from "node:fs";
 import { expect, it } from "vitest";
-import { createMetrics } from "../../../src/runtime/metrics.js";
+import { createMetrics } from "../../../src/base/runtime/metrics.js";
 
 it("a scrape lets other work run between slow gauges, and still has them all", async () => {
   const metrics = createMetrics();

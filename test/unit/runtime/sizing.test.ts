@@ -1,8 +1,8 @@
 /** A process fits the memory that it is given: by its options at the start, and by collections near the limit. */
 import { expect, it } from "vitest";
-import { memoryBounds, memoryLimitOf } from "../../../src/limits/limits.js";
-import { guardMemory } from "../../../src/runtime/memory-guard.js";
-import { sizedStart } from "../../../src/runtime/sized-start.js";
+import { memoryBounds, memoryLimitOf } from "../../../src/base/limits/limits.js";
+import { guardMemory } from "../../../src/base/runtime/memory-guard.js";
+import { sizedStart } from "../../../src/base/runtime/sized-start.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const MIB = 2 ** 20;

@@ -1,8 +1,8 @@
 /** A leader that lacks a time zone. */
 import { expect, it } from "vitest";
 import type { CallHandler } from "../../../cluster/calls.js";
-import { nextOccurrence } from "../../../src/schedules/cron.js";
-import { CronTimes, type CronTimesOptions } from "../../../src/schedules/cron-times.js";
+import { nextOccurrence } from "../../../src/services/schedules/cron.js";
+import { CronTimes, type CronTimesOptions } from "../../../src/services/schedules/cron-times.js";
 import { type Line, loggerInto } from "../../integration/tls/support.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

@@ -1,6 +1,6 @@
 /** The times of cron expressions, against a clock on the wall that is read every quarter of an hour. */
 import { expect, it } from "vitest";
-import { doubtOfCron, nextOccurrence } from "../../../src/schedules/cron.js";
+import { doubtOfCron, nextOccurrence } from "../../../src/services/schedules/cron.js";
 import { sample } from "../../support/effort.js";
 
 const QUARTER_MS = 900_000;

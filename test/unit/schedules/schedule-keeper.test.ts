@@ -1,13 +1,13 @@
 /** The leader's task on a real machine and a manual clock. */
 import { describe, expect, it } from "vitest";
-import { NO_LIMITS } from "../../../src/access/model.js";
-import type { Command, DelayCommand } from "../../../src/commands/command.js";
-import { readMessageProperties } from "../../../src/commands/message-properties.js";
-import { nextOccurrence } from "../../../src/schedules/cron.js";
-import { CronTimes } from "../../../src/schedules/cron-times.js";
-import { ScheduleKeeper } from "../../../src/schedules/schedule-keeper.js";
+import { NO_LIMITS } from "../../../src/base/access/model.js";
+import { nextOccurrence } from "../../../src/services/schedules/cron.js";
+import { CronTimes } from "../../../src/services/schedules/cron-times.js";
+import { ScheduleKeeper } from "../../../src/services/schedules/schedule-keeper.js";
+import type { Command, DelayCommand } from "../../../src/state-machine/command.js";
 import { needsRoom } from "../../../src/state-machine/disk-space.js";
 import { DONE, type StoredMessage } from "../../../src/state-machine/effects.js";
+import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import { loggerInto } from "../../integration/tls/support.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { change, grant, loginOf, revoke, user } from "../access/changes.js";

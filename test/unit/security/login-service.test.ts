@@ -1,14 +1,17 @@
 /** What stands between clients and a login service: the check of answers, the time-out, the cache, the throttle and the bounds. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import { placeholderWarnings } from "../../../src/access/filters.js";
-import { AccessRules } from "../../../src/access/rules.js";
-import { loginLimits } from "../../../src/limits/limits.js";
-import { loginServiceProblems } from "../../../src/overview/problems.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
-import type { LoginQuestion } from "../../../src/security/login-question.js";
-import { LoginService, type LoginServiceOptions } from "../../../src/security/service/login-service.js";
-import { ServiceLogins } from "../../../src/security/service/service-logins.js";
+import { placeholderWarnings } from "../../../src/base/access/filters.js";
+import { AccessRules } from "../../../src/base/access/rules.js";
+import { loginLimits } from "../../../src/base/limits/limits.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { loginServiceProblems } from "../../../src/services/overview/problems.js";
+import type { LoginQuestion } from "../../../src/services/security/login-question.js";
+import {
+  LoginService,
+  type LoginServiceOptions,
+} from "../../../src/services/security/service/login-service.js";
+import { ServiceLogins } from "../../../src/services/security/service/service-logins.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const QUESTION: LoginQuestion = {

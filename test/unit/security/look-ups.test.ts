@@ -4,8 +4,8 @@ import { syncBuiltinESMExports } from "node:module";
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { systemAddresses } from "../../../src/protocols/webhook/addresses.js";
-import { Jwks } from "../../../src/security/jwks.js";
-import { LoginUrl } from "../../../src/security/service/login-url.js";
+import { Jwks } from "../../../src/services/security/jwks.js";
+import { LoginUrl } from "../../../src/services/security/service/login-url.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { RSA, startProvider } from "./provider.js";
 

@@ -1,10 +1,10 @@
 /** An imported ACL never allows more than mosquitto does, and says so wherever it allows less. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { expand } from "../../../src/access/filters.js";
-import { type AccessGrant, ANONYMOUS, EVERYONE, USERS } from "../../../src/access/model.js";
-import { importOfMosquitto } from "../../../src/security/mosquitto-files.js";
-import { filterMatches } from "../../../src/topic-names/topic-name.js";
+import { expand } from "../../../src/base/access/filters.js";
+import { type AccessGrant, ANONYMOUS, EVERYONE, USERS } from "../../../src/base/access/model.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
+import { importOfMosquitto } from "../../../src/services/security/mosquitto-files.js";
 import { sample } from "../../support/effort.js";
 
 function imported(acl: string, users: string[] = [], anonymous = false) {

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { importOfMosquitto, type MosquittoFiles } from "../../../src/security/mosquitto-files.js";
+import { importOfMosquitto, type MosquittoFiles } from "../../../src/services/security/mosquitto-files.js";
 import { HASHES, user } from "./support.js";
 
 const HASH = HASHES["2.0"];

@@ -1,16 +1,16 @@
 import fc from "fast-check";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { LOCAL_LOGIN } from "../../../src/access/model.js";
-import { loginLimits } from "../../../src/limits/limits.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
-import { writeCookie } from "../../../src/security/cookies.js";
-import { sourceOf } from "../../../src/security/guesses.js";
-import { HashThread } from "../../../src/security/hash-thread.js";
-import { newLocalSecret } from "../../../src/security/local-secret.js";
-import { LoginQueue } from "../../../src/security/login-queue.js";
-import { PasswordChecker } from "../../../src/security/password-checker.js";
-import { generatePassword, isPasswordHash, parseHash } from "../../../src/security/passwords.js";
-import { Recent } from "../../../src/security/recent.js";
+import { LOCAL_LOGIN } from "../../../src/base/access/model.js";
+import { loginLimits } from "../../../src/base/limits/limits.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { writeCookie } from "../../../src/services/security/cookies.js";
+import { sourceOf } from "../../../src/services/security/guesses.js";
+import { HashThread } from "../../../src/services/security/hash-thread.js";
+import { newLocalSecret } from "../../../src/services/security/local-secret.js";
+import { LoginQueue } from "../../../src/services/security/login-queue.js";
+import { PasswordChecker } from "../../../src/services/security/password-checker.js";
+import { generatePassword, isPasswordHash, parseHash } from "../../../src/services/security/passwords.js";
+import { Recent } from "../../../src/services/security/recent.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { HASHES, outcome, PASSWORD, Stage, user } from "./support.js";
 

@@ -1,10 +1,10 @@
 /** The ledger of a node with workers, with the workers' accounts on a manual clock. */
 import { describe, expect, it } from "vitest";
-import { NO_LIMITS, type UserLimits } from "../../../src/access/model.js";
-import { limits as ceilings } from "../../../src/limits/limits.js";
-import { UsageLedger } from "../../../src/security/shared/usage-ledger.js";
-import { UsageReporter } from "../../../src/security/shared/usage-reporter.js";
-import { ACCOUNTS_KEPT, Usage } from "../../../src/security/usage.js";
+import { NO_LIMITS, type UserLimits } from "../../../src/base/access/model.js";
+import { limits as ceilings } from "../../../src/base/limits/limits.js";
+import { UsageLedger } from "../../../src/services/security/shared/usage-ledger.js";
+import { UsageReporter } from "../../../src/services/security/shared/usage-reporter.js";
+import { ACCOUNTS_KEPT, Usage } from "../../../src/services/security/usage.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const ONE = { connections: 1, subscriptions: 0 };

@@ -1,11 +1,11 @@
 /** An authenticator over rules and a clock that the test moves. */
 import { onTestFinished } from "vitest";
-import type { AccessChange, Login } from "../../../src/access/model.js";
-import { AccessRules } from "../../../src/access/rules.js";
-import { JangadaError } from "../../../src/errors.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
-import { createAuthenticator } from "../../../src/security/authenticator.js";
-import { newLocalSecret } from "../../../src/security/local-secret.js";
+import type { AccessChange, Login } from "../../../src/base/access/model.js";
+import { AccessRules } from "../../../src/base/access/rules.js";
+import { JangadaError } from "../../../src/base/errors.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { createAuthenticator } from "../../../src/services/security/authenticator.js";
+import { newLocalSecret } from "../../../src/services/security/local-secret.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 export const PASSWORD = "pässword 1";

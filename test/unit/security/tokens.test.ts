@@ -6,10 +6,10 @@ import type { AddressInfo } from "node:net";
 import { rootCertificates } from "node:tls";
 import { brotliCompressSync, gzipSync } from "node:zlib";
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { AccessChange } from "../../../src/access/model.js";
-import { loginLimits } from "../../../src/limits/limits.js";
-import { checkIssuer, keysOfFile, withoutSecrets } from "../../../src/security/issuers.js";
-import { ALGORITHMS } from "../../../src/security/token-keys.js";
+import type { AccessChange } from "../../../src/base/access/model.js";
+import { loginLimits } from "../../../src/base/limits/limits.js";
+import { checkIssuer, keysOfFile, withoutSecrets } from "../../../src/services/security/issuers.js";
+import { ALGORITHMS } from "../../../src/services/security/token-keys.js";
 import { HASHES, outcome, Stage, user } from "./support.js";
 
 const NOW = 1_700_000_000;

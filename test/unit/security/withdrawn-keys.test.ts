@@ -1,7 +1,7 @@
 import http from "node:http";
 import { expect, it, vi } from "vitest";
-import type { Login } from "../../../src/access/model.js";
-import { loginLimits } from "../../../src/limits/limits.js";
+import type { Login } from "../../../src/base/access/model.js";
+import { loginLimits } from "../../../src/base/limits/limits.js";
 import { eventually } from "../../support/eventually.js";
 import { EC, type Provider, RSA, startProvider } from "./provider.js";
 import { outcome, Stage } from "./support.js";

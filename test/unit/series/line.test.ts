@@ -2,12 +2,12 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { systemScheduler } from "../../../common/scheduler.js";
-import { parseCondition } from "../../../src/fields/syntax.js";
-import { LineReader, type LineSource } from "../../../src/series/line.js";
-import { LocalTime } from "../../../src/series/local-time.js";
-import { KINDS } from "../../../src/series/points.js";
-import { RunCache } from "../../../src/series/run-cache.js";
+import { parseCondition } from "../../../src/base/fields/syntax.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import { LineReader, type LineSource } from "../../../src/store/series/line.js";
+import { LocalTime } from "../../../src/store/series/local-time.js";
+import { KINDS } from "../../../src/store/series/points.js";
+import { RunCache } from "../../../src/store/series/run-cache.js";
 import { sample } from "../../support/effort.js";
 import { FOREVER, policy, query, readAll, Stream } from "../contracts/message-store.stream.js";
 import { PackedStore } from "../store/packed-store.js";

@@ -1,7 +1,7 @@
 /** Changes of access in the state machine: their effect on sessions, their ceilings and their records. */
 import { expect, it } from "vitest";
-import type { AccessChange } from "../../../src/access/model.js";
-import { limits } from "../../../src/limits/limits.js";
+import type { AccessChange } from "../../../src/base/access/model.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { change, EVERY_KIND, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";
 import { publishOf } from "../commands/arbitrary-command.js";

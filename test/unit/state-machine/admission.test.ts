@@ -1,9 +1,9 @@
 /** What commands really store, against what their checks said before. footprint.test.ts ties the counted memory to the heap. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import { chargedBytesOf } from "../../../src/limits/limits.js";
+import { chargedBytesOf } from "../../../src/base/limits/limits.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { needsRoom } from "../../../src/state-machine/disk-space.js";
 import { type Applied, bodyBytes } from "../../../src/state-machine/effects.js";
 import { COSTS } from "../../../src/state-machine/footprint.js";

@@ -1,9 +1,9 @@
 /** Alarms in the machine. A name in brackets is that of a public report about the same trouble in another system. */
 import { describe, expect, it } from "vitest";
-import type { AlarmSettings, Command, LastReading } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { ALARMS_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { AlarmSettings, Command, LastReading } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import { Chance } from "../../sim/chance.js";
 import { sample } from "../../support/effort.js";

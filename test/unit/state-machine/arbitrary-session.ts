@@ -3,8 +3,8 @@
  * a client does; which session and epoch that is, a machine that follows says.
  */
 import fc from "fast-check";
-import type { Command, Envelope, SubscriptionOptions } from "../../../src/commands/command.js";
-import { SESSION_NEVER_EXPIRES } from "../../../src/commands/command.js";
+import type { Command, Envelope, SubscriptionOptions } from "../../../src/state-machine/command.js";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
 import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { close, open, optionsOf, willOf } from "./session-script.js";

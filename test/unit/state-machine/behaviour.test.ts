@@ -1,6 +1,6 @@
 /** The rules that all nodes decide by: they change for all at one entry, and a node that does not know them stops. */
 import { expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";

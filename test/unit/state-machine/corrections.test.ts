@@ -1,7 +1,7 @@
 /** What a correction of the dates does to delayed publishes, since behaviour 8. */
 import { expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";
 import { cronOf, delayOf, everyOf } from "./delay-script.js";

@@ -1,5 +1,5 @@
 /** Delayed publishes in short. */
-import type { DelayCommand, OutgoingMessage } from "../../../src/commands/command.js";
+import type { DelayCommand, OutgoingMessage } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 
 /** Due in a second, with its key as its payload, unless `changes` and `message` say otherwise. */

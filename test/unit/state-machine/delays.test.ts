@@ -1,8 +1,8 @@
 /** Delayed publishes in the state machine, since behaviour 6. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type AccessChange, type Login, NO_LOGIN, OPEN_LOGIN } from "../../../src/access/model.js";
-import type { Command, DelayCommand } from "../../../src/commands/command.js";
+import { type AccessChange, type Login, NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
+import type { Command, DelayCommand } from "../../../src/state-machine/command.js";
 import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
 import { recordsOf } from "../../support/kept-records.js";
 import { change, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";

@@ -1,5 +1,5 @@
 /** Drives a machine as replication would: one origin, sequences and indexes in order, a clock that tests move by hand. */
-import type { Command, Envelope } from "../../../src/commands/command.js";
+import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import { Machine, type MachineOptions, type StateRecord } from "../../../src/state-machine/machine.js";
 import { keepChanges, recordsOf } from "../../support/kept-records.js";

@@ -1,10 +1,10 @@
 /** What becomes due while the disks have no room for it, and the leader's mark that says so. */
 import { describe, expect, it } from "vitest";
-import type { Command, Envelope } from "../../../src/commands/command.js";
-import { withoutRoom } from "../../../src/commands/envelope/date.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { withoutRoom } from "../../../src/commands/date.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { DueRoom } from "../../../src/replica/due-room.js";
 import { ADMISSION_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../../src/state-machine/needs.js";
 import { codeOf, encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";

@@ -1,6 +1,6 @@
 /** Edges as the log knows them: admitted by a member, and forgotten when they are declared down. */
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver, story } from "./driver.js";

@@ -1,7 +1,7 @@
 /** Topics that a publish made end when nothing of them is left; ids and offsets keep their promise when a name comes back. */
 import { beforeEach, describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { ForgottenNames } from "../../../src/state-machine/topics/forgotten-names.js";
 import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.js";
 import { publishOf } from "../commands/arbitrary-command.js";

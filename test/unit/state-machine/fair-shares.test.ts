@@ -2,9 +2,9 @@
 import { readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/encode.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { delayOf } from "./delay-script.js";
 import type { Driver } from "./driver.js";

@@ -2,10 +2,10 @@
 import { readdirSync, readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import { codeTable } from "../../../src/commands/envelope/code-table.js";
-import { ACTOR, NEWEST_VERSION, versionOf } from "../../../src/commands/envelope/format.js";
+import { codeTable } from "../../../src/commands/code-table.js";
+import { ACTOR, NEWEST_VERSION, versionOf } from "../../../src/commands/format.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { COMMAND_RULES, rulesOf } from "../../../src/state-machine/features.js";
 import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";

@@ -5,7 +5,7 @@ import {
   type OutgoingMessage,
   SESSION_NEVER_EXPIRES,
   type Will,
-} from "../../../src/commands/command.js";
+} from "../../../src/state-machine/command.js";
 
 const MESSAGE: OutgoingMessage = {
   payload: new Uint8Array(32),

@@ -1,9 +1,9 @@
 /** The counted memory of the state, against the heap after a collection. */
 import { describe, expect, it } from "vitest";
-import { type Command, immediateWrite } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";
 import { TopicTable } from "../../../src/store/messages/topic-table.js";

@@ -1,5 +1,5 @@
 /** For each kind of command, some that fit the state as it is, and that cause as much as they can beyond their own size. */
-import { type Login, NO_LOGIN } from "../../../src/access/model.js";
+import { type Login, NO_LOGIN } from "../../../src/base/access/model.js";
 import {
   type Command,
   type DelayCommand,
@@ -8,7 +8,7 @@ import {
   type PublishCommand,
   type TransactionCommand,
   type Write,
-} from "../../../src/commands/command.js";
+} from "../../../src/state-machine/command.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { Chance } from "../../sim/chance.js";
 import { publishOf } from "../commands/arbitrary-command.js";

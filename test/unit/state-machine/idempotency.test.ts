@@ -1,6 +1,6 @@
 /** Idempotency keys: the first answer again, a refusal, or a new start once forgotten. */
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver } from "./driver.js";
 

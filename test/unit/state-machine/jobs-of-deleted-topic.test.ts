@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 

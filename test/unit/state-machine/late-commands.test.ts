@@ -1,6 +1,6 @@
 /** What the state remembers of late envelopes and of ended connections. Every step is followed by a restart from the records. */
 import { beforeEach, expect, it } from "vitest";
-import type { Command, Envelope } from "../../../src/commands/command.js";
+import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { started } from "../consumers/script.js";
 import type { Driver } from "./driver.js";

@@ -4,8 +4,8 @@
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command, Envelope, OutgoingMessage } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type { Command, Envelope, OutgoingMessage } from "../../../src/state-machine/command.js";
 import type { CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import { keepChanges, recordsOf } from "../../support/kept-records.js";

@@ -1,6 +1,6 @@
 /** The machine's commands, one after the other: what each gives, what it leaves, what it lets out. */
 import { describe, expect, it } from "vitest";
-import type { Command, CreateTopicCommand } from "../../../src/commands/command.js";
+import type { Command, CreateTopicCommand } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver, START_MS, story } from "./driver.js";

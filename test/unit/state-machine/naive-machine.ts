@@ -2,8 +2,9 @@
  * The machine again, as simple as can be and slow: lists instead of indexes, everything looked for anew. Property tests hold
  * the real one against it.
  */
-import type { Command, OutgoingMessage, PublishCommand, Will } from "../../../src/commands/command.js";
-import { isWildcard } from "../../../src/topic-names/topic-name.js";
+
+import { isWildcard } from "../../../src/base/topic-names/topic-name.js";
+import type { Command, OutgoingMessage, PublishCommand, Will } from "../../../src/state-machine/command.js";
 import { NaiveSessions, SESSION_CEILINGS } from "./naive-sessions.js";
 
 interface NaiveTopic {

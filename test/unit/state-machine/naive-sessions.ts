@@ -2,13 +2,14 @@
  * Sessions as one would write them without a log to read from: every session has a queue, into which each message is put that matches
  * when it is published. Property tests hold the cursors of the real ones against it.
  */
+
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import {
   type Command,
   SESSION_NEVER_EXPIRES,
   type SubscriptionOptions,
   type Will,
-} from "../../../src/commands/command.js";
-import { filterMatches } from "../../../src/topic-names/topic-name.js";
+} from "../../../src/state-machine/command.js";
 
 /** What one session is to be sent of one message. */
 export interface NaiveDelivery {

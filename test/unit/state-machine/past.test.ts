@@ -1,8 +1,8 @@
 /** Subscriptions of kept sessions that begin in the past: their passes, and the bytes of command and record. */
 import { expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { PAST_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { decodeProgress } from "../../../src/state-machine/sessions/session-records.js";
 import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";

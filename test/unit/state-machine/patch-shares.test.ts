@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { NO_LOGIN } from "../../../src/access/model.js";
-import type { Command } from "../../../src/commands/command.js";
+import { NO_LOGIN } from "../../../src/base/access/model.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { bodyBytes } from "../../../src/state-machine/effects.js";
 import { documentOf, patchOf } from "../../support/patches.js";
 import { appended, Driver } from "./driver.js";

@@ -1,6 +1,6 @@
 /** How far a session is, and the packet identifiers of its publishes: what an acknowledgement leaves behind. */
 import { describe, expect, it } from "vitest";
-import type { Command, SessionProgress } from "../../../src/commands/command.js";
+import type { Command, SessionProgress } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver } from "./driver.js";
 import { close, open, progress, subscribe } from "./session-script.js";

@@ -1,6 +1,6 @@
 /** Retained messages (MQTT 3.1.1, 3.3.1.3): the last one in log order, or none. */
 import { describe, expect, it } from "vitest";
-import type { Command, OutgoingMessage } from "../../../src/commands/command.js";
+import type { Command, OutgoingMessage } from "../../../src/state-machine/command.js";
 import { clientNumberOf, type StoredMessage } from "../../../src/state-machine/effects.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver, START_MS } from "./driver.js";

@@ -1,9 +1,9 @@
 /** Retention rules in the machine: which are taken, which one holds, what a full budget refuses, and their bytes. */
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { RETENTION_RULES_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";
 import { delayOf } from "./delay-script.js";

@@ -1,5 +1,5 @@
 /** Changes of retention rules in short. */
-import type { RetentionChange, RetentionRule } from "../../../src/commands/command.js";
+import type { RetentionChange, RetentionRule } from "../../../src/state-machine/command.js";
 
 export const FOREVER = Number.POSITIVE_INFINITY;
 

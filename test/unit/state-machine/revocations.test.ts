@@ -1,10 +1,10 @@
 /** Since behaviour 6: commands whose right is gone, logouts, and the client ids that other users hold. */
 import { expect, it } from "vitest";
-import { type AccessChange, type Login, NO_LOGIN, OPEN_LOGIN } from "../../../src/access/model.js";
-import type { Command } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
-import { EnvelopeEncoder } from "../../../src/commands/envelope/encode.js";
-import { limits } from "../../../src/limits/limits.js";
+import { type AccessChange, type Login, NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/encode.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { change, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";
 import { publishOf } from "../commands/arbitrary-command.js";

@@ -1,8 +1,8 @@
 /** Schedules in the state machine, since behaviour 7. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command, DelayCommand } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type { Command, DelayCommand } from "../../../src/state-machine/command.js";
 import { decodeDelay } from "../../../src/state-machine/delays/delay-records.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { recordsOf } from "../../support/kept-records.js";

@@ -1,8 +1,8 @@
 /** The logins of a login service in the state machine: their own grants count wherever a login is judged again. */
 import { expect, it } from "vitest";
-import type { Login } from "../../../src/access/model.js";
-import type { Command } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import type { Login } from "../../../src/base/access/model.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { change, grant, loginOf, user } from "../access/changes.js";
 import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";

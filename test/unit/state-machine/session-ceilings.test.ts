@@ -1,6 +1,6 @@
 /** Everything that a client can make the replicated state hold has a ceiling. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
 import { close, open, optionsOf, willOf } from "./session-script.js";

@@ -4,11 +4,11 @@
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { CommandResult, Effect, StoredMessage } from "../../../src/state-machine/effects.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import type { Session } from "../../../src/state-machine/sessions/session-view.js";
-import { filterMatches } from "../../../src/topic-names/topic-name.js";
 import { keepChanges, recordsOf } from "../../support/kept-records.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
 import { clusterHistory } from "./arbitrary-session.js";

@@ -1,6 +1,6 @@
 /** Sessions and their connections, by clause of the standard: what a CONNECT finds, what an end leaves. */
 import { describe, expect, it } from "vitest";
-import { SESSION_NEVER_EXPIRES } from "../../../src/commands/command.js";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver, START_MS } from "./driver.js";

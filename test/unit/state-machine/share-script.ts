@@ -1,5 +1,5 @@
 /** A machine with shared subscriptions, its clients by name, for tests that read as scripts. */
-import type { OpenSessionCommand, SubscriptionOptions } from "../../../src/commands/command.js";
+import type { OpenSessionCommand, SubscriptionOptions } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";

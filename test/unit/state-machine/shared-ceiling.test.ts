@@ -4,7 +4,7 @@
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
 import { close, open, progress, subscribe, TICK } from "./session-script.js";

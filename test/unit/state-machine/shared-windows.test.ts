@@ -1,8 +1,8 @@
 /** The window of a member and the return of its unsent messages: from which behaviour they hold, and their bytes. */
 import { expect, test } from "vitest";
-import { ByteWriter } from "../../../src/commands/codec/byte-writer.js";
-import type { SessionProgress } from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+import { ByteWriter } from "../../../src/base/codec/byte-writer.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type { SessionProgress } from "../../../src/state-machine/command.js";
 import { decodeMember, encodeMember } from "../../../src/state-machine/shares/shared-records.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
 import { progress } from "./session-script.js";

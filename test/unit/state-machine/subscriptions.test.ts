@@ -1,7 +1,7 @@
 /** Subscriptions of kept sessions, by clause (MQTT 5.0, 3.8 and 3.10): what they match, what they replace, which retained messages they ask for. */
 import { describe, expect, it } from "vitest";
-import type { Command, SessionProgress, SubscriptionOptions } from "../../../src/commands/command.js";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
+import type { Command, SessionProgress, SubscriptionOptions } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
 import { close, open, optionsOf, progress, subscribe, unsubscribe } from "./session-script.js";

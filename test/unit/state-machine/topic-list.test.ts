@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Command } from "../../../src/commands/command.js";
+import type { Command } from "../../../src/state-machine/command.js";
 import { type Topic, TopicList } from "../../../src/state-machine/topics/topics.js";
 import { collect } from "../../support/garbage.js";
 import { Driver } from "./driver.js";

@@ -1,8 +1,8 @@
 /** The tree finds what `filterMatches` says of each name by itself, whatever came and went before. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
 import { TopicTree } from "../../../src/state-machine/topics/topic-tree.js";
-import { filterMatches, isTopicFilter } from "../../../src/topic-names/topic-name.js";
 
 const level = fc.constantFrom("a", "b", "", "$x");
 const name = fc

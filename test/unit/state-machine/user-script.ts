@@ -1,7 +1,7 @@
 /** A machine with users, and their commands in short. */
-import { type Login, NO_LOGIN } from "../../../src/access/model.js";
-import type { Command, ConsumerSettings } from "../../../src/commands/command.js";
+import { type Login, NO_LOGIN } from "../../../src/base/access/model.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command, ConsumerSettings } from "../../../src/state-machine/command.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
 import { delayOf } from "./delay-script.js";
 import { Driver } from "./driver.js";

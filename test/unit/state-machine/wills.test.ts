@@ -1,6 +1,6 @@
 /** Wills, by clause (MQTT 5.0, 3.1.2.5 and 3.1.3.2; MQTT 3.1.1, 3.1.2.5): when they are published, and when not. */
 import { describe, expect, it } from "vitest";
-import type { Command, Will } from "../../../src/commands/command.js";
+import type { Command, Will } from "../../../src/state-machine/command.js";
 import { appended, Driver, START_MS, story } from "./driver.js";
 import { close, open, TICK, willOf } from "./session-script.js";
 

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { threadProgram } from "../../../src/runtime/package.js";
+import { threadProgram } from "../../../src/base/runtime/package.js";
 import type { Chores } from "../../../src/store/chores.js";
 import { ChoresThread } from "../../../src/store/chores-thread.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";

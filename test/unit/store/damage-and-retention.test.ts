@@ -1,6 +1,6 @@
 /** Retention beside a damaged file, and after its repair. */
 import { describe, expect, it } from "vitest";
-import type { RetentionRule } from "../../../src/commands/command.js";
+import type { RetentionRule } from "../../../src/state-machine/command.js";
 import type { TopicLimits } from "../../../src/store/message-store.js";
 import { FOREVER, policy, readAll, Stream } from "../contracts/message-store.stream.js";
 import { fleet, PackedStore } from "./packed-store.js";

@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, it } from "vitest";
-import type { Random } from "../../../src/runtime/random.js";
+import type { Random } from "../../../src/base/runtime/random.js";
 import type { StoreMark, TopicSelection } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { sample } from "../../support/effort.js";

@@ -1,7 +1,7 @@
 /** A small set beside a real one: whatever is done to it, also by those who go through it. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { SmallSet } from "../../../src/topic-names/small-set.js";
+import { SmallSet } from "../../../src/base/topic-names/small-set.js";
 
 test("holds what a set holds, in the same order", () => {
   const step = fc.record({ value: fc.nat(4), remove: fc.boolean() });

@@ -1,13 +1,13 @@
 /** Topic names and filters, by table; the examples are the standard's where it has some. */
 import { describe, expect, test } from "vitest";
-import { limits } from "../../../src/limits/limits.js";
+import { limits } from "../../../src/base/limits/limits.js";
 import {
   filterMatches,
   isShareName,
   isTopicFilter,
   isTopicName,
   isWildcard,
-} from "../../../src/topic-names/topic-name.js";
+} from "../../../src/base/topic-names/topic-name.js";
 
 const LONGEST = "x".repeat(limits.topicBytesMax);
 const DEEPEST = "/".repeat(limits.topicLevelsMax - 1);

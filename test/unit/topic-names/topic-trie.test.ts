@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { filterMatches } from "../../../src/topic-names/topic-name.js";
-import { TopicTrie } from "../../../src/topic-names/topic-trie.js";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
+import { TopicTrie } from "../../../src/base/topic-names/topic-trie.js";
 import { collect } from "../../support/garbage.js";
 import { seededRandom } from "../../support/seeded-random.js";
 

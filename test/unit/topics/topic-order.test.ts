@@ -1,7 +1,7 @@
 /** Names in their order find what asking about each of them finds, with few looks. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { filterMatches, isWildcard } from "../../../src/topic-names/topic-name.js";
+import { filterMatches, isWildcard } from "../../../src/base/topic-names/topic-name.js";
 import { TopicOrder } from "../../../src/topics/topic-order.js";
 
 /** Levels that sort around the separator, and one that is a part of another. */

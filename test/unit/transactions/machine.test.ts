@@ -1,13 +1,13 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
 import {
   type Command,
   type Condition,
   immediateWrite,
   type TransactionCommand,
   type Write,
-} from "../../../src/commands/command.js";
-import { decodeEnvelope } from "../../../src/commands/envelope/decode.js";
+} from "../../../src/state-machine/command.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";

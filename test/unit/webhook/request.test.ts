@@ -1,7 +1,7 @@
 /** What a receiver gets, verified by the Standard Webhooks library. */
 import { expect, it } from "vitest";
-import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/commands/message-properties.js";
 import { makeDestination, rotateSecret } from "../../../src/protocols/webhook/destination.js";
+import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
 import { isSigned, receiver } from "../../support/endpoints.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { MESSAGE, testSender } from "./support.js";

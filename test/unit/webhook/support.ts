@@ -1,7 +1,7 @@
 /** A sender whose resolver and dialer are the test's: whatever address it is given, it can reach only 127.0.0.1. */
 import { onTestFinished } from "vitest";
+import { systemClock } from "../../../src/base/runtime/clock.js";
 import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
-import type { Push, PushOutcome } from "../../../src/consumers/sender.js";
 import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
 import { propertyHeaders } from "../../../src/protocols/http/message/properties.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
@@ -9,7 +9,7 @@ import { systemDial } from "../../../src/protocols/webhook/connect.js";
 import { makeDestination } from "../../../src/protocols/webhook/destination.js";
 import { createGuard } from "../../../src/protocols/webhook/guard.js";
 import { createWebhookSender, type SenderParts } from "../../../src/protocols/webhook/sender.js";
-import { systemClock } from "../../../src/runtime/clock.js";
+import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import { Calendar } from "../../../src/state-machine/stream/calendar.js";
 

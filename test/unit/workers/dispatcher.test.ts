@@ -2,9 +2,9 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, Socket } from "node:net";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { silentLogger } from "../../../src/runtime/logger.js";
-import { Dispatcher, type Taker } from "../../../src/workers/dispatcher.js";
-import type { Borrower } from "../../../src/workers/loan.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { Dispatcher, type Taker } from "../../../src/node/workers/dispatcher.js";
+import type { Borrower } from "../../../src/node/workers/loan.js";
 import { eventually } from "../../support/eventually.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

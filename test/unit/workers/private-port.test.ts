@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { expect, it, onTestFinished } from "vitest";
-import { dialNode, PrivatePort } from "../../../src/workers/private-port.js";
+import { dialNode, PrivatePort } from "../../../src/node/workers/private-port.js";
 
 it("takes only connections with its secret, and loses no byte behind the greeting", async () => {
   const taken: unknown[] = [];

@@ -1,13 +1,13 @@
 import { expect, it } from "vitest";
+import { cpuQuota } from "../../../src/base/runtime/cores.js";
 import { defaultConfig, loadConfig } from "../../../src/config/config.js";
-import { cpuQuota } from "../../../src/runtime/cores.js";
 import {
   autoWorkers,
   heapFlags,
   inheritedFlags,
   ownMemory,
   workerConfig,
-} from "../../../src/workers/sizing.js";
+} from "../../../src/node/workers/sizing.js";
 
 const MIB = 1024 ** 2;
 

@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, it, onTestFinished, vi } from "vitest";
+import { createLogger } from "../../../src/base/runtime/logger.js";
 import { defaultConfig } from "../../../src/config/config.js";
-import { createLogger } from "../../../src/runtime/logger.js";
-import { Workers } from "../../../src/workers/workers.js";
+import { Workers } from "../../../src/node/workers/workers.js";
 import { eventually } from "../../support/eventually.js";
 
 /** `onStart` is the script's answer to its node's first message. It ignores all others. */

@@ -1,6 +1,6 @@
 /** Gives a node the users and grants that it lacks. */
 import * as z from "zod";
-import { ADMINS } from "../../../access/model.js";
+import { ADMINS } from "../../../base/access/model.js";
 import { ANSWERS, call } from "../../access/api.js";
 import { noteClosed } from "../../access/warnings.js";
 import { counted } from "../../base/output.js";

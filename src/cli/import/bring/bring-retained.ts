@@ -1,6 +1,6 @@
 /** Gives a node the retained messages that it lacks, and keeps them from going out over the bridges a second time. */
-import { ANONYMOUS, EVERYONE, USERS } from "../../../access/model.js";
-import { filterMatches } from "../../../topic-names/topic-name.js";
+import { ANONYMOUS, EVERYONE, USERS } from "../../../base/access/model.js";
+import { filterMatches } from "../../../base/topic-names/topic-name.js";
 import { counted } from "../../base/output.js";
 import type { Plan } from "../plan/plan.js";
 import { change, findConsumer, isWaiting } from "./bring-bridges.js";

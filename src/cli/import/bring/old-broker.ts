@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import querystring from "node:querystring";
 import { type ConnectionOptions, rootCertificates } from "node:tls";
 import { asError, systemCode } from "../../../../common/errors.js";
-import { ConfigError } from "../../../errors.js";
+import { ConfigError } from "../../../base/errors.js";
 import { fileText } from "../../access/given-input.js";
 import { ClientFailure } from "../../base/failure.js";
 import { askHidden } from "../../base/hidden-input.js";

@@ -4,8 +4,8 @@ import type { Duplex } from "node:stream";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import type { IConnackPacket, IConnectPacket, Packet } from "mqtt-packet";
 import WebSocket, { createWebSocketStream } from "ws";
-import { MqttClient } from "../../../mqtt-client/client.js";
-import { type Publish, publishOf } from "../../../mqtt-client/publish.js";
+import { MqttClient } from "../../../protocols/mqtt-client/client.js";
+import { type Publish, publishOf } from "../../../protocols/mqtt-client/publish.js";
 
 export type Message = Publish;
 

@@ -2,10 +2,10 @@
 import { statSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import { systemCode } from "../../../../common/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import { yamlText } from "../../../config/encoding.js";
 import { readUpTo } from "../../../config/paths.js";
 import { formatBytes } from "../../../config/units.js";
-import { limits } from "../../../limits/limits.js";
 
 /** Its message has the cause and the remedy. */
 export class UnusableFile extends Error {}

@@ -1,5 +1,5 @@
 /** A bridge's `topic` lines as its mappings, with the lines that decide what becomes of the messages of an outage. */
-import { isTopicFilter } from "../../../topic-names/topic-name.js";
+import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
 import type { Line, Section } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
 

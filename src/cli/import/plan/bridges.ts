@@ -1,6 +1,6 @@
 /** The `connection` blocks as the bodies of `PUT /consumers/NAME`. */
 import { hostname } from "node:os";
-import { isConsumerName, isTopicName } from "../../../topic-names/topic-name.js";
+import { isConsumerName, isTopicName } from "../../../base/topic-names/topic-name.js";
 import type { Line, Section } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
 import { type Mapping, planTopics } from "./bridge-topics.js";

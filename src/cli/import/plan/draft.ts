@@ -1,5 +1,5 @@
 /** What the parts of a plan fill in: the settings file, and remarks that belong to no line. */
-import { ConfigError } from "../../../errors.js";
+import { ConfigError } from "../../../base/errors.js";
 import type { Line, Verdict, VerdictKind } from "../conf/line.js";
 import { UnusableFile } from "../conf/paths.js";
 

@@ -1,8 +1,9 @@
 /** Decides what becomes of each line of mosquitto.conf. It reads files, and changes nothing. */
+
+import { ConfigError } from "../../../base/errors.js";
 import { loadConfig } from "../../../config/config.js";
 import type { ServeConfig } from "../../../config/serve-config.js";
-import { ConfigError } from "../../../errors.js";
-import type { Imported } from "../../../security/mosquitto-files.js";
+import type { Imported } from "../../../services/security/mosquitto-files.js";
 import type { Verdict } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
 import { type PlannedBridge, planBridges } from "./bridges.js";

@@ -1,6 +1,10 @@
 /** The password files and the ACL file as the body of `POST /access/import`, and what the node will make of it. */
-import { JangadaError } from "../../../errors.js";
-import { type Imported, importOfMosquitto, type MosquittoFiles } from "../../../security/mosquitto-files.js";
+import { JangadaError } from "../../../base/errors.js";
+import {
+  type Imported,
+  importOfMosquitto,
+  type MosquittoFiles,
+} from "../../../services/security/mosquitto-files.js";
 import type { Logins, RulesFile } from "./logins.js";
 
 /** Has no password and no certificate can confer `@admins`, so it gives no way in until a password is set. */

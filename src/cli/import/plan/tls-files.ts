@@ -6,7 +6,7 @@ import {
   type CertificatePair,
   pairOf,
   type TlsFile,
-} from "../../../security/certificate-files.js";
+} from "../../../services/security/certificate-files.js";
 import type { Line } from "../conf/line.js";
 import { readBytes, UnusableFile, unusable } from "../conf/paths.js";
 import type { Conf } from "../conf/read-conf.js";

@@ -4,11 +4,11 @@
  */
 
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import type { Login } from "../../../access/model.js";
-import type { ErrorCode } from "../../../errors.js";
-import type { Clock } from "../../../runtime/clock.js";
-import type { Logger } from "../../../runtime/logger.js";
-import { withoutReplySecret } from "../../../topic-names/topic-name.js";
+import type { Login } from "../../../base/access/model.js";
+import type { ErrorCode } from "../../../base/errors.js";
+import type { Clock } from "../../../base/runtime/clock.js";
+import type { Logger } from "../../../base/runtime/logger.js";
+import { withoutReplySecret } from "../../../base/topic-names/topic-name.js";
 import type { RequestHead } from "../request/request-head.js";
 import { pathOf } from "../request/topic-path.js";
 

@@ -1,8 +1,8 @@
 /** Checks changes of access and puts them into words. */
 
-import { problemOfChange } from "../../../access/check.js";
-import { type AccessChange, LIMIT_NAMES, type User } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
+import { problemOfChange } from "../../../base/access/check.js";
+import { type AccessChange, LIMIT_NAMES, type User } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
 
 /** Quoted where it could be misread. It searches, because matching all of a name of megabytes overflows the stack. */
 function word(text: string): string {

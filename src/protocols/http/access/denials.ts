@@ -1,5 +1,5 @@
 /** Keeps refused logins and missing rights for the search of clients. HTTP has no client ids, so they go by user and address. */
-import type { ClientEvents } from "../../../overview/clients/events.js";
+import type { ClientEvents } from "../../../services/overview/clients/events.js";
 import type { Problem } from "../problem.js";
 import type { RequestHead } from "../request/request-head.js";
 import type { Guard } from "./guard.js";

@@ -8,12 +8,12 @@ import {
   NO_LIMITS,
   type User,
   type UserLimits,
-} from "../../../access/model.js";
-import type { AccessRules } from "../../../access/rules.js";
-import { JangadaError } from "../../../errors.js";
-import { limits as accessLimits } from "../../../limits/limits.js";
-import { checkIssuer, type IssuerSettings, withoutSecrets } from "../../../security/issuers.js";
-import { isPasswordHash } from "../../../security/passwords.js";
+} from "../../../base/access/model.js";
+import type { AccessRules } from "../../../base/access/rules.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits as accessLimits } from "../../../base/limits/limits.js";
+import { checkIssuer, type IssuerSettings, withoutSecrets } from "../../../services/security/issuers.js";
+import { isPasswordHash } from "../../../services/security/passwords.js";
 import { sortedGroups } from "./changes.js";
 
 /** Templates and spreadsheets put numbers and switches in quotes, and people type words in any case. */

@@ -2,16 +2,16 @@
 
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../../access/model.js";
+import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits, loginLimits } from "../../../base/limits/limits.js";
+import type { Clock } from "../../../base/runtime/clock.js";
 import type { Broker } from "../../../broker.js";
 import type { ClusterControl } from "../../../cluster-control.js";
-import { JangadaError } from "../../../errors.js";
-import { limits, loginLimits } from "../../../limits/limits.js";
-import type { Clock } from "../../../runtime/clock.js";
-import { certificateOf } from "../../../security/client-certificate.js";
-import type { Credentials } from "../../../security/credentials.js";
-import type { Gate } from "../../../security/gate.js";
-import { type Ticket, Tickets } from "../../../security/tickets.js";
+import { certificateOf } from "../../../services/security/client-certificate.js";
+import type { Credentials } from "../../../services/security/credentials.js";
+import type { Gate } from "../../../services/security/gate.js";
+import { type Ticket, Tickets } from "../../../services/security/tickets.js";
 import { cookieName, cookieValue, credentialsOf } from "./headers.js";
 import { assertMet, isRefusal } from "./requirement.js";
 

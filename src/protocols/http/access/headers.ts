@@ -2,8 +2,8 @@
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
-import { JangadaError } from "../../../errors.js";
-import type { Credentials } from "../../../security/credentials.js";
+import { JangadaError } from "../../../base/errors.js";
+import type { Credentials } from "../../../services/security/credentials.js";
 
 /** Throws `login_failed`, without repeating any of the header. */
 export function credentialsOf(authorization: string): Credentials {

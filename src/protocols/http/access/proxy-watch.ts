@@ -1,8 +1,8 @@
 /** Notices a proxy in front of a node without users. Such a node takes every client for an administrator, and so every visitor of the proxy. */
 import type { IncomingMessage } from "node:http";
-import type { Clock } from "../../../runtime/clock.js";
-import type { Logger } from "../../../runtime/logger.js";
-import type { Gate } from "../../../security/gate.js";
+import type { Clock } from "../../../base/runtime/clock.js";
+import type { Logger } from "../../../base/runtime/logger.js";
+import type { Gate } from "../../../services/security/gate.js";
 
 /** A host program without a logger gets this line, which its thread knows by the first words, as a warning of the process. */
 const PROXIED =

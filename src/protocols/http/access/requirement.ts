@@ -1,8 +1,8 @@
 /** The requirements that a route can declare, and the refusal of a login that does not meet one. */
-import type { Login } from "../../../access/model.js";
-import { JangadaError, LOGIN_ENDED } from "../../../errors.js";
-import type { Gate } from "../../../security/gate.js";
-import { isReplyTopic } from "../../../topic-names/topic-name.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError, LOGIN_ENDED } from "../../../base/errors.js";
+import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
+import type { Gate } from "../../../services/security/gate.js";
 
 /** Each requirement with its description in /openapi.json. */
 export const REQUIREMENTS = {

@@ -1,10 +1,10 @@
 /** The part of its filters that a stream may read, and its place within its user's limits. */
-import type { Login } from "../../../access/model.js";
-import { narrowedBytes, type Rights } from "../../../access/rights.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import type { Gate } from "../../../security/gate.js";
-import type { Account } from "../../../security/usage.js";
+import type { Login } from "../../../base/access/model.js";
+import { narrowedBytes, type Rights } from "../../../base/access/rights.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Gate } from "../../../services/security/gate.js";
+import type { Account } from "../../../services/security/usage.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { assertMet, refusal } from "./requirement.js";
 

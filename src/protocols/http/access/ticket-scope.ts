@@ -1,8 +1,8 @@
 /** Turns a request with a ticket into the request for the stream that the ticket stands for. */
 import type { IncomingMessage } from "node:http";
-import { NO_LOGIN } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import type { TicketScope } from "../../../security/tickets.js";
+import { NO_LOGIN } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import type { TicketScope } from "../../../services/security/tickets.js";
 import { Query } from "../request/query.js";
 import { REDEEMED } from "../request/ticket-address.js";
 import type { Audit } from "./audit.js";

@@ -1,10 +1,10 @@
 /** Explains one decision. The answer comes from the rights that the edges use; only the reason is worked out here. */
-import { expand, overlap } from "../../../access/filters.js";
-import { type AccessGrant, ADMINS, type Login, NO_LOGIN, type Right } from "../../../access/model.js";
-import type { AccessRules } from "../../../access/rules.js";
-import { JangadaError } from "../../../errors.js";
-import type { Gate } from "../../../security/gate.js";
-import { bridgeOf, isTopicFilter, isTopicName } from "../../../topic-names/topic-name.js";
+import { expand, overlap } from "../../../base/access/filters.js";
+import { type AccessGrant, ADMINS, type Login, NO_LOGIN, type Right } from "../../../base/access/model.js";
+import type { AccessRules } from "../../../base/access/rules.js";
+import { JangadaError } from "../../../base/errors.js";
+import { bridgeOf, isTopicFilter, isTopicName } from "../../../base/topic-names/topic-name.js";
+import type { Gate } from "../../../services/security/gate.js";
 import { grantRows } from "./document.js";
 
 export interface Question {

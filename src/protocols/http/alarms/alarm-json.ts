@@ -1,12 +1,12 @@
 /** Alarm rules as requests write them and as answers show them. */
 import * as z from "zod";
+import { JangadaError } from "../../../base/errors.js";
 import type { Broker } from "../../../broker.js";
-import type { AlarmSettings } from "../../../commands/command.js";
 import { formatDurationMs, readDuration } from "../../../config/units.js";
-import { JangadaError } from "../../../errors.js";
 import { jsonValueOf } from "../../../state-machine/alarms/alarm-message.js";
 import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.js";
 import { problemOfAlarm } from "../../../state-machine/alarms/criteria.js";
+import type { AlarmSettings } from "../../../state-machine/command.js";
 import { refuseDoubt } from "../../duration-rules.js";
 import { timestamp } from "../message/envelope.js";
 import { count, type Json } from "../routes/route.js";

@@ -1,11 +1,11 @@
 /** /alarms: the rules that tell when a topic falls silent or has a wrong value. */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import type { AlarmSettings, LastReading } from "../../../commands/command.js";
-import { JangadaError } from "../../../errors.js";
+import { JangadaError } from "../../../base/errors.js";
 import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.js";
 import { isSameKind, isSameSettings } from "../../../state-machine/alarms/criteria.js";
 import { GRACE_MS } from "../../../state-machine/alarms/hearing.js";
+import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { managed } from "../context.js";
 import { flag } from "../request/query.js";

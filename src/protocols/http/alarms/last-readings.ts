@@ -1,9 +1,10 @@
 /** Judges the last message of each topic by a rule that is being set. The state machine sees only the messages that come later. */
+
+import { filterMatches, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { TopicView } from "../../../broker.js";
-import type { AlarmSettings, LastReading } from "../../../commands/command.js";
 import { Criteria, keptValue, NO_READING } from "../../../state-machine/alarms/criteria.js";
+import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
-import { filterMatches, isWildcard } from "../../../topic-names/topic-name.js";
 import type { HttpContext } from "../context.js";
 
 export interface Survey {

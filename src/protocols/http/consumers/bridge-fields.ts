@@ -1,8 +1,8 @@
 /** The fields of a bridge in requests and answers. What they must satisfy together is checked in protocols/bridge/destination.ts. */
 import * as z from "zod";
-import { NOTIFICATIONS, PROTOCOLS } from "../../../consumers/bridge/bridge-settings.js";
-import { limits } from "../../../limits/limits.js";
-import { isPrintable, utf8Bytes } from "../../../topic-names/topic-name.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isPrintable, utf8Bytes } from "../../../base/topic-names/topic-name.js";
+import { NOTIFICATIONS, PROTOCOLS } from "../../../services/consumers/bridge/bridge-settings.js";
 import { timestamp } from "../message/envelope.js";
 
 /** The longest string or binary value of MQTT (1.5.4, 1.5.6), and its longest keep-alive. */

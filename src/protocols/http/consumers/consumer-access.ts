@@ -1,8 +1,8 @@
 /** Finds the consumer that a request names, and decides whether the client may use it. */
 import * as z from "zod";
-import type { Login } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import type { Gate } from "../../../security/gate.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import type { Gate } from "../../../services/security/gate.js";
 import { type Consumer, mayPull, problemOfName } from "../../../state-machine/consumers/consumer-view.js";
 import { assertMet, refusal } from "../access/requirement.js";
 import type { HttpContext } from "../context.js";

@@ -1,11 +1,11 @@
 /** A consumer as the routes show it. */
 import * as z from "zod";
-import type { Login } from "../../../access/model.js";
-import { readBridge } from "../../../consumers/bridge/bridge-settings.js";
-import { limits } from "../../../limits/limits.js";
-import { stateOf } from "../../../overview/consumers.js";
-import { type LagTable, NO_LAG } from "../../../overview/lags.js";
-import { CONSUMER_STATES } from "../../../overview/report.js";
+import type { Login } from "../../../base/access/model.js";
+import { limits } from "../../../base/limits/limits.js";
+import { readBridge } from "../../../services/consumers/bridge/bridge-settings.js";
+import { stateOf } from "../../../services/overview/consumers.js";
+import { type LagTable, NO_LAG } from "../../../services/overview/lags.js";
+import { CONSUMER_STATES } from "../../../services/overview/report.js";
 import { type Consumer, hasOwnRetries, isBridge } from "../../../state-machine/consumers/consumer-view.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { describeBridge } from "../../bridge/destination.js";

@@ -1,14 +1,14 @@
 /** The settings of a consumer as clients send them: their schemas, defaults and checks. */
 import * as z from "zod";
-import { isGroupName, isUserName } from "../../../access/check.js";
-import { overlap } from "../../../access/filters.js";
-import type { AccessRules } from "../../../access/rules.js";
+import { isGroupName, isUserName } from "../../../base/access/check.js";
+import { overlap } from "../../../base/access/filters.js";
+import type { AccessRules } from "../../../base/access/rules.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import type { Broker } from "../../../broker.js";
-import { type ConsumerSettings, SEEK_LATEST } from "../../../commands/command.js";
-import { readBridge, writeBridge } from "../../../consumers/bridge/bridge-settings.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.js";
 import { SET_ASIDE_SINCE } from "../../../state-machine/behaviour.js";
+import { type ConsumerSettings, SEEK_LATEST } from "../../../state-machine/command.js";
 import {
   DEFAULT_RETRIES,
   isBridge,

@@ -1,7 +1,7 @@
 /** A failing job or a dead letter as the routes show it. */
 import * as z from "zod";
 import type { Broker } from "../../../broker.js";
-import type { FailedJob } from "../../../consumers/failed-jobs.js";
+import type { FailedJob } from "../../../services/consumers/failed-jobs.js";
 import { eventId, timestamp } from "../message/envelope.js";
 
 const PREVIEW_BYTES = 2_000;

@@ -1,9 +1,9 @@
 /** The pulls that this edge is serving. Each ends when its client leaves, its right ends or the node stops. */
 import type { ServerResponse } from "node:http";
-import type { Login } from "../../../access/model.js";
-import type { Delivery, Pull, PullRequest } from "../../../consumers/consumers.js";
-import { JangadaError } from "../../../errors.js";
-import type { Cancel } from "../../../runtime/clock.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import type { Cancel } from "../../../base/runtime/clock.js";
+import type { Delivery, Pull, PullRequest } from "../../../services/consumers/consumers.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
 import type { HttpContext } from "../context.js";
 import { consumerOfWorker, isWorker } from "./consumer-access.js";

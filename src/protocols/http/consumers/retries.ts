@@ -1,8 +1,8 @@
 /** The settings that decide when a message becomes a dead letter: their schemas, and how a request changes them. */
 import * as z from "zod";
-import type { ConsumerSettings } from "../../../commands/command.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { ConsumerSettings } from "../../../state-machine/command.js";
 import { DEFAULT_RETRIES } from "../../../state-machine/consumers/consumer-view.js";
 
 const SECONDS_MAX = limits.consumerWaitMsMax / 1_000;

@@ -2,10 +2,11 @@
  * The marks of a message: the name of its event, and whether it is the last of a stream. They are stored as MQTT 5 user
  * properties, so any publisher can write any text there, and a name is checked again when it is read. Pure.
  */
-import { buildMessageProperties, readMessageProperties } from "../../../commands/message-properties.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import { isPrintable, utf8Bytes } from "../../../topic-names/topic-name.js";
+
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isPrintable, utf8Bytes } from "../../../base/topic-names/topic-name.js";
+import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.js";
 
 const EVENT_PROPERTY = "jangada-event";
 const END_PROPERTY = "jangada-end";

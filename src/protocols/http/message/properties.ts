@@ -4,16 +4,16 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { NO_PROPERTIES } from "../../../commands/command.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isPrintable } from "../../../base/topic-names/topic-name.js";
+import { NO_PROPERTIES } from "../../../state-machine/command.js";
+import type { StoredMessage } from "../../../state-machine/effects.js";
 import {
   buildMessageProperties,
   type MessageProperties,
   readMessageProperties,
-} from "../../../commands/message-properties.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
-import { isPrintable } from "../../../topic-names/topic-name.js";
+} from "../../../state-machine/message-properties.js";
 import { isTraceName } from "../../trace.js";
 import { isGuardName, ownNameOf } from "../../version-rules.js";
 import { marksIn } from "./marks.js";

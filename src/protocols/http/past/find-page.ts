@@ -1,6 +1,6 @@
 /** Finds and reads the page of history that a request asks for, forwards or backwards. */
 import type { ServerResponse } from "node:http";
-import { limits } from "../../../limits/limits.js";
+import { limits } from "../../../base/limits/limits.js";
 import { bodyBytes, type StoredMessage } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { type Past, startOfPast } from "../../past-rules.js";

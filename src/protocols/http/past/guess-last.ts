@@ -2,8 +2,8 @@
  * Reads a topic's last messages about once. A search for their beginning reads them all, and the page would read them again.
  * Most devices publish at a steady pace, so the newest few messages tell where the others begin.
  */
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import { bodyBytes } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
 

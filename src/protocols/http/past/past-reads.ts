@@ -3,10 +3,10 @@
  * time, so a turn of the event loop has a step of one reader and not of all.
  */
 import type { ServerResponse } from "node:http";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Clock } from "../../../base/runtime/clock.js";
 import type { Broker } from "../../../broker.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import type { Clock } from "../../../runtime/clock.js";
 import { RequestQueue } from "../request-queue.js";
 
 /** Messages a second. Below this, readers take no turns. */

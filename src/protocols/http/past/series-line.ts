@@ -1,14 +1,14 @@
 /** Reads one line of a series from the broker, and says what its reader should know of the messages that gave no point. */
 import type { ServerResponse } from "node:http";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import type { FieldPath } from "../../../base/fields/syntax.js";
+import { limits } from "../../../base/limits/limits.js";
 import type { Broker, TopicView } from "../../../broker.js";
-import type { FieldPath } from "../../../fields/syntax.js";
-import { limits } from "../../../limits/limits.js";
-import { type Line, LineReader, type LineSource } from "../../../series/line.js";
-import { hintOf, shown, unreadText } from "../../../series/notices.js";
-import type { Point } from "../../../series/points.js";
-import { ownTimeOf, type Selection, type Tally } from "../../../series/readings.js";
-import type { RunCache } from "../../../series/run-cache.js";
+import { type Line, LineReader, type LineSource } from "../../../store/series/line.js";
+import { hintOf, shown, unreadText } from "../../../store/series/notices.js";
+import type { Point } from "../../../store/series/points.js";
+import { ownTimeOf, type Selection, type Tally } from "../../../store/series/readings.js";
+import type { RunCache } from "../../../store/series/run-cache.js";
 import { type Past, startOfPast, timeMsOf } from "../../past-rules.js";
 import type { HttpContext } from "../context.js";
 import { type End, throughOf } from "./before.js";

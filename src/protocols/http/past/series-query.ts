@@ -1,8 +1,6 @@
 /** What a request for a series asks, apart from its topics and fields. */
 import * as z from "zod";
-import { readDuration, type Warn } from "../../../config/units.js";
-import { ZONE_RULE, zoneNamed } from "../../../config/zone.js";
-import { JangadaError } from "../../../errors.js";
+import { JangadaError } from "../../../base/errors.js";
 import {
   CONDITION_RULE,
   type Condition,
@@ -10,11 +8,13 @@ import {
   type FieldPath,
   parseCondition,
   parseField,
-} from "../../../fields/syntax.js";
-import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type Step } from "../../../series/grid.js";
-import { LocalTime } from "../../../series/local-time.js";
-import { KINDS, type Kind } from "../../../series/points.js";
-import type { Selection } from "../../../series/readings.js";
+} from "../../../base/fields/syntax.js";
+import { readDuration, type Warn } from "../../../config/units.js";
+import { ZONE_RULE, zoneNamed } from "../../../config/zone.js";
+import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type Step } from "../../../store/series/grid.js";
+import { LocalTime } from "../../../store/series/local-time.js";
+import { KINDS, type Kind } from "../../../store/series/points.js";
+import type { Selection } from "../../../store/series/readings.js";
 import { refuseDoubt } from "../../duration-rules.js";
 import { SINCE_RULE } from "../../past-rules.js";
 import { pastQuery } from "../request/past.js";

@@ -1,15 +1,15 @@
 /** The headers `If-Match` and `If-None-Match` of a write (RFC 9110, 13.1), and the answer when one is not met. */
 import * as z from "zod";
-import type { Login } from "../../../access/model.js";
+import type { Login } from "../../../base/access/model.js";
+import { ERROR_CODES, JangadaError } from "../../../base/errors.js";
 import type { Broker } from "../../../broker.js";
+import type { Warn } from "../../../config/units.js";
 import {
   immediateWrite,
   type PublishCommand,
   type TransactionCommand,
   type VersionCondition,
-} from "../../../commands/command.js";
-import type { Warn } from "../../../config/units.js";
-import { ERROR_CODES, JangadaError } from "../../../errors.js";
+} from "../../../state-machine/command.js";
 import type { Failed } from "../../../state-machine/effects.js";
 import { asksForAbsence, conditionOf, EMPTY_LOCK } from "../../version-rules.js";
 import type { HttpContext } from "../context.js";

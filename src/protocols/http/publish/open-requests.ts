@@ -1,17 +1,17 @@
 /** The HTTP side of requests that wait for their replies: their rights, their places within the limits, and their answers. */
 import { randomUUID } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Login } from "../../../access/model.js";
-import type { OutgoingMessage, PublishCommand } from "../../../commands/command.js";
-import { buildMessageProperties, readMessageProperties } from "../../../commands/message-properties.js";
-import { JangadaError } from "../../../errors.js";
-import { fieldValueAt } from "../../../fields/scanner.js";
-import { fairRoom, GROWTH_SHARE } from "../../../limits/fair-share.js";
-import { limits } from "../../../limits/limits.js";
-import { replyTopicOf } from "../../../requests/reply-topic.js";
-import type { Caller, RequestOutcome } from "../../../requests/requests.js";
-import type { MatchedField } from "../../../requests/topic-reply.js";
-import { clientTopicOf, isWildcard } from "../../../topic-names/topic-name.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { fieldValueAt } from "../../../base/fields/scanner.js";
+import { fairRoom, GROWTH_SHARE } from "../../../base/limits/fair-share.js";
+import { limits } from "../../../base/limits/limits.js";
+import { clientTopicOf, isWildcard } from "../../../base/topic-names/topic-name.js";
+import { replyTopicOf } from "../../../services/requests/reply-topic.js";
+import type { Caller, RequestOutcome } from "../../../services/requests/requests.js";
+import type { MatchedField } from "../../../services/requests/topic-reply.js";
+import type { OutgoingMessage, PublishCommand } from "../../../state-machine/command.js";
+import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.js";
 import { assertMet, refusal } from "../access/requirement.js";
 import { type HttpContext, refuse } from "../context.js";
 import { problemOf, problemOfError } from "../problem.js";

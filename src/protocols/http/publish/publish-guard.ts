@@ -3,9 +3,9 @@
  * behind it on its connection keep their order.
  */
 import type { Socket } from "node:net";
-import { type Login, NO_LOGIN } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import { hasRates } from "../../../security/usage.js";
+import { type Login, NO_LOGIN } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { hasRates } from "../../../services/security/usage.js";
 import { assertMet, isRefusal } from "../access/requirement.js";
 import type { HttpContext } from "../context.js";
 import type { RequestHead } from "../request/request-head.js";

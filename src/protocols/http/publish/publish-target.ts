@@ -1,9 +1,9 @@
 /** The URL of a publish: its topic and options. */
 
 import * as z from "zod";
+import { JangadaError } from "../../../base/errors.js";
+import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import { readDuration } from "../../../config/units.js";
-import { JangadaError } from "../../../errors.js";
-import { isReplyTopic } from "../../../topic-names/topic-name.js";
 import { refuseDoubt } from "../../duration-rules.js";
 import { checkedEventName, type Marks } from "../message/marks.js";
 import { type Delay, delayOf, delayQuery } from "../request/delay.js";

@@ -7,18 +7,18 @@
 
 import { isUtf8 } from "node:buffer";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Login } from "../../../access/model.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isPrintable } from "../../../base/topic-names/topic-name.js";
 import {
   type Command,
   type OutgoingMessage,
   type PublishCommand,
   replyCommand,
   type VersionCondition,
-} from "../../../commands/command.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+} from "../../../state-machine/command.js";
 import type { CommandResult, Delayed, Published } from "../../../state-machine/effects.js";
-import { isPrintable } from "../../../topic-names/topic-name.js";
 import { withTrace } from "../../trace.js";
 import { type HttpContext, refuse } from "../context.js";
 import { refuseUnread } from "../linger.js";

@@ -1,10 +1,10 @@
 /** Reads a record (envelope.ts) to publish it again. The rules are those of a publish's headers; id, topic, offset and time are ignored. */
 import { isUtf8 } from "node:buffer";
-import type { OutgoingMessage } from "../../../commands/command.js";
-import { buildMessageProperties } from "../../../commands/message-properties.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import { isPrintable } from "../../../topic-names/topic-name.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isPrintable } from "../../../base/topic-names/topic-name.js";
+import type { OutgoingMessage } from "../../../state-machine/command.js";
+import { buildMessageProperties } from "../../../state-machine/message-properties.js";
 import { isGuardName } from "../../version-rules.js";
 import { checkedEventName, type Marks, withMarks } from "../message/marks.js";
 import { fromBase64 } from "../message/properties.js";

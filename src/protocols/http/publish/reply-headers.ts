@@ -1,7 +1,7 @@
 /** The headers of the answer that carries a reply, whose bytes and type a device has chosen. */
 import type { OutgoingHttpHeaders } from "node:http";
+import { REPLY_PREFIX } from "../../../base/topic-names/topic-name.js";
 import type { Reply } from "../../../state-machine/effects.js";
-import { REPLY_PREFIX } from "../../../topic-names/topic-name.js";
 import { payloadHeaders } from "../message/bare-payload.js";
 import { PropertyHeader, propertyHeaders } from "../message/properties.js";
 

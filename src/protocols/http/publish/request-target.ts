@@ -1,10 +1,10 @@
 /** The URL of a request that waits for its reply, beyond what it has in common with a publish. */
 import * as z from "zod";
+import { JangadaError } from "../../../base/errors.js";
+import { FIELD_RULE, type FieldPath, parseFieldPath } from "../../../base/fields/syntax.js";
+import { limits } from "../../../base/limits/limits.js";
+import { filterMatches, isTopicFilter } from "../../../base/topic-names/topic-name.js";
 import { readDuration } from "../../../config/units.js";
-import { JangadaError } from "../../../errors.js";
-import { FIELD_RULE, type FieldPath, parseFieldPath } from "../../../fields/syntax.js";
-import { limits } from "../../../limits/limits.js";
-import { filterMatches, isTopicFilter } from "../../../topic-names/topic-name.js";
 import { refuseDoubt } from "../../duration-rules.js";
 import { Query } from "../request/query.js";
 import { assertWritable } from "../request/topic-path.js";

@@ -7,9 +7,9 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import { brotliDecompress, gunzip, inflate, inflateRaw } from "node:zlib";
 import { systemCode } from "../../../../common/errors.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import type { Clock } from "../../../runtime/clock.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Clock } from "../../../base/runtime/clock.js";
 
 /** Takes the whole body. The bytes may only be used during the call, or copied. */
 export type BodyTaken = (body: Buffer) => void;

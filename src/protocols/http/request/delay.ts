@@ -1,11 +1,11 @@
 /** The parameters that delay or repeat a publish, and the answer to a delayed one. */
 import { createHash, randomBytes } from "node:crypto";
 import * as z from "zod";
-import type { DelayCommand, PublishCommand, Schedule } from "../../../commands/command.js";
+import { JangadaError } from "../../../base/errors.js";
 import { formatDurationMs, type Warn } from "../../../config/units.js";
 import { ZONE_RULE } from "../../../config/zone.js";
-import { JangadaError } from "../../../errors.js";
-import { CRON_RULE } from "../../../schedules/cron.js";
+import { CRON_RULE } from "../../../services/schedules/cron.js";
+import type { DelayCommand, PublishCommand, Schedule } from "../../../state-machine/command.js";
 import {
   DELAY_RULE,
   delayMsOf,

@@ -2,9 +2,9 @@
 import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import type { Login } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import type { RequestHead } from "./request-head.js";
 
 export const keyHeader = {

@@ -3,8 +3,8 @@ import { isAscii } from "node:buffer";
 import type { FastifyRequest } from "fastify";
 import * as z from "zod";
 import { asError } from "../../../../common/errors.js";
-import { JangadaError } from "../../../errors.js";
-import { bodyHeapBytes, type JsonSize, limits, VALUES_PER_ENTRY } from "../../../limits/limits.js";
+import { JangadaError } from "../../../base/errors.js";
+import { bodyHeapBytes, type JsonSize, limits, VALUES_PER_ENTRY } from "../../../base/limits/limits.js";
 import { upToFirstFault } from "./first-fault.js";
 
 /** The deepest body that a route takes, an issuer's keys within the access document, has six levels. */

@@ -1,9 +1,9 @@
 /** Protects the node from foreign web pages, with allow-lists for `Origin` and `Host`. */
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { isIP } from "node:net";
-import { limits } from "../../../limits/limits.js";
-import { type CertificatePair, isCertified } from "../../../security/certificate-files.js";
-import type { ServedCertificate } from "../../../security/served-certificate.js";
+import { limits } from "../../../base/limits/limits.js";
+import { type CertificatePair, isCertified } from "../../../services/security/certificate-files.js";
+import type { ServedCertificate } from "../../../services/security/served-certificate.js";
 import { OMITTED_HEADER, PropertyHeader } from "../message/properties.js";
 import type { RequestHead } from "./request-head.js";
 import { isTicketAddress, publicOrigin } from "./ticket-address.js";

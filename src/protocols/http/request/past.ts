@@ -1,7 +1,7 @@
 /** The parameters `last` and `since`, with which history and streams begin in the past. */
 import * as z from "zod";
+import { limits } from "../../../base/limits/limits.js";
 import type { Warn } from "../../../config/units.js";
-import { limits } from "../../../limits/limits.js";
 import { type Past, SINCE_RULE, sinceOf } from "../../past-rules.js";
 import type { Query } from "./query.js";
 

@@ -4,8 +4,8 @@
  */
 
 import * as z from "zod";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 
 const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 const missing = (name: string): string => `?${name}= is missing`;

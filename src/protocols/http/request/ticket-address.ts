@@ -1,8 +1,8 @@
 /** The address of a ticket: how it is written for a client, and how a request for it is known. */
 import type { IncomingMessage } from "node:http";
 import { isIPv6 } from "node:net";
-import { JangadaError } from "../../../errors.js";
-import { TICKET_PREFIX } from "../../../security/tickets.js";
+import { JangadaError } from "../../../base/errors.js";
+import { TICKET_PREFIX } from "../../../services/security/tickets.js";
 import type { RequestHead } from "./request-head.js";
 import { pathOf, publicPath } from "./topic-path.js";
 

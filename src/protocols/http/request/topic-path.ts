@@ -5,14 +5,14 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { ERROR_CODES, JangadaError } from "../../../errors.js";
+import { ERROR_CODES, JangadaError } from "../../../base/errors.js";
 import {
   consumerOfDeadTopic,
   isReplyTopic,
   isStoredName,
   isTopicFilter,
   isTopicName,
-} from "../../../topic-names/topic-name.js";
+} from "../../../base/topic-names/topic-name.js";
 import { type Fields, Query, type ValuesOf } from "./query.js";
 
 export const TOPICS_PREFIX = "/topics/";

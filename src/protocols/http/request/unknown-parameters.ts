@@ -5,9 +5,9 @@
  */
 import { unescape as unescaped } from "node:querystring";
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
+import type { Clock } from "../../../base/runtime/clock.js";
+import type { Logger } from "../../../base/runtime/logger.js";
 import { nearestWord } from "../../../config/nearest.js";
-import type { Clock } from "../../../runtime/clock.js";
-import type { Logger } from "../../../runtime/logger.js";
 import type { Fields } from "./query.js";
 import type { RequestHead } from "./request-head.js";
 

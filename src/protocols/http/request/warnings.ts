@@ -1,8 +1,8 @@
 /** Tells the sender of a request, and the log, about a value that was taken as written but is probably a mistake. */
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
+import type { Clock } from "../../../base/runtime/clock.js";
+import type { Logger } from "../../../base/runtime/logger.js";
 import type { Warn } from "../../../config/units.js";
-import type { Clock } from "../../../runtime/clock.js";
-import type { Logger } from "../../../runtime/logger.js";
 import type { WholeResponse } from "./request-head.js";
 
 export const WARNING_HEADER = "Jangada-Warning";

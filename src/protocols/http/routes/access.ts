@@ -3,13 +3,13 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { placeholderWarnings } from "../../../access/filters.js";
-import type { AccessChange, AccessGrant } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import { documentEntriesMax, limits } from "../../../limits/limits.js";
-import { givenMemory } from "../../../runtime/given-memory.js";
-import { newSigningKey } from "../../../security/cookies.js";
-import { importOfMosquitto } from "../../../security/mosquitto-files.js";
+import { placeholderWarnings } from "../../../base/access/filters.js";
+import type { AccessChange, AccessGrant } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { documentEntriesMax, limits } from "../../../base/limits/limits.js";
+import { givenMemory } from "../../../base/runtime/given-memory.js";
+import { newSigningKey } from "../../../services/security/cookies.js";
+import { importOfMosquitto } from "../../../services/security/mosquitto-files.js";
 import { assertValid, wordsOf } from "../access/changes.js";
 import {
   changesTo,

@@ -2,8 +2,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { FastifyReply } from "fastify";
 import { asError } from "../../../../common/errors.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import { type HttpContext, isExposed, isFromPage } from "../context.js";
 import { binary, type Route, route } from "./route.js";
 

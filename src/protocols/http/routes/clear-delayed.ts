@@ -3,10 +3,10 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { ANONYMOUS, type Login } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
+import { ANONYMOUS, type Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { filterMatches, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
-import { filterMatches, isTopicFilter, isWildcard } from "../../../topic-names/topic-name.js";
 import { assertMet, refusal } from "../access/requirement.js";
 import { type HttpContext, loginOf, submitted } from "../context.js";
 import { flag, Query } from "../request/query.js";

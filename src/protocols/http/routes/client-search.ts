@@ -1,6 +1,6 @@
 /** Clients of the whole cluster: the search, and the report on one of them. */
 import * as z from "zod";
-import { clientList, clientReport, ORDERS, STATES } from "../../../overview/clients/shapes.js";
+import { clientList, clientReport, ORDERS, STATES } from "../../../services/overview/clients/shapes.js";
 import { nodeOf } from "../../../state-machine/effects.js";
 import { mayName } from "../access/readable-topics.js";
 import { rightsOf } from "../context.js";

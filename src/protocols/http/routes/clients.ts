@@ -1,8 +1,8 @@
 /** /clients: this node's connections of all protocols. */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { JangadaError } from "../../../errors.js";
-import type { NodeClients } from "../../../overview/clients/node-clients.js";
+import { JangadaError } from "../../../base/errors.js";
+import type { NodeClients } from "../../../services/overview/clients/node-clients.js";
 import { nodeOf } from "../../../state-machine/effects.js";
 import { mayName } from "../access/readable-topics.js";
 import { managed, rightsOf } from "../context.js";

@@ -1,9 +1,9 @@
 /** /consumers: lists, makes, changes and removes consumers. The routes of workers are in pull.ts. */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import type { PutConsumerCommand } from "../../../commands/command.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { PutConsumerCommand } from "../../../state-machine/command.js";
 import { type Consumer, isBridge } from "../../../state-machine/consumers/consumer-view.js";
 import { assertKnownToAll } from "../../bridge/destination.js";
 import { rotateSecret } from "../../webhook/destination.js";

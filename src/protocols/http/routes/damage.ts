@@ -1,7 +1,7 @@
 /** The damaged files of the member that answers. */
 import * as z from "zod";
-import { JangadaError } from "../../../errors.js";
-import { damagedFile, damageReport } from "../../../overview/damage.js";
+import { JangadaError } from "../../../base/errors.js";
+import { damagedFile, damageReport } from "../../../services/overview/damage.js";
 import { count, type Route, route } from "./route.js";
 
 const NAME_LENGTH_MAX = 256;

@@ -2,11 +2,11 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Login } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import { Leaders } from "../../../overview/leaders.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { isTopicName } from "../../../base/topic-names/topic-name.js";
+import { Leaders } from "../../../services/overview/leaders.js";
 import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.js";
-import { isTopicName } from "../../../topic-names/topic-name.js";
 import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";

@@ -3,9 +3,9 @@
 import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Login } from "../../../access/model.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
 import type { Management, TopicView } from "../../../broker.js";
-import { JangadaError } from "../../../errors.js";
 import { assertMet } from "../access/requirement.js";
 import { type HttpContext, submitted } from "../context.js";
 import { flag } from "../request/query.js";

@@ -1,8 +1,8 @@
 /** Routes that read the stored or the retained messages of filters, in pages and within the reader's rights. */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { limits } from "../../../limits/limits.js";
-import { isStoredName } from "../../../topic-names/topic-name.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isStoredName } from "../../../base/topic-names/topic-name.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { readableFilters } from "../access/stream-rights.js";
 import { awaitConsistency, caughtUp, consistency, positionHeader } from "../consistency.js";

@@ -3,9 +3,9 @@
  * just before it is done, a read just before it is answered.
  */
 import type { FastifyInstance, FastifyRequest, RouteOptions } from "fastify";
-import { NO_LOGIN } from "../../../access/model.js";
-import { assertInvariant, JangadaError } from "../../../errors.js";
-import { isJoinProof, JOIN_PROOF_HEADER } from "../../../security/join-proof.js";
+import { NO_LOGIN } from "../../../base/access/model.js";
+import { assertInvariant, JangadaError } from "../../../base/errors.js";
+import { isJoinProof, JOIN_PROOF_HEADER } from "../../../services/security/join-proof.js";
 import type { Actor } from "../access/audit.js";
 import { assertMet, isRefusal, type Requirement } from "../access/requirement.js";
 import { redeemTicket } from "../access/ticket-scope.js";

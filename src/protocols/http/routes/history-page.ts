@@ -2,10 +2,10 @@
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply } from "fastify";
 import * as z from "zod";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import type { Broker, TopicView } from "../../../broker.js";
 import type { Warn } from "../../../config/units.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { FilterSet } from "../../../topics/filter-set.js";

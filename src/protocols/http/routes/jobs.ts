@@ -2,6 +2,8 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import {
   deadPage,
   type FailedJob,
@@ -9,9 +11,7 @@ import {
   findJob,
   type Search,
   targetOf,
-} from "../../../consumers/failed-jobs.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+} from "../../../services/consumers/failed-jobs.js";
 import { type Consumer, deadTopicOf } from "../../../state-machine/consumers/consumer-view.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";

@@ -2,11 +2,11 @@
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { isImpliedGroup } from "../../../access/check.js";
-import { type Login, NO_LOGIN } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import { readCookie } from "../../../security/cookies.js";
+import { isImpliedGroup } from "../../../base/access/check.js";
+import { type Login, NO_LOGIN } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { readCookie } from "../../../services/security/cookies.js";
 import { REVOCATIONS_SINCE } from "../../../state-machine/behaviour.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
 import { cookieName, cookieValue, setCookie } from "../access/headers.js";

@@ -2,7 +2,7 @@
 import { STATUS_CODES } from "node:http";
 import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
-import { assertInvariant, type ErrorCode } from "../../../errors.js";
+import { assertInvariant, type ErrorCode } from "../../../base/errors.js";
 import { REQUIREMENTS } from "../access/requirement.js";
 import { isReading } from "../context.js";
 import { PROBLEM_TYPE, problemSchema, STATUS_BY_CODE } from "../problem.js";

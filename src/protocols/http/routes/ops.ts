@@ -1,8 +1,8 @@
 /** Routes for operators and probes: the overview, health, readiness, node facts, metrics and OpenAPI. */
 import * as z from "zod";
+import { JangadaError } from "../../../base/errors.js";
 import type { DiskNotice } from "../../../broker.js";
-import { JangadaError } from "../../../errors.js";
-import { shapes } from "../../../overview/report.js";
+import { shapes } from "../../../services/overview/report.js";
 import { mayName } from "../access/readable-topics.js";
 import { rightsOf } from "../context.js";
 import { count, positive, type Route, route, UNLIMITED } from "./route.js";

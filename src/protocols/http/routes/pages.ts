@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { extname, join } from "node:path";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
-import { packageRoot } from "../../../runtime/package.js";
+import { packageRoot } from "../../../base/runtime/package.js";
 
 /** The build's output directory for pages. */
 const PLACE = join("dist", "pages");

@@ -1,9 +1,9 @@
 /** The routes of workers: they pull a consumer's messages and acknowledge them. */
 import * as z from "zod";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import { readDuration } from "../../../config/units.js";
-import type { Answer, Delivery } from "../../../consumers/consumers.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import type { Answer, Delivery } from "../../../services/consumers/consumers.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { refuseDoubt } from "../../duration-rules.js";
 import { AnswerText } from "../answer-text.js";

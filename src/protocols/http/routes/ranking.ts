@@ -6,8 +6,8 @@
 import { randomUUID } from "node:crypto";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { Leaders } from "../../../overview/leaders.js";
-import type { Clock } from "../../../runtime/clock.js";
+import type { Clock } from "../../../base/runtime/clock.js";
+import { Leaders } from "../../../services/overview/leaders.js";
 import { type AskedPage, keyOfCursor, type Page, pageOf } from "../request/query.js";
 
 /** Calls `visit` with each row's key and its figure, a whole number. */

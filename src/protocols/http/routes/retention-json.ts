@@ -1,9 +1,9 @@
 /** Retention rules as requests write them and as answers show them. */
 import * as z from "zod";
+import { JangadaError } from "../../../base/errors.js";
 import type { TopicRetention } from "../../../broker.js";
-import type { RetentionRule } from "../../../commands/command.js";
 import { formatDurationMs, parseBytes, readDuration } from "../../../config/units.js";
-import { JangadaError } from "../../../errors.js";
+import type { RetentionRule } from "../../../state-machine/command.js";
 import { refuseDoubt } from "../../duration-rules.js";
 import { type Json, positive } from "./route.js";
 

@@ -1,7 +1,7 @@
 /** Retention rules: set, list, remove, and explain what holds for a topic. */
 import * as z from "zod";
 import { RULE_STATES } from "../../../broker.js";
-import type { RetentionChange } from "../../../commands/command.js";
+import type { RetentionChange } from "../../../state-machine/command.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { type HttpContext, managed } from "../context.js";
 import { flag } from "../request/query.js";

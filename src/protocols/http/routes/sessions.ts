@@ -2,10 +2,10 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { SESSION_NEVER_EXPIRES } from "../../../commands/command.js";
-import { JangadaError } from "../../../errors.js";
-import { type LagTable, NO_LAG } from "../../../overview/lags.js";
-import { inFlightOf, isStanding } from "../../../overview/sessions.js";
+import { JangadaError } from "../../../base/errors.js";
+import { type LagTable, NO_LAG } from "../../../services/overview/lags.js";
+import { inFlightOf, isStanding } from "../../../services/overview/sessions.js";
+import { SESSION_NEVER_EXPIRES } from "../../../state-machine/command.js";
 import { nodeOf } from "../../../state-machine/effects.js";
 import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";

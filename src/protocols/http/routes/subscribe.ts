@@ -1,12 +1,12 @@
 /** GET /topics/:topic/stream and GET /stream: checks the rights of a request (stream-plan.ts reads it), and opens the stream. */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
-import type { Login } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import type { PresenceRequest } from "../../../presence/presences.js";
-import { type Account, hasRates } from "../../../security/usage.js";
-import { consumerOfDeadTopic, isWildcard } from "../../../topic-names/topic-name.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { consumerOfDeadTopic, isWildcard } from "../../../base/topic-names/topic-name.js";
+import type { PresenceRequest } from "../../../services/presences.js";
+import { type Account, hasRates } from "../../../services/security/usage.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { startOfPast } from "../../past-rules.js";
 import { assertMet } from "../access/requirement.js";

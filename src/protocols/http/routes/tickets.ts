@@ -1,8 +1,8 @@
 /** POST /tickets: trades a login for the address of one stream, which a page of any site can open with `EventSource`. */
 import * as z from "zod";
-import { JangadaError } from "../../../errors.js";
-import { loginLimits } from "../../../limits/limits.js";
-import type { TicketScope } from "../../../security/tickets.js";
+import { JangadaError } from "../../../base/errors.js";
+import { loginLimits } from "../../../base/limits/limits.js";
+import type { TicketScope } from "../../../services/security/tickets.js";
 import { TICKETS_SINCE } from "../../../state-machine/behaviour.js";
 import { presenceOf } from "../../presence-rules.js";
 import { assertMet } from "../access/requirement.js";

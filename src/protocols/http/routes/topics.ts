@@ -1,8 +1,8 @@
 /** Topics as resources: create, list, show, change retention, delete. */
 import * as z from "zod";
+import { JangadaError } from "../../../base/errors.js";
+import { isStoredName } from "../../../base/topic-names/topic-name.js";
 import type { Broker, TopicView } from "../../../broker.js";
-import { JangadaError } from "../../../errors.js";
-import { isStoredName } from "../../../topic-names/topic-name.js";
 import { readableTopics } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { type HttpContext, managed, rightsOf } from "../context.js";

@@ -1,7 +1,7 @@
 /** The topics as a tree with their last values, in pages of rows, and a search over their names. */
 import * as z from "zod";
-import type { Rights } from "../../../access/rights.js";
-import { limits } from "../../../limits/limits.js";
+import type { Rights } from "../../../base/access/rights.js";
+import { limits } from "../../../base/limits/limits.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { rightsOf } from "../context.js";
 import { timestamp } from "../message/envelope.js";

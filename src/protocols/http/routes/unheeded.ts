@@ -2,7 +2,7 @@
  * What narrows, guards or rehearses a change is obeyed or refused. A route obeys what it declares, and this refuses the rest:
  * `DELETE /topics/heat?before=30d` would otherwise delete the whole topic.
  */
-import { JangadaError } from "../../../errors.js";
+import { JangadaError } from "../../../base/errors.js";
 import { isGuardName, isRehearsalName, versionIn } from "../../version-rules.js";
 import { isReading } from "../context.js";
 import { Query } from "../request/query.js";

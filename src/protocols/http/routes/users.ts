@@ -1,8 +1,8 @@
 /** /access/users: the users one by one. */
 import * as z from "zod";
-import type { User } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import { generatePassword } from "../../../security/passwords.js";
+import type { User } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { generatePassword } from "../../../services/security/passwords.js";
 import { sortedGroups, wordsOf } from "../access/changes.js";
 import { blockedFlag, groupList, sortedBy } from "../access/document.js";
 import type { HttpContext } from "../context.js";

@@ -8,10 +8,10 @@ import Fastify, {
   type FastifyRequest,
 } from "fastify";
 import { asError } from "../../../../common/errors.js";
-import { ERROR_CODES, JangadaError } from "../../../errors.js";
-import { limits, memoryBounds } from "../../../limits/limits.js";
-import { givenMemory } from "../../../runtime/given-memory.js";
-import { RunCache } from "../../../series/run-cache.js";
+import { ERROR_CODES, JangadaError } from "../../../base/errors.js";
+import { limits, memoryBounds } from "../../../base/limits/limits.js";
+import { givenMemory } from "../../../base/runtime/given-memory.js";
+import { RunCache } from "../../../store/series/run-cache.js";
 import { alarmRoutes } from "../alarms/alarms.js";
 import { AnswerText } from "../answer-text.js";
 import { type HttpContext, loginOf, originProblem } from "../context.js";

@@ -5,9 +5,9 @@
 import type { Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { limits } from "../../../limits/limits.js";
-import type { Cancel, Clock } from "../../../runtime/clock.js";
-import type { EdgeMetrics } from "../../../runtime/metrics.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.js";
+import type { EdgeMetrics } from "../../../base/runtime/metrics.js";
 import { type Problem, problemBytes, problemOf } from "../problem.js";
 
 /** Connections beyond the limit that still get an error response; further ones are dropped. */

@@ -13,9 +13,9 @@ import {
 } from "node:http2";
 import type { TLSSocket } from "node:tls";
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import { limits } from "../../../limits/limits.js";
-import { type Cancel, systemClock } from "../../../runtime/clock.js";
-import type { Logger } from "../../../runtime/logger.js";
+import { limits } from "../../../base/limits/limits.js";
+import { type Cancel, systemClock } from "../../../base/runtime/clock.js";
+import type { Logger } from "../../../base/runtime/logger.js";
 import type { HttpContext } from "../context.js";
 import { Http2Request, Http2Response, StreamSocket } from "../http2-exchange.js";
 import { LINGER_MS, refuseUnread } from "../linger.js";

@@ -6,9 +6,9 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import type { TLSSocket } from "node:tls";
+import { limits } from "../../../base/limits/limits.js";
+import { type Logger, silentLogger } from "../../../base/runtime/logger.js";
 import { joinPeer } from "../../../config/peer-address.js";
-import { limits } from "../../../limits/limits.js";
-import { type Logger, silentLogger } from "../../../runtime/logger.js";
 import { Ports, type TransportOptions } from "../../listen/ports.js";
 import type { SocketBudget } from "../../socket-budget.js";
 import type { HttpContext } from "../context.js";

@@ -15,9 +15,9 @@ import type { Socket } from "node:net";
 import { pipeline } from "node:stream/promises";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { asError } from "../../../../common/errors.js";
-import { type Login, OPEN_LOGIN } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import { type Login, OPEN_LOGIN } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import {
   type HttpContext,
   isReading,

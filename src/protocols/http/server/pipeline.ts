@@ -5,7 +5,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { limits } from "../../../limits/limits.js";
+import { limits } from "../../../base/limits/limits.js";
 
 /** The requests of a connection behind the one that is being answered. */
 interface Line {

@@ -8,8 +8,8 @@ import { createServer, STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { limits } from "../../../limits/limits.js";
-import type { Clock } from "../../../runtime/clock.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Clock } from "../../../base/runtime/clock.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 
 export interface WholePost {

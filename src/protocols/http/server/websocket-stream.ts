@@ -4,8 +4,8 @@
  */
 import { Duplex } from "node:stream";
 import { type RawData, WebSocket } from "ws";
-import type { ErrorCode } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import type { ErrorCode } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 
 /** RFC 6455, 7.4.1. */
 export const CloseCode = { Normal: 1000, GoingAway: 1001, UnsupportedData: 1003 } as const;

@@ -6,9 +6,9 @@ import { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import WebSocket, { WebSocketServer } from "ws";
 import * as z from "zod";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import type { Cancel } from "../../../runtime/clock.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Cancel } from "../../../base/runtime/clock.js";
 import { type Channel, channelOf } from "../../listen/channel.js";
 import { type HttpContext, originProblem } from "../context.js";
 import { type Problem, problemBytes, problemOf } from "../problem.js";
@@ -33,7 +33,7 @@ const UPGRADE_HEADERS = {
 /** Detects vanished clients that use no MQTT keep-alive. */
 const TCP_KEEP_ALIVE_MS = 60_000;
 
-/** Whether an edge asks for a connection to this member (src/feed/net/proof.ts). Only at its path, so that a proxy's rules for paths hold. */
+/** Whether an edge asks for a connection to this member (src/replica/feed/net/proof.ts). Only at its path, so that a proxy's rules for paths hold. */
 export function isFromEdge({ method, url, headers }: IncomingMessage): boolean {
   return method === "GET" && headers.upgrade === "jangada-edge" && url === "/cluster/edges";
 }

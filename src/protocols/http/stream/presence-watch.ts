@@ -5,9 +5,9 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { Http2Session } from "node:http2";
-import { limits } from "../../../limits/limits.js";
-import type { Cancel, Clock } from "../../../runtime/clock.js";
-import { type Ends, findUnanswered } from "../../../runtime/tcp-table.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.js";
+import { type Ends, findUnanswered } from "../../../base/runtime/tcp-table.js";
 import { Http2Response } from "../http2-exchange.js";
 import { isEventSource } from "./stream-formats.js";
 

@@ -4,11 +4,11 @@
  * (polyfills), `?from=` with an id, `?last=` and `?since=`, `?from=earliest`.
  */
 import type { IncomingMessage } from "node:http";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isStoredName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { Warn } from "../../../config/units.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import type { PresenceRequest } from "../../../presence/presences.js";
-import { isStoredName, isTopicFilter, isWildcard } from "../../../topic-names/topic-name.js";
+import type { PresenceRequest } from "../../../services/presences.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import type { Past } from "../../past-rules.js";
 import { presenceOf } from "../../presence-rules.js";

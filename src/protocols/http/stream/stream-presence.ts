@@ -1,8 +1,8 @@
 /** The presence of one stream. It is held before the stream opens, so that a refusal can still be answered as a problem. */
-import type { Login } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import type { Hold, PresenceRequest, Presences } from "../../../presence/presences.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Hold, PresenceRequest, Presences } from "../../../services/presences.js";
 import { refusal } from "../access/requirement.js";
 
 export class StreamPresence {

@@ -7,11 +7,11 @@
 import type { ServerResponse } from "node:http";
 import type { Writable } from "node:stream";
 import type { Scheduler } from "../../../../common/scheduler.js";
-import type { Login } from "../../../access/model.js";
-import { limits } from "../../../limits/limits.js";
-import type { Backlog } from "../../../overview/lags.js";
-import type { Meter, Meters } from "../../../overview/meters.js";
-import type { EdgeMetrics } from "../../../runtime/metrics.js";
+import type { Login } from "../../../base/access/model.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { EdgeMetrics } from "../../../base/runtime/metrics.js";
+import type { Backlog } from "../../../services/overview/lags.js";
+import type { Meter, Meters } from "../../../services/overview/meters.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topics/subscriber.js";
 import type { ClientView, ConnectedClient } from "../../edge.js";

@@ -1,9 +1,9 @@
 /** All open streams of this edge: opens them, keeps them awake with one timer, lists them, ends them. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Login } from "../../../access/model.js";
-import { limits } from "../../../limits/limits.js";
-import { streamPrefixOf } from "../../../overview/clients/node-clients.js";
-import type { Cancel } from "../../../runtime/clock.js";
+import type { Login } from "../../../base/access/model.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Cancel } from "../../../base/runtime/clock.js";
+import { streamPrefixOf } from "../../../services/overview/clients/node-clients.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import {
   ConnectionLog,

@@ -1,7 +1,7 @@
 /** Submits the transaction of a route, and counts its messages as those of any publish. */
 import type { FastifyReply } from "fastify";
-import type { Login } from "../../../access/model.js";
-import type { TransactionCommand, Write } from "../../../commands/command.js";
+import type { Login } from "../../../base/access/model.js";
+import type { TransactionCommand, Write } from "../../../state-machine/command.js";
 import type { Failed, Published } from "../../../state-machine/effects.js";
 import type { HttpContext } from "../context.js";
 

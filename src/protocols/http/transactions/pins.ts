@@ -1,9 +1,9 @@
 /** /pins: the charts of a user's dashboard. They are the retained message of a topic that only this route writes. */
 import * as z from "zod";
-import { NO_PROPERTIES } from "../../../commands/command.js";
-import { JangadaError } from "../../../errors.js";
+import { JangadaError } from "../../../base/errors.js";
+import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
 import { PINS_SINCE } from "../../../state-machine/behaviour.js";
-import { pinsTopicOf } from "../../../topic-names/topic-name.js";
+import { NO_PROPERTIES } from "../../../state-machine/command.js";
 import { refusal } from "../access/requirement.js";
 import { loginOf, submitted } from "../context.js";
 import { withinRate } from "../publish/publish-guard.js";

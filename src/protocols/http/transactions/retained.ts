@@ -3,11 +3,11 @@
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
-import type { Login } from "../../../access/model.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import type { Broker } from "../../../broker.js";
-import type { TransactionCommand } from "../../../commands/command.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import type { TransactionCommand } from "../../../state-machine/command.js";
 import type { Published, StoredMessage } from "../../../state-machine/effects.js";
 import { JsonFault, readPatch } from "../../../state-machine/transactions/merge-patch.js";
 import { FilterSet } from "../../../topics/filter-set.js";

@@ -3,17 +3,17 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isReplyTopic, isStoredName } from "../../../base/topic-names/topic-name.js";
+import type { Warn } from "../../../config/units.js";
+import { parseReceipt, type Receipt } from "../../../services/consumers/receipt.js";
 import {
   immediateWrite,
   type PublishCommand,
   type VersionCondition,
   type Write,
-} from "../../../commands/command.js";
-import type { Warn } from "../../../config/units.js";
-import { parseReceipt, type Receipt } from "../../../consumers/receipt.js";
-import { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import { isReplyTopic, isStoredName } from "../../../topic-names/topic-name.js";
+} from "../../../state-machine/command.js";
 import { withTrace } from "../../trace.js";
 import { asksForAbsence, versionOf } from "../../version-rules.js";
 import { consumerParams } from "../consumers/consumer-access.js";

@@ -2,13 +2,13 @@
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import type { Login } from "../../../access/model.js";
+import type { Login } from "../../../base/access/model.js";
+import type { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import type { Broker } from "../../../broker.js";
-import type { HeldJob, TransactionCommand } from "../../../commands/command.js";
-import type { JangadaError } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import type { HeldJob, TransactionCommand } from "../../../state-machine/command.js";
 import type { Failed, Published } from "../../../state-machine/effects.js";
-import { isReplyTopic } from "../../../topic-names/topic-name.js";
 import { traceHeaderSchemas } from "../../trace.js";
 import { assertMet, refusal } from "../access/requirement.js";
 import { despiteLag, pulledConsumer } from "../consumers/consumer-access.js";

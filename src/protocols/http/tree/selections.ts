@@ -1,9 +1,9 @@
 /** Selects the topics that a reader may read and searches for. A selection that took much work is kept for the next request. */
 import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Rights } from "../../../access/rights.js";
+import type { Rights } from "../../../base/access/rights.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.js";
+import { filterMatches, isTopicFilter, isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
 import type { ListedTopic, Management } from "../../../broker.js";
-import type { Cancel, Clock } from "../../../runtime/clock.js";
-import { filterMatches, isTopicFilter, isWildcard, stemsOf } from "../../../topic-names/topic-name.js";
 import { rangeOf, Selection } from "./selection.js";
 
 const KEPT_MAX = 8;

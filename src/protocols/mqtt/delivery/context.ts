@@ -1,9 +1,9 @@
 /** The surroundings of a delivery: the parts that all clients of an edge share, and the facts of one connection. */
-import type { Rights } from "../../../access/rights.js";
+import type { Rights } from "../../../base/access/rights.js";
+import type { Clock } from "../../../base/runtime/clock.js";
+import type { Logger } from "../../../base/runtime/logger.js";
+import type { EdgeMetrics } from "../../../base/runtime/metrics.js";
 import type { Broker } from "../../../broker.js";
-import type { Clock } from "../../../runtime/clock.js";
-import type { Logger } from "../../../runtime/logger.js";
-import type { EdgeMetrics } from "../../../runtime/metrics.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { PACKET_IDS } from "./packet-id.js";
 import { ProgressGatherer } from "./progress-gatherer.js";

@@ -17,8 +17,9 @@
  * the session goes the same way and gives out the same identifiers. Any other delivery is persisted in the session's in-flight table before it, or
  * anything after it, is sent.
  */
-import type { SubscriptionOptions } from "../../../commands/command.js";
-import type { Backlog } from "../../../overview/lags.js";
+
+import type { Backlog } from "../../../services/overview/lags.js";
+import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import type { SharedItem, StoredMessage } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import type { FilterSet } from "../../../topics/filter-set.js";

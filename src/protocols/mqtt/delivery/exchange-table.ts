@@ -2,7 +2,7 @@
  * The open QoS 1 and 2 exchanges of a client, by packet identifier (MQTT-2.2.1-4). The low bits of the identifier select a slot in one array
  * of numbers, so a message allocates nothing. Collisions are rare, because open identifiers are close together; they go into the map `#aside`.
  */
-import type { OpenExchange } from "../../../commands/command.js";
+import type { OpenExchange } from "../../../state-machine/command.js";
 
 /** The number of the live stream among the sources of a session. */
 export const LIVE = 0;

@@ -1,9 +1,10 @@
 /**
  * The QoS 1 and 2 exchanges with one client (MQTT 5.0, 4.3): their packet identifiers, and which acknowledgement each waits for.
  */
-import type { OpenExchange } from "../../../commands/command.js";
-import { limits } from "../../../limits/limits.js";
+
+import { limits } from "../../../base/limits/limits.js";
 import { INFLIGHT_TABLE_SINCE } from "../../../state-machine/behaviour.js";
+import type { OpenExchange } from "../../../state-machine/command.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { PacketRefused } from "../packets/refusal.js";
 import type { DeliveryOptions, Pump } from "./context.js";

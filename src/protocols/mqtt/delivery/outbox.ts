@@ -2,7 +2,7 @@
  * Packets on their way to one client's socket, in the order in which they were added. A packet waits here only for a commit, or for room in
  * window and socket when it is a further copy of a message; all else waits in its source.
  */
-import { limits } from "../../../limits/limits.js";
+import { limits } from "../../../base/limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { Match } from "../../../topics/filter-set.js";
 import { encodeAck } from "../packets/acknowledgement.js";

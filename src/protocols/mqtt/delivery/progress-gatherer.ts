@@ -3,10 +3,11 @@
  * end of the turn, other reports after a short delay, and the cursors of idle sessions periodically. A client has one report in flight at
  * most.
  */
+
+import { limits } from "../../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { Broker } from "../../../broker.js";
-import type { SessionProgress } from "../../../commands/command.js";
-import { limits } from "../../../limits/limits.js";
-import type { Cancel, Clock } from "../../../runtime/clock.js";
+import type { SessionProgress } from "../../../state-machine/command.js";
 
 /** The source of one connection's reports. */
 export interface ProgressReporter {

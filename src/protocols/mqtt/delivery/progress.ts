@@ -7,8 +7,8 @@
  *     committed     the state knows the fate of every message up to here: done, or in the in-flight table
  */
 
-import type { OpenExchange, SessionProgress } from "../../../commands/command.js";
-import { limits } from "../../../limits/limits.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
 import type { DeliveryState } from "../../../state-machine/sessions/session-view.js";
 import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
 import { LIVE, Stage } from "./exchange-table.js";

@@ -7,12 +7,12 @@
  */
 
 import { firstIndex } from "../../../../common/search.js";
-import type { SubscriptionOptions } from "../../../commands/command.js";
-import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../errors.js";
-import { limits, passBytesOf } from "../../../limits/limits.js";
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../base/errors.js";
+import { limits, passBytesOf } from "../../../base/limits/limits.js";
+import { isWildcard } from "../../../base/topic-names/topic-name.js";
+import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import { clientNumberOf, type StoredMessage } from "../../../state-machine/effects.js";
 import type { RetainedPass } from "../../../state-machine/sessions/session-view.js";
-import { isWildcard } from "../../../topic-names/topic-name.js";
 import { type Filter, FilterSet, type Match } from "../../../topics/filter-set.js";
 import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
 import type { LiveSource } from "./live-source.js";

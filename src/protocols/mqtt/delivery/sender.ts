@@ -1,6 +1,6 @@
 /** Decides about each message that a source has for the client: whether it goes, when, how often, and under which packet identifiers. */
-import type { Rights } from "../../../access/rights.js";
-import type { OpenExchange } from "../../../commands/command.js";
+import type { Rights } from "../../../base/access/rights.js";
+import type { OpenExchange } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import type { DeliveryBatch } from "../../../topics/subscriber.js";

@@ -3,10 +3,11 @@
  * further message costs a commit, so a quick worker may also hold what it completes in the next moments. A client that leaves a share
  * reports the exchanges that it has begun, and the share takes back the rest.
  */
-import type { OpenExchange, SessionProgress } from "../../../commands/command.js";
-import { limits } from "../../../limits/limits.js";
-import type { Clock } from "../../../runtime/clock.js";
+
+import { limits } from "../../../base/limits/limits.js";
+import type { Clock } from "../../../base/runtime/clock.js";
 import { SHARE_WINDOWS_SINCE } from "../../../state-machine/behaviour.js";
+import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
 import type { Membership } from "../../../state-machine/sessions/session-view.js";
 import { type DeliveryOptions, presentSession } from "./context.js";
 

@@ -2,7 +2,7 @@
  * Messages of shares that the state machine gave to this client (MQTT 5.0, 4.8.2). Each share keeps the order in which it gave them. In its
  * turn a share sends as many as there is room for, and then goes to the end of the line; one that could send nothing keeps its place.
  */
-import { limits } from "../../../limits/limits.js";
+import { limits } from "../../../base/limits/limits.js";
 import { itemsBeyond, type SharedItem, type StoredMessage } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import type { Match } from "../../../topics/filter-set.js";

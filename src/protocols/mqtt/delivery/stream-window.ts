@@ -2,8 +2,8 @@
  * Limits the bytes queued in a client's stream. QoS 0 has no acknowledgements, so the time to drain measures the client's speed. A slow client
  * gets a small queue, because replies wait behind it; a fast client gets a large one, and so fewer writes.
  */
-import { limits } from "../../../limits/limits.js";
-import type { Clock } from "../../../runtime/clock.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Clock } from "../../../base/runtime/clock.js";
 
 export class StreamWindow {
   readonly #clock: Clock;

@@ -1,8 +1,8 @@
 /** Decodes CONNECT (MQTT 3.1, 3.1.1 and 5.0; section 3.1 of each). */
 import { isUtf8 } from "node:buffer";
-import { SESSION_NEVER_EXPIRES, type Will } from "../../../commands/command.js";
-import { limits } from "../../../limits/limits.js";
-import { isPrintable, isTopicName } from "../../../topic-names/topic-name.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isPrintable, isTopicName } from "../../../base/topic-names/topic-name.js";
+import { SESSION_NEVER_EXPIRES, type Will } from "../../../state-machine/command.js";
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
 import {
   hasFormatError,

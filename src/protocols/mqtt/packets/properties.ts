@@ -1,9 +1,9 @@
 /** Properties (MQTT 5.0, 2.2.2): their types, the client packets that may carry each, and a reader that enforces both. */
 
 import { isUtf8 } from "node:buffer";
-import { NO_PROPERTIES } from "../../../commands/command.js";
-import { limits } from "../../../limits/limits.js";
-import { isWildcard } from "../../../topic-names/topic-name.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isWildcard } from "../../../base/topic-names/topic-name.js";
+import { NO_PROPERTIES } from "../../../state-machine/command.js";
 import { type FieldReader, malformed, protocolError } from "./field-reader.js";
 import { PacketRefused } from "./refusal.js";
 

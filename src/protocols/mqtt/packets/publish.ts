@@ -1,6 +1,7 @@
 /** Decodes a client's PUBLISH (MQTT 3.1.1 and 5.0, 3.3) without copies, because every message takes this path. */
-import { NO_PROPERTIES } from "../../../commands/command.js";
-import { limits } from "../../../limits/limits.js";
+
+import { limits } from "../../../base/limits/limits.js";
+import { NO_PROPERTIES } from "../../../state-machine/command.js";
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
 import {
   hasFormatError,

@@ -2,7 +2,7 @@
  * The server's refusals: their stable codes, which label the `refused` metric and appear in the log, and the MQTT reason code for each. 3.1.1
  * can report a refusal only in CONNACK and SUBACK.
  */
-import type { ErrorCode } from "../../../errors.js";
+import type { ErrorCode } from "../../../base/errors.js";
 import { ALLOWED_REASONS, Reason, type ReasonedPacket } from "./reason-codes.js";
 
 export type RefusalCode =

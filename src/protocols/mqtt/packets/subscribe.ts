@@ -1,7 +1,8 @@
 /** SUBSCRIBE, UNSUBSCRIBE and their acknowledgements (MQTT 3.1.1 and 5.0, 3.8 to 3.11). */
-import type { SubscriptionOptions } from "../../../commands/command.js";
-import { limits } from "../../../limits/limits.js";
-import { isShareName, isTopicFilter, MISPLACED_WILDCARD } from "../../../topic-names/topic-name.js";
+
+import { limits } from "../../../base/limits/limits.js";
+import { isShareName, isTopicFilter, MISPLACED_WILDCARD } from "../../../base/topic-names/topic-name.js";
+import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
 import { PacketWriter } from "./packet-writer.js";
 import {

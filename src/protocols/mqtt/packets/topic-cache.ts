@@ -3,7 +3,7 @@
  * and decoding each time.
  */
 import { isUtf8 } from "node:buffer";
-import { isPrintable, isTopicName } from "../../../topic-names/topic-name.js";
+import { isPrintable, isTopicName } from "../../../base/topic-names/topic-name.js";
 import { byteAt } from "./protocol.js";
 import { PacketRefused } from "./refusal.js";
 

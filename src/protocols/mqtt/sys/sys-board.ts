@@ -2,8 +2,9 @@
  * Serves a node's `$SYS` messages at QoS 0, without replicating or storing them: all matching ones as retained at SUBSCRIBE, then the changed
  * ones at each interval. Payloads are computed only while a client subscribes.
  */
-import { NO_PROPERTIES, type SubscriptionOptions } from "../../../commands/command.js";
-import type { Cancel, Clock } from "../../../runtime/clock.js";
+
+import type { Cancel, Clock } from "../../../base/runtime/clock.js";
+import { NO_PROPERTIES, type SubscriptionOptions } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 

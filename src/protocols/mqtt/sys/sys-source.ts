@@ -4,10 +4,10 @@
  */
 
 import type { Management } from "../../../broker.js";
-import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../../../overview/inquiry.js";
-import { rationed } from "../../../overview/rationed.js";
-import { sysQuestions as questions } from "../../../overview/report.js";
-import { WorkerTally } from "../../../overview/worker-tally.js";
+import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../../../services/overview/inquiry.js";
+import { rationed } from "../../../services/overview/rationed.js";
+import { sysQuestions as questions } from "../../../services/overview/report.js";
+import { WorkerTally } from "../../../services/overview/worker-tally.js";
 import type { SysBoardOptions, SysTopics } from "./sys-board.js";
 import { type Stored, SysFigures, type SysFiguresOptions } from "./sys-topics.js";
 

@@ -2,10 +2,11 @@
  * The values of a node's `$SYS` topics (MQTT 5.0, 4.7.2). The names follow mosquitto's, so that its monitoring tools work here. "Messages" are
  * PUBLISH packets.
  */
+
+import type { Clock } from "../../../base/runtime/clock.js";
+import type { EdgeMetrics } from "../../../base/runtime/metrics.js";
 import type { NodeFigures } from "../../../broker.js";
-import type { Figures, Numbers } from "../../../overview/worker-tally.js";
-import type { Clock } from "../../../runtime/clock.js";
-import type { EdgeMetrics } from "../../../runtime/metrics.js";
+import type { Figures, Numbers } from "../../../services/overview/worker-tally.js";
 
 export interface SysFiguresOptions {
   readonly version: string;

@@ -1,9 +1,9 @@
 /** Changes of the access rules, and their effect on sessions, connected or away, at the same position of the stream. */
 
-import { addsRule, problemOfChange } from "../../../access/check.js";
-import type { AccessChange } from "../../../access/model.js";
-import type { AccessRules } from "../../../access/rules.js";
-import { limits } from "../../../limits/limits.js";
+import { addsRule, problemOfChange } from "../../../base/access/check.js";
+import type { AccessChange } from "../../../base/access/model.js";
+import type { AccessRules } from "../../../base/access/rules.js";
+import { limits } from "../../../base/limits/limits.js";
 import { ACCESS_SINCE, LOGIN_SERVICES_SINCE } from "../../behaviour.js";
 import { fitConsumers } from "../../consumers/rules/consumer-changes.js";
 import { dropDelaysOf } from "../../delays/rules/delay-commands.js";

@@ -1,5 +1,5 @@
-/** Users, grants, limits, issuers and logouts. src/access/ says what they allow. */
-import { addsRule } from "../../../access/check.js";
+/** Users, grants, limits, issuers and logouts. src/base/access/ says what they allow. */
+import { addsRule } from "../../../base/access/check.js";
 import { REVOCATIONS_SINCE } from "../../behaviour.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { COSTS } from "../../footprint.js";

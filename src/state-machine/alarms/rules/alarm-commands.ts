@@ -1,6 +1,6 @@
 /** Changing alarm rules, and publishing their alarms. */
-import { limits } from "../../../limits/limits.js";
-import { filterMatches, isStoredName } from "../../../topic-names/topic-name.js";
+import { limits } from "../../../base/limits/limits.js";
+import { filterMatches, isStoredName } from "../../../base/topic-names/topic-name.js";
 import { ALARMS_SINCE } from "../../behaviour.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";

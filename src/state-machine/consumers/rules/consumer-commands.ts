@@ -1,7 +1,7 @@
 /** Applies the commands about consumers. */
 
-import { limits } from "../../../limits/limits.js";
-import { ALARMS_PREFIX } from "../../../topic-names/topic-name.js";
+import { limits } from "../../../base/limits/limits.js";
+import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
 import { ALARMS_SINCE, CONSUMERS_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
 import {
   type CommandResult,

@@ -1,5 +1,5 @@
 /** Consumers with their jobs and dead letters, whether they are pulled, pushed or bridged. */
-import type { Login } from "../../../access/model.js";
+import type { Login } from "../../../base/access/model.js";
 import { CONSUMERS_SINCE, FAIR_SHARES_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";

@@ -1,5 +1,5 @@
 /** What an operator does to a consumer's failed jobs and dead letters. */
-import { limits } from "../../../limits/limits.js";
+import { limits } from "../../../base/limits/limits.js";
 import { type CommandResult, DONE } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { LetterSource, SteerJobCommand } from "../commands.js";

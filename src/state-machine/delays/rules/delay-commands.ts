@@ -1,6 +1,5 @@
 /** Accepting and cancelling delayed publishes, and publishing them when they are due. */
 
-import { DUE_PROPERTY, withUserProperty } from "../../../commands/message-properties.js";
 import {
   CORRECTIONS_SINCE,
   DEADLINES_SINCE,
@@ -9,6 +8,7 @@ import {
   SCHEDULES_SINCE,
 } from "../../behaviour.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import { DUE_PROPERTY, withUserProperty } from "../../message-properties.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";

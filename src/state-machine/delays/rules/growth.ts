@@ -1,6 +1,6 @@
 /** What a delayed publish will store: its body now, and later its messages. */
-import { OPEN_LOGIN } from "../../../access/model.js";
-import { limits } from "../../../limits/limits.js";
+import { OPEN_LOGIN } from "../../../base/access/model.js";
+import { limits } from "../../../base/limits/limits.js";
 import type { Actor } from "../../access/commands.js";
 import type { Failed } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";

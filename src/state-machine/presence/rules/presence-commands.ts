@@ -1,10 +1,10 @@
 /** Presence, and the announcements of clients: retained messages that the machine publishes when connections come and go. */
 
-import type { Envelope } from "../../../commands/command.js";
-import { limits } from "../../../limits/limits.js";
-import { CLIENTS_PREFIX, clientTopicOf } from "../../../topic-names/topic-name.js";
+import { limits } from "../../../base/limits/limits.js";
+import { CLIENTS_PREFIX, clientTopicOf } from "../../../base/topic-names/topic-name.js";
 import type { Actor } from "../../access/commands.js";
 import { PRESENCE_SINCE } from "../../behaviour.js";
+import type { Envelope } from "../../command.js";
 import { type CommandResult, DONE, type EffectList, ownerOf, UPGRADE_PENDING } from "../../effects.js";
 import { nodeOf } from "../../sessions/rules/node-commands.js";
 import type { State } from "../../state.js";

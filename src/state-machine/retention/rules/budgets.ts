@@ -1,5 +1,5 @@
 /** Counts messages against the budgets of refusing rules, and finds the writes that bring more to a full one. */
-import type { OutgoingMessage } from "../../../commands/command.js";
+import type { OutgoingMessage } from "../../command.js";
 import { bodyBytes } from "../../effects.js";
 import type { TopicWrite } from "../../needs.js";
 import type { State } from "../../state.js";

@@ -1,11 +1,11 @@
 /** Setting and removing retention rules. */
-import { limits } from "../../../limits/limits.js";
+import { limits } from "../../../base/limits/limits.js";
 import {
   ALARMS_PREFIX,
   CLIENTS_PREFIX,
   DEAD_PREFIX,
   isTopicFilter,
-} from "../../../topic-names/topic-name.js";
+} from "../../../base/topic-names/topic-name.js";
 import { ALARMS_SINCE, RETENTION_RULES_SINCE } from "../../behaviour.js";
 import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";

@@ -1,5 +1,5 @@
 /** What connections and subscriptions will store. */
-import { OPEN_LOGIN } from "../../../access/model.js";
+import { OPEN_LOGIN } from "../../../base/access/model.js";
 import { willKeyOf } from "../../delays/delays.js";
 import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";

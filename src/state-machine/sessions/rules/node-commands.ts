@@ -1,5 +1,5 @@
 /** Commands that nodes propose on their own: starts and deaths of nodes, and the admission of edges. */
-import type { Envelope } from "../../../commands/command.js";
+import type { Envelope } from "../../command.js";
 import { type CommandResult, DONE, type EffectList, isEdge } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { AdmitEdgeCommand, NodeDownCommand, NodeUpCommand } from "../commands.js";

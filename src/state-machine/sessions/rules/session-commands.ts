@@ -1,12 +1,12 @@
 /** The commands of sessions: opening, closing, the takeover of a client id, and the progress that clients acknowledge. */
-import { type Login, OPEN_LOGIN } from "../../../access/model.js";
-import type { Envelope } from "../../../commands/command.js";
+import { type Login, OPEN_LOGIN } from "../../../base/access/model.js";
 import {
   ADMISSION_SINCE,
   CORRECTIONS_SINCE,
   INFLIGHT_TABLE_SINCE,
   REVOCATIONS_SINCE,
 } from "../../behaviour.js";
+import type { Envelope } from "../../command.js";
 import { willKeyOf } from "../../delays/delays.js";
 import { publishOnce } from "../../delays/rules/delay-commands.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, isSameOwner, LATE } from "../../effects.js";

@@ -3,11 +3,11 @@
  * messages until the session's cursor has passed them.
  */
 
-import { areSameParts } from "../../../access/filters.js";
-import { isUnreadable, narrowedBytes, type Rights } from "../../../access/rights.js";
-import type { ErrorCode } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
-import { isShareName, isTopicFilter, isWildcard } from "../../../topic-names/topic-name.js";
+import { areSameParts } from "../../../base/access/filters.js";
+import { isUnreadable, narrowedBytes, type Rights } from "../../../base/access/rights.js";
+import type { ErrorCode } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isShareName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
 import { PAST_SINCE, ROOM_SINCE } from "../../behaviour.js";
 import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { connectedSession, type State } from "../../state.js";

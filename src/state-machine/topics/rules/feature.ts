@@ -1,5 +1,5 @@
 /** Topics with their retained messages and idempotency keys, and publishing to them. */
-import { pinsTopicOf } from "../../../topic-names/topic-name.js";
+import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
 import { ENDING_TOPICS_SINCE, FAIR_SHARES_SINCE, FIRST_BEHAVIOUR } from "../../behaviour.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import {

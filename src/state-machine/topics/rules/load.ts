@@ -1,5 +1,5 @@
 /** Loads topics, and then the records that refer to them. */
-import { ownedCopy } from "../../../commands/codec/owned-copy.js";
+import { ownedCopy } from "../../../base/codec/owned-copy.js";
 import type { Loader, Loading } from "../../feature.js";
 import { COSTS, keyCost, retainedCost, retainedOutside } from "../../footprint.js";
 import { corrupt, numberOf, type StateRecord } from "../../records/records.js";

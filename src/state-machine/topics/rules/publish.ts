@@ -1,7 +1,7 @@
 /** Applies a publish atomically. All checks come before the first visible change, so either every message is appended or none. */
 
-import { assertInvariant } from "../../../errors.js";
-import { limits } from "../../../limits/limits.js";
+import { assertInvariant } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
 import { ROOM_SINCE } from "../../behaviour.js";
 import { BRIDGE_PUBLISHERS } from "../../consumers/consumer-view.js";
 import {

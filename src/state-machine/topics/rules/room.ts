@@ -2,8 +2,8 @@
  * Judges what a command will store against the ceilings and budgets that all nodes share. Whatever passes here is stored by functions
  * that cannot refuse, so a command of many writes never applies in part.
  */
-import { ERROR_CODES } from "../../../errors.js";
-import { isPinsTopic } from "../../../topic-names/topic-name.js";
+import { ERROR_CODES } from "../../../base/errors.js";
+import { isPinsTopic } from "../../../base/topic-names/topic-name.js";
 import { PINS_SINCE } from "../../behaviour.js";
 import { bodyBytes, type Failed } from "../../effects.js";
 import type { Needs, TopicWrite } from "../../needs.js";

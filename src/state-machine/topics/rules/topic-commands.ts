@@ -1,6 +1,6 @@
 /** Creating, changing, deleting and ending topics. A deletion also removes the retained message and the idempotency keys. */
 
-import { bridgeOf, isTopicName } from "../../../topic-names/topic-name.js";
+import { bridgeOf, isTopicName } from "../../../base/topic-names/topic-name.js";
 import { BRIDGE_STATES_SINCE, ENDING_TOPICS_SINCE, FORGOTTEN_NAMES_SINCE } from "../../behaviour.js";
 import { forgetDeadLetters } from "../../consumers/discard-letters.js";
 import { type CommandResult, DONE, type EffectList } from "../../effects.js";

@@ -1,5 +1,5 @@
 /** Transactions, conditional publishes and patches. They keep no state of their own. */
-import type { Login } from "../../../access/model.js";
+import type { Login } from "../../../base/access/model.js";
 import { TRANSACTIONS_SINCE } from "../../behaviour.js";
 import { isWorker } from "../../consumers/rules/feature.js";
 import type { Feature } from "../../feature.js";

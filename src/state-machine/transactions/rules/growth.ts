@@ -1,5 +1,5 @@
 /** What a transaction will store: the sum of what its writes would store alone. */
-import { isReplyTopic } from "../../../topic-names/topic-name.js";
+import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import type { Actor } from "../../access/commands.js";
 import { checkDelay } from "../../delays/rules/growth.js";
 import { bodyBytes } from "../../effects.js";

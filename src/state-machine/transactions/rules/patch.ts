@@ -1,5 +1,5 @@
 /** Turns a merge patch into the message with the whole result. */
-import { fairRoom, GROWTH_SHARE } from "../../../limits/limits.js";
+import { fairRoom, GROWTH_SHARE } from "../../../base/limits/limits.js";
 import { ADMISSION_SINCE } from "../../behaviour.js";
 import type { EffectList, Failed } from "../../effects.js";
 import type { State } from "../../state.js";

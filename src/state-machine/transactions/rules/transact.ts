@@ -1,6 +1,7 @@
 /** Applies a transaction: first its idempotency key, then its conditions, then the room for its writes, and only then any change. */
-import type { Envelope } from "../../../commands/command.js";
+
 import { ADMISSION_SINCE, TRANSACTIONS_SINCE } from "../../behaviour.js";
+import type { Envelope } from "../../command.js";
 import { CONSUMERS } from "../../consumers/rules/feature.js";
 import { storeDelay } from "../../delays/rules/delay-commands.js";
 import {

@@ -1,12 +1,12 @@
 /** The HTTP edge with the real gate and authenticator, a clock in the test's hand, and the users root (in @admins), ann and bob. */
 import { createHmac } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
-import type { AccessChange } from "../../../../src/access/model.js";
+import type { AccessChange } from "../../../../src/base/access/model.js";
+import { createLogger } from "../../../../src/base/runtime/logger.js";
 import type { HttpEdgeOptions } from "../../../../src/protocols/http/server/server.js";
-import { createLogger } from "../../../../src/runtime/logger.js";
-import { createAuthenticator } from "../../../../src/security/authenticator.js";
-import { Gate } from "../../../../src/security/gate.js";
-import { generatePassword } from "../../../../src/security/passwords.js";
+import { createAuthenticator } from "../../../../src/services/security/authenticator.js";
+import { Gate } from "../../../../src/services/security/gate.js";
+import { generatePassword } from "../../../../src/services/security/passwords.js";
 import { HttpTestBroker, startHttpHost } from "../../../support/http-edge-host.js";
 import { ManualClock } from "../../../support/manual-clock.js";
 

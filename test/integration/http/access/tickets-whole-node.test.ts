@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { json } from "node:stream/consumers";
 import { afterAll, expect, it, onTestFinished } from "vitest";
-import { createLogger } from "../../../../src/runtime/logger.js";
+import { createLogger } from "../../../../src/base/runtime/logger.js";
 import { StreamClient } from "../../../support/stream-client.js";
 import { startTestNode } from "../../../support/test-node.js";
 import { EC, RSA, startProvider } from "../../../unit/security/provider.js";

@@ -1,6 +1,6 @@
 /** POST /tickets, and what its address does and does not open. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { AccessChange } from "../../../../src/access/model.js";
+import type { AccessChange } from "../../../../src/base/access/model.js";
 import { RawConnection } from "../../../support/raw-http.js";
 import { StreamClient } from "../../../support/stream-client.js";
 import {

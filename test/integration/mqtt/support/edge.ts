@@ -1,16 +1,16 @@
 /** The MQTT edge on a free port with a broker that the test has in hand. */
 
-import { SESSION_NEVER_EXPIRES } from "../../../../src/commands/command.js";
-import { Presences } from "../../../../src/presence/presences.js";
+import { systemClock } from "../../../../src/base/runtime/clock.js";
+import { silentLogger } from "../../../../src/base/runtime/logger.js";
+import type { EdgeMetrics, Total } from "../../../../src/base/runtime/metrics.js";
 import {
   createMqttEdge,
   type MqttEdge,
   type MqttEdgeOptions,
 } from "../../../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../../../src/protocols/socket-budget.js";
-import { systemClock } from "../../../../src/runtime/clock.js";
-import { silentLogger } from "../../../../src/runtime/logger.js";
-import type { EdgeMetrics, Total } from "../../../../src/runtime/metrics.js";
+import { Presences } from "../../../../src/services/presences.js";
+import { SESSION_NEVER_EXPIRES } from "../../../../src/state-machine/command.js";
 import { FakeBroker } from "../../../support/fake-broker.js";
 import { plainGate } from "../../../support/gate.js";
 import { seededRandom } from "../../../support/seeded-random.js";

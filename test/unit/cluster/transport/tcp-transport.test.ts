@@ -7,7 +7,7 @@ import type { Timers } from "../../../../cluster/base/types.js";
 import { timingsFor } from "../../../../cluster/transport/timings.js";
 import type { PeerFrame, RaftFrame } from "../../../../cluster/transport/transport.js";
 import { freePort } from "../../../../load/lib/support.js";
-import { systemClock } from "../../../../src/runtime/clock.js";
+import { systemClock } from "../../../../src/base/runtime/clock.js";
 import {
   addressOf,
   makePeer,

@@ -1,7 +1,7 @@
 /** Messages of no stream: what a client is told of `$SYS` is sent now or never. */
 import { beforeEach, expect, it } from "vitest";
-import { NO_PROPERTIES } from "../../../../src/commands/command.js";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
+import { NO_PROPERTIES } from "../../../../src/state-machine/command.js";
 import type { StoredMessage } from "../../../../src/state-machine/effects.js";
 import { FilterSet } from "../../../../src/topics/filter-set.js";
 import { Replicated, TestNode } from "./support/node.js";

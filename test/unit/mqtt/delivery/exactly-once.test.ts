@@ -5,15 +5,15 @@
  */
 
 import { expect, test, vi } from "vitest";
-import type { SubscriptionOptions } from "../../../../src/commands/command.js";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
+import { filterMatches } from "../../../../src/base/topic-names/topic-name.js";
 import { PAST_SINCE } from "../../../../src/state-machine/behaviour.js";
-import { filterMatches } from "../../../../src/topic-names/topic-name.js";
+import type { SubscriptionOptions } from "../../../../src/state-machine/command.js";
 import { sample } from "../../../support/effort.js";
 import { type Client, identifierOf, OWN, type PastRun, REPLACED, type Seen, World } from "./support/lives.js";
 import { options } from "./support/session.js";
 
-vi.mock(import("../../../../src/limits/limits.js"), async (original) => {
+vi.mock(import("../../../../src/base/limits/limits.js"), async (original) => {
   const real = await original();
   const { scale } = await import("./support/scale.js");
   const limits = { ...real.limits };

@@ -1,6 +1,6 @@
 /** Deliveries that cannot have their derived packet identifier: behind a job that stays open, and further copies of a message. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import type { Peer } from "./support/peer.js";
 import { options } from "./support/session.js";
 import { Succession } from "./support/succession.js";

@@ -1,11 +1,11 @@
 /** When what clients acknowledged is proposed, and with whom. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
-import type { Command, SessionProgress } from "../../../../src/commands/command.js";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import {
   ProgressGatherer,
   type ProgressReporter,
 } from "../../../../src/protocols/mqtt/delivery/progress-gatherer.js";
+import type { Command, SessionProgress } from "../../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../../src/state-machine/effects.js";
 import { ManualClock } from "../../../support/manual-clock.js";
 

@@ -1,6 +1,6 @@
 /** Retained messages that a kept session asked for, when its client comes back before it has them all. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import type { Peer } from "./support/peer.js";
 import { options } from "./support/session.js";
 import { Succession } from "./support/succession.js";

@@ -1,6 +1,6 @@
 /** What a kept session's client is sent when it comes back, to the same node or to another after the first one's death. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import { options } from "./support/session.js";
 import { Succession } from "./support/succession.js";
 

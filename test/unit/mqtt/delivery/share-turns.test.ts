@@ -1,6 +1,6 @@
 /** A worker in shares: its sources take turns, it holds what it can take, and it returns what it was not sent. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import { Replicated, TestNode } from "./support/node.js";
 import { type ConnectOptions, Peer, TestEdge } from "./support/peer.js";
 import { options } from "./support/session.js";

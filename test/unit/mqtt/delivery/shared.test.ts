@@ -1,6 +1,6 @@
 /** Shares, from a member's side: the state machine decides who is given what, and this is what the members are sent. */
 import { beforeEach, expect, test } from "vitest";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import { Replicated, TestNode } from "./support/node.js";
 import { type ConnectOptions, Peer, TestEdge } from "./support/peer.js";
 import { options } from "./support/session.js";

@@ -1,6 +1,6 @@
 /** How much is under way to a client, by how quickly it takes it: an answer waits behind all of that. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import { Line, type LineOptions } from "./support/line.js";
 import type { Peer } from "./support/peer.js";
 import { options } from "./support/session.js";

@@ -1,8 +1,8 @@
 /** CONNECT (MQTT 3.1.1 and 5.0, 3.1), bytes to values. What a running server answers is in test/integration/mqtt/. */
 import { describe, expect, it } from "vitest";
-import { SESSION_NEVER_EXPIRES } from "../../../../src/commands/command.js";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import { decodeConnect, readLevel } from "../../../../src/protocols/mqtt/packets/connect.js";
+import { SESSION_NEVER_EXPIRES } from "../../../../src/state-machine/command.js";
 import { bytes, text } from "../../../integration/mqtt/support/raw-client.js";
 import { MALFORMED, outcome, type Refusal } from "./outcome.js";
 

@@ -1,6 +1,6 @@
 /** SUBSCRIBE, SUBACK, UNSUBSCRIBE and UNSUBACK (MQTT 3.1.1 and 5.0, 3.8 to 3.11). */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
 import {
   decodeSubscribe,

@@ -1,6 +1,6 @@
 /** Fixed headers (MQTT 3.1.1, 2.2; 5.0, 2.1): every first byte, and lengths. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import {
   checkHeader,
   checkLength,

@@ -2,12 +2,12 @@
 import fc from "fast-check";
 import { generate, type Packet } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { readMessageProperties } from "../../../../src/commands/message-properties.js";
 import { type AckType, decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
 import { decodeConnect } from "../../../../src/protocols/mqtt/packets/connect.js";
 import { decodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
 import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";
 import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/protocols/mqtt/packets/subscribe.js";
+import { readMessageProperties } from "../../../../src/state-machine/message-properties.js";
 import type { Decode } from "./outcome.js";
 
 const level = fc.constantFrom(4 as const, 5 as const);

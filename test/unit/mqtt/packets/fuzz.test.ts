@@ -1,13 +1,13 @@
 /** Any bytes at all give a value or a refusal: nothing else is thrown, nothing is read beyond a packet's end, no packet costs more than its length. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { readMessageProperties } from "../../../../src/commands/message-properties.js";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import { decodeConnect, readLevel } from "../../../../src/protocols/mqtt/packets/connect.js";
 import { checkHeader } from "../../../../src/protocols/mqtt/packets/fixed-header.js";
 import { Framer } from "../../../../src/protocols/mqtt/packets/framer.js";
 import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.js";
 import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";
+import { readMessageProperties } from "../../../../src/state-machine/message-properties.js";
 import { decodeSimple } from "../../../integration/mqtt/support/decode-simple.js";
 import { bytes, packet, text } from "../../../integration/mqtt/support/raw-client.js";
 import { GOOD_PACKETS } from "./good-packets.js";

@@ -1,6 +1,6 @@
 /** PUBLISH (MQTT 3.1.1 and 5.0, 3.3), bytes to values. */
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../../src/limits/limits.js";
+import { limits } from "../../../../src/base/limits/limits.js";
 import { type PublishPacket, readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";
 import { bytes, measured, text } from "../../../integration/mqtt/support/raw-client.js";
 import { MALFORMED, outcome, PROTOCOL_ERROR } from "./outcome.js";

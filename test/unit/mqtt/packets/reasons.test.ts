@@ -1,6 +1,6 @@
 /** Reason codes (MQTT 5.0, 2.4) and how our errors are said in them. */
 import { describe, expect, it } from "vitest";
-import { ERROR_CODES, type ErrorCode } from "../../../../src/errors.js";
+import { ERROR_CODES, type ErrorCode } from "../../../../src/base/errors.js";
 import { ALLOWED_REASONS, Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
 import {
   meaningOf,

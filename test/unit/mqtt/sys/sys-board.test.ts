@@ -1,7 +1,7 @@
 /** Who is told what of `$SYS`, and when. */
 import { beforeEach, describe, expect, it, test } from "vitest";
-import type { SubscriptionOptions } from "../../../../src/commands/command.js";
 import { isSysFilter, SysBoard, type SysWatcher } from "../../../../src/protocols/mqtt/sys/sys-board.js";
+import type { SubscriptionOptions } from "../../../../src/state-machine/command.js";
 import { ManualClock } from "../../../support/manual-clock.js";
 
 const INTERVAL_MS = 10_000;

@@ -4,11 +4,11 @@
  */
 import type { Packet } from "mqtt-packet";
 import { expect } from "vitest";
-import type { SubscriptionOptions } from "../../../../../src/commands/command.js";
+import { filterMatches } from "../../../../../src/base/topic-names/topic-name.js";
 import { PacketRefused } from "../../../../../src/protocols/mqtt/packets/refusal.js";
+import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
 import type { StoredMessage } from "../../../../../src/state-machine/effects.js";
 import type { SubscribeCommand } from "../../../../../src/state-machine/sessions/commands.js";
-import { filterMatches } from "../../../../../src/topic-names/topic-name.js";
 import { seededRandom } from "../../../../support/seeded-random.js";
 import { Replicated, TestNode } from "./node.js";
 import { inWords, Peer, TestEdge } from "./peer.js";

@@ -1,6 +1,6 @@
-import type { Command, OutgoingMessage } from "../../../../../src/commands/command.js";
-import type { ErrorCode } from "../../../../../src/errors.js";
+import type { ErrorCode } from "../../../../../src/base/errors.js";
 import { NEWEST_BEHAVIOUR } from "../../../../../src/state-machine/behaviour.js";
+import type { Command, OutgoingMessage } from "../../../../../src/state-machine/command.js";
 import type { CommandResult, SharedItem } from "../../../../../src/state-machine/effects.js";
 import { Machine } from "../../../../../src/state-machine/machine.js";
 import type { FanoutLimits } from "../../../../../src/topics/registry.js";

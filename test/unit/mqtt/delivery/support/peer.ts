@@ -1,15 +1,15 @@
 /** A client at the far end of a delivery: what it is sent in words, read by a codec that nobody here wrote. */
 
 import { type Packet, parser } from "mqtt-packet";
-import { ALL_RIGHTS } from "../../../../../src/access/rights.js";
-import type { SubscriptionOptions } from "../../../../../src/commands/command.js";
+import { ALL_RIGHTS } from "../../../../../src/base/access/rights.js";
+import { silentLogger } from "../../../../../src/base/runtime/logger.js";
 import {
   createDeliveryContext,
   type DeliveryContext,
   type DeliveryOptions,
 } from "../../../../../src/protocols/mqtt/delivery/context.js";
 import { Delivery } from "../../../../../src/protocols/mqtt/delivery/delivery.js";
-import { silentLogger } from "../../../../../src/runtime/logger.js";
+import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
 import type { Session } from "../../../../../src/state-machine/sessions/session-view.js";
 import { CountingMetrics } from "../../../../integration/mqtt/support/edge.js";
 import type { TestNode } from "./node.js";

@@ -1,6 +1,6 @@
 /** Sessions made by hand: what the state machine would show of them. */
-import { OPEN_LOGIN } from "../../../../../src/access/model.js";
-import type { SubscriptionOptions } from "../../../../../src/commands/command.js";
+import { OPEN_LOGIN } from "../../../../../src/base/access/model.js";
+import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
 import type { Session, SessionSubscription } from "../../../../../src/state-machine/sessions/session-view.js";
 
 /** A subscription with the options that matter to a test. */

@@ -1,5 +1,5 @@
 /** Nodes of one group, one after the other: when one dies, the next goes on with what was committed. */
-import { limits } from "../../../../../src/limits/limits.js";
+import { limits } from "../../../../../src/base/limits/limits.js";
 import { Replicated, TestNode } from "./node.js";
 import { type ConnectOptions, Peer, TestEdge } from "./peer.js";
 

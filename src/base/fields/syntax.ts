@@ -1,0 +1,78 @@
+/** How a field of a payload, and a condition on one, are written. Plain paths are those of common/fields.ts. Pure. */
+import { isJson, numberOf, WHOLE } from "../../../common/fields.js";
+
+/** A key, an index, or the condition that picks an element of a list. */
+export type PathStep = string | Condition;
+/** None for the whole payload. */
+export type FieldPath = readonly PathStep[];
+
+export interface Condition {
+  readonly path: FieldPath;
+  readonly operator: "=" | "!=" | "<" | "<=" | ">" | ">=";
+  readonly text: string;
+  /** `null` for a text that is no number, or stood in quotes. */
+  readonly number: number | null;
+}
+
+/** Makes the error of a cause such as "is empty". */
+export type Invalid = (cause: string) => Error;
+
+export const FIELD_RULE =
+  'the path of a JSON field, such as temperature, power.phases[0], air["PM2.5"] or [n=temp].v';
+export const CONDITION_RULE = "a field, one of = != < <= > >=, and a value, such as temperature < 80";
+
+export const PATH_LENGTH_MAX = 1_024;
+/** Each makes the scanner read the elements of its list once more. */
+const PICKS_MAX = 4;
+const QUOTED = String.raw`"(?:[^"\\]|\\.)*"`;
+const PATH_STEP = new RegExp(
+  String.raw`(?:^|(?<!^)\.)([^.[\]"]+)|\[(\d+)\]|\[(${QUOTED})\]|\[([^[\]"=!<>]+)=(${QUOTED}|[^[\]"=]+)\]`,
+  "gy",
+);
+/** The operator is the first one outside brackets. */
+const CONDITION = new RegExp(
+  String.raw`^((?:[^[\]=!<>]|\[(?:${QUOTED}|[^\]"])*\])*)(==?|[!<>]=|[<>])\s*(${QUOTED}|[^"=<>]*)$`,
+  "s",
+);
+
+/** `(value)` is the whole payload. */
+export function parseField(text: string, invalid: Invalid): FieldPath {
+  return text === WHOLE ? [] : parseFieldPath(text, invalid);
+}
+
+export function parseFieldPath(text: string, invalid: Invalid): FieldPath {
+  if (text === "") throw invalid("is empty");
+  if (text.length > PATH_LENGTH_MAX) throw invalid(`has more than ${PATH_LENGTH_MAX} characters`);
+  const path: PathStep[] = [];
+  let length = 0;
+  for (const [step, key, index, quoted = '""', name, value = ""] of text.matchAll(PATH_STEP)) {
+    if (!isJson(quoted)) break;
+    if (name === undefined) path.push(key ?? index ?? JSON.parse(quoted));
+    else path.push({ path: [name.trim()], operator: "=", ...operandOf(value.trim(), invalid) });
+    length += step.length;
+  }
+  if (length < text.length) throw invalid(`is malformed at character ${length + 1}`);
+  if (path.filter((step) => typeof step !== "string").length > PICKS_MAX)
+    throw invalid(`picks from more than ${PICKS_MAX} lists`);
+  return path;
+}
+
+export function parseCondition(text: string, invalid: Invalid): Condition {
+  if (text.length > PATH_LENGTH_MAX) throw invalid(`has more than ${PATH_LENGTH_MAX} characters`);
+  const [, field = "", sign, value = ""] = CONDITION.exec(text.trim()) ?? [];
+  if (sign === undefined)
+    throw invalid(/[=<>][^=<>]+[=<>]/.test(text) ? "has several comparisons" : "is malformed");
+  if (value === "") throw invalid("has no value");
+  const path = parseField(field.trim() || WHOLE, (cause) => invalid(`has a field that ${cause}`));
+  const operator = (sign === "==" ? "=" : sign) as Condition["operator"];
+  const operand = operandOf(value, invalid);
+  if (operand.number === null && !/^!?=$/.test(operator)) throw invalid(`needs a number after ${operator}`);
+  return { path, operator, ...operand };
+}
+
+function operandOf(value: string, invalid: Invalid): Pick<Condition, "text" | "number"> {
+  if (/^'.*'$/s.test(value)) return { text: value.slice(1, -1), number: null };
+  if (!value.startsWith('"')) return { text: value, number: numberOf(value) };
+  if (!isJson(value)) throw invalid("has a malformed text in quotes");
+  return { text: JSON.parse(value), number: null };
+}

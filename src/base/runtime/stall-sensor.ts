@@ -1,0 +1,201 @@
+/**
+ * Notices that the event loop was held up, by the delay of one timer. It logs and counts each stall with its cause and its job, gives the
+ * figures of the delay, and tells how long a request may have lain unread.
+ */
+import { createHistogram } from "node:perf_hooks";
+import { takeNotes } from "../../../common/job-notes.js";
+import type { Cancel, Clock } from "./clock.js";
+import type { Logger } from "./logger.js";
+import type { Delays, Metrics } from "./metrics.js";
+import type { ThreadMeter, ThreadTimes } from "./thread-times.js";
+
+const STALL_MS_MIN = 100;
+/** A stall is measured by a timer's delay, so it may have been longer by up to one period. */
+const BUSY_PERIOD_MS = 20;
+/** Frequent timers would cost a node at rest more than its other work. Short stalls go unseen then. */
+const IDLE_PERIOD_MS = 1_000;
+const BUSY_SHARE = 0.1;
+/** After a stall of more than this, requests look new although they have waited. Within as long again, the sockets have been read. */
+const UNREAD_MS = 1_000;
+/** A machine that stalls all the time must not fill the log. The metrics count every stall. */
+const LINES_PER_MINUTE_MAX = 20;
+
+const CAUSES = {
+  work: "the node's own work held up its clients",
+  collection: "a garbage collection held up the node's clients",
+  processor:
+    "the node had to wait for a processor; other programs use them, or its container's CPU limit is too low",
+  suspended:
+    "the node stood still without using a processor; it was paused, or waited for swap or for a disk",
+  disk: "a write to the log was slow; the disk is busy or throttled",
+} as const;
+type Cause = keyof typeof CAUSES;
+
+interface Reading extends ThreadTimes {
+  readonly collectingMs: number;
+}
+
+/** The simulator has none of these. */
+export interface StallReports {
+  readonly meter: () => ThreadMeter;
+  readonly logger: Pick<Logger, "info">;
+  readonly metrics: Pick<Metrics, "totals" | "loopDelays">;
+}
+
+export class StallSensor {
+  readonly #clock: Clock;
+  readonly #reports: StallReports | undefined;
+  readonly #totals = new Map(Object.keys(CAUSES).map((cause) => [cause, { count: 0, seconds: 0 }]));
+  /** In microseconds, of the busy periods. */
+  readonly #delays = createHistogram();
+  #idleDelayMs = 0;
+  #meter: ThreadMeter | undefined;
+  #cancel: Cancel = () => undefined;
+  #dueMs = Number.POSITIVE_INFINITY;
+  #last: Reading = { runningMs: 0, waitingMs: 0, collectingMs: 0 };
+  #periodMs = IDLE_PERIOD_MS;
+  #second = { atMs: 0, activeMs: 0 };
+  #minute = { atMs: 0, lines: 0 };
+  /** When each job was last seen. */
+  readonly #jobs = new Map<string, number>();
+  /** The end of the last stall of the event loop. */
+  #stalledUntilMs = Number.NEGATIVE_INFINITY;
+  /** The last stall of over `UNREAD_MS`, until the sockets have been read. */
+  #unread: { readonly sinceMs: number; readonly untilMs: number } | null = null;
+
+  constructor(clock: Clock, reports?: StallReports) {
+    this.#clock = clock;
+    this.#reports = reports;
+    const by = (figure: "count" | "seconds") => (): [string, number][] =>
+      Array.from(this.#totals, ([cause, total]) => [cause, total[figure]]);
+    reports?.metrics.totals("stalls", "Stalls of 100 ms or more, by cause", "cause", by("count"));
+    reports?.metrics.totals("stall_seconds", "The time of those stalls, by cause", "cause", by("seconds"));
+    reports?.metrics.loopDelays(() => this.#takeDelays());
+  }
+
+  start(): void {
+    this.#meter = this.#reports?.meter();
+    this.#second = { atMs: this.#clock.monotonicMs(), activeMs: this.#meter?.activeMs() ?? 0 };
+    takeNotes();
+    this.#wait();
+  }
+
+  stop(): void {
+    this.#cancel();
+    this.#dueMs = Number.POSITIVE_INFINITY;
+    this.#meter?.close();
+    this.#meter = undefined;
+  }
+
+  /** For how long a request that is read now may have waited, less up to a period; 0 unless a long stall has just ended. */
+  unreadMs(): number {
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#unread !== null) return nowMs - this.#unread.sinceMs;
+    return nowMs - this.#dueMs > UNREAD_MS ? nowMs - this.#dueMs : 0;
+  }
+
+  /** Takes the time of each durable append to the log. */
+  appended(seconds: number): void {
+    const ms = 1_000 * seconds;
+    if (ms < STALL_MS_MIN || this.#meter === undefined) return;
+    const nowMs = this.#clock.monotonicMs();
+    // A write also looks slow if its result had to wait for the event loop, whose timer may not have run yet.
+    const isLoopLate = nowMs - this.#dueMs > ms / 2;
+    if (!isLoopLate && this.#stalledUntilMs < nowMs - ms / 2) this.#report("disk", ms, {});
+  }
+
+  #wait(): void {
+    const meter = this.#meter;
+    if (meter !== undefined) this.#last = { ...meter.times(), collectingMs: meter.collectingMs() };
+    this.#dueMs = this.#clock.monotonicMs() + this.#periodMs;
+    this.#cancel = this.#clock.after(this.#periodMs, this.#measure);
+  }
+
+  readonly #measure = (): void => {
+    const meter = this.#meter;
+    const nowMs = this.#clock.monotonicMs();
+    const lateMs = nowMs - this.#dueMs;
+    if (lateMs > UNREAD_MS) this.#unread = { sinceMs: this.#dueMs, untilMs: nowMs + UNREAD_MS };
+    else if (nowMs >= (this.#unread?.untilMs ?? 0)) this.#unread = null;
+    if (this.#periodMs === IDLE_PERIOD_MS) this.#idleDelayMs = Math.max(this.#idleDelayMs, lateMs);
+    else this.#delays.record(Math.max(1, Math.round(1_000 * lateMs)));
+    if (meter === undefined) this.#wait();
+    else if (lateMs < STALL_MS_MIN) this.#goOn(meter);
+    // Node tells of the garbage collections at the end of the turn.
+    else this.#cancel = this.#clock.soon(() => this.#stalled(meter));
+  };
+
+  #stalled(meter: ThreadMeter): void {
+    const last = this.#last;
+    const times = meter.times();
+    const runningMs = times.runningMs - last.runningMs;
+    const waitingMs = times.waitingMs - last.waitingMs;
+    const collectingMs = meter.collectingMs() - last.collectingMs;
+    this.#stalledUntilMs = this.#clock.monotonicMs();
+    const ms = this.#stalledUntilMs - this.#dueMs;
+    // A collection's time includes its waits for a processor.
+    const collectedMs = Math.min(collectingMs, Math.max(runningMs, ms - waitingMs));
+    const parts: [Cause, number][] = [
+      ["work", runningMs - collectedMs],
+      ["collection", collectedMs],
+      ["processor", waitingMs],
+      ["suspended", ms - Math.max(runningMs, collectedMs) - waitingMs],
+    ];
+    const [cause] = parts.reduce((largest, part) => (part[1] > largest[1] ? part : largest));
+    this.#report(cause, ms, { runningMs, collectingMs, waitingMs });
+    this.#goOn(meter);
+  }
+
+  #goOn(meter: ThreadMeter): void {
+    const atMs = this.#clock.monotonicMs();
+    this.#readNotes(atMs);
+    if (atMs - this.#second.atMs >= IDLE_PERIOD_MS / 2) {
+      const activeMs = meter.activeMs();
+      const isBusy = activeMs - this.#second.activeMs >= BUSY_SHARE * (atMs - this.#second.atMs);
+      this.#periodMs = isBusy ? BUSY_PERIOD_MS : IDLE_PERIOD_MS;
+      this.#second = { atMs, activeMs };
+    }
+    this.#wait();
+  }
+
+  /** Returns the longest piece of work since the last call. */
+  #readNotes(nowMs: number): { readonly job: string; readonly ms: number } {
+    const { jobs, longest } = takeNotes();
+    for (const job of jobs) this.#jobs.set(job, nowMs);
+    return longest;
+  }
+
+  #report(cause: Cause, ms: number, times: Readonly<Record<string, number>>): void {
+    const total = this.#totals.get(cause) ?? { count: 0, seconds: 0 };
+    total.count += 1;
+    total.seconds += ms / 1_000;
+    const nowMs = this.#clock.monotonicMs();
+    const longest = this.#readNotes(nowMs);
+    if (nowMs - this.#minute.atMs >= 60_000) this.#minute = { atMs: nowMs, lines: 0 };
+    this.#minute.lines += 1;
+    if (this.#minute.lines > LINES_PER_MINUTE_MAX) return;
+    const during = [...this.#jobs].filter(([, atMs]) => atMs > nowMs - ms).map(([job]) => job);
+    const rounded = Object.entries({ ms, ...times }).map(([name, value]) => [name, Math.round(value)]);
+    const job = cause === "work" && longest.ms > ms / 2 ? longest.job : undefined;
+    const facts = { cause, ...Object.fromEntries(rounded), job, during };
+    this.#reports?.logger.info(facts, `stall: ${CAUSES[cause]}`);
+  }
+
+  /** One stall of an idle loop shows as the maximum, and does not become the 99th percentile. */
+  #takeDelays(): Delays {
+    const delays = this.#delays;
+    const seconds = (microseconds: number): number => (delays.count === 0 ? 0 : microseconds / 1e6);
+    const taken = {
+      min: seconds(delays.min),
+      max: Math.max(seconds(delays.max), this.#idleDelayMs / 1_000),
+      mean: seconds(delays.mean),
+      stddev: seconds(delays.stddev),
+      p50: seconds(delays.percentile(50)),
+      p90: seconds(delays.percentile(90)),
+      p99: seconds(delays.percentile(99)),
+    };
+    delays.reset();
+    this.#idleDelayMs = 0;
+    return taken;
+  }
+}

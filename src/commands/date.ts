@@ -1,0 +1,44 @@
+/** The date, the deadline and the other marks of an envelope that is encoded already. */
+import type { LogTime } from "../../common/log-time.js";
+import { ADMISSION_SINCE } from "../state-machine/behaviour.js";
+import * as format from "./format.js";
+
+/**
+ * The envelope with this time. A later time of its own stays, unless it could step over a lag or a correction. A change is made in a copy, because the
+ * bytes may be in the log already.
+ */
+export function dated(payload: Uint8Array, { timeMs, lagMs, offsetMs = 0 }: LogTime): Uint8Array {
+  const given = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
+  const ownMs = given.readBigUInt64LE(format.TIME_AT);
+  // A node that is ahead may have kept its time while the others restarted with wrong clocks.
+  const isOff = ownMs < timeMs || (offsetMs !== 0 && ownMs > timeMs);
+  const hasDeadline = (given.readUInt8(format.FLAGS_AT) & format.HAS_DEADLINE) !== 0;
+  const lags = hasDeadline && lagMs > 0;
+  if (!isOff && !lags) return payload;
+  const copy = Buffer.allocUnsafeSlow(given.length);
+  given.copy(copy);
+  copy.writeBigUInt64LE(BigInt(timeMs), format.TIME_AT);
+  if (lags) copy.writeBigUInt64LE(BigInt(lagMs), format.LAG_AT);
+  return copy;
+}
+
+/** A copy of the envelope that says `Envelope.lacksRoom`. The group must have adopted behaviour 8. */
+export function withoutRoom(payload: Uint8Array): Uint8Array {
+  const copy = new Uint8Array(payload);
+  copy[0] = Math.max(payload[0] ?? 0, format.versionOf(ADMISSION_SINCE));
+  copy[format.FLAGS_AT] = (payload[format.FLAGS_AT] ?? 0) | format.LACKS_ROOM;
+  return copy;
+}
+
+/** A copy of the envelope that is late at any time, if it has a deadline. */
+export function overdue(payload: Uint8Array): Uint8Array {
+  if (((payload[format.FLAGS_AT] ?? 0) & format.HAS_DEADLINE) === 0) return payload;
+  return new Uint8Array(payload).fill(0, format.DEADLINE_AT, format.LAG_AT);
+}
+
+/** A copy of the envelope that says `Deadline.hasOutlivedLeader`, if it has a deadline. */
+export function outlived(payload: Uint8Array): Uint8Array {
+  const flags = payload[format.FLAGS_AT] ?? 0;
+  if ((flags & (format.HAS_DEADLINE | format.OUTLIVED_LEADER)) !== format.HAS_DEADLINE) return payload;
+  return new Uint8Array(payload).fill(flags | format.OUTLIVED_LEADER, format.FLAGS_AT, format.FLAGS_AT + 1);
+}

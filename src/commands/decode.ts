@@ -1,0 +1,90 @@
+/**
+ * Bytes to commands. The input is not trusted, although a member wrote it: any byte string gives an envelope or one clear
+ * error, in linear time.
+ */
+
+import { ByteReader } from "../base/codec/byte-reader.js";
+import { FatalError } from "../base/errors.js";
+import { readActor } from "../state-machine/access/codec.js";
+import { ADMISSION_SINCE, DEADLINES_SINCE } from "../state-machine/behaviour.js";
+import type { Actor, Command, Deadline, Envelope } from "../state-machine/command.js";
+import { COMMAND_RULES, PUBLISH } from "../state-machine/features.js";
+import { codeTable } from "./code-table.js";
+import * as format from "./format.js";
+
+/** The shortest command is one byte: this bounds the count. */
+const COMMAND_BYTES_MIN = 1;
+
+const CODES = codeTable(COMMAND_RULES.map(({ codec }) => codec));
+
+/**
+ * Decodes the output of `EnvelopeEncoder`. Payloads are views of `bytes`, which must not change afterwards. Throws
+ * `FatalError` `invalid_command` for malformed bytes, `command_version` for those of a newer version.
+ */
+export function decodeEnvelope(bytes: Uint8Array): Envelope {
+  const reader = new ByteReader(bytes, "invalid_command");
+  const version = reader.byte();
+  if (version > format.NEWEST_VERSION) {
+    throw new FatalError(
+      "command_version",
+      `the log holds commands of version ${version}, this node reads up to ${format.NEWEST_VERSION}: start a newer release`,
+    );
+  }
+  const allFlags = reader.byte();
+  const lacksRoom = version >= format.versionOf(ADMISSION_SINCE) && (allFlags & format.LACKS_ROOM) !== 0;
+  const flags = lacksRoom ? allFlags & ~format.LACKS_ROOM : allFlags;
+  const hasDeadline =
+    version >= format.versionOf(DEADLINES_SINCE) &&
+    (flags & ~(format.FOLLOWS | format.OUTLIVED_LEADER)) === format.HAS_DEADLINE;
+  if (version === 0 || (flags !== 0 && !hasDeadline)) throw reader.malformed("not an envelope");
+  const count = reader.uint32();
+  const sequence = reader.uint64();
+  const timeMs = reader.uint64();
+  const incarnation = reader.uint64();
+  const atMs = hasDeadline ? reader.uint64() : 0;
+  const lagMs = hasDeadline ? reader.uint64() : 0;
+  const origin = reader.sharedText();
+  if (origin.length > format.ORIGIN_LENGTH_MAX) throw reader.malformed("origin too long");
+  if (count * COMMAND_BYTES_MIN > reader.remaining) throw reader.malformed("count too large");
+  const commands = decodeCommands(reader, count);
+  const envelope: Envelope = hasDeadline
+    ? { origin, incarnation, sequence, timeMs, commands, lagMs, deadline: deadlineOf(atMs, flags) }
+    : { origin, incarnation, sequence, timeMs, commands };
+  return lacksRoom ? { ...envelope, lacksRoom } : envelope;
+}
+
+function deadlineOf(atMs: number, flags: number): Deadline {
+  return {
+    atMs,
+    follows: (flags & format.FOLLOWS) !== 0,
+    ...((flags & format.OUTLIVED_LEADER) !== 0 && { hasOutlivedLeader: true as const }),
+  };
+}
+
+function decodeCommands(reader: ByteReader, count: number): Command[] {
+  const commands: Command[] = [];
+  let lastTopic: string | null = null;
+  let actor: Actor | undefined;
+  for (let i = 0; i < count; i += 1) {
+    const first = reader.byte();
+    const hasActor = first === format.ACTOR || first === format.SAME_ACTOR;
+    if (first === format.ACTOR) actor = readActor(reader);
+    const command = decodeCommand(reader, hasActor ? reader.byte() : first, lastTopic);
+    if (hasActor) {
+      if (actor === undefined) throw reader.malformed("no actor before");
+      (command as { actor?: Actor }).actor = actor;
+    }
+    if (command.kind === "publish") lastTopic = command.topic;
+    commands.push(command);
+  }
+  reader.end();
+  return commands;
+}
+
+function decodeCommand(reader: ByteReader, first: number, lastTopic: string | null): Command {
+  const found = CODES[first];
+  if (found === PUBLISH.codec) return PUBLISH.codec.read(reader, first, lastTopic);
+  const codec = Array.isArray(found) ? found[reader.byte()] : found;
+  if (codec === undefined) throw reader.malformed("unknown command");
+  return codec.read(reader, first, lastTopic);
+}

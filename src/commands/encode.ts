@@ -1,0 +1,125 @@
+/**
+ * Commands to bytes. Each is encoded when it is added, so that its payload may be used again at once; the envelope's
+ * sequence and time are filled in when it is finished.
+ */
+
+import { ByteWriter } from "../base/codec/byte-writer.js";
+import { FatalError } from "../base/errors.js";
+import { sinceOfActor, writeActor } from "../state-machine/access/codec.js";
+import { DEADLINES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import type { Actor, Command, Deadline, PublishCommand } from "../state-machine/command.js";
+import { PUBLISH, rulesOf } from "../state-machine/features.js";
+import * as format from "./format.js";
+
+const DEFAULT_CAPACITY_HINT = 64 * 1024;
+
+/** Encodes one envelope at a time: `begin`, `add` as often as wanted, `finish`, and again. */
+export class EnvelopeEncoder {
+  readonly #writer: ByteWriter;
+  #count = 0;
+  #begun = false;
+  /** The oldest behaviour that has everything in the envelope. */
+  #behaviour = FIRST_BEHAVIOUR;
+  readonly #soFar: { lastTopic: string | null; hasDeadline: boolean } = {
+    lastTopic: null,
+    hasDeadline: false,
+  };
+  #lastActor: Actor | null = null;
+
+  /** `capacityHint`: bytes of a usual envelope. Larger ones work too. */
+  constructor(capacityHint: number = DEFAULT_CAPACITY_HINT) {
+    this.#writer = new ByteWriter(capacityHint);
+  }
+
+  /** Commands added since `begin`. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** Bytes of the envelope so far, header included. */
+  get bytes(): number {
+    return this.#writer.length;
+  }
+
+  /** Starts an envelope, discarding an unfinished one. An origin has at most 128 characters. */
+  begin(origin: string, incarnation: number, deadline?: Deadline): void {
+    if (origin.length > format.ORIGIN_LENGTH_MAX) throw new FatalError("invalid_command", "origin too long");
+    const writer = this.#writer;
+    writer.rewind(0);
+    this.#count = 0;
+    this.#soFar.lastTopic = null;
+    this.#lastActor = null;
+    writer.skip(format.HEADER_BYTES);
+    this.#behaviour = FIRST_BEHAVIOUR;
+    writer.byteAt(format.FLAGS_AT, 0);
+    writer.uint64At(format.INCARNATION_AT, incarnation);
+    this.#soFar.hasDeadline = deadline !== undefined;
+    if (deadline !== undefined) {
+      this.#behaviour = DEADLINES_SINCE;
+      writer.skip(format.DEADLINE_BYTES);
+      writer.byteAt(format.FLAGS_AT, format.HAS_DEADLINE | (deadline.follows ? format.FOLLOWS : 0));
+      writer.uint64At(format.DEADLINE_AT, deadline.atMs);
+      writer.uint64At(format.LAG_AT, 0);
+    }
+    writer.text(origin);
+    this.#begun = true;
+  }
+
+  /**
+   * Adds a command and returns the bytes so far. Payloads are copied. Throws `FatalError` `invalid_command` for a number that
+   * is out of range (a safe integer from 0 up, if nothing narrower is said) or a publish without messages; the envelope is then as it
+   * was before.
+   */
+  add(command: Command): number {
+    if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
+    const before = this.#writer.length;
+    try {
+      if (command.actor !== undefined) this.#encodeActor(command.actor);
+      if (command.kind === "publish") this.#encodePublish(command);
+      else this.#encode(command);
+    } catch (error) {
+      this.#writer.rewind(before);
+      throw error;
+    }
+    if (command.actor !== undefined) this.#lastActor = command.actor;
+    this.#count += 1;
+    return this.#writer.length;
+  }
+
+  /** The envelope's bytes, exactly sized and never touched again. `begin` has to be called before the next `add`. */
+  finish(sequence: number, timeMs: number): Uint8Array {
+    if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
+    const writer = this.#writer;
+    writer.byteAt(0, format.versionOf(this.#behaviour));
+    writer.uint32At(format.COUNT_AT, this.#count);
+    writer.uint64At(format.SEQUENCE_AT, sequence);
+    writer.uint64At(format.TIME_AT, timeMs);
+    this.#begun = false;
+    this.#count = 0;
+    return writer.take();
+  }
+
+  #encode(command: Command): void {
+    const { codec, since } = rulesOf(command);
+    for (const byte of codec.code) this.#writer.byte(byte);
+    codec.write(this.#writer, command, this.#soFar);
+    this.#behaviour = Math.max(this.#behaviour, since(command));
+  }
+
+  /** See `PUBLISH`. */
+  #encodePublish(command: PublishCommand): void {
+    const { codec, since } = PUBLISH;
+    this.#writer.byte(codec.code[0]);
+    codec.write(this.#writer, command, this.#soFar);
+    this.#behaviour = Math.max(this.#behaviour, since(command));
+    this.#soFar.lastTopic = command.topic;
+  }
+
+  #encodeActor(actor: Actor): void {
+    const last = this.#lastActor;
+    const isSame = last !== null && last.revision === actor.revision && last.login === actor.login;
+    this.#writer.byte(isSame ? format.SAME_ACTOR : format.ACTOR);
+    if (!isSame) writeActor(this.#writer, actor);
+    this.#behaviour = Math.max(this.#behaviour, sinceOfActor(actor));
+  }
+}

@@ -1,0 +1,79 @@
+/** A worker's connections: those that its node hands to it, and those that it accepts at a lent socket (loan.ts). */
+import type { Server, Socket } from "node:net";
+import { assertInvariant } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import { systemClock } from "../../base/runtime/clock.js";
+import type { Bound, HandedIn, PortName, PortUse } from "../../protocols/listen/sharing.js";
+import type { FromWorker } from "./messages.js";
+
+export type Tell = (message: FromWorker, then?: () => void, server?: Server) => void;
+
+/** Changes of the counts are reported together, and more seldom during a flood. */
+const REPORT_MS = 20;
+const FLOOD_REPORT_MS = 100;
+
+export class Arrivals implements HandedIn {
+  readonly #ports: ReadonlyMap<PortName, Bound>;
+  readonly #tell: Tell;
+  readonly #uses = new Map<PortName, PortUse>();
+  /** Both by the number of the listener. */
+  readonly #borrowed = new Map<number, Server>();
+  readonly #accepted: Record<number, number> = {};
+  #closed = 0;
+  #isReportDue = false;
+
+  constructor(ports: ReadonlyMap<PortName, Bound>, tell: Tell) {
+    this.#ports = ports;
+    this.#tell = tell;
+  }
+
+  open(name: PortName, use: PortUse): Bound {
+    const bound = this.#ports.get(name);
+    assertInvariant(bound !== undefined, "a worker has its node's ports");
+    this.#uses.set(name, use);
+    return bound;
+  }
+
+  /** The socket is missing if the system could not pass it. */
+  take(port: PortName, socket: Socket | undefined, waitedMs: number): void {
+    if (socket === undefined) this.#noteClosed();
+    else this.#uses.get(port)?.adopt(socket.on("close", this.#noteClosed), waitedMs);
+  }
+
+  borrow(listener: number, port: PortName, received: Server | undefined): void {
+    if (received === undefined) return;
+    const use = this.#uses.get(port);
+    assertInvariant(use !== undefined, "a worker borrows only when it serves");
+    const server = use.create().on("error", use.onError).listen(received, limits.acceptBacklog);
+    this.#borrowed.set(listener, server);
+    server.on("connection", (socket) => {
+      this.#accepted[listener] = (this.#accepted[listener] ?? 0) + 1;
+      socket.on("close", this.#noteClosed);
+      this.#report();
+    });
+  }
+
+  giveBack(listener: number): void {
+    const server = this.#borrowed.get(listener);
+    this.#borrowed.delete(listener);
+    if (server !== undefined) this.#tell({ kind: "returned", listener }, () => server.close(), server);
+  }
+
+  giveAllBack(): void {
+    for (const listener of [...this.#borrowed.keys()]) this.giveBack(listener);
+  }
+
+  readonly #noteClosed = (): void => {
+    this.#closed += 1;
+    this.#report();
+  };
+
+  #report(): void {
+    if (this.#isReportDue) return;
+    this.#isReportDue = true;
+    systemClock.after(this.#borrowed.size > 0 ? FLOOD_REPORT_MS : REPORT_MS, () => {
+      this.#isReportDue = false;
+      this.#tell({ kind: "counts", accepted: this.#accepted, closed: this.#closed });
+    });
+  }
+}

@@ -1,0 +1,36 @@
+/** An edge's upgrade that has reached a worker goes on to the node, which judges it by the edge's own address and headers. */
+import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import { pipeline } from "node:stream";
+import type { EdgeGate } from "../../protocols/http/context.js";
+import { dialNode, type PrivateAddress } from "./private-port.js";
+
+export class EdgeRelay implements EdgeGate {
+  readonly #node: PrivateAddress;
+  readonly #sockets = new Set<Socket>();
+
+  constructor(node: PrivateAddress) {
+    this.#node = node;
+  }
+
+  refusalOf(): null {
+    return null;
+  }
+
+  take({ socket, url, rawHeaders }: IncomingMessage): void {
+    this.#sockets.add(socket);
+    socket.on("error", () => undefined).on("close", () => this.#sockets.delete(socket));
+    const fields = rawHeaders.map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join("");
+    const relay = (toNode: Socket): void => {
+      toNode.write(`GET ${url} HTTP/1.1\r\n${fields}\r\n`, "latin1");
+      // A second pipeline would add so many listeners that Node warns of a leak. The one below closes both sockets.
+      socket.pipe(toNode);
+      pipeline(toNode, socket, () => socket.destroy());
+    };
+    dialNode(this.#node, "edge", socket.remoteAddress).then(relay, () => socket.destroy());
+  }
+
+  close(): void {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+}

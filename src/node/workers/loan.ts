@@ -1,0 +1,165 @@
+/**
+ * Lends a listening socket to the workers during a flood of connections. Handing each one out spreads them exactly, but costs the
+ * node's own process work and a round trip. Workers that accept by themselves cost it nothing, but the operating
+ * system may favour some, so the loan ends when they drift apart.
+ */
+import type { AddressInfo, Server } from "node:net";
+import { limits } from "../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import type { PortName, PortUse } from "../../protocols/listen/sharing.js";
+
+export interface Borrower {
+  readonly isServing: boolean;
+  readonly hasEnded: boolean;
+  readonly connections: number;
+  /** The connections that it has accepted by itself at this listener, in all. */
+  acceptedAt(listener: number): number;
+  /** Calls `done` when the server is on its way, so that this process may close it. */
+  lend(listener: number, port: PortName, server: Server, done: () => void): void;
+  askBack(listener: number): void;
+}
+
+export interface LoanOptions {
+  /** The number by which the workers know this listener. */
+  readonly listener: number;
+  readonly port: PortName;
+  readonly server: Server;
+  readonly use: Pick<PortUse, "create" | "onError">;
+  readonly workers: () => readonly Borrower[];
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const LOOK_MS = 250;
+const LOOKS_PER_SECOND = 1_000 / LOOK_MS;
+/** So many connections in a second are a flood. Half as many keep it going. */
+const FLOOD = 50;
+/** The loan ends when two workers differ by both this number of connections and this share. A new one begins below half of it. */
+const DRIFT = 200;
+const DRIFT_SHARE = 0.15;
+
+export class Loan {
+  readonly #options: LoanOptions;
+  readonly #address: AddressInfo;
+  /** `null` while only workers listen. */
+  #server: Server | null = null;
+  #phase: "kept" | "lent" | "asked back" | "closed" = "kept";
+  #borrowers: readonly Borrower[] = [];
+  #arrivals = 0;
+  #accepted = 0;
+  #looks = 0;
+  #isOpening = false;
+  #cancelLooks: Cancel | null = null;
+
+  constructor(options: LoanOptions) {
+    this.#options = options;
+    this.#address = options.server.address() as AddressInfo;
+    this.#keep(options.server);
+  }
+
+  /** To be called whenever a worker ceases to serve. */
+  check(): void {
+    if (this.#phase === "lent" && !this.#borrowers.every(({ isServing }) => isServing)) this.#askBack();
+    if (this.#phase === "asked back" && this.#borrowers.every(({ hasEnded }) => hasEnded))
+      this.#listenAgain();
+  }
+
+  /** Every borrower sends the socket back, and the first one's counts. */
+  returned(received: Server): void {
+    // Node has set the socket's backlog to its default.
+    const { create, onError } = this.#options.use;
+    const server = create().on("error", onError).listen(received, limits.acceptBacklog);
+    if (this.#phase === "asked back") this.#keep(server);
+    else server.close();
+  }
+
+  close(): void {
+    this.#phase = "closed";
+    this.#cancelLooks?.();
+    this.#server?.close();
+  }
+
+  #keep(server: Server): void {
+    this.#phase = "kept";
+    this.#server = server.on("connection", () => this.#arrived());
+  }
+
+  #arrived(): void {
+    const { clock, workers } = this.#options;
+    this.#arrivals += 1;
+    this.#cancelLooks ??= clock.every(LOOK_MS, () => this.#look());
+    if (this.#phase !== "kept" || this.#arrivals < FLOOD) return;
+    const all = workers();
+    if (all.every(({ isServing }) => isServing) && driftOf(all) < 1 / 2) this.#lend(all);
+  }
+
+  #lend(borrowers: readonly Borrower[]): void {
+    const { listener, port, logger } = this.#options;
+    const server = this.#server;
+    if (server === null) return;
+    logger.debug({ port }, "many clients connect, and the workers accept them directly");
+    this.#phase = "lent";
+    this.#borrowers = borrowers;
+    this.#looks = 0;
+    this.#accepted = this.#acceptedByWorkers();
+    let left = borrowers.length;
+    const sent = (): void => {
+      left -= 1;
+      if (left > 0 || this.#phase !== "lent" || this.#borrowers !== borrowers) return;
+      this.#server = null;
+      server.close();
+    };
+    for (const borrower of borrowers) borrower.lend(listener, port, server, sent);
+  }
+
+  #look(): void {
+    if (this.#phase === "asked back") this.#listenAgain();
+    if (this.#phase === "lent" && driftOf(this.#borrowers) > 1) this.#askBack();
+    this.#looks += 1;
+    if (this.#looks % LOOKS_PER_SECOND !== 0) return;
+    const accepted = this.#acceptedByWorkers();
+    if (this.#phase === "lent" && this.#arrivals + accepted - this.#accepted < FLOOD / 2) this.#askBack();
+    this.#arrivals = 0;
+    this.#accepted = accepted;
+    if (this.#phase !== "kept") return;
+    this.#cancelLooks?.();
+    this.#cancelLooks = null;
+  }
+
+  #acceptedByWorkers(): number {
+    return this.#borrowers.reduce((sum, borrower) => sum + borrower.acceptedAt(this.#options.listener), 0);
+  }
+
+  #askBack(): void {
+    const { listener, port, logger } = this.#options;
+    logger.debug({ port }, "the node hands the connections to its workers again");
+    this.#phase = this.#server === null ? "asked back" : "kept";
+    for (const borrower of this.#borrowers) borrower.askBack(listener);
+  }
+
+  /** Succeeds if the socket has died with the last borrower, or has reached none. Otherwise the next look tries again. */
+  #listenAgain(): void {
+    if (this.#isOpening) return;
+    this.#isOpening = true;
+    const { create, onError } = this.#options.use;
+    const { address: host, port } = this.#address;
+    const server = create().listen({ host, port, backlog: limits.acceptBacklog });
+    server.on("error", (error) => {
+      this.#isOpening = false;
+      if (server.listening || this.#borrowers.every(({ hasEnded }) => hasEnded)) onError(error);
+    });
+    server.once("listening", () => {
+      this.#isOpening = false;
+      if (this.#phase === "asked back") this.#keep(server);
+      else server.close();
+    });
+  }
+}
+
+/** How far the workers are apart, as a part of what is allowed. */
+function driftOf(workers: readonly Borrower[]): number {
+  const counts = workers.map(({ connections }) => connections);
+  const most = Math.max(...counts);
+  return (most - Math.min(...counts)) / Math.max(DRIFT, DRIFT_SHARE * most);
+}

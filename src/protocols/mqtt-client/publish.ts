@@ -1,0 +1,101 @@
+/**
+ * A client's PUBLISH in both directions. Pure. `mqtt-packet` would group user properties by name, lose an empty one that is repeated,
+ * and take most of the time of a backlog, so these are read with the server's own code.
+ */
+import { type PublishPacket, readPublish } from "../mqtt/packets/publish.js";
+import { PacketRefused } from "../mqtt/packets/refusal.js";
+
+export interface Message {
+  readonly topic: string;
+  readonly payload: Uint8Array;
+  readonly qos: 0 | 1 | 2;
+  readonly retain: boolean;
+  readonly contentType: string;
+  /** The properties that a broker passes on, as on the wire. */
+  readonly properties: Uint8Array;
+  /** What is left of its life; 0 for never. */
+  readonly expirySeconds: number;
+}
+
+export interface Publish extends Message {
+  /** 0 at QoS 0. */
+  readonly packetId: number;
+  /** Why a node cannot hold its properties, or "". */
+  readonly problem: string;
+}
+
+const MESSAGE_EXPIRY_INTERVAL = 0x02;
+const CONTENT_TYPE = 0x03;
+
+function lengthBytes(length: number): number {
+  return length < 2 ** 7 ? 1 : length < 2 ** 14 ? 2 : length < 2 ** 21 ? 3 : 4;
+}
+
+/** Writes a variable byte integer (MQTT 5.0, 1.5.5), and returns its end. */
+function writeLength(packet: Buffer, length: number, start: number): number {
+  let at = start;
+  let rest = length;
+  for (; rest > 127; rest >>>= 7) at = packet.writeUInt8((rest & 127) | 128, at);
+  return packet.writeUInt8(rest, at);
+}
+
+/** The QoS is 0 if `packetId` is 0, and else at least 1. */
+export function publishOf(
+  { topic, payload, properties, contentType, expirySeconds, qos }: Message,
+  packetId: number,
+  retain: boolean,
+  hasProperties: boolean,
+): Buffer {
+  const topicBytes = Buffer.byteLength(topic);
+  const typeBytes = contentType === "" ? 0 : Buffer.byteLength(contentType);
+  const ofProperties =
+    properties.length + (typeBytes === 0 ? 0 : 3 + typeBytes) + (expirySeconds === 0 ? 0 : 5);
+  const section = hasProperties ? lengthBytes(ofProperties) + ofProperties : 0;
+  const rest = 2 + topicBytes + (packetId === 0 ? 0 : 2) + section + payload.length;
+  const packet = Buffer.allocUnsafe(1 + lengthBytes(rest) + rest);
+  packet[0] = 0x30 | (packetId === 0 ? 0 : Math.max(1, qos) << 1) | Number(retain);
+  let at = packet.writeUInt16BE(topicBytes, writeLength(packet, rest, 1));
+  at += packet.write(topic, at);
+  if (packetId !== 0) at = packet.writeUInt16BE(packetId, at);
+  if (hasProperties) {
+    at = writeLength(packet, ofProperties, at);
+    if (expirySeconds !== 0)
+      at = packet.writeUInt32BE(
+        Math.min(expirySeconds, 0xffff_ffff),
+        packet.writeUInt8(MESSAGE_EXPIRY_INTERVAL, at),
+      );
+    if (typeBytes !== 0) {
+      at = packet.writeUInt16BE(typeBytes, packet.writeUInt8(CONTENT_TYPE, at));
+      at += packet.write(contentType, at);
+    }
+    packet.set(properties, at);
+    at += properties.length;
+  }
+  packet.set(payload, at);
+  return packet;
+}
+
+/** The body is `bytes[start, end)`, of which the result has views. Throws `PacketRefused` if not even its topic and identifier can be read. */
+export function publishIn(version: 4 | 5, first: number, bytes: Buffer, start: number, end: number): Publish {
+  let packet: PublishPacket;
+  let problem = "";
+  try {
+    packet = readPublish(version, first, bytes, start, end);
+    if (packet.fault?.code === "properties_too_large") problem = `it has ${packet.fault.detail}`;
+  } catch (error) {
+    if (!(error instanceof PacketRefused)) throw error;
+    // Ending the connection would bring the same message again, for ever.
+    packet = readPublish(4, first, bytes, start, end);
+    problem = `its properties are malformed: ${error.message}`;
+  }
+  const { payload, qos, retain, contentType, properties, packetId } = packet;
+  const topic = bytes.toString("utf8", packet.topicStart, packet.topicEnd);
+  // An interval of 0 is what is left of a life that has nearly ended.
+  const expirySeconds = packet.expirySeconds === null ? 0 : Math.max(1, packet.expirySeconds);
+  return { topic, payload, qos, retain, contentType, properties, expirySeconds, packetId, problem };
+}
+
+/** A success has the same four bytes in both versions (MQTT 5.0, 3.4.2.1). */
+export function pubackOf(packetId: number): Buffer {
+  return Buffer.from([0x40, 2, packetId >> 8, packetId & 255]);
+}

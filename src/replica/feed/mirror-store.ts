@@ -1,0 +1,176 @@
+/** An edge's messages: the newest are in memory, and older ones are read from its member. */
+
+import type { CallParams } from "../../../cluster/transport/transport.js";
+import { FairQueue } from "../../../common/fair-queue.js";
+import { assertInvariant } from "../../base/errors.js";
+import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
+import type { Machine } from "../../state-machine/machine.js";
+import type {
+  PastQuery,
+  ReadPage,
+  ReadQuery,
+  TopicSelection,
+  TopicStats,
+} from "../../store/message-store.js";
+import { RecentMessages } from "../../store/messages/recent-messages.js";
+import { RecentReader } from "../../store/messages/recent-reader.js";
+import { TopicTable } from "../../store/messages/topic-table.js";
+import type { Answer } from "./link.js";
+import { decodePage, type SentTopics } from "./protocol.js";
+
+export interface MirrorStoreOptions {
+  /** A getter, because loading the state replaces the machine. */
+  readonly machine: () => Machine;
+  /** See `Uplink.ask`. */
+  readonly ask: (method: string, params: CallParams) => Promise<Answer>;
+  readonly recentBytesMax: number;
+}
+
+interface InMemory {
+  readonly recent: RecentMessages;
+  /** Its floors are the member's. Its counts are only of the messages since the state was loaded. */
+  readonly table: TopicTable;
+  readonly reader: RecentReader;
+}
+
+/** Bounds the pages that the member holds for one edge. */
+const READS_AT_ONCE_MAX = 16;
+/** A search of the past may take long, and must not hold up the readers that catch up. */
+const SEARCHES_AT_ONCE_MAX = 4;
+const UNKNOWN: TopicStats = { messages: 0, bytes: 0, firstPosition: 0 };
+
+export class MirrorStore {
+  readonly #options: MirrorStoreOptions;
+  readonly #calls = { read: new FairQueue(READS_AT_ONCE_MAX), past: new FairQueue(SEARCHES_AT_ONCE_MAX) };
+  /** The last failure of each kind of call. */
+  readonly #failures: Partial<Record<"read" | "past", { readonly error: unknown }>> = {};
+  #inMemory: InMemory;
+
+  constructor(options: MirrorStoreOptions) {
+    this.#options = options;
+    this.#inMemory = this.#emptyAt(0);
+  }
+
+  /** The state was loaded, and its newest message has this position. */
+  reset(head: number): void {
+    this.#inMemory = this.#emptyAt(head);
+  }
+
+  append(messages: readonly StoredMessage[]): void {
+    const { recent, table } = this.#inMemory;
+    recent.append(messages);
+    table.countThrough(recent, recent.lastPosition);
+    recent.evict(recent.lastPosition);
+  }
+
+  forget(topicId: number): void {
+    this.#inMemory.table.forget(topicId);
+  }
+
+  /** Takes the member's floors, in which ids and floors alternate. */
+  trim(floors: Float64Array): void {
+    this.#inMemory.table.restoreFloors(floors, this.lastPosition);
+  }
+
+  get lastPosition(): number {
+    return this.#inMemory.recent.lastPosition;
+  }
+
+  readRecent(query: ReadQuery): ReadPage | null {
+    const { recent, reader } = this.#inMemory;
+    const { topics, after } = query;
+    if (after + 1 >= recent.firstPosition) {
+      const page = reader.read(query);
+      // Floors may come ahead of the newer messages that they made room for. The member's answer waits for those.
+      const isAllTrimmed = page?.messages.length === 0 && page.trimmedThrough > 0;
+      return isAllTrimmed && page.next === recent.lastPosition ? null : page;
+    }
+    // A fleet that comes back has old cursors, and mostly topics in which nothing has happened.
+    const machine = this.#options.machine();
+    if (!("ids" in topics) || topics.ids.some((id) => (machine.topicById(id)?.newestPosition ?? 0) > after))
+      return null;
+    return {
+      messages: [],
+      next: Math.max(after, Math.min(query.through, this.lastPosition)),
+      trimmedThrough: 0,
+    };
+  }
+
+  /** Rejects with `not_ready` when no member answers for long. */
+  async read(query: ReadQuery): Promise<ReadPage> {
+    const page = this.readRecent(query);
+    if (page !== null) return page;
+    const { params, bytes } = await this.#ask("read", query, {
+      after: query.after,
+      messagesMax: finite(query.messagesMax),
+      bytesMax: finite(query.bytesMax),
+    });
+    const messages = decodePage(bytes, this.#resolve);
+    return { messages, next: Number(params["next"]), trimmedThrough: Number(params["trimmedThrough"]) };
+  }
+
+  async startOfPast(query: PastQuery): Promise<number> {
+    const { last, sinceMs, nowMs } = query;
+    const { params } = await this.#ask("past", query, {
+      last: finite(last),
+      sinceMs: finite(sinceMs),
+      nowMs,
+    });
+    return Number(params["start"]);
+  }
+
+  pageBytes({ bytesMax }: ReadQuery): number {
+    return bytesMax;
+  }
+
+  stats(): TopicStats {
+    return UNKNOWN;
+  }
+
+  trimmedThrough(topics: TopicSelection, after = 0): number {
+    return this.#inMemory.table.trimmedThrough(topics, after);
+  }
+
+  readonly #resolve = (topicId: number): TopicRef | undefined =>
+    this.#options.machine().topicById(topicId)?.ref;
+
+  #emptyAt(head: number): InMemory {
+    const recent = new RecentMessages(this.#options.recentBytesMax, head);
+    const table = new TopicTable(this.#resolve, head);
+    return { recent, table, reader: new RecentReader(table, recent) };
+  }
+
+  #ask(method: "read" | "past", query: ReadQuery | PastQuery, more: CallParams): Promise<Answer> {
+    // The member may be ahead, and a reader must not get a message before this edge has applied it.
+    const params = {
+      ...more,
+      topics: sent(query.topics),
+      through: Math.min(query.through, this.lastPosition),
+    };
+    const before = this.#failures[method];
+    return this.#calls[method].run("", async () => {
+      // A call fails only after long without a member. Those that waited fail with it, instead of waiting as long one after the other.
+      const failure = this.#failures[method];
+      if (failure !== before) throw failure?.error;
+      // A search whose reader has left while it waited may end with any position.
+      const isGivenUp = "isWanted" in query && query.isWanted?.() === false;
+      return isGivenUp
+        ? { params: { start: params.through }, bytes: new Uint8Array() }
+        : this.#options.ask(method, params).catch((error: unknown) => {
+            this.#failures[method] = { error };
+            throw error;
+          });
+    });
+  }
+}
+
+function sent(topics: TopicSelection): SentTopics {
+  if ("ids" in topics) return topics;
+  assertInvariant(topics.filters !== undefined, "a selection that crosses a link has its filters");
+  return { filters: topics.filters };
+}
+
+/** JSON has no infinity. */
+function finite(number: number): number {
+  return Math.max(Number.MIN_SAFE_INTEGER, Math.min(number, Number.MAX_SAFE_INTEGER));
+}

@@ -1,0 +1,128 @@
+/** An edge's copy of the state: the machine without a log or a disk, loaded from a member's records and fed with its entries. */
+import type { CommittedEntry } from "../../../cluster/state-machine.js";
+import { assertInvariant, FatalError } from "../../base/errors.js";
+import { canHold, type GivenMemory } from "../../base/limits/limits.js";
+import { decodeEnvelope } from "../../commands/decode.js";
+import { tooLittleMemory } from "../../state-machine/footprint.js";
+import { Machine, type MachineOptions, type StateRecord } from "../../state-machine/machine.js";
+import { addedBytes } from "../added-bytes.js";
+import { AccessEvents, remnantOf } from "../edge-events.js";
+import type { ReplicaOptions } from "../replica.js";
+import { decodeRecords } from "../state-file.js";
+import type { MirrorStore } from "./mirror-store.js";
+
+export interface MirrorOptions
+  extends Required<Pick<ReplicaOptions, "onEffect" | "onApplied" | "watched" | "onRestored">> {
+  readonly store: Pick<MirrorStore, "reset" | "append" | "forget">;
+  readonly ceilings: MachineOptions | undefined;
+  readonly memory: GivenMemory;
+}
+
+interface Waiter {
+  readonly index: number;
+  readonly resolve: () => void;
+}
+
+export class Mirror {
+  readonly accessEvents = new AccessEvents();
+  /** Messages that are not in memory come from the member, which has them or refuses. */
+  readonly needsSnapshot = false;
+  readonly #options: MirrorOptions;
+  readonly #waiters = new Set<Waiter>();
+  #machine = new Machine();
+  #term = 0;
+  /** See `addedBytes`; since the last step ended. */
+  #stepBytes = 0;
+
+  constructor(options: MirrorOptions) {
+    this.#options = options;
+  }
+
+  /** Another object after the state was loaded: do not keep it. */
+  get machine(): Machine {
+    return this.#machine;
+  }
+
+  /** Of the last entry; 0 if none has followed the state. */
+  get term(): number {
+    return this.#term;
+  }
+
+  /** Replaces the state, and empties `chunks`. Throws `FatalError` as `Machine.load` does. */
+  load(chunks: Buffer[]): void {
+    const { store, ceilings, memory, watched, onRestored } = this.#options;
+    const { head, appliedIndex } = this.#machine;
+    const before = remnantOf(this.#machine, watched());
+    // The old state and the new one might not fit into memory together.
+    this.#machine = new Machine();
+    this.#machine = Machine.load(recordsOf(chunks), ceilings, memory);
+    if (this.#machine.head < head || this.#machine.appliedIndex < appliedIndex)
+      throw new FatalError(
+        "history_differs",
+        "the member's state is older than this edge's: start the edge again",
+      );
+    this.#term = 0;
+    store.reset(this.#machine.head);
+    this.accessEvents.notice(this.#machine.access);
+    onRestored(before);
+    this.#wake();
+  }
+
+  /** Returns the entries that are left when a step has added `stepBytesMax` (see `addedBytes`), perhaps none; otherwise `null`. */
+  apply(entries: readonly CommittedEntry[], stepBytesMax: number): readonly CommittedEntry[] | null {
+    const { store, memory, onEffect, onApplied } = this.#options;
+    const machine = this.#machine;
+    let left: readonly CommittedEntry[] | null = null;
+    for (const [at, { index, term, data }] of entries.entries()) {
+      assertInvariant(index === machine.appliedIndex + 1, "a member sends every entry, in order");
+      this.#term = term;
+      if (data.byteLength === 0) {
+        machine.skip(index);
+        continue;
+      }
+      const applied = machine.apply(decodeEnvelope(data), index);
+      this.accessEvents.notice(machine.access);
+      for (const effect of applied.effects) {
+        if (effect.kind === "append") store.append(effect.messages);
+        else if (effect.kind === "topic-deleted" || effect.kind === "topic-ended")
+          store.forget(effect.topic.id);
+        onEffect(effect);
+      }
+      onApplied(applied);
+      this.#stepBytes += addedBytes(applied, data);
+      if (this.#stepBytes < stepBytesMax) continue;
+      this.#stepBytes = 0;
+      left = entries.slice(at + 1);
+      break;
+    }
+    if (!canHold(memory, machine.size)) throw tooLittleMemory(memory, machine.size);
+    if (this.#waiters.size > 0) this.#wake();
+    return left;
+  }
+
+  /** Calls `resolve` once the entry is applied here, unless the returned function is called first. */
+  whenApplied(index: number, resolve: () => void): () => void {
+    const waiter = { index, resolve };
+    if (index <= this.#machine.appliedIndex) resolve();
+    else this.#waiters.add(waiter);
+    return () => this.#waiters.delete(waiter);
+  }
+
+  /** The machine lists its changes for a checkpoint. An edge writes none, so it must drop them from time to time. */
+  dropChanges(): void {
+    this.#machine.dropChanges();
+  }
+
+  #wake(): void {
+    for (const waiter of this.#waiters) {
+      if (waiter.index > this.#machine.appliedIndex) continue;
+      this.#waiters.delete(waiter);
+      waiter.resolve();
+    }
+  }
+}
+
+function* recordsOf(chunks: Buffer[]): Iterable<StateRecord> {
+  for (let chunk = chunks.shift(); chunk !== undefined; chunk = chunks.shift())
+    yield* decodeRecords(chunk).records;
+}

@@ -1,0 +1,114 @@
+/** An edge's way to a member; proof.ts describes it. */
+import { once } from "node:events";
+import { request as httpRequest, type IncomingMessage } from "node:http";
+import { request as httpsRequest } from "node:https";
+import type { Socket } from "node:net";
+import { text } from "node:stream/consumers";
+import { dialTls } from "../../../../cluster/transport/peer-tls.js";
+import { asError } from "../../../../common/errors.js";
+import { FatalError } from "../../../base/errors.js";
+import {
+  DIRECT_HEADER,
+  EDGE_PATH,
+  EDGE_PROTOCOL,
+  GREETING_MS,
+  isSameProof,
+  PURPOSE_HEADER,
+  type Purpose,
+  proofOf,
+  readProof,
+  SECRET_HEADER,
+} from "./proof.js";
+
+const OTHER_SECRET =
+  "the member has another cluster secret: give this edge the members' --cluster-secret-file";
+const NO_EDGES =
+  "what answers here takes no edges: name the HTTP port of a member that runs this release, and let a proxy in between pass on the Upgrade header";
+const REMEDIES: Readonly<Record<string, string>> = {
+  ECONNREFUSED:
+    "nothing listens there: start the member, or correct --edge-of; a member with a certificate is reached by https:// at its --https-port",
+  ENOTFOUND: "the name is not known: correct --edge-of",
+  EAI_AGAIN: "no name server answers for the name",
+  EPROTO: "the port does not speak TLS: write http://, or name the member's --https-port",
+  ABORT_ERR: "there was no answer in time: check that the member runs, and that no firewall is in between",
+};
+
+/**
+ * Resolves with a paused connection to the member at `url`. Rejects with the cause and the remedy; with `FatalError` `edge_refused`
+ * if the two do not share a secret.
+ */
+export async function dialMember(
+  url: string,
+  purpose: Purpose,
+  secret: Uint8Array | null,
+  patienceMs = GREETING_MS,
+): Promise<Socket> {
+  const signal = AbortSignal.timeout(patienceMs);
+  let socket: Socket | undefined;
+  const giveUp = (): void => void socket?.destroy();
+  signal.addEventListener("abort", giveUp);
+  try {
+    socket = await upgraded(url, purpose, secret, signal);
+    return secret === null ? socket : await proved(socket, purpose, secret, signal);
+  } catch (error) {
+    giveUp();
+    if (error instanceof FatalError) throw error;
+    const { code = "", message }: NodeJS.ErrnoException = asError(error);
+    throw new Error(REMEDIES[signal.aborted ? "ABORT_ERR" : code] ?? (message || code), { cause: error });
+  } finally {
+    signal.removeEventListener("abort", giveUp);
+  }
+}
+
+function upgraded(
+  url: string,
+  purpose: Purpose,
+  secret: Uint8Array | null,
+  signal: AbortSignal,
+): Promise<Socket> {
+  const target = new URL(EDGE_PATH, url.endsWith("/") ? url : `${url}/`);
+  const headers = {
+    connection: "Upgrade",
+    upgrade: EDGE_PROTOCOL,
+    [DIRECT_HEADER]: EDGE_PROTOCOL,
+    [PURPOSE_HEADER]: purpose,
+    [SECRET_HEADER]: secret === null ? "no" : "yes",
+  };
+  return new Promise((resolve, reject) => {
+    // The secret proves more than a certificate, which often has only the name that clients use.
+    const options = { headers, agent: false, rejectUnauthorized: secret === null };
+    const request = (target.protocol === "https:" ? httpsRequest : httpRequest)(target, options);
+    const giveUp = (): void => void request.destroy(new Error("too late"));
+    signal.addEventListener("abort", giveUp);
+    request.on("error", reject).on("response", (response) => refusalOf(response).then(reject, reject));
+    // A member says nothing before the edge does, so no bytes follow the head.
+    request.on("upgrade", (_response, socket) => {
+      signal.removeEventListener("abort", giveUp);
+      resolve(socket.setNoDelay(true).on("error", () => undefined));
+    });
+    request.end();
+  });
+}
+
+async function refusalOf(response: IncomingMessage): Promise<Error> {
+  if (!response.headers["content-type"]?.includes("problem+json")) {
+    response.destroy();
+    return new Error(`status ${response.statusCode}; ${NO_EDGES}`);
+  }
+  const { code, detail } = JSON.parse(await text(response));
+  if (code === "forbidden") return new FatalError("edge_refused", String(detail));
+  return new Error(code === "not_found" ? NO_EDGES : String(detail));
+}
+
+async function proved(
+  plain: Socket,
+  purpose: Purpose,
+  secret: Uint8Array,
+  signal: AbortSignal,
+): Promise<Socket> {
+  const socket = dialTls(plain).on("error", () => undefined);
+  await once(socket, "secureConnect", { signal });
+  socket.write(proofOf("edge", purpose, secret, socket));
+  if (isSameProof(await readProof(socket), proofOf("member", purpose, secret, socket))) return socket;
+  throw new FatalError("edge_refused", OTHER_SECRET);
+}

@@ -1,0 +1,129 @@
+/** A member's side of proof.ts. An edge gets the whole state and may propose any command, so it is as trusted as a member. */
+import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import { TLSSocket } from "node:tls";
+import { acceptTls } from "../../../../cluster/transport/peer-tls.js";
+import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
+import type { Clock } from "../../../base/runtime/clock.js";
+import type { Logger } from "../../../base/runtime/logger.js";
+import { isLoopback } from "../../../config/hosts.js";
+import {
+  DIRECT_HEADER,
+  EDGE_PROTOCOL,
+  isSameProof,
+  PROOF_BYTES,
+  PURPOSE_HEADER,
+  type Purpose,
+  proofOf,
+  readProof,
+  SECRET_HEADER,
+} from "./proof.js";
+import { WaitingRoom } from "./waiting-room.js";
+
+export interface EdgeGateOptions {
+  readonly secret: Uint8Array | null;
+  /** Without a secret, a program on this machine may be an edge only while it may do everything anyway. */
+  readonly isOpen: () => boolean;
+  /** The state has the key that signs cookies, with which a program could log in as any user of the future. */
+  readonly hasKey: () => boolean;
+  /** `hasSecret` is false for an edge that was taken without a proof. */
+  readonly onProved: (purpose: Purpose, socket: Socket, hasSecret: boolean) => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const SWITCHING = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${EDGE_PROTOCOL}\r\n\r\n`;
+const MAKE_SECRET =
+  "make one (openssl rand -hex 32), and start every member and edge with it in --cluster-secret-file";
+const UNPROVED = { socketsMax: 64, waitMsMax: 5_000 };
+/** The answer to the request that adds the first user has that user's password. */
+const LAST_ANSWER_MS = 5_000;
+const PROXY_HEADERS = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
+
+export class EdgeGate {
+  readonly #options: EdgeGateOptions;
+  readonly #log: RateLimitedLog;
+  readonly #unproved: WaitingRoom;
+  readonly #sockets = new Map<Socket, Purpose>();
+
+  constructor(options: EdgeGateOptions) {
+    this.#options = options;
+    this.#log = new RateLimitedLog(options.logger, options.clock);
+    this.#unproved = new WaitingRoom(options.clock, UNPROVED);
+  }
+
+  /** Why the edge is turned away, with the remedy; `null` if `take` may have the request. */
+  refusalOf({ headers, socket }: IncomingMessage): string | null {
+    const { secret, isOpen, hasKey } = this.#options;
+    const hasSecret = headers[SECRET_HEADER] === "yes";
+    if (secret !== null)
+      return hasSecret
+        ? null
+        : "the member has a cluster secret and this edge has none: give it the members' --cluster-secret-file";
+    if (hasSecret)
+      return "this edge has a cluster secret and the member has none: start the members with the same --cluster-secret-file";
+    if (!isOpen())
+      return `a cluster that requires logins takes only edges that have its secret, and it has none: ${MAKE_SECRET}`;
+    if (hasKey())
+      return `a cluster that has rules of access or has made a ticket takes only edges that have its secret, and it has none: ${MAKE_SECRET}`;
+    const isLocal =
+      isLoopback(socket.remoteAddress?.replace(/^::ffff:/, "") ?? "") &&
+      headers[DIRECT_HEADER] === EDGE_PROTOCOL &&
+      PROXY_HEADERS.every((name) => headers[name] === undefined);
+    return isLocal
+      ? null
+      : `an edge on another machine or behind a proxy needs the cluster's secret, and the member has none: ${MAKE_SECRET}`;
+  }
+
+  take({ headers, socket }: IncomingMessage): void {
+    const { secret, onProved } = this.#options;
+    const purpose = headers[PURPOSE_HEADER] === "request" ? "request" : "feed";
+    this.#sockets.set(socket, purpose);
+    socket.on("error", () => undefined).on("close", () => this.#sockets.delete(socket));
+    socket.write(SWITCHING);
+    if (secret === null) onProved(purpose, socket, false);
+    else this.#demandProof(socket, purpose, secret);
+  }
+
+  /** To be called when the rules of access change: the first rule, or the first ticket, shuts out the edges without a secret. */
+  lookAgain(): void {
+    const { secret, isOpen, hasKey, clock } = this.#options;
+    if (secret !== null || (isOpen() && !hasKey())) return;
+    for (const [socket, purpose] of this.#sockets) {
+      if (purpose === "feed") socket.destroy();
+      else clock.after(LAST_ANSWER_MS, () => socket.destroy());
+    }
+  }
+
+  close(): void {
+    for (const socket of this.#sockets.keys()) socket.destroy();
+  }
+
+  #demandProof(plain: Socket, purpose: Purpose, secret: Uint8Array): void {
+    const { onProved } = this.#options;
+    const address = plain.remoteAddress;
+    const leave = this.#unproved.enter(plain);
+    const judge = async (socket: Socket): Promise<void> => {
+      socket.on("error", () => plain.destroy());
+      const proof = await readProof(socket);
+      // A plain connection has no binding, so a proof for it could be repeated.
+      if (
+        socket !== plain &&
+        socket instanceof TLSSocket &&
+        isSameProof(proof, proofOf("edge", purpose, secret, socket))
+      ) {
+        leave();
+        socket.write(proofOf("member", purpose, secret, socket));
+        onProved(purpose, socket, true);
+        return;
+      }
+      this.#log.warn(
+        "secret",
+        { code: "edge_refused", address },
+        "an edge was refused, because it has another cluster secret",
+      );
+      socket.end(Buffer.alloc(PROOF_BYTES), () => plain.destroy());
+    };
+    acceptTls(plain, (socket) => void judge(socket).catch(() => plain.destroy()));
+  }
+}

@@ -1,0 +1,143 @@
+/** Reads every file in the data directory of a node that does not run, and changes none of its data. */
+import { existsSync } from "node:fs";
+import { readFile, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { lockDirectory } from "../../../cluster/log/directory-lock.js";
+import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
+import { checkLog } from "../../../cluster/log/recovery.js";
+import { readWhole, unlessMissing } from "../../../common/disk.js";
+import { asError, DAMAGE_REMEDY, isDamage, unlessDamaged } from "../../../common/errors.js";
+import { nodeDisk as disk } from "../../../common/node-disk.js";
+import { GROUP, NAMES } from "../../replica/data-directory.js";
+import { parseIdentity } from "../../replica/node-identity.js";
+import { markIn } from "../../replica/replica.js";
+import type { StoreMark } from "../../store/message-store.js";
+import { checkStoreFile } from "../../store/messages/file-check.js";
+import { CURRENT, INCOMING } from "../../store/messages/replacement.js";
+import { SealedIndex } from "../../store/messages/sealed-index.js";
+import { corrupt, parseStoreFileName, storeFileName } from "../../store/messages/segment-format.js";
+import { decodeTrims, isDropped, NO_TRIMS } from "../../store/messages/trims.js";
+import { LmdbStateStore } from "../../store/state/lmdb-state-store.js";
+
+export interface CheckedPart {
+  readonly part: string;
+  /** Each names a damaged file and the remedy. */
+  readonly faults: readonly string[];
+}
+
+const BY_ITSELF = "start the node, which makes this file again";
+const FROM_PEERS =
+  "start the node: a member of a cluster repairs itself, and for a single node see jangada damage ls";
+
+/** Throws `directory_locked` while a node runs there. Gives nothing for a directory in which none has run. */
+export async function* checkDirectory(root: string): AsyncGenerator<CheckedPart> {
+  const dir = join(root, NAMES.groups, String(GROUP));
+  if (!existsSync(dir)) return;
+  const lock = await lockDirectory(root);
+  try {
+    const identity = join(root, NAMES.identity);
+    // A restored directory has neither an identity nor a log before its first start.
+    let hasRun = existsSync(join(dir, NAMES.log));
+    if (hasRun || existsSync(identity)) {
+      const faults = await faultsOf(async () => {
+        ({ hasRun } = parseIdentity(identity, await readFile(identity, "utf8")));
+      });
+      yield { part: NAMES.identity, faults };
+    }
+    const log = { disk, dir: join(dir, NAMES.log), group: GROUP, durability: "os" } as const;
+    if (hasRun) yield { part: "the Raft log", faults: await faultsOf(() => checkLog(log)) };
+    let mark: StoreMark | null = null;
+    const ofState = await faultsOf(async () => {
+      mark = await checkState(dir);
+    });
+    yield { part: "the state store", faults: ofState };
+    // During the installation of a snapshot, the mark may be that of the incoming files.
+    const ofMessages = await messageFaults(join(dir, CURRENT), existsSync(join(dir, INCOMING)) ? null : mark);
+    yield { part: "the messages", faults: ofMessages };
+    const snapshots = new FileSnapshotStore({ dir: join(dir, NAMES.snapshots), group: GROUP });
+    const verify = async (): Promise<void> => (await snapshots.peek())?.verify();
+    yield {
+      part: "the snapshot",
+      faults: await faultsOf(verify, BY_ITSELF),
+    };
+  } finally {
+    await lock.release();
+  }
+}
+
+/** `remedy` replaces the usual one. */
+async function faultsOf(check: () => Promise<unknown>, remedy?: string): Promise<string[]> {
+  try {
+    await check();
+    return [];
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    const { message } = asError(error);
+    return [
+      remedy === undefined
+        ? message
+        : `${message.replace(`; ${DAMAGE_REMEDY}`, "").replace(/\. Nothing was changed.*/, "")}; ${remedy}`,
+    ];
+  }
+}
+
+async function checkState(dir: string): Promise<StoreMark> {
+  const path = join(dir, "state", "data.mdb");
+  // Opening would create it.
+  if (!existsSync(path)) throw corrupt(path, "the file is missing");
+  const store = new LmdbStateStore({ dir });
+  try {
+    await store.open();
+    return markIn(store.load());
+  } finally {
+    await store.close();
+  }
+}
+
+/** Without a mark the newest segment is left out, because a crash may have left a torn write at its end. */
+async function messageFaults(dir: string, mark: StoreMark | null): Promise<string[]> {
+  const names = ((await unlessMissing(disk.list(dir))) ?? []).flatMap(
+    (name) => parseStoreFileName(name) ?? [],
+  );
+  const numbersOf = (wanted: string): number[] =>
+    names
+      .filter(({ kind }) => kind === wanted)
+      .map(({ number }) => number)
+      .sort((a, b) => a - b);
+  const [present, newestTrims] = [numbersOf("seg"), numbersOf("trims").at(-1)];
+  let trims = NO_TRIMS;
+  const faults = await faultsOf(async () => {
+    const path = join(dir, storeFileName(newestTrims ?? 0, "trims"));
+    if (newestTrims !== undefined) trims = decodeTrims(await readWhole(disk, path), path);
+  });
+  const knowsDrops = faults.length === 0;
+  const last = mark?.segment ?? (present.at(-1) ?? 0) - 1;
+  for (let number = trims.droppedThrough + 1; number <= last; number += 1) {
+    if (knowsDrops ? isDropped(trims, number) : !present.includes(number)) continue;
+    let bytes = number === mark?.segment ? mark.bytes : null;
+    const checkIndex = async (): Promise<void> => {
+      const path = join(dir, storeFileName(number, "idx"));
+      const index = await unlessDamaged(SealedIndex.verified(disk, path));
+      if (index === null) throw corrupt(path, "the index is missing or does not check");
+      bytes = index.header.segmentBytes;
+      await index.close();
+    };
+    const checkSegment = async (): Promise<void> => {
+      const name = storeFileName(number, "seg");
+      const path = join(dir, name);
+      if (!existsSync(path)) throw corrupt(path, "the segment is missing");
+      await checkStoreFile(
+        { disk },
+        {
+          name,
+          path,
+          from: 0,
+          bytes: Math.max(1, bytes ?? (await stat(path)).size),
+        },
+      );
+    };
+    if (bytes === null) faults.push(...(await faultsOf(checkIndex, BY_ITSELF)));
+    faults.push(...(await faultsOf(checkSegment, FROM_PEERS)));
+  }
+  return faults;
+}

@@ -1,0 +1,74 @@
+/** The steps that `restore` and `recover` share, on the stores of a node that does not run. */
+import { open } from "node:fs/promises";
+import { dirname } from "node:path";
+import { nodeDisk } from "../../../common/node-disk.js";
+import { limits } from "../../base/limits/limits.js";
+import { givenMemory } from "../../base/runtime/given-memory.js";
+import { GROUP } from "../../replica/data-directory.js";
+import { EventIds } from "../../replica/event-id.js";
+import { Replica } from "../../replica/replica.js";
+import type { Machine } from "../../state-machine/machine.js";
+import { SegmentStore } from "../../store/segment-store.js";
+import { LmdbStateStore } from "../../store/state/lmdb-state-store.js";
+
+/** A state in figures, for the operator. */
+export interface Contents {
+  readonly eventId: string;
+  /** The log's time at the last entry, in milliseconds since 1970. */
+  readonly timeMs: number;
+  readonly topics: number;
+  readonly sessions: number;
+}
+
+export function contentsOf(machine: Machine): Contents {
+  return {
+    eventId: new EventIds(GROUP, machine).format(machine.head),
+    timeMs: machine.calendar.dateOf(machine.timeMs),
+    topics: machine.topicCount,
+    sessions: machine.sessionCounts().sessions,
+  };
+}
+
+/** Opens the stores in a group's directory for `use`. Only its own checkpoints are kept. */
+export async function withReplica<Result>(
+  dir: string,
+  use: (replica: Replica) => Promise<Result>,
+  { toleratesDamage = false } = {},
+): Promise<Result> {
+  const ignore = (): void => undefined;
+  const messageStore = new SegmentStore({ dir, segmentBytes: limits.messageSegmentBytes });
+  if (toleratesDamage) messageStore.tolerateDamage({ onSuspect: ignore, repaired: async () => undefined });
+  const replica = new Replica({
+    stateStore: new LmdbStateStore({ dir }),
+    messageStore,
+    memory: givenMemory(),
+    onEffect: ignore,
+    onApplied: ignore,
+    onBroken: ignore,
+  });
+  try {
+    await replica.open();
+    return await use(replica);
+  } finally {
+    await replica.abort();
+  }
+}
+
+/** Durably makes the state that of a new cluster. The change counts as one empty entry of `term`. */
+export async function beginNewCluster(replica: Replica, term: number): Promise<void> {
+  replica.machine.leaveCluster();
+  replica.apply([{ index: replica.appliedIndex + 1, term, data: new Uint8Array(0) }]);
+  await replica.checkpoint();
+}
+
+/** Durable when it resolves. */
+export async function writeMark(path: string, text = ""): Promise<void> {
+  const file = await open(path, "w", 0o600);
+  try {
+    await file.writeFile(text);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await nodeDisk.syncDirectory(dirname(path));
+}

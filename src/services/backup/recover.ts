@@ -1,0 +1,187 @@
+/**
+ * Makes a stopped member the only voter of a new cluster, in place. Its whole log is applied, because an entry may have been
+ * acknowledged before this member heard of the commit. A mark keeps the node from starting meanwhile, and every step can be
+ * repeated after a crash.
+ */
+import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
+import { readFile, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { EMPTY_CONF_STATE, type Entry, EntryKind, type Roster } from "../../../cluster/base/types.js";
+import { changeOf } from "../../../cluster/log/change-data.js";
+import { lockDirectory } from "../../../cluster/log/directory-lock.js";
+import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
+import { SegmentLog } from "../../../cluster/log/segment-log.js";
+import { Membership, rosterAfter } from "../../../cluster/membership.js";
+import { restart } from "../../../cluster/restart.js";
+import { successorId } from "../../../cluster/transport/handshake.js";
+import { unlessMissing } from "../../../common/disk.js";
+import { nodeDisk } from "../../../common/node-disk.js";
+import { FatalError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import { decodeEnvelope } from "../../commands/decode.js";
+import { GROUP, NAMES } from "../../replica/data-directory.js";
+import { type Identity, parseIdentity } from "../../replica/node-identity.js";
+import type { Replica } from "../../replica/replica.js";
+import { Reserve } from "../../replica/reserve.js";
+import { beginNewCluster, type Contents, contentsOf, withReplica, writeMark } from "./offline-replica.js";
+
+const PAGE_BYTES = 8 * 1024 * 1024;
+/** The only survivor may have damaged messages. It names them once it runs. */
+const AS_A_START = { toleratesDamage: true };
+const NO_BYTES = new Uint8Array(0);
+
+/** A member with its whole log applied. */
+export interface Survivor extends Contents {
+  readonly nodeId: string;
+  /** Of the last entry. The most complete log has the highest term, then the highest index (Raft thesis, 3.6.1). */
+  readonly term: number;
+  readonly index: number;
+  /** The last entries, of whose commit the member had not heard. */
+  readonly unconfirmed: number;
+  readonly roster: Roster;
+}
+
+/** Recovers if `confirm` agrees; until then the directory gets only the repairs of any start. Throws `recover_refused`. */
+export async function recoverDirectory(
+  root: string,
+  confirm: (survivor: Survivor) => Promise<boolean>,
+): Promise<void> {
+  const identity = await identityOf(root);
+  const groupDir = join(root, NAMES.groups, String(GROUP));
+  const mark = join(root, NAMES.recovering);
+  const dir = join(groupDir, NAMES.log);
+  if (!existsSync(dir)) throw refused(`${root} has no log: choose another survivor, or restore a backup`);
+  const log = new SegmentLog({
+    dir,
+    group: GROUP,
+    segmentBytes: limits.logSegmentBytes,
+    durability: "fsync",
+    // Two appends need no spare files, which could fill a small disk.
+    isTight: () => true,
+  });
+  const lock = await lockDirectory(root);
+  try {
+    const survivor = await withReplica(
+      groupDir,
+      (replica) => examine(groupDir, identity, log, replica),
+      AS_A_START,
+    );
+    if (Object.keys(survivor.roster.members).join() === identity.nodeId && !existsSync(mark))
+      throw refused(
+        `node ${identity.nodeId} is the only member of its cluster and needs no recovery: start it`,
+      );
+    if (!(await confirm(survivor))) return;
+    // The log's messages may need its room, and the next start writes it again.
+    await new Reserve(root).spend();
+    await writeMark(mark);
+    await withReplica(groupDir, (replica) => takeOver(log, replica, survivor, identity), AS_A_START);
+    await dropSnapshots(groupDir);
+    await nodeDisk.unlink(mark);
+    await nodeDisk.syncDirectory(root);
+  } finally {
+    await log.close().finally(() => lock.release());
+  }
+}
+
+function refused(why: string): FatalError {
+  return new FatalError("recover_refused", why);
+}
+
+async function identityOf(root: string): Promise<Identity> {
+  const path = join(root, NAMES.identity);
+  const file = await unlessMissing(stat(path));
+  if (!file) throw refused(`no node has run in ${root}: name a survivor's directory with --data-dir`);
+  if (process.geteuid?.() === 0 && file.uid !== 0)
+    throw refused(
+      `the node could not read files that root makes: run this as the owner of ${root} (sudo -u '#${file.uid}')`,
+    );
+  return parseIdentity(path, await readFile(path, "utf8"));
+}
+
+function* pagesAfter(log: SegmentLog, index: number): Iterable<readonly Entry[]> {
+  for (let next = Math.max(index + 1, log.firstIndex()); next <= log.lastIndex(); ) {
+    const page = log.entries(next, log.lastIndex() + 1, PAGE_BYTES);
+    yield page;
+    next += page.length;
+  }
+}
+
+/** Opens the log, and applies it to the machine in memory only. */
+async function examine(
+  groupDir: string,
+  { nodeId }: Identity,
+  log: SegmentLog,
+  replica: Replica,
+): Promise<Survivor> {
+  const snapshots = new FileSnapshotStore({ dir: join(groupDir, NAMES.snapshots), group: GROUP });
+  const membership = new Membership();
+  const { hardState, from } = await restart({ log, snapshots, machine: replica }, null, membership);
+  if (replica.needsSnapshot)
+    throw refused(
+      `node ${nodeId} dropped its messages on a full disk: choose another survivor, or restore a backup`,
+    );
+  const { machine } = replica;
+  let { roster } = membership;
+  for (const page of pagesAfter(log, from)) {
+    for (const entry of page) {
+      if (entry.kind === EntryKind.ConfChange) {
+        const change = changeOf(entry);
+        // A member's vote is needed until its removal is committed.
+        if (change !== null && (change.kind !== "remove" || entry.index <= hardState.commit))
+          roster = rosterAfter(roster, change);
+      } else if (entry.index > machine.appliedIndex && entry.data.length > 0)
+        machine.apply(decodeEnvelope(entry.data), entry.index);
+    }
+  }
+  if (machine.streamTag === "" && machine.formerTags.length === 0)
+    throw refused(
+      `node ${nodeId} never received its cluster's data: choose another survivor, or restore a backup`,
+    );
+  const index = log.lastIndex();
+  return {
+    ...contentsOf(machine),
+    nodeId,
+    term: log.term(index),
+    index,
+    unconfirmed: index - hardState.commit,
+    roster,
+  };
+}
+
+async function takeOver(
+  log: SegmentLog,
+  replica: Replica,
+  survivor: Survivor,
+  { nodeId, tag }: Identity,
+): Promise<void> {
+  for (const page of pagesAfter(log, replica.appliedIndex)) {
+    replica.apply(
+      page.map((entry) => (entry.kind === EntryKind.Command ? entry : { ...entry, data: NO_BYTES })),
+    );
+    await replica.checkpoint();
+  }
+  const [index, term] = [survivor.index + 1, survivor.term + 1];
+  const hardState = { term, vote: "", commit: index };
+  // The entry comes first, because a state that is ahead of its log counts as damage.
+  await log.append({ entries: [{ index, term, kind: EntryKind.Command, data: NO_BYTES }], hardState });
+  await beginNewCluster(replica, term);
+  const { clusterId, members, removed } = survivor.roster;
+  const roster = {
+    clusterId: successorId(clusterId, randomBytes(8).toString("hex")),
+    members: { [nodeId]: { peer: members[nodeId]?.peer ?? "", tag, wantsVote: true } },
+    removed: [...removed, ...Object.keys(members)].filter((id) => id !== nodeId),
+  };
+  const confState = { ...EMPTY_CONF_STATE, voters: [nodeId], roster };
+  await log.append({ entries: [], hardState, snapshot: { index, term, confState } });
+}
+
+/** They have the old membership. The rename comes first, because half a snapshot counts as damage. */
+async function dropSnapshots(groupDir: string): Promise<void> {
+  const dir = join(groupDir, NAMES.snapshots);
+  const aside = `${dir}.outgoing`;
+  await nodeDisk.removeTree(aside);
+  await nodeDisk.rename(dir, aside);
+  await nodeDisk.syncDirectory(groupDir);
+  await nodeDisk.removeTree(aside);
+}

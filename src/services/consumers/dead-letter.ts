@@ -1,0 +1,54 @@
+/** A dead letter is the message that failed, with its origin and the reason as its last user properties. */
+
+import { limits } from "../../base/limits/limits.js";
+import type { BuryCommand } from "../../state-machine/command.js";
+import { EXPIRY, type Job, ORIGIN } from "../../state-machine/consumers/consumer-view.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
+import { buildMessageProperties, readMessageProperties } from "../../state-machine/message-properties.js";
+import type { CalendarView } from "../../state-machine/stream/calendar.js";
+import type { Delivery } from "./consumers.js";
+
+export type Original = Pick<Delivery, "message" | "id">;
+
+export function letterOf(
+  { message, id }: Original,
+  { attempt, reason, isRedriven }: Job,
+  calendar: CalendarView,
+): BuryCommand["letter"] {
+  const { topic, offset, timestampMs, payload, contentType, properties } = message;
+  const values = [topic.name, id, offset, calendar.dateOf(timestampMs), attempt, reason];
+  // Only a letter about a letter can be above the limit. Two consumers of each other's letters would let it grow without end,
+  // so it loses the earlier origin.
+  const isTooLong = properties.length > limits.messagePropertiesBytesMax;
+  const own = readMessageProperties(
+    isTooLong ? originalOf(message, calendar).message.properties : properties,
+  );
+  const origin = ORIGIN.map((name, at) => [name, String(values[at])] as const);
+  // What was redriven has an expiry only if it is a request, or has been erased.
+  const expiresAtMs = own.responseTopic === "" && !isRedriven ? 0 : message.expiresAtMs;
+  // A publisher's own property of that name must not pass for it.
+  const hasExpiry = expiresAtMs !== 0 || own.userProperties.at(-1)?.[0] === EXPIRY;
+  const expiry = hasExpiry ? [[EXPIRY, String(expiresAtMs && calendar.dateOf(expiresAtMs))] as const] : [];
+  const userProperties = [...own.userProperties, ...expiry, ...origin];
+  return { payload, contentType, properties: buildMessageProperties({ ...own, userProperties }) };
+}
+
+/** The message that a letter stands for. It keeps the letter's position and topic id. */
+export function originalOf(letter: StoredMessage, calendar: CalendarView): Original {
+  const all = readMessageProperties(letter.properties);
+  const [name = "", id = "", offset, timestamp] = all.userProperties
+    .slice(-ORIGIN.length)
+    .map(([, value]) => value);
+  const userProperties = all.userProperties.slice(0, -ORIGIN.length);
+  const expiry = userProperties.at(-1)?.[0] === EXPIRY ? userProperties.pop() : undefined;
+  const expiresAt = Number(expiry?.[1]) || 0;
+  const message = {
+    ...letter,
+    topic: { id: letter.topic.id, name },
+    offset: Number(offset),
+    timestampMs: calendar.logTimeOf(Number(timestamp)),
+    expiresAtMs: expiresAt && Math.max(1, calendar.logTimeOf(expiresAt)),
+    properties: buildMessageProperties({ ...all, userProperties }),
+  };
+  return { message, id };
+}

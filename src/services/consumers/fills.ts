@@ -1,0 +1,128 @@
+/** Reads a consumer's next jobs from the leader's store, and makes the commands that add them to its table. */
+
+import { limits } from "../../base/limits/limits.js";
+import type { FillCommand, FillLanesCommand, JobSource, LaneFill } from "../../state-machine/command.js";
+import {
+  type Consumer,
+  deadTopicOf,
+  type Job,
+  publisherOf,
+} from "../../state-machine/consumers/consumer-view.js";
+import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
+import type { TopicSelection } from "../../store/message-store.js";
+import { FilterSet } from "../../topics/filter-set.js";
+import { originalOf } from "./dead-letter.js";
+import { hasExpired, readPage } from "./job-reader.js";
+import type { ConsumerParts } from "./parts.js";
+
+/** The topics of one command, and the pages that are read for it. */
+const LANES_MAX = 256;
+const PAGES_MAX = 16;
+
+/** A page of the backlog or of the redriven letters; `null` if there is none to add. */
+export async function readFill(
+  parts: ConsumerParts,
+  consumer: Consumer,
+  isRedrive: boolean,
+): Promise<FillCommand | null> {
+  const { number, revision, wanted, settings, bookmarks, nextNumber } = consumer;
+  const range = isRedrive ? consumer.redrive : consumer.backlog;
+  if (wanted === 0 || range === null) return null;
+  const filters = filtersOf(isRedrive ? [deadTopicOf(consumer.name)] : settings.filters);
+  const skips = !isRedrive && bookmarks.size > 0;
+  const { messages, next } = await readPage(parts, {
+    ...range,
+    topics: skips ? without(parts.selection(filters), bookmarks) : parts.selection(filters),
+    messagesMax: Math.min(wanted, limits.catchUpPageMessagesMax),
+    bytesMax: limits.fillBytesMax,
+  });
+  // It would read none of them, and the backlog is to wait for a grant.
+  if (consumer.isUnauthorized) return null;
+  return {
+    kind: "fill",
+    consumer: number,
+    revision,
+    isRedrive,
+    after: range.after,
+    through: Math.min(next, range.through),
+    trimmedThrough: parts.broker.trimmedThrough(filters, range.after, next),
+    jobs: messages.flatMap((message) => jobOf(parts, consumer, message, isRedrive) ?? []),
+    ...(skips && { asOf: nextNumber }),
+  };
+}
+
+interface Reading {
+  readonly bookmark: Job;
+  /** All its messages up to here have been seen. */
+  through: number;
+  readonly jobs: JobSource[];
+}
+
+/** The next messages of the topics whose lanes have run low. Topics that lie close together share their reads. */
+export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promise<FillLanesCommand | null> {
+  const { number, revision, laneMax, cursor } = consumer;
+  const readings: Reading[] = [];
+  for (const bookmark of consumer.hungry)
+    if (readings.push({ bookmark, through: bookmark.position - 1, jobs: [] }) === LANES_MAX) break;
+  let rest = readings;
+  for (let pages = 0; pages < PAGES_MAX && rest.length > 0; pages += 1) {
+    const byTopic = new Map(rest.map((reading) => [reading.bookmark.topicId, reading]));
+    const { messages, next } = await readPage(parts, {
+      topics: { ids: [...byTopic.keys()] },
+      after: Math.min(...rest.map(({ through }) => through)),
+      through: cursor,
+      messagesMax: Math.min(laneMax * rest.length, limits.catchUpPageMessagesMax),
+      bytesMax: limits.fillBytesMax,
+    });
+    for (const message of messages) {
+      const reading = byTopic.get(message.topic.id);
+      if (reading === undefined || message.position <= reading.through || reading.jobs.length === laneMax)
+        continue;
+      const job = jobOf(parts, consumer, message, false);
+      if (job !== null) reading.jobs.push(job);
+      reading.through = message.position;
+    }
+    rest = rest.filter(({ jobs }) => jobs.length < laneMax);
+    for (const reading of rest) reading.through = Math.max(reading.through, Math.min(next, cursor));
+    rest = rest.filter(({ through }) => through < cursor);
+  }
+  const read = readings.filter(({ bookmark, through }) => through >= bookmark.position);
+  if (read.length === 0 || consumer.isUnauthorized) return null;
+  const lanes = read.map(
+    ({ bookmark, through, jobs }): LaneFill => ({ bookmark: bookmark.number, through, jobs }),
+  );
+  const hasLoss = read.some((reading) => isTrimmed(parts, reading));
+  return { kind: "fill-lanes", consumer: number, revision, hasLoss, lanes };
+}
+
+/** A topic ends only when retention has removed all its messages. */
+function isTrimmed({ machine, broker }: ConsumerParts, { bookmark, through }: Reading): boolean {
+  const topic = machine().topicById(bookmark.topicId);
+  const after = bookmark.position - 1;
+  return topic === undefined || broker.trimmedThrough(filtersOf([topic.name]), after, through) > after;
+}
+
+function filtersOf(filters: readonly string[]): FilterSet {
+  return new FilterSet(filters.map((filter) => ({ filter, qos: 0 })));
+}
+
+/** The store's index by topic lets a read pass over a long backlog of these topics. */
+function without(topics: TopicSelection, left: ReadonlyMap<number, unknown>): TopicSelection {
+  if ("ids" in topics) return { ids: topics.ids.filter((id) => !left.has(id)) };
+  return { accepts: (id) => !left.has(id) && topics.accepts(id) };
+}
+
+function jobOf(
+  parts: ConsumerParts,
+  consumer: Consumer,
+  message: StoredMessage,
+  isRedrive: boolean,
+): JobSource | null {
+  const { position, topic } = message;
+  const original = isRedrive ? originalOf(message, parts.broker.calendar).message : message;
+  const { name } = original.topic;
+  if (hasExpired(parts, original) || !consumer.reads(name)) return null;
+  if (message.publisher === publisherOf(consumer)) return null;
+  const lane = isRedrive ? (parts.machine().topicByName(name) ?? topic).id : topic.id;
+  return { position, topicId: topic.id, lane, bytes: bodyBytes(message) };
+}

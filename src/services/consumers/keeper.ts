@@ -1,0 +1,136 @@
+/** The leader's upkeep of consumers, which needs the store: it fills their tables from the backlog, and writes their dead letters. */
+import { RateLimitedLog } from "../../../common/rate-limited-log.js";
+import { JangadaError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Command } from "../../state-machine/command.js";
+import type { Consumer, Job } from "../../state-machine/consumers/consumer-view.js";
+import { letterOf } from "./dead-letter.js";
+import { readFill, readLanes } from "./fills.js";
+import { originalAt, readJobs } from "./job-reader.js";
+import { type ConsumerParts, RETRY_MS, submit } from "./parts.js";
+
+/** Consumers that are served at once, which bounds the memory of their reads. */
+const AT_ONCE_MAX = 8;
+const LETTERS_MAX = 256;
+const CROWDED =
+  "its waiting jobs take half of the free memory, so its other messages wait too: discard or finish some, or give the nodes more memory";
+
+export class Keeper {
+  readonly #parts: ConsumerParts;
+  readonly #log: RateLimitedLog;
+  /** By number, in turn. */
+  readonly #queued = new Set<number>();
+  /** Being served, or resting after a failure. */
+  readonly #busy = new Set<number>();
+  #serving = 0;
+
+  constructor(parts: ConsumerParts) {
+    this.#parts = parts;
+    this.#log = new RateLimitedLog(parts.logger, parts.clock);
+  }
+
+  /** Called after every change of a consumer, and for all when this node becomes the leader. */
+  look(number: number): void {
+    if (this.#busy.has(number) || this.#inNeed(number) === undefined) return;
+    this.#queued.add(number);
+    this.#next();
+  }
+
+  #inNeed(number: number): Consumer | undefined {
+    const consumer = this.#parts.leads() ? this.#parts.machine().consumers.byNumber(number) : undefined;
+    if (consumer === undefined) return undefined;
+    return consumer.wanted + consumer.hungry.size + consumer.dying.size > 0 ? consumer : undefined;
+  }
+
+  #next(): void {
+    for (const number of this.#queued) {
+      if (this.#serving === AT_ONCE_MAX) return;
+      this.#queued.delete(number);
+      const consumer = this.#inNeed(number);
+      if (consumer !== undefined) void this.#serve(consumer);
+    }
+  }
+
+  async #serve(consumer: Consumer): Promise<void> {
+    const { number, name } = consumer;
+    this.#busy.add(number);
+    this.#serving += 1;
+    const outcomes = await Promise.allSettled([this.#fill(consumer), this.#bury(consumer)]);
+    const errors = outcomes.flatMap((outcome) => (outcome.status === "rejected" ? [outcome.reason] : []));
+    this.#serving -= 1;
+    for (const error of errors) {
+      if (error instanceof JangadaError && PASSING.has(error.code)) continue;
+      this.#log.warn(
+        name,
+        { consumer: name, err: error },
+        "a consumer's backlog could not be read, or its dead letters could not be stored; the node tries again",
+      );
+    }
+    const again = (): void => {
+      this.#busy.delete(number);
+      this.look(number);
+    };
+    if (errors.length === 0) again();
+    else this.#parts.clock.after(RETRY_MS, again);
+    this.#next();
+  }
+
+  /** One after the other, because a fill counts only for the table that it was read for. */
+  async #fill(consumer: Consumer): Promise<void> {
+    const parts = this.#parts;
+    const lanes = consumer.hungry.size > 0 ? await readLanes(parts, consumer) : null;
+    if (lanes !== null) await this.#submit(lanes);
+    for (const isRedrive of [true, false]) {
+      if (consumer.wanted === 0) return;
+      if (!this.#mayGrow(consumer)) {
+        // The lanes that are in the table go on at their pace.
+        if (lanes !== null) return;
+        throw new JangadaError("memory_full", CROWDED);
+      }
+      const fill = await readFill(parts, consumer, isRedrive);
+      if (fill !== null) await this.#submit(fill);
+    }
+  }
+
+  /** Beyond its window a consumer gets half of the memory that the rest leaves, so that the largest stops first. */
+  #mayGrow({ isPastWindow, memoryBytes }: Consumer): boolean {
+    return !isPastWindow || memoryBytes < this.#parts.spareBytes();
+  }
+
+  async #bury({ number, dying }: Consumer): Promise<void> {
+    const jobs: Job[] = [];
+    let bytes = 0;
+    for (const job of dying) {
+      if (jobs.length === LETTERS_MAX || bytes >= limits.fillBytesMax) break;
+      jobs.push(job);
+      bytes += job.bytes;
+    }
+    const messages = await readJobs(this.#parts, jobs);
+    await Promise.all(
+      jobs.map((job) => {
+        const message = messages.get(job.position);
+        const letter =
+          message === undefined
+            ? null
+            : letterOf(originalAt(this.#parts, job, message), job, this.#parts.broker.calendar);
+        return this.#submit({ kind: "bury", consumer: number, job: job.number, letter });
+      }),
+    );
+  }
+
+  async #submit(command: Command): Promise<void> {
+    const result = await submit(this.#parts, command);
+    if (result.kind === "failed" && result.code !== "consumer_changed")
+      throw new JangadaError(result.code, result.detail);
+  }
+}
+
+/** Failures that pass by themselves, or that other log lines tell of. */
+const PASSING: ReadonlySet<string> = new Set([
+  "consumer_not_found",
+  "no_leader",
+  "not_ready",
+  "outcome_unknown",
+  "overloaded",
+  "shutting_down",
+]);

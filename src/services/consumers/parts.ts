@@ -1,0 +1,62 @@
+/** What pulls, pushes and the leader's upkeep of consumers need of their node. */
+import type { Login } from "../../base/access/model.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import type { Broker } from "../../broker.js";
+import type { Acknowledgement, Command } from "../../state-machine/command.js";
+import type { CommandResult, Lease, SessionOwner } from "../../state-machine/effects.js";
+import type { Machine } from "../../state-machine/machine.js";
+import type { MessageStore, TopicSelection } from "../../store/message-store.js";
+import type { FilterSet } from "../../topics/filter-set.js";
+
+export interface ConsumerParts {
+  readonly broker: Pick<
+    Broker,
+    "submit" | "eventId" | "trimmedThrough" | "head" | "saturated" | "onceDrained" | "calendar"
+  >;
+  /** For what a bridge brings in. */
+  readonly config: { readonly autoCreate: boolean; readonly payloadBytesMax: number };
+  /** A getter, because a snapshot replaces the machine. */
+  readonly machine: () => Machine;
+  readonly store: Pick<MessageStore, "read" | "readRecent" | "lastPosition">;
+  readonly selection: (filters: FilterSet) => TopicSelection;
+  /** False while the store lacks messages that the group has: a missing one is then not lost. */
+  readonly hasMessages: () => boolean;
+  /** The memory that the fullest member has left for lasting state. */
+  readonly spareBytes: () => number;
+  /** This process. */
+  readonly self: () => SessionOwner;
+  readonly leads: () => boolean;
+  /** `nowMs` is the log's time. */
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** How long the leader waits before it repeats a read or a command that failed. */
+export const RETRY_MS = 250;
+
+export function beforeRetry({ clock }: ConsumerParts): Promise<void> {
+  return new Promise((resolve) => clock.after(RETRY_MS, resolve));
+}
+
+export function submit({ broker }: ConsumerParts, command: Command, login?: Login): Promise<CommandResult> {
+  return new Promise((resolve) => broker.submit(command, resolve, login));
+}
+
+export function ackOf(
+  { number, lease }: Pick<Lease, "number" | "lease">,
+  outcome: Acknowledgement["outcome"],
+  reason = "",
+): Acknowledgement {
+  return { job: number, lease, outcome, afterMs: null, reason: printable(reason) };
+}
+
+const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]+/gu;
+
+/** A reason ends up in a dead letter's properties, where a strict MQTT client would refuse control characters. */
+export function printable(reason: string): string {
+  return reason === ""
+    ? ""
+    : reason.slice(0, limits.reasonLengthMax).toWellFormed().replace(UNPRINTABLE, " ");
+}

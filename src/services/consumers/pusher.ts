@@ -1,0 +1,76 @@
+/**
+ * Pushes consumers to their destinations, while this node leads. It claims each one, which ends the leases of the process before
+ * and makes the machine ignore that one's answers. The machine then leases to this process every job that is ready.
+ */
+import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
+import { isSameOwner } from "../../state-machine/effects.js";
+import { beforeRetry, type ConsumerParts, submit } from "./parts.js";
+import { Load, PushRun, type Shared } from "./push-run.js";
+import type { PushSender } from "./sender.js";
+
+/** The pushing of one consumer, from a claim until another process or a change ends it. */
+export interface Running {
+  /** Called after every change of the consumer. */
+  look(): void;
+  stop(): void;
+}
+
+/** Consumers whose destination is a broker. */
+export interface Bridges {
+  isBridge(destination: string): boolean;
+  run(parts: ConsumerParts, number: number): Running;
+}
+
+export class Pusher {
+  readonly #shared: Shared;
+  readonly #bridges: Bridges;
+  readonly #runs = new Map<number, Running>();
+  readonly #claiming = new Set<number>();
+
+  constructor(parts: ConsumerParts, sender: PushSender, bridges: Bridges) {
+    this.#bridges = bridges;
+    this.#shared = { parts, sender, load: new Load(), blocked: new Set() };
+  }
+
+  /** Called after every change of a consumer, and for all when the leader changes. */
+  look(number: number): void {
+    const { self } = this.#shared.parts;
+    const consumer = this.#toPush(number);
+    const run = this.#runs.get(number);
+    const isOwn = consumer !== undefined && isSameOwner(consumer.owner, self());
+    if (
+      isOwn &&
+      run !== undefined &&
+      run instanceof PushRun !== this.#bridges.isBridge(consumer.settings.destination)
+    ) {
+      run.look();
+      return;
+    }
+    run?.stop();
+    this.#runs.delete(number);
+    if (consumer !== undefined && !this.#claiming.has(number)) void this.#claim(number);
+  }
+
+  /** The numbers of the consumers that this node pushes. */
+  get running(): readonly number[] {
+    return [...this.#runs.keys()];
+  }
+
+  #toPush(number: number): Consumer | undefined {
+    const { leads, machine } = this.#shared.parts;
+    const consumer = leads() ? machine().consumers.byNumber(number) : undefined;
+    return consumer?.settings.destination === "" ? undefined : consumer;
+  }
+
+  async #claim(number: number): Promise<void> {
+    const { parts } = this.#shared;
+    this.#claiming.add(number);
+    const result = await submit(parts, { kind: "claim-push", consumer: number });
+    if (result.kind === "failed") await beforeRetry(parts);
+    else if (this.#bridges.isBridge(this.#toPush(number)?.settings.destination ?? ""))
+      this.#runs.set(number, this.#bridges.run(parts, number));
+    else this.#runs.set(number, new PushRun(this.#shared, number));
+    this.#claiming.delete(number);
+    this.look(number);
+  }
+}

@@ -1,0 +1,32 @@
+/**
+ * Receipts, the public form of a lease: `<stream tag>.<consumer>.<job>.<lease>`. The tag makes those of the time before a restore
+ * stale, because the numbers are then used again.
+ */
+import { JangadaError } from "../../base/errors.js";
+import type { Lease } from "../../state-machine/effects.js";
+
+export interface Receipt extends Pick<Lease, "number" | "lease"> {
+  readonly tag: string;
+  readonly consumer: number;
+}
+
+const PATTERN = /^([a-z0-9]{4})\.(\d{1,15})\.(\d{1,15})\.(\d{1,15})$/;
+
+export function formatReceipt(tag: string, consumer: number, { number, lease }: Lease): string {
+  return `${tag}.${consumer}.${number}.${lease}`;
+}
+
+/** Throws `invalid_request`. */
+export function parseReceipt(text: string): Receipt {
+  const parts = PATTERN.exec(text);
+  if (parts === null) {
+    const detail = `${JSON.stringify(text.slice(0, 80))} is not a receipt: send the "receipt" of a pulled message as it came`;
+    throw new JangadaError("invalid_request", detail);
+  }
+  return {
+    tag: parts[1] ?? "",
+    consumer: Number(parts[2]),
+    number: Number(parts[3]),
+    lease: Number(parts[4]),
+  };
+}

@@ -1,0 +1,233 @@
+/** Says in plain sentences what happened to a client, and what to do about it. Pure. */
+import { ERROR_CODES } from "../../../base/errors.js";
+import { hostOf } from "./events.js";
+import type { Advice, ClientEvent, ClientReport, ToldEvent } from "./shapes.js";
+
+/** By cause: the end of a sentence with "because", and the remedy. */
+const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
+  wrong_password: [
+    "its password is wrong",
+    "Correct the password on the device, or set a new one with `jangada user passwd NAME`.",
+  ],
+  unknown_user: [
+    "the user name that it sent does not exist",
+    "Compare the name on the device with `jangada user ls`, or add the user with `jangada user add NAME`. The name is not shown here, because it could be a password in the wrong field.",
+  ],
+  refused_by_service: [
+    "the login service has refused it",
+    "Check the name and the password on the device, and the service's own log. The node's log says so if the answer had expired, or named a user who has a password here.",
+  ],
+  no_login_service: [
+    "the user name that it sent does not exist, and this node has no login service",
+    "If the user is one of your login service, give `--login-url` to every node and edge. Otherwise add it with `jangada user add NAME`.",
+  ],
+  user_without_password: [
+    "its user has no password",
+    "Let the device log in with its token or certificate, or set a password with `jangada user passwd NAME`.",
+  ],
+  user_blocked: ["its user is blocked", "Let the user in again with `jangada user unblock NAME`."],
+  login_required: [
+    "it sent no login",
+    "Give the device a user name and a password. `jangada user add NAME` makes them.",
+  ],
+  login_failed: ["its login is not accepted", "Check the password, token or certificate that it sends."],
+  login_expired: ["its token, certificate or login has expired", "Let it connect again with a new one."],
+  not_authorized: [
+    "no grant allows it",
+    "`jangada access why USER read|write TOPIC` explains the decision, and `jangada grant` adds the right.",
+  ],
+  rate_limited: [
+    "it tried too often",
+    "Let it wait longer between attempts. For messages, `jangada user limit` raises the rate.",
+  ],
+  identifier_rejected: [
+    "its client id is not valid",
+    "Give it an id of 1 to 256 bytes without control characters.",
+  ],
+  unsupported_protocol_version: [
+    "it speaks an unknown version of MQTT",
+    "Set its library to MQTT 3.1, 3.1.1 or 5.0.",
+  ],
+  bad_authentication_method: [
+    "it asks for enhanced authentication, which Jangada does not offer",
+    "Remove the authentication method from its settings, and send a password or a token.",
+  ],
+  malformed_packet: ["it sent a packet that is not valid MQTT", "Update or correct its MQTT library."],
+  protocol_violation: ["it broke a rule of MQTT", "Update or correct its MQTT library."],
+  packet_too_large: ["a packet was too large", "Send smaller packets, or raise `--max-payload-bytes`."],
+  payload_too_large: ["the payload is too large", "Send less, or raise `--max-payload-bytes`."],
+  connect_timeout: ["its CONNECT packet did not arrive in time", "Check the network of the device."],
+  left_early: [
+    "it closed the connection before the node had answered",
+    "Raise the connect timeout of the device.",
+  ],
+  keep_alive_timeout: [
+    "it was silent for one and a half times its keep-alive",
+    "Check its power and its network, and that its program does not block the MQTT loop. A device that sleeps needs a longer keep-alive.",
+  ],
+  taken_over: [
+    "another connection came with the same client id",
+    "This is normal when a device reconnects. If it repeats, give each device a client id of its own.",
+  ],
+  connection_lost: [
+    "the connection broke",
+    "Check its power and its network, and the idle timeout of a proxy in between.",
+  ],
+  disconnected: ["it ended the connection itself", ""],
+  ended: ["its stream was complete", ""],
+  kicked: ["an operator disconnected it", ""],
+  shutting_down: ["the node was stopping", "Let it connect again, to this node or to another."],
+  node_down: ["the cluster had lost contact with its node", "Check the network between the nodes."],
+  tls_expected: [
+    "it spoke plain text at a TLS port",
+    "Switch TLS on in the client: mqtts://, wss:// or https://. mosquitto_pub needs `--cafile`.",
+  ],
+  tls_unexpected: [
+    "it spoke TLS at a plain port",
+    "Point it at the TLS port, which opens with `--tls-cert`, or switch TLS off in the client.",
+  ],
+  tls_timeout: [
+    "it did not finish the TLS handshake in time",
+    "Check its network, and that TLS is switched on.",
+  ],
+  tls_abandoned: [
+    "it left during the TLS handshake",
+    "Check that it trusts the CA, that its clock is right, and that it dials a name in the node's certificate.",
+  ],
+  tls_certificate_rejected: [
+    "it does not trust the node's certificate",
+    "Give it the certificate of the CA, and check names and dates with `jangada doctor`.",
+  ],
+  tls_incompatible: [
+    "it shares no TLS version or cipher with the node",
+    "It needs TLS 1.2 or newer. An old device may need an RSA certificate: `jangada certs init --rsa`.",
+  ],
+  tls_failed: ["the TLS handshake failed", "Check the TLS settings and the certificate of the client."],
+  proxy_header_invalid: ["its PROXY header is not valid", "Let the load balancer send version 1 or 2."],
+  proxy_header_unexpected: [
+    "it sent a PROXY header that the node does not expect",
+    "Name the load balancer in `--proxy-protocol-from`.",
+  ],
+};
+
+/** Several things have these codes, and only the detail tells which. */
+const TOLD_BY_DETAIL: ReadonlySet<string> = new Set([
+  "login_failed",
+  "malformed_packet",
+  "protocol_violation",
+]);
+
+const OPENINGS: Readonly<Record<Exclude<ClientEvent["kind"], "connected">, string>> = {
+  disconnected: "It was disconnected",
+  connect_refused: "It could not connect",
+  publish_refused: "One of its messages was refused",
+  subscribe_refused: "One of its subscriptions was refused",
+  request_refused: "Its HTTP request was refused",
+  will_refused: "Its will was dropped",
+};
+
+const SESSION_OR_RIGHT =
+  "`jangada access why USER read|write TOPIC` explains a right, and `jangada sessions ls` shows whose session has the id.";
+
+function sentence(text: string): string {
+  return text === "" ? "" : `${text.charAt(0).toUpperCase()}${text.slice(1).replace(/\.$/, "")}.`;
+}
+
+export function adviceOn({ kind, code, cause, detail }: ClientEvent): Advice {
+  if (kind === "connected") return { reason: "It connected.", remedy: "" };
+  if (cause === "disconnected") return { reason: "It ended the connection itself.", remedy: "" };
+  const opening = OPENINGS[kind];
+  if (code === "not_authorized" && (kind === "connect_refused" || kind === "disconnected") && detail !== "")
+    return { reason: `${opening}. ${sentence(detail)}`, remedy: SESSION_OR_RIGHT };
+  const known = CAUSES[cause === "session_displaced" ? "taken_over" : cause];
+  if (known !== undefined) {
+    const more = TOLD_BY_DETAIL.has(cause) ? sentence(detail) : "";
+    return { reason: `${opening} because ${known[0]}. ${more}`.trim(), remedy: known[1] };
+  }
+  const general = (ERROR_CODES as Readonly<Record<string, string>>)[code] ?? "";
+  return {
+    reason: `${opening}. ${sentence(detail || general)}`.trim(),
+    remedy: detail === "" || detail === general ? "" : sentence(general),
+  };
+}
+
+export function isRefusal(event: Pick<ClientEvent, "kind"> | null | undefined): boolean {
+  return event?.kind.endsWith("_refused") === true;
+}
+
+/**
+ * The event that explains a client's state: what was refused since `connectedAt`, or else why it is not connected.
+ * `events` has the newest first.
+ */
+export function tellingEvent<Event extends ClientEvent>(
+  events: readonly Event[],
+  connectedAt: number | null,
+): Event | null {
+  const arrival = events.findIndex(({ kind }) => kind === "connected");
+  const latest = arrival === -1 ? events : events.slice(0, arrival);
+  const refusal = latest.find((event) => isRefusal(event) && event.lastAt >= (connectedAt ?? 0)) ?? null;
+  const [last = null] = latest;
+  if (connectedAt !== null) return refusal;
+  // Repeats of a wrong password are throttled, which is not what has to be mended.
+  if (last?.kind === "connect_refused" && last.code === "rate_limited")
+    return latest.find(({ code }) => code === "login_failed") ?? last;
+  // A script that publishes and leaves never learns that its message was refused.
+  return last?.code === "disconnected" && refusal?.kind !== "connect_refused" ? (refusal ?? last) : last;
+}
+
+/** A connected client is in a loop if it was thrown out this often, the last time and on average within `LOOP_MS`. */
+const LOOP_COUNT = 3;
+const LOOP_MS = 5 * 60_000;
+
+const NEVER_SEEN: Advice = {
+  reason: "No node remembers a client with this id, so it has probably not reached the cluster.",
+  remedy:
+    "Check the spelling of the id, the host and the port on the device, and any firewall in between. A node listens only on its own machine unless it is started with `--host`. A client that fails at TLS or sends no id is listed by its address. A node forgets its events when it restarts.",
+};
+
+function loopOf(events: readonly ToldEvent[], nowMs: number): Advice | null {
+  const last = events.find(({ kind }) => kind === "disconnected");
+  if (last === undefined || last.remedy === "" || nowMs - last.lastAt > LOOP_MS) return null;
+  const alike = events.filter(({ kind, cause }) => kind === "disconnected" && cause === last.cause);
+  const count = alike.reduce((sum, event) => sum + event.count, 0);
+  const spanMs = last.lastAt - Math.min(...alike.map(({ firstAt }) => firstAt));
+  if (count < LOOP_COUNT || spanMs / count > LOOP_MS) return null;
+  if (last.cause !== "taken_over")
+    return { reason: `It has lost its connection ${count} times. ${last.reason}`, remedy: last.remedy };
+  const hosts = [...new Set(alike.map(({ address }) => hostOf(address)))].join(" and ");
+  return {
+    reason: `Connections with this client id have thrown each other out ${count} times. They came from ${hosts}.`,
+    remedy: "Give each device, and each copy of a program, a client id of its own.",
+  };
+}
+
+type Findings = Pick<ClientReport, "connection" | "session" | "events">;
+
+/** Answers "Why is my device not connecting?". */
+export function diagnose(
+  { connection, session, events }: Findings,
+  nowMs: number,
+): Pick<ClientReport, "state" | "diagnosis"> {
+  const node = connection?.node ?? session?.node ?? null;
+  if (node !== null) {
+    const refusal = tellingEvent(events, connection?.connectedAt ?? session?.since ?? 0);
+    const problem = loopOf(events, nowMs) ?? refusal;
+    const other = problem === refusal && refusal?.kind === "connect_refused";
+    const also = other ? `Another client with this id tried from ${refusal.address}. ` : "";
+    const reason = `It is connected to node ${node}. ${also}${problem?.reason ?? ""}`.trim();
+    return {
+      state: "connected",
+      diagnosis: { reason, remedy: problem?.remedy ?? "", isProblem: problem !== null },
+    };
+  }
+  const event = tellingEvent(events, null);
+  if (event === null && session === null && events.length === 0)
+    return { state: "unknown", diagnosis: { ...NEVER_SEEN, isProblem: true } };
+  const state = isRefusal(event) ? "refused" : session === null ? "left" : "away";
+  const { reason = "It is not connected, and no node remembers why it left.", remedy = "" } = event ?? {};
+  const waiting = state === "away" ? " Its session waits for it." : "";
+  return {
+    state,
+    diagnosis: { reason: reason + waiting, remedy, isProblem: state === "refused" || remedy !== "" },
+  };
+}

@@ -1,0 +1,273 @@
+/** Finds clients in the whole cluster: merges what the nodes know with the replicated sessions. */
+
+import { systemScheduler } from "../../../../common/scheduler.js";
+import type { Clock } from "../../../base/runtime/clock.js";
+import { SESSION_NEVER_EXPIRES, type Will } from "../../../state-machine/command.js";
+import { nodeOf } from "../../../state-machine/effects.js";
+import type { Session } from "../../../state-machine/sessions/session-view.js";
+import { Inquiry, type NodeLinks } from "../inquiry.js";
+import { type Lags, type LagTable, NO_LAG } from "../lags.js";
+import { Leaders } from "../leaders.js";
+import { rationed } from "../rationed.js";
+import { addedRates, type ClientName, clientKey } from "../report.js";
+import { inFlightOf, standingFilters } from "../sessions.js";
+import { adviceOn, diagnose } from "./advice.js";
+import { hostOf } from "./events.js";
+import {
+  hasText,
+  isInState,
+  OwnClients,
+  type OwnSources,
+  orderOf,
+  PAGE_FILTERS_MAX,
+  ROW_FILTERS_MAX,
+} from "./own-clients.js";
+import {
+  type ClientEvent,
+  type ClientList,
+  type ClientReport,
+  type NodeClient,
+  type NodeRow,
+  questions,
+  type Search,
+  type ToldEvent,
+} from "./shapes.js";
+
+export interface FinderSources extends Omit<OwnSources, "nodeId"> {
+  readonly clock: Clock;
+  readonly links: NodeLinks;
+  readonly lags: Pick<Lags, "ofConnections" | "ofOfflineSessions" | "ofSessions">;
+  readonly sessions: () => readonly Session[];
+}
+
+type Name = Pick<ClientName, "id" | "edge">;
+/** Whether the login may be told this topic or filter. */
+type MayRead = (name: string) => boolean;
+
+const RECENT_MS = 15 * 60_000;
+const OF_TOPIC: ReadonlySet<string> = new Set(["publish_refused", "subscribe_refused", "will_refused"]);
+const WILL_BYTES_SHOWN = 256;
+
+export class ClientFinder {
+  readonly #sources: FinderSources;
+  readonly #search: Inquiry<Search, NodeRow[]>;
+  readonly #rows: Inquiry<string[], NodeRow[]>;
+  readonly #client: Inquiry<Name, NodeClient>;
+  readonly #awayLags: () => Promise<LagTable>;
+
+  constructor(sources: FinderSources) {
+    const { clock, lags, links } = sources;
+    const own = new OwnClients({ ...sources, nodeId: links.self });
+    this.#sources = sources;
+    this.#search = new Inquiry(links, questions.search, (search) => own.search(search));
+    this.#rows = new Inquiry(links, questions.rows, (ids) => own.rows(ids));
+    this.#client = new Inquiry(links, questions.client, (name) => own.client(name));
+    this.#awayLags = rationed(clock, () => lags.ofOfflineSessions());
+  }
+
+  async search(asked: Omit<Search, "recentSince">, mayRead: MayRead): Promise<ClientList> {
+    const { clock, links, sessionOf } = this.#sources;
+    const { limit } = asked;
+    const recentSince = clock.nowMs() - RECENT_MS;
+    const search = { ...asked, text: asked.text.toLowerCase(), limit: limit + 1, recentSince };
+    const [first, lags] = await Promise.all([this.#search.atAll(search), this.#awayLags()]);
+    const sessions = await this.#sessionRows(search, lags, first.unanswered);
+    const found = new Map<string, NodeRow>();
+    for (const row of [...sessions, ...rowsByNode(first.answers)]) keepLatest(found, row);
+    const candidates = [...found.values()].sort(orderOf(search));
+    // Another node may have seen a client later, in a way that did not match the search.
+    const unsure = candidates.filter(({ edge, state }) => edge === "mqtt" && state !== "connected");
+    const ids = unsure.slice(0, search.limit).map(({ id }) => id);
+    const second = await this.#rows.atAll(ids, ids.length === 0 ? [] : [...first.answers.keys()]);
+    for (const row of rowsByNode(second.answers)) keepLatest(found, row);
+    const rows = [...found.values()]
+      .map((row) => {
+        const session = row.edge === "mqtt" && row.state !== "connected" ? sessionOf(row.id) : undefined;
+        if (session === undefined) return row;
+        return { ...row, subscriptions: firstFilters(session), ...(lags.get(row.id) ?? NO_LAG) };
+      })
+      .filter((row) => isInState(search, row))
+      .sort(orderOf(search));
+    return {
+      clients: rows.slice(0, limit).map((row) => ({
+        ...row,
+        subscriptions: row.subscriptions.filter(mayRead),
+        event: row.event && told(row.event, row.node ?? "", mayRead),
+      })),
+      more: rows.length > limit || candidates.length > limit,
+      nodeId: links.self(),
+      unanswered: nodesOf([...first.unanswered, ...second.unanswered]),
+    };
+  }
+
+  /** Each node numbers its own streams, so `node` tells which one is meant. Without it all nodes are asked. */
+  async report(name: Name, node: string | undefined, mayRead: MayRead): Promise<ClientReport> {
+    const { clock, lags, links, sessionOf } = this.#sources;
+    const asked = links.nodes().filter((process) => nodeOf(process) === (node ?? nodeOf(process)));
+    const { answers, unanswered } = await this.#client.atAll(name, asked.length > 0 ? asked : [node ?? ""]);
+    const events = eventsByNode(answers)
+      .map(({ node: at, event }) => told(event, at, mayRead))
+      .sort((one, other) => other.lastAt - one.lastAt);
+    const [live, ...others] = [...answers.values()]
+      .filter(({ connection }) => connection !== null)
+      .sort((one, other) => (other.connection?.connectedAt ?? 0) - (one.connection?.connectedAt ?? 0));
+    const connection = live?.connection ?? null;
+    // An HTTP publisher may reach several workers.
+    for (const other of others)
+      if (name.edge === "http" && connection !== null && other.connection?.node === connection.node)
+        connection.rates = addedRates(connection.rates, other.connection.rates);
+    const stored = name.edge === "mqtt" ? sessionOf(name.id) : undefined;
+    const counted = stored?.owner === null ? (await lags.ofSessions([stored])).get(name.id) : connection;
+    const { lag, lagExact, lagTrend } = counted ?? NO_LAG;
+    const owner = stored?.owner?.node ?? null;
+    // The node of a connection knows of its end before the session does.
+    const isGone = connection === null && owner !== null && answers.has(owner);
+    const session =
+      stored === undefined || (isGone && !stored.isKept)
+        ? null
+        : {
+            ...sessionFacts(stored, this.#sources),
+            node: isGone || owner === null ? null : nodeOf(owner),
+            lag,
+            lagExact,
+            lagTrend,
+          };
+    const subscriptions = live?.subscriptions ?? (stored === undefined ? [] : standingFilters(stored));
+    const named = subscriptions.slice(0, PAGE_FILTERS_MAX).filter(({ filter }) => mayRead(filter));
+    return {
+      ...name,
+      ...diagnose({ connection, session, events }, clock.nowMs()),
+      connection,
+      session,
+      subscriptions: named,
+      subscriptionCount: mayRead("#") ? (live?.subscriptionCount ?? subscriptions.length) : named.length,
+      will: stored?.will ? willFacts(stored.will, mayRead) : null,
+      events,
+      nodeId: links.self(),
+      unanswered: nodesOf(unanswered),
+    };
+  }
+
+  /** The sessions that are away, and those at nodes that did not answer. */
+  async #sessionRows(search: Search, lags: LagTable, unanswered: readonly string[]): Promise<NodeRow[]> {
+    const { meters, sessions, dateOf } = this.#sources;
+    const rates = meters.rates(null);
+    const leaders = new Leaders<NodeRow>(search.limit, orderOf(search));
+    const offer = (session: Session): void => {
+      const { clientId, login, owner, sinceMs } = session;
+      if (owner !== null && !unanswered.includes(owner.node)) return;
+      if (!hasText(search.text, clientId, login.user)) return;
+      const row: NodeRow = {
+        id: clientId,
+        edge: "mqtt",
+        user: login.user,
+        address: "",
+        named: true,
+        state: owner === null ? "away" : "connected",
+        node: owner && nodeOf(owner.node),
+        since: dateOf(sinceMs),
+        subscriptions: owner === null ? [] : firstFilters(session),
+        rates,
+        ...(lags.get(clientId) ?? NO_LAG),
+        hasSession: true,
+        event: null,
+      };
+      if (isInState(search, row)) leaders.offer(row);
+    };
+    await systemScheduler.each(sessions(), offer);
+    return leaders.sorted();
+  }
+}
+
+function nodesOf(processes: readonly string[]): string[] {
+  return [...new Set(processes.map(nodeOf))];
+}
+
+/** Equal for the events that one process would count as repeats. */
+function repeatKey({ kind, cause, topic, user, address }: ClientEvent): string {
+  return JSON.stringify([kind, cause, topic, user, hostOf(address) || address]);
+}
+
+function repeated(one: ClientEvent, other: ClientEvent): ClientEvent {
+  const latest = one.lastAt > other.lastAt ? one : other;
+  return { ...latest, count: one.count + other.count, firstAt: Math.min(one.firstAt, other.firstAt) };
+}
+
+/** A client that tries again and again reaches all workers of a node, and each has counted its share. */
+function eventsByNode(answers: ReadonlyMap<string, NodeClient>): { node: string; event: ClientEvent }[] {
+  const found = new Map<string, { node: string; event: ClientEvent }>();
+  for (const [process, { events }] of answers) {
+    const node = nodeOf(process);
+    for (const event of events) {
+      const key = `${node} ${repeatKey(event)}`;
+      const known = found.get(key);
+      found.set(key, { node, event: known === undefined ? event : repeated(known.event, event) });
+    }
+  }
+  return [...found.values()];
+}
+
+/** One row for each client and node, from the rows of the node's workers. */
+function rowsByNode(answers: ReadonlyMap<string, readonly NodeRow[]>): Iterable<NodeRow> {
+  const found = new Map<string, NodeRow>();
+  for (const row of [...answers.values()].flat()) {
+    const key = `${clientKey(row)}\n${row.node}`;
+    const known = found.get(key);
+    if (known === undefined) found.set(key, row);
+    else {
+      const [latest, { event: other }] = isLater(row, known) ? [row, known] : [known, row];
+      const { event } = latest;
+      const isRepeat = event !== null && other !== null && repeatKey(event) === repeatKey(other);
+      const rates = addedRates(known.rates, row.rates);
+      found.set(key, { ...latest, rates, event: isRepeat ? repeated(event, other) : event });
+    }
+  }
+  return found.values();
+}
+
+/** A connection counts before an event, and an event before a bare session. */
+function isLater(row: NodeRow, known: NodeRow): boolean {
+  const weight = ({ state, event }: NodeRow): number => (state === "connected" ? 2 : event === null ? 0 : 1);
+  return (weight(row) - weight(known) || row.since - known.since) >= 0;
+}
+
+/** An MQTT client is the same on every node. */
+function keepLatest(rows: Map<string, NodeRow>, row: NodeRow): void {
+  const key = row.edge === "mqtt" ? clientKey(row) : `${clientKey(row)}\n${row.node}`;
+  const known = rows.get(key);
+  if (known === undefined || isLater(row, known)) rows.set(key, row);
+}
+
+/** The detail of a refused message or subscription may quote its topic. */
+function told(event: ClientEvent, node: string, mayRead: MayRead): ToldEvent {
+  const isOfTopic = OF_TOPIC.has(event.kind);
+  const shown = !isOfTopic || mayRead(event.topic || "#") ? event : { ...event, topic: "", detail: "" };
+  return { ...shown, node, ...adviceOn(shown) };
+}
+
+function firstFilters(session: Session): string[] {
+  return standingFilters(session)
+    .slice(0, ROW_FILTERS_MAX)
+    .map(({ filter }) => filter);
+}
+
+function sessionFacts(session: Session, { dateOf }: FinderSources) {
+  const { login, isKept, sinceMs, expirySeconds, endsAtMs } = session;
+  return {
+    user: login.user,
+    kept: isKept,
+    since: dateOf(sinceMs),
+    expirySeconds: expirySeconds === SESSION_NEVER_EXPIRES ? null : expirySeconds,
+    endsAt: endsAtMs === 0 ? null : dateOf(endsAtMs),
+    inFlight: inFlightOf(session),
+  };
+}
+
+function willFacts(
+  { topic, payload, qos, retain, delaySeconds }: Will,
+  mayRead: MayRead,
+): ClientReport["will"] {
+  if (!mayRead(topic)) return { topic: null, payload: null, qos, retain, delaySeconds };
+  const text = new TextDecoder().decode(payload.subarray(0, WILL_BYTES_SHOWN));
+  return { topic, payload: text, qos, retain, delaySeconds };
+}

@@ -1,0 +1,179 @@
+/** The connections of this node with its workers, for GET /clients, and the way to one connection anywhere, for ending it. */
+
+import * as z from "zod";
+import { systemScheduler } from "../../../../common/scheduler.js";
+import { isEdge } from "../../../state-machine/effects.js";
+import { Inquiry, type NodeLinks, workersOf } from "../inquiry.js";
+import { type Lags, NO_LAG } from "../lags.js";
+import { Leaders } from "../leaders.js";
+import type { Meters } from "../meters.js";
+import { addedRates, type ClientName, clientKey, clientName, lag, rates } from "../report.js";
+import type { OwnClient } from "./own-clients.js";
+import { ORDERS } from "./shapes.js";
+
+type Name = Pick<ClientName, "id" | "edge">;
+
+export interface NodeClientsSources {
+  readonly links: NodeLinks;
+  readonly meters: Meters;
+  readonly lags: Pick<Lags, "ofConnections">;
+  readonly clients: () => readonly OwnClient[];
+  /** Ends a connection of this process; false when there is none. */
+  readonly kick: (name: Name) => boolean;
+}
+
+const figure = z.enum(ORDERS).exclude(["id"]);
+const keysAfter = z.object({ after: z.string(), limit: z.number(), withPublishers: z.boolean() });
+const connection = z.object({
+  ...clientName.shape,
+  protocol: z.enum(["3.1", "3.1.1", "5.0", "HTTP/1.0", "HTTP/1.1", "HTTP/2"]).optional(),
+  connectedAt: z.number(),
+  subscriptions: z.array(z.string()),
+  behind: z.boolean(),
+  rates,
+  ...lag.shape,
+});
+const keys = z.array(z.string());
+const columns = z.object({ keys, values: z.array(z.number()) });
+
+const questions = {
+  keys: { name: "connections-keys", question: keysAfter, answer: keys },
+  figures: { name: "connections-figures", question: figure, answer: columns },
+  rows: { name: "connections-rows", question: keys, answer: z.array(connection) },
+  kick: {
+    name: "connections-kick",
+    question: clientName.pick({ id: true, edge: true }),
+    answer: z.boolean(),
+  },
+};
+
+type Figure = z.infer<typeof figure>;
+type KeysAfter = z.infer<typeof keysAfter>;
+type Columns = z.infer<typeof columns>;
+type Connection = z.infer<typeof connection>;
+
+/** What the ids of a process's streams begin with. An edge or a worker adds the tag of its name, so its ids are unique. */
+export function streamPrefixOf(process: string): string {
+  return isEdge(process) ? `sse-${process.slice(process.lastIndexOf("-") + 1)}-` : "sse-";
+}
+
+/** A key is a `clientKey`. */
+export class NodeClients {
+  readonly #sources: NodeClientsSources;
+  readonly #keys: Inquiry<KeysAfter, string[]>;
+  readonly #figures: Inquiry<Figure, Columns>;
+  readonly #rows: Inquiry<string[], Connection[]>;
+  readonly #kick: Inquiry<Name, boolean>;
+
+  constructor(sources: NodeClientsSources) {
+    const { links, kick } = sources;
+    this.#sources = sources;
+    this.#keys = new Inquiry(links, questions.keys, (asked) => this.#ownKeys(asked));
+    this.#figures = new Inquiry(links, questions.figures, (asked) => this.#ownFigures(asked));
+    this.#rows = new Inquiry(links, questions.rows, (asked) => this.#ownRows(asked));
+    this.#kick = new Inquiry(links, questions.kick, async (name) => kick(name));
+  }
+
+  /** The processes of this node. A look at them drops those that do not answer, so that each is waited for once. */
+  processes(): Set<string> {
+    const { links } = this.#sources;
+    return new Set([links.self(), ...workersOf(links)]);
+  }
+
+  /** In order: at least the first `limit` keys above `after`. */
+  async keys(asked: KeysAfter, processes: Set<string>): Promise<string[]> {
+    return [...new Set((await answersOf(this.#keys, asked, processes)).flat())].sort();
+  }
+
+  /** Visits every client with a number that orders the clients as the figure does. */
+  async measure(
+    asked: Figure,
+    visit: (key: string, value: number) => void,
+    processes: Set<string>,
+  ): Promise<void> {
+    const sums = new Map<string, number>();
+    for (const { keys: all, values } of await answersOf(this.#figures, asked, processes))
+      await systemScheduler.each(all.entries(), ([at, key]) =>
+        sums.set(key, (sums.get(key) ?? 0) + (values[at] ?? 0)),
+      );
+    await systemScheduler.each(sums, ([key, value]) => visit(key, value));
+  }
+
+  /** In the order of `asked`, without the clients that have left. */
+  async rows(asked: readonly string[], processes: Set<string>): Promise<Connection[]> {
+    const found = new Map<string, Connection>();
+    const rows = (await answersOf(this.#rows, [...asked], processes)).flat();
+    for (const row of rows.sort((one, other) => one.connectedAt - other.connectedAt)) {
+      const older = found.get(clientKey(row));
+      // An HTTP publisher may reach several workers, and an MQTT client that moves is at two for a moment.
+      const isSame = older !== undefined && row.edge === "http";
+      found.set(clientKey(row), isSame ? { ...older, rates: addedRates(older.rates, row.rates) } : row);
+    }
+    return asked.flatMap((key) => found.get(key) ?? []);
+  }
+
+  /** The edge or worker that has given this id to a stream. */
+  ownerOfStream(id: string): string | undefined {
+    return this.#sources.links.nodes().find((node) => isEdge(node) && id.startsWith(streamPrefixOf(node)));
+  }
+
+  /** False when the process has no such client, or the cluster no such process; `null` without an answer. */
+  async kickAt(process: string, name: Name): Promise<boolean | null> {
+    return this.#sources.links.nodes().includes(process) && this.#kick.at(process, name);
+  }
+
+  #own(withPublishers: boolean): readonly OwnClient[] {
+    const { clients, meters } = this.#sources;
+    return withPublishers ? [...clients(), ...meters.httpPublishers.values()] : clients();
+  }
+
+  async #ownKeys({ after, limit, withPublishers }: KeysAfter): Promise<string[]> {
+    const first = new Leaders<string>(limit, (one, other) => Number(one > other) - Number(one < other));
+    await systemScheduler.each(this.#own(withPublishers), (client) => {
+      const key = clientKey(client);
+      if (key > after) first.offer(key);
+    });
+    return first.sorted();
+  }
+
+  async #ownFigures(asked: Figure): Promise<Columns> {
+    const lags = asked === "lag" ? await this.#sources.lags.ofConnections() : null;
+    // Hundredths of a rate: the counts of two workers do not cover the same time.
+    const scale = 100 / this.#sources.meters.seconds;
+    const found: Columns = { keys: [], values: [] };
+    await systemScheduler.each(this.#own(true), (client) => {
+      const key = clientKey(client);
+      found.keys.push(key);
+      found.values.push(
+        asked === "lag" ? (lags?.get(key)?.lag ?? 0) : Math.round(scale * (client.meter?.[asked] ?? 0)),
+      );
+    });
+    return found;
+  }
+
+  async #ownRows(asked: readonly string[]): Promise<Connection[]> {
+    const { lags, meters } = this.#sources;
+    const table = await lags.ofConnections();
+    const { seconds } = meters;
+    const wanted = new Set(asked);
+    const rows: Connection[] = [];
+    await systemScheduler.each(this.#own(true), (client) => {
+      const key = clientKey(client);
+      if (!wanted.has(key)) return;
+      const { connectedAtMs: connectedAt, subscriptions = [], ...view } = client.view();
+      const figures = { rates: meters.rates(client.meter, seconds), ...(table.get(key) ?? NO_LAG) };
+      rows.push({ behind: false, ...view, subscriptions: [...subscriptions], connectedAt, ...figures });
+    });
+    return rows;
+  }
+}
+
+async function answersOf<Question, Answer>(
+  inquiry: Inquiry<Question, Answer>,
+  question: Question,
+  processes: Set<string>,
+): Promise<Answer[]> {
+  const { answers, unanswered } = await inquiry.atAll(question, [...processes]);
+  for (const process of unanswered) processes.delete(process);
+  return [...answers.values()];
+}

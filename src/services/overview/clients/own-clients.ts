@@ -1,0 +1,216 @@
+/** This node's answers to questions about clients: from its connections and its events. */
+
+import { systemScheduler } from "../../../../common/scheduler.js";
+import { nodeOf } from "../../../state-machine/effects.js";
+import type { Session } from "../../../state-machine/sessions/session-view.js";
+import { type Lags, type LagTable, NO_LAG } from "../lags.js";
+import { Leaders } from "../leaders.js";
+import type { Metered, Meters } from "../meters.js";
+import { type ClientName, clientKey } from "../report.js";
+import { isRefusal, tellingEvent } from "./advice.js";
+import type { ClientEvents, Trail } from "./events.js";
+import type { NodeClient, NodeRow, Search } from "./shapes.js";
+
+/** The facts that only an MQTT connection has. */
+export interface MqttFacts {
+  readonly keepAliveSeconds: number;
+  readonly encrypted: boolean;
+  readonly subscriptions: NodeClient["subscriptions"];
+}
+
+export interface OwnClient extends Metered {
+  view(): ClientName & {
+    readonly connectedAtMs: number;
+    readonly protocol?: "3.1" | "3.1.1" | "5.0" | "HTTP/1.0" | "HTTP/1.1" | "HTTP/2";
+    readonly subscriptions?: readonly string[];
+  };
+  mqttFacts?(): MqttFacts;
+}
+
+export interface OwnSources {
+  /** The name of this process. */
+  readonly nodeId: () => string;
+  readonly clients: () => readonly OwnClient[];
+  readonly events: ClientEvents;
+  readonly meters: Meters;
+  readonly lags: Pick<Lags, "ofConnections">;
+  readonly sessionOf: (clientId: string) => Session | undefined;
+  /** The times of a session are the log's. */
+  readonly dateOf: (timeMs: number) => number;
+}
+
+export const ROW_FILTERS_MAX = 5;
+export const PAGE_FILTERS_MAX = 1_000;
+
+/** Enough of a row to choose and order it. */
+export type Ranked = Pick<NodeRow, "id" | "state" | "since" | "rates" | "lag" | "event">;
+
+/** `text` is in lower case. */
+export function hasText(text: string, ...fields: readonly string[]): boolean {
+  return fields.some((field) => field.toLowerCase().includes(text));
+}
+
+/** `refused` also takes a connected client whose message or subscription was refused. */
+export function isInState({ state }: Search, row: Ranked): boolean {
+  return state === undefined || (state === "refused" ? isRefusal(row.event) : state === row.state);
+}
+
+/** Among equal figures: fresh refusals, then connected clients by id, then the others with the newest first. */
+export function orderOf({ sort, recentSince }: Search): (one: Ranked, other: Ranked) => number {
+  const byId = (one: Ranked, other: Ranked): number => Number(one.id > other.id) - Number(one.id < other.id);
+  if (sort === "id") return byId;
+  const figure = (row: Ranked): number => (sort === "lag" ? row.lag : row.rates[sort]);
+  const group = ({ state, event }: Ranked): number => {
+    if (isRefusal(event) && (event?.lastAt ?? 0) >= recentSince) return 0;
+    return state === "connected" ? 1 : state === "away" ? 2 : 3;
+  };
+  return (one, other) =>
+    figure(other) - figure(one) ||
+    group(one) - group(other) ||
+    (group(one) === 3 ? other.since - one.since : 0) ||
+    byId(one, other);
+}
+
+export class OwnClients {
+  readonly #sources: OwnSources;
+
+  constructor(sources: OwnSources) {
+    this.#sources = sources;
+  }
+
+  /** The first `limit` rows that match. */
+  async search(search: Search): Promise<NodeRow[]> {
+    const { events, lags, meters } = this.#sources;
+    const { text } = search;
+    const table = await lags.ofConnections();
+    const { seconds } = meters;
+    const leaders = new Leaders<Ranked & { readonly row: () => NodeRow }>(search.limit, orderOf(search));
+    const connected = new Set<Trail | undefined>();
+    const offerClient = (client: OwnClient): void => {
+      const { id } = client;
+      const trail = events.of(client);
+      connected.add(trail);
+      if (!hasText(text, id) && !isInTrail(text, trail) && !isInView(text, client)) return;
+      // A whole row sorts the client's subscriptions, so only the chosen ones get one.
+      const event = trail?.events.some(isRefusal)
+        ? tellingEvent(trail.events, client.view().connectedAtMs)
+        : null;
+      const lag = table.get(clientKey(client))?.lag ?? 0;
+      const rates = meters.rates(client.meter, seconds);
+      const row = (): NodeRow => this.#connectedRow(client, table);
+      const ranked = { id, state: "connected", since: 0, rates, lag, event, row } as const;
+      if (isInState(search, ranked)) leaders.offer(ranked);
+    };
+    const offerTrail = (trail: Trail): void => {
+      if (connected.has(trail) || !(hasText(text, trail.id) || isInTrail(text, trail))) return;
+      const row = this.#absentRow(trail);
+      if (row === null || !isInState(search, row)) return;
+      const { id, state, since, rates, lag, event } = row;
+      leaders.offer({ id, state, since, rates, lag, event, row: () => row });
+    };
+    // Both lists are taken at once, or a client that arrives meanwhile would be shown as gone.
+    const [clients, trails] = [this.#connected(), events.all()];
+    await systemScheduler.each(clients, offerClient);
+    await systemScheduler.each(trails, offerTrail);
+    return leaders.sorted().map(({ row }) => row());
+  }
+
+  /** The rows of those MQTT clients that this node knows. */
+  async rows(ids: readonly string[]): Promise<NodeRow[]> {
+    const { clients, events, lags } = this.#sources;
+    const table = await lags.ofConnections();
+    const absent = new Set(ids);
+    const connected = clients().filter(({ id, edge }) => edge === "mqtt" && absent.delete(id));
+    const trails = [...absent].flatMap((id) => events.of({ id, edge: "mqtt" }) ?? []);
+    return [
+      ...connected.map((client) => this.#connectedRow(client, table)),
+      ...trails.flatMap((trail) => this.#absentRow(trail) ?? []),
+    ];
+  }
+
+  async client(name: Pick<ClientName, "id" | "edge">): Promise<NodeClient> {
+    const { events, lags, meters, nodeId } = this.#sources;
+    const client = this.#connected().find(({ id, edge }) => id === name.id && edge === name.edge);
+    const known = [...(events.of(name)?.events ?? [])];
+    if (client === undefined)
+      return { connection: null, subscriptions: [], subscriptionCount: 0, events: known };
+    const { user, address, connectedAtMs, protocol = null, subscriptions: filters = [] } = client.view();
+    const facts = client.mqttFacts?.();
+    const subscriptions = facts?.subscriptions ?? filters.map((filter) => ({ filter, qos: null }));
+    return {
+      connection: {
+        node: nodeOf(nodeId()),
+        protocol,
+        encrypted: facts?.encrypted ?? null,
+        keepAliveSeconds: facts?.keepAliveSeconds ?? null,
+        user,
+        address,
+        connectedAt: connectedAtMs,
+        rates: meters.rates(client.meter),
+        ...((await lags.ofConnections()).get(clientKey(client)) ?? NO_LAG),
+      },
+      subscriptions: subscriptions.slice(0, PAGE_FILTERS_MAX),
+      subscriptionCount: subscriptions.length,
+      events: known,
+    };
+  }
+
+  #connected(): readonly OwnClient[] {
+    const { clients, meters } = this.#sources;
+    return [...clients(), ...meters.httpPublishers.values()];
+  }
+
+  #connectedRow(client: OwnClient, table: LagTable): NodeRow {
+    const { events, meters, nodeId } = this.#sources;
+    const { id, edge, user, address, connectedAtMs, subscriptions = [] } = client.view();
+    return {
+      id,
+      edge,
+      user,
+      address,
+      named: edge !== "http",
+      state: "connected",
+      node: nodeOf(nodeId()),
+      since: connectedAtMs,
+      subscriptions: subscriptions.slice(0, ROW_FILTERS_MAX),
+      rates: meters.rates(client.meter),
+      ...(table.get(clientKey(client)) ?? NO_LAG),
+      hasSession: edge === "mqtt",
+      event: tellingEvent(events.of(client)?.events ?? [], connectedAtMs),
+    };
+  }
+
+  /** `null` for a client that has connected to another node or worker since. */
+  #absentRow({ id, edge, named, events }: Trail): NodeRow | null {
+    const { meters, nodeId, sessionOf, dateOf } = this.#sources;
+    const session = edge === "mqtt" ? sessionOf(id) : undefined;
+    // A session has its owner until the departure is committed.
+    const isElsewhere = session?.owner != null && session.owner.node !== nodeId();
+    const event = tellingEvent(events, isElsewhere ? dateOf(session.sinceMs) : null);
+    if (event === null) return null;
+    return {
+      id,
+      edge,
+      user: event.user,
+      address: event.address,
+      named,
+      state: isRefusal(event) ? "refused" : session?.isKept ? "away" : "left",
+      node: nodeOf(nodeId()),
+      since: events[0]?.lastAt ?? event.lastAt,
+      subscriptions: [],
+      rates: meters.rates(null),
+      ...NO_LAG,
+      hasSession: session !== undefined,
+      event,
+    };
+  }
+}
+
+function isInTrail(text: string, trail: Trail | undefined): boolean {
+  return trail?.events.some(({ user, address }) => hasText(text, user, address)) === true;
+}
+
+function isInView(text: string, client: OwnClient): boolean {
+  const { user, address } = client.view();
+  return hasText(text, user, address);
+}

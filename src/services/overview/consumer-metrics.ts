@@ -1,0 +1,92 @@
+/** The metrics of consumers. They follow from the replicated state, so all nodes report nearly the same. */
+
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Metrics } from "../../base/runtime/metrics.js";
+import { type Consumer, isBridge } from "../../state-machine/consumers/consumer-view.js";
+import { foremost, stateOf } from "./consumers.js";
+import { forScrapes, type Lags, type LagTable } from "./lags.js";
+import { CONSUMER_STATES } from "./report.js";
+
+/** So many consumers get series of their own, on every node. Beyond that, those in trouble and those with the most jobs do. */
+export const CONSUMERS_IN_METRICS = 200;
+
+type Figure = readonly [name: string, help: string, read: (consumer: Consumer) => number];
+
+const GAUGES: readonly Figure[] = [
+  ["open_messages", "Messages that are leased to a worker, or being pushed", ({ open }) => open.size],
+  ["dead_messages", "Dead letters that have not been redriven", ({ counts }) => counts.dead],
+  ["down", "1 while the consumer's endpoint or link is down", (it) => Number(stateOf(it) === "down")],
+  ["paused", "1 while the consumer is paused", ({ isPaused }) => Number(isPaused)],
+  [
+    "unauthorized",
+    "1 while the consumer's user may read none of its filters",
+    (it) => Number(it.isUnauthorized),
+  ],
+];
+
+const TOTALS: readonly Figure[] = [
+  ["done", "Messages that were acknowledged", ({ counts }) => counts.done],
+  ["retried", "Failed attempts that were followed by another", ({ counts }) => counts.retried],
+  ["dead_lettered", "Messages that became dead letters", ({ counts }) => counts.buried],
+  ["lost", "Messages that retention removed while they waited for an attempt", ({ counts }) => counts.lost],
+];
+
+const BRIDGE_TOTALS: readonly Figure[] = [
+  ["sent", "Messages that went out by a bridge and were acknowledged", ({ counts }) => counts.done],
+  ["received", "Messages that came in by a bridge and were stored", ({ counts }) => counts.received],
+  ["refused", "Messages that came in by a bridge and could not be stored", ({ counts }) => counts.refused],
+];
+
+export function registerConsumerMetrics(
+  metrics: Metrics,
+  all: () => Iterable<Consumer>,
+  lags: Pick<Lags, "ofConsumers">,
+  clock: Clock,
+): void {
+  let chosen: readonly Consumer[] | null = null;
+  // The metrics of one scrape are read in one turn, and share the choice.
+  const named = (): readonly Consumer[] => {
+    if (chosen === null)
+      clock.soon(() => {
+        chosen = null;
+      });
+    chosen ??= foremost(all(), CONSUMERS_IN_METRICS, ({ size, backlog }) => size + Number(backlog !== null));
+    return chosen;
+  };
+  const rows = (read: Figure[2]) => () => named().map((consumer) => [consumer.name, read(consumer)] as const);
+  for (const [name, help, read] of GAUGES) metrics.gauges(`consumer_${name}`, help, "consumer", rows(read));
+  for (const [name, help, read] of TOTALS) metrics.totals(`consumer_${name}`, help, "consumer", rows(read));
+  const bridgeRows = (read: Figure[2]) => () =>
+    named()
+      .filter(({ settings }) => isBridge(settings.destination))
+      .map((bridge) => [bridge.name, read(bridge)] as const);
+  metrics.gauges(
+    "bridge_connected",
+    "1 while a bridge has its link",
+    "consumer",
+    bridgeRows(({ link }) => Number(link !== null)),
+  );
+  for (const [name, help, read] of BRIDGE_TOTALS)
+    metrics.totals(`bridge_${name}`, help, "consumer", bridgeRows(read));
+
+  const counted = forScrapes<LagTable>(clock, new Map(), () => lags.ofConsumers(named()));
+  metrics.gauges(
+    "consumer_lag_messages",
+    "Messages that a consumer has not finished",
+    "consumer",
+    async () => {
+      const consumers = named();
+      const table = await counted();
+      // Only a backlog needs the count, which may be an earlier scrape's.
+      return consumers.map(({ name, size, backlog, redrive }) => {
+        const more = backlog === null && redrive === null ? 0 : (table.get(name)?.lag ?? 0);
+        return [name, Math.max(size, more)] as const;
+      });
+    },
+  );
+  metrics.gauges("consumers", "Consumers of the whole group, by state", "state", () => {
+    const counts = new Map<string, number>(CONSUMER_STATES.map((state) => [state, 0]));
+    for (const consumer of all()) counts.set(stateOf(consumer), (counts.get(stateOf(consumer)) ?? 0) + 1);
+    return counts;
+  });
+}

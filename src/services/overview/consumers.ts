@@ -1,0 +1,186 @@
+/** How consumers are doing: their states, their rows in the overview, and their problems. All of it follows from the replicated state. Pure. */
+
+import { formatSpan } from "../../../common/format.js";
+import { type Consumer, deadTopicOf, isBridge } from "../../state-machine/consumers/consumer-view.js";
+import { type LagTable, NO_LAG } from "./lags.js";
+import { Leaders } from "./leaders.js";
+import { HOUR_MS, problem, SLOW, trendOf, whole } from "./problems.js";
+import type { CONSUMER_STATES, ConsumerRow, Lag, Problem } from "./report.js";
+
+/** So many consumers are named for each kind of problem: one outage may hit thousands. */
+const NAMED_MAX = 5;
+/** An endpoint that is down for longer is more than a restart. */
+const DOWN_CRITICAL_MS = 600_000;
+
+export function stateOf({
+  isPaused,
+  isUnauthorized,
+  downSinceMs,
+}: Consumer): (typeof CONSUMER_STATES)[number] {
+  if (isPaused) return "paused";
+  if (isUnauthorized) return "unauthorized";
+  return downSinceMs === 0 ? "active" : "down";
+}
+
+/** The consumers that need attention most: those that are not active, then those with dead letters, then by `figure`, then the oldest. */
+export function foremost(
+  consumers: Iterable<Consumer>,
+  count: number,
+  figure: (consumer: Consumer) => number,
+): Consumer[] {
+  const trouble = (it: Consumer): number => (stateOf(it) === "active" ? Math.sign(it.counts.dead) : 2);
+  const leaders = new Leaders<Consumer>(
+    count,
+    (one, other) => trouble(other) - trouble(one) || figure(other) - figure(one) || one.number - other.number,
+  );
+  for (const consumer of consumers) leaders.offer(consumer);
+  return leaders.sorted();
+}
+
+export function consumerRows(consumers: readonly Consumer[], lags: LagTable, count: number): ConsumerRow[] {
+  return foremost(consumers, count, ({ name }) => lags.get(name)?.lag ?? 0).map((consumer) => ({
+    name: consumer.name,
+    state: stateOf(consumer),
+    ...(lags.get(consumer.name) ?? NO_LAG),
+    open: consumer.open.size,
+    dead: consumer.counts.dead,
+  }));
+}
+
+interface Asked {
+  readonly nowMs: number;
+  /** Only administrators see the last error, which may quote an address or a message. */
+  readonly isAdmin: boolean;
+}
+
+/** Of each kind, the problems of the consumers with the highest lag. */
+export function* consumerProblems(
+  consumers: readonly Consumer[],
+  lags: LagTable,
+  asked: Asked,
+): Iterable<Problem> {
+  const lagOf = ({ name }: Consumer): Lag => lags.get(name) ?? NO_LAG;
+  const byLag = [...consumers].sort((one, other) => lagOf(other).lag - lagOf(one).lag);
+  for (const { applies, describe } of RULES) {
+    const hit = byLag.filter((consumer) => applies(consumer, lagOf(consumer), asked));
+    for (const [at, consumer] of hit.slice(0, NAMED_MAX).entries()) {
+      const found = describe(consumer, lagOf(consumer), asked);
+      const more = at === NAMED_MAX - 1 ? hit.length - NAMED_MAX : 0;
+      const others =
+        more > 0 ? ` The same goes for ${counted(more, "more consumer")} (\`jangada consumer ls\`).` : "";
+      yield { ...found, subject: consumer.name, cause: found.cause + others };
+    }
+  }
+}
+
+function counted(count: number, noun: string): string {
+  return `${whole(count)} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+function behind(lag: Lag): string {
+  return `${lag.lagExact ? "" : "about "}${counted(lag.lag, "message")} behind${trendOf(lag)}`;
+}
+
+/** A worker or an endpoint wrote the text, and backticks in it would pass for a command of ours. */
+function lastErrorOf({ lastError }: Consumer, { nowMs, isAdmin }: Asked): string {
+  if (lastError === null || !isAdmin) return "";
+  const age = formatSpan(Math.max(1_000, nowMs - lastError.atMs));
+  return ` Its last error, ${age} ago: "${lastError.message.replaceAll("`", "'")}".`;
+}
+
+interface Rule {
+  applies(consumer: Consumer, lag: Lag, asked: Asked): boolean;
+  describe(consumer: Consumer, lag: Lag, asked: Asked): Problem;
+}
+
+type Way = "pulled" | "webhook" | "bridge";
+
+function wayOf({ settings: { destination } }: Consumer): Way {
+  if (destination === "") return "pulled";
+  return isBridge(destination) ? "bridge" : "webhook";
+}
+
+const FOR_SLOWNESS: Readonly<Record<Way, string>> = {
+  pulled:
+    "Start more workers, or let them pull more messages at a time. Remove a consumer that is not used any more, since it holds its backlog on disk.",
+  webhook:
+    "Make the endpoint answer sooner, or raise the consumer's `maxOpen`. With `order` by topic, each topic has one request at a time.",
+  bridge:
+    "The line or the other broker takes less than is published. Narrow the bridge's filters, or raise that broker's Receive Maximum (`max_inflight_messages` in mosquitto).",
+};
+
+const RULES: readonly Rule[] = [
+  {
+    applies: (consumer) => stateOf(consumer) === "down" && wayOf(consumer) === "bridge",
+    describe(consumer, lag, asked) {
+      const downMs = asked.nowMs - consumer.downSinceMs;
+      const state = consumer.link === null ? "has had no link" : "has had every message refused";
+      return problem("bridge_down", downMs > DOWN_CRITICAL_MS, {
+        cause: `Bridge ${consumer.name} ${state} for ${formatSpan(Math.max(1_000, downMs))}, and is ${behind(lag)}.${lastErrorOf(consumer, asked)}`,
+        remedy: `Repair the other broker or the line, or correct the settings (\`jangada consumer set ${consumer.name}\`). The bridge connects by itself, and its messages wait.`,
+      });
+    },
+  },
+  {
+    applies: (consumer) => stateOf(consumer) === "down" && wayOf(consumer) !== "bridge",
+    describe(consumer, lag, asked) {
+      const downMs = asked.nowMs - consumer.downSinceMs;
+      return problem("endpoint_down", downMs > DOWN_CRITICAL_MS, {
+        cause: `The endpoint of consumer ${consumer.name} has been down for ${formatSpan(Math.max(1_000, downMs))}, and is ${behind(lag)}.${lastErrorOf(consumer, asked)}`,
+        remedy: `Repair the endpoint, or correct its address (\`jangada consumer show ${consumer.name}\`). Pushes go on by themselves, and the outage spends no attempts.`,
+      });
+    },
+  },
+  {
+    applies: ({ isPaused }) => isPaused,
+    describe(consumer, lag, asked) {
+      const resume = `\`jangada consumer resume ${consumer.name}\``;
+      return problem("consumer_paused", false, {
+        cause: `Consumer ${consumer.name} is paused, and ${behind(lag)}.${lastErrorOf(consumer, asked)}`,
+        remedy: {
+          pulled: `Run ${resume}, or remove the consumer, since it holds its backlog on disk.`,
+          webhook: `An answer of 410 pauses a consumer, and so does a restore. If this cluster should call the address, run ${resume}; otherwise remove the consumer.`,
+          bridge: `A restore pauses a bridge too. If this cluster should connect to the other broker, run ${resume}; otherwise remove the bridge.`,
+        }[wayOf(consumer)],
+      });
+    },
+  },
+  {
+    applies: ({ isUnauthorized }) => isUnauthorized,
+    describe({ name, settings }, lag) {
+      // Only a bridge can be without filters, and then it needs no other right than to write.
+      const [does, right] = settings.filters.length === 0 ? ["writes", "write"] : ["reads", "read"];
+      return problem("consumer_unauthorized", false, {
+        cause: `Consumer ${name} ${does} as user ${settings.user}, who may ${right} none of its filters. It is ${behind(lag)}.`,
+        remedy: `Let the user ${right} the filters (\`jangada consumer show ${name}\`, \`jangada grant\`), or give the consumer another user. The backlog waits.`,
+      });
+    },
+  },
+  {
+    applies: ({ counts }) => counts.dead > 0,
+    describe: (consumer, _, asked) =>
+      problem("dead_letters", false, {
+        topics: [deadTopicOf(consumer.name)],
+        cause: `Consumer ${consumer.name} has ${counted(consumer.counts.dead, "dead letter")}.${lastErrorOf(consumer, asked)}`,
+        remedy: `Read them (\`jangada sub '${deadTopicOf(consumer.name)}' --from earliest\`), remove the cause, and run \`jangada consumer redrive ${consumer.name}\`. Deleting their topic discards them.`,
+      }),
+  },
+  {
+    applies: ({ lostAtMs }, _, { nowMs }) => lostAtMs !== 0 && nowMs - lostAtMs < HOUR_MS,
+    describe: ({ name }) =>
+      problem("consumer_lost", true, {
+        cause: `In the last hour consumer ${name} found that retention had removed messages of its backlog.`,
+        remedy: "Raise `--session-backlog-bytes`, or add workers so that the backlog stays smaller.",
+      }),
+  },
+  {
+    // A backlog that shrinks needs no operator.
+    applies: (consumer, { lag, lagTrend }) =>
+      stateOf(consumer) === "active" && lag >= SLOW.messages && (lagTrend ?? 0) >= 0,
+    describe: (consumer, lag) =>
+      problem("slow_consumer", false, {
+        cause: `Consumer ${consumer.name} is ${behind(lag)}.`,
+        remedy: FOR_SLOWNESS[wayOf(consumer)],
+      }),
+  },
+];

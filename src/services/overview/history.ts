@@ -1,0 +1,144 @@
+/** An hour of this node's rates and latencies, with those of its workers, from the differences of its metrics. */
+import type { Clock } from "../../base/runtime/clock.js";
+import { LATENCY_BUCKETS } from "../../base/runtime/latencies.js";
+import type { Metrics } from "../../base/runtime/metrics.js";
+import type { NodeLinks } from "./inquiry.js";
+import { type Meters, rounded, STEP_MS } from "./meters.js";
+import type { Point } from "./report.js";
+import { type Figures, WorkerTally } from "./worker-tally.js";
+
+export interface HistorySources {
+  readonly metrics: Pick<Metrics, "values">;
+  readonly meters: Meters;
+  readonly clock: Clock;
+  readonly clientCount: () => number;
+  readonly links?: NodeLinks;
+}
+
+const POINTS_MAX = 3_600_000 / STEP_MS;
+
+const COUNTERS = {
+  messagesIn: "messages_received",
+  bytesIn: "message_received_bytes",
+  messagesOut: "messages_delivered",
+  bytesOut: "message_delivered_bytes",
+  refused: "refused",
+  lost: "session_messages_lost",
+};
+const TIMINGS = ["publish", "delivery", "log_append"] as const;
+
+/** The figures of this process. A histogram has a counter for each bucket, such as `publish 3`. */
+async function figuresOf({ metrics, clientCount }: HistorySources): Promise<Figures> {
+  const counters: Record<string, number> = {};
+  for (const [name, metric] of Object.entries(COUNTERS))
+    counters[name] = (await metrics.values(`${metric}_total`)).reduce((all, value) => all + value, 0);
+  for (const timing of TIMINGS)
+    for (const [bucket, count] of (await metrics.values(`${timing}_seconds`)).entries())
+      counters[`${timing} ${bucket}`] = count;
+  return { counters, gauges: { clients: clientCount(), ...memory() } };
+}
+
+interface Totals extends Figures {
+  readonly atMs: number;
+  readonly published: number;
+}
+
+function growthOf(before: Totals, now: Totals, counter: string): number {
+  return (now.counters[counter] ?? 0) - (before.counters[counter] ?? 0);
+}
+
+export class History {
+  readonly #sources: HistorySources;
+  readonly #steps: { readonly point: Point; readonly lost: number }[] = [];
+  readonly #workers: WorkerTally | undefined;
+  #older: Promise<Totals>;
+  #newer: Promise<Totals>;
+
+  constructor(sources: HistorySources) {
+    const { links, clock } = sources;
+    this.#sources = sources;
+    this.#workers =
+      links && new WorkerTally({ links, clock, name: "figures-history", read: () => figuresOf(sources) });
+    this.#newer = this.#totals();
+    this.#older = this.#newer;
+  }
+
+  /** To be called every `STEP_MS`. */
+  async step(): Promise<void> {
+    this.#older = this.#newer;
+    this.#newer = this.#totals();
+    const [before, now] = await Promise.all([this.#older, this.#newer]);
+    this.#steps.push({ point: this.#between(before, now), lost: growthOf(before, now, "lost") });
+    if (this.#steps.length > POINTS_MAX) this.#steps.shift();
+  }
+
+  /** Covers the same time as the rates of clients and topics. */
+  async now(): Promise<Point> {
+    return this.#between(...(await Promise.all([this.#older, this.#totals()])));
+  }
+
+  since(atMs: number): Point[] {
+    return this.#steps.map(({ point }) => point).filter(({ at }) => at > atMs);
+  }
+
+  /** Messages that sessions and shares lost to retention within the hour. */
+  get lost(): number {
+    return this.#steps.reduce((sum, { lost }) => sum + lost, 0);
+  }
+
+  async #totals(): Promise<Totals> {
+    const { clock, meters } = this.#sources;
+    const [atMs, published] = [clock.monotonicMs(), meters.published];
+    const own = await figuresOf(this.#sources);
+    return { ...((await this.#workers?.addTo(own)) ?? own), atMs, published };
+  }
+
+  #between(before: Totals, now: Totals): Point {
+    const seconds = Math.max(STEP_MS, now.atMs - before.atMs) / 1_000;
+    const rate = (name: keyof typeof COUNTERS): number => rounded(growthOf(before, now, name) / seconds);
+    const quantile = (timing: (typeof TIMINGS)[number], share: number): number | null =>
+      quantileMs((bucket) => growthOf(before, now, `${timing} ${bucket}`), share);
+    const { clients = 0, memoryBytes = 0, heapBytes = 0 } = now.gauges;
+    return {
+      at: this.#sources.clock.nowMs(),
+      published: rounded((now.published - before.published) / seconds),
+      messagesIn: rate("messagesIn"),
+      bytesIn: rate("bytesIn"),
+      messagesOut: rate("messagesOut"),
+      bytesOut: rate("bytesOut"),
+      refused: rate("refused"),
+      clients,
+      memoryBytes,
+      heapBytes,
+      publishP50Ms: quantile("publish", 0.5),
+      publishP99Ms: quantile("publish", 0.99),
+      deliveryP99Ms: quantile("delivery", 0.99),
+      diskP50Ms: quantile("log_append", 0.5),
+      diskP99Ms: quantile("log_append", 0.99),
+    };
+  }
+}
+
+function memory(): Pick<Point, "memoryBytes" | "heapBytes"> {
+  try {
+    const { rss, heapUsed } = process.memoryUsage();
+    return { memoryBytes: rss, heapBytes: heapUsed };
+  } catch {
+    // Reading them takes a file descriptor, and there may be none left.
+    return { memoryBytes: 0, heapBytes: 0 };
+  }
+}
+
+/** From the counts in a histogram's cumulative buckets, as exact as those; `null` without observations. */
+function quantileMs(upTo: (bucket: number) => number, share: number): number | null {
+  const place = share * upTo(LATENCY_BUCKETS.length);
+  if (place === 0) return null;
+  let lower = 0;
+  for (const [bucket, upper] of LATENCY_BUCKETS.entries()) {
+    const [below, count] = [upTo(bucket - 1), upTo(bucket)];
+    if (count >= place)
+      return rounded(1_000 * (lower + ((upper - lower) * (place - below)) / (count - below)));
+    lower = upper;
+  }
+  return 1_000 * lower;
+}

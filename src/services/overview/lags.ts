@@ -1,0 +1,317 @@
+/** The lag of connections, sessions, shares and consumers, with its trend. It is counted on request only. */
+
+import { systemScheduler } from "../../../common/scheduler.js";
+import { ALL_RIGHTS } from "../../base/access/rights.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Metrics } from "../../base/runtime/metrics.js";
+import { filterMatches } from "../../base/topic-names/topic-name.js";
+import { type Consumer, deadTopicOf, rightsOfUser } from "../../state-machine/consumers/consumer-view.js";
+import type { Session, SessionSubscription } from "../../state-machine/sessions/session-view.js";
+import type { Filter } from "../../topics/filter-set.js";
+import { type NodeLinks, roleOf } from "./inquiry.js";
+import { highest } from "./leaders.js";
+import { type Metered, rounded } from "./meters.js";
+import { rationed } from "./rationed.js";
+import { clientKey, type Lag } from "./report.js";
+import { type Cursors, UnreadCounter, type UnreadSources } from "./unread.js";
+import { UnreadAtMember } from "./unread-at-member.js";
+
+/** A subscription; one without a range has always been in force. */
+type Stretch = Filter & Partial<Pick<SessionSubscription, "share" | "since" | "until">>;
+
+/** The messages that a connection is owed. */
+export interface Backlog {
+  readonly cursor: number;
+  readonly subscriptions: readonly Stretch[];
+  readonly unacknowledged: number;
+}
+
+export interface Subscriber extends Metered {
+  /** `null` while the client is live and has acknowledged everything. */
+  backlog(): Backlog | null;
+}
+
+/** Readers without lag are left out. */
+export type LagTable = ReadonlyMap<string, Lag>;
+
+export interface LagSources extends UnreadSources {
+  readonly clients: () => readonly Subscriber[];
+  /** Without it, this process has the store. */
+  readonly links?: NodeLinks;
+  /** The `ofConnections` of a member, an edge or a worker, this one's too; `null` without an answer. */
+  readonly connectionsAt: (node: string) => Promise<LagTable | null>;
+}
+
+interface Reader {
+  readonly key: string;
+  readonly cursors: Cursors;
+  /** Messages that count besides those above the cursors. */
+  readonly more: number;
+  /** Messages a second that the reader takes; `null` when rates do not tell its trend. */
+  readonly outflow: number | null;
+}
+
+/** The messages above the cursors are added to a consumer's lag, or taken from it. */
+interface Term {
+  readonly name: string;
+  readonly cursors: Cursors;
+  readonly sign: 1 | -1;
+}
+
+type Look = { readonly lag: number; readonly atMs: number };
+
+export const NO_LAG: Lag = { lag: 0, lagExact: true, lagTrend: 0 };
+
+/** A trend compares with an earlier look of an age between these. */
+const TREND_MS_MIN = 4_000;
+const TREND_MS_MAX = 60_000;
+/** The counter's reads are kept this long after the last question. */
+const READS_KEPT_MS = 600_000;
+
+export class Lags {
+  /** This node's connections, by `clientKey`. */
+  readonly ofConnections: () => Promise<LagTable>;
+  /** By client id. */
+  readonly ofAllSessions: () => Promise<LagTable>;
+  /** By name. */
+  readonly ofAllConsumers: () => Promise<LagTable>;
+  readonly #sources: LagSources;
+  readonly #counter: UnreadCounter;
+  readonly #countUnread: UnreadCounter["count"];
+  readonly #looks = new Map<string, { older: Look | null; newer: Look }>();
+  #askedAtMs = 0;
+
+  constructor(sources: LagSources) {
+    const { clock, links, machine } = sources;
+    this.#sources = sources;
+    this.#counter = new UnreadCounter(sources);
+    const countHere: UnreadCounter["count"] = (readers, counted) => {
+      if (readers.length > 0) this.#askedAtMs = clock.monotonicMs();
+      return this.#counter.count(readers, counted);
+    };
+    const atMember = links && new UnreadAtMember(links, () => machine().head, countHere);
+    this.#countUnread = atMember && roleOf(links) !== "member" ? atMember.count : countHere;
+    this.ofConnections = rationed(clock, () => this.#countConnections());
+    this.ofAllConsumers = rationed(clock, () => this.ofConsumers([...machine().consumers.all()]));
+    this.ofAllSessions = rationed(clock, () =>
+      this.ofSessions(machine().sessions(0, Number.POSITIVE_INFINITY)),
+    );
+  }
+
+  /**
+   * By client id. A connected session has the lag of its connection, because the replicated cursor does not follow
+   * deliveries at QoS 0.
+   */
+  async ofSessions(sessions: readonly Session[]): Promise<LagTable> {
+    const nodes = new Set<string>();
+    for (const { owner } of sessions) if (owner !== null) nodes.add(owner.node);
+    const ask = async (node: string) => [node, await this.#sources.connectionsAt(node)] as const;
+    const connections = new Map(await Promise.all([...nodes].map(ask)));
+    const lags = new Map<string, Lag>();
+    const readers: Reader[] = [];
+    const add = (session: Session): void => {
+      const table = connections.get(session.owner?.node ?? "");
+      const lag = table?.get(clientKey({ id: session.clientId, edge: "mqtt" }));
+      if (lag) lags.set(session.clientId, lag);
+      else if (!table) readers.push(this.#readerOf(session));
+    };
+    await systemScheduler.each(sessions, add);
+    return this.#count(readers, lags);
+  }
+
+  ofOfflineSessions(): Promise<LagTable> {
+    const sessions = this.#sources.machine().sessions(0, Number.POSITIVE_INFINITY);
+    return this.ofSessions(sessions.filter(({ owner }) => owner === null));
+  }
+
+  /** By name: the jobs in each consumer's table, and the messages that have yet to enter it. */
+  async ofConsumers(consumers: Iterable<Consumer>): Promise<LagTable> {
+    const { machine } = this.#sources;
+    const sums = new Map<string, { lag: number; lagExact: boolean }>();
+    const terms: Term[] = [];
+    await systemScheduler.each(consumers, (consumer) => {
+      const own = termsOf(machine(), consumer);
+      if (consumer.size + own.length > 0)
+        sums.set(consumer.name, { lag: consumer.size, lagExact: consumer.bookmarks.size <= BOOKMARKS_MAX });
+      terms.push(...own);
+    });
+    await this.#countUnread(terms, ({ name, sign }, { messages, isExact }) => {
+      const { lag = 0, lagExact = true } = sums.get(name) ?? {};
+      sums.set(name, { lag: lag + sign * messages, lagExact: lagExact && isExact });
+    });
+    const lags = new Map<string, Lag>();
+    for (const [name, { lag, lagExact }] of sums) {
+      const lagTrend = lagExact ? this.#trend(`\n\n${name}`, lag) : null;
+      lags.set(name, { lag: Math.max(0, lag), lagExact, lagTrend });
+    }
+    return lags;
+  }
+
+  /** By `$share/name/filter`: the messages that wait for a member with room. */
+  ofShares(): LagTable {
+    const lags = new Map<string, Lag>();
+    for (const { share, filter, backlog } of this.#sources.machine().shares.values()) {
+      if (backlog.size === 0) continue;
+      const name = `$share/${share}/${filter}`;
+      lags.set(name, { lag: backlog.size, lagExact: true, lagTrend: this.#trend(`\n${name}`, backlog.size) });
+    }
+    return lags;
+  }
+
+  /** Frees the memory of questions that were not repeated. */
+  step(): void {
+    const nowMs = this.#sources.clock.monotonicMs();
+    if (nowMs - this.#askedAtMs > READS_KEPT_MS) this.#counter.forget();
+    for (const [key, { newer }] of this.#looks) {
+      if (nowMs - newer.atMs < TREND_MS_MAX) break;
+      this.#looks.delete(key);
+    }
+  }
+
+  async #countConnections(): Promise<LagTable> {
+    const { clients, machine, meters } = this.#sources;
+    const readers: Reader[] = [];
+    await systemScheduler.each(clients(), (client) => {
+      const backlog = client.backlog();
+      if (backlog === null) return;
+      const cursors = cursorsOf(backlog.subscriptions, backlog.cursor);
+      const waiting = client.edge === "mqtt" ? this.#waitingFor(machine().sessionOf(client.id)) : 0;
+      const outflow = waiting > 0 || cursors.size === 0 ? null : meters.rates(client.meter).messagesOut;
+      readers.push({ key: clientKey(client), cursors, more: backlog.unacknowledged + waiting, outflow });
+    });
+    return this.#count(readers, new Map());
+  }
+
+  #readerOf(session: Session): Reader {
+    const { clientId, live, inflight, owner, shared, subscriptions } = session;
+    // A subscription of QoS 0 gets no backlog when its client returns.
+    const owed = subscriptions.filter(({ qos }) => qos > 0);
+    const open = inflight?.filter(({ source }) => source === 0).length ?? 0;
+    const waiting = this.#waitingFor(session);
+    return {
+      key: clientId,
+      cursors: cursorsOf(owed, Math.max(live.through, live.inflightThrough)),
+      more: open - live.done.length + shared.length + waiting,
+      outflow: owner === null && waiting === 0 ? 0 : null,
+    };
+  }
+
+  /** Messages that wait in the session's shares. */
+  #waitingFor(session: Session | undefined): number {
+    const { shares } = this.#sources.machine();
+    const subscriptions = session?.subscriptions ?? [];
+    return subscriptions.reduce((sum, { source }) => sum + (shares.get(source)?.backlog.size ?? 0), 0);
+  }
+
+  async #count(readers: readonly Reader[], lags: Map<string, Lag>): Promise<LagTable> {
+    await this.#countUnread(readers, ({ key, more, outflow }, { messages, isExact, inflow }) => {
+      const lag = Math.max(0, messages + more);
+      if (lag === 0 && isExact) return;
+      // The difference of two estimates is mostly their error.
+      const seen = isExact ? this.#trend(key, lag) : null;
+      const lagTrend = seen ?? (outflow === null ? null : rounded(inflow - outflow));
+      lags.set(key, { lag, lagExact: isExact, lagTrend });
+    });
+    return lags;
+  }
+
+  /** Growth a second since an earlier look; `null` without one. */
+  #trend(key: string, lag: number): number | null {
+    const atMs = this.#sources.clock.monotonicMs();
+    let looks = this.#looks.get(key);
+    if (looks === undefined || atMs - looks.newer.atMs >= TREND_MS_MIN) {
+      looks = { older: looks?.newer ?? null, newer: { lag, atMs } };
+      // Keeps the map in the order of age.
+      this.#looks.delete(key);
+      this.#looks.set(key, looks);
+    }
+    const { older } = looks;
+    return older && rounded((1_000 * (lag - older.lag)) / (atMs - older.atMs));
+  }
+}
+
+/** A replaced subscription keeps its backlog (MQTT-3.8.4-4); a removed one does not. */
+function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
+  const cursors = new Map<string, number>();
+  const goesOnAt = new Map<string, number>();
+  const newestFirst = [...subscriptions].sort((one, other) => (other.since ?? 0) - (one.since ?? 0));
+  for (const { filter, share, since = 0, until, within = [filter] } of newestFirst) {
+    if (share || (Number.isFinite(until) && goesOnAt.get(filter) !== until)) continue;
+    goesOnAt.set(filter, since);
+    for (const part of within) cursors.set(part, Math.max(cursor, since));
+  }
+  return cursors;
+}
+
+/** The topics with bookmarks that are counted for one consumer. */
+const BOOKMARKS_MAX = 4_096;
+
+function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer): readonly Term[] {
+  const { access } = machine;
+  const { name, settings, backlog, redrive, isUnauthorized } = consumer;
+  const dead = deadTopicOf(name);
+  const terms: Term[] = [];
+  const add = (sign: Term["sign"], filters: readonly string[], after: number): void =>
+    void terms.push({ name, sign, cursors: new Map(filters.map((filter) => [filter, after])) });
+  if (backlog !== null) {
+    // The whole backlog of a consumer without any right waits for a grant.
+    const rights = settings.user === "" || isUnauthorized ? ALL_RIGHTS : rightsOfUser(access, settings.user);
+    const filters = settings.filters.flatMap((filter) => rights.within(filter) ?? filter);
+    add(1, filters, backlog.after);
+    // A consumer is not given its own dead letters, unless they are redriven.
+    if (filters.some((filter) => filterMatches(filter, dead))) add(-1, [dead], backlog.after);
+  }
+  if (consumer.bookmarks.size > 0) {
+    const starts = new Map<string, number>();
+    for (const { topicId, position } of consumer.bookmarks.values()) {
+      if (starts.size === BOOKMARKS_MAX) break;
+      const topic = machine.topicById(topicId);
+      if (topic !== undefined) starts.set(topic.name, position - 1);
+    }
+    terms.push({ name, sign: 1, cursors: starts });
+    if (backlog !== null) add(-1, [...starts.keys()], backlog.after);
+  }
+  if (redrive !== null) {
+    add(1, [dead], redrive.after);
+    add(-1, [dead], redrive.through);
+  }
+  return terms;
+}
+
+/** Scrapes never end, so they get about a hundredth of the node's time. */
+const SCRAPE_REST_FACTOR = 100;
+const PATIENCE_MS = 50;
+
+/** For a metric: a scrape starts the count, and gets the previous result if that takes long. */
+export function forScrapes<Result>(
+  clock: Clock,
+  first: Result,
+  count: () => Promise<Result>,
+): () => Promise<Result> {
+  let latest = first;
+  const note = async (): Promise<void> => {
+    latest = await count();
+  };
+  const recount = rationed(clock, note, SCRAPE_REST_FACTOR);
+  return async () => {
+    await new Promise<void>((resolve) => {
+      const cancel = clock.after(PATIENCE_MS, resolve);
+      // A failed read of the store must not cost the scrape its other metrics.
+      void recount().then(resolve, resolve).finally(cancel);
+    });
+    return latest;
+  };
+}
+
+/** The highest lags as a metric. Offline sessions and shares are the cluster's, and are left to the members. */
+export function registerLagGauge(metrics: Metrics, lags: Lags, clock: Clock, isMember: boolean): void {
+  const worst = (table: LagTable): number => highest(table.values(), 1, ({ lag }) => lag)[0]?.lag ?? 0;
+  const count = async (): Promise<[string, number][]> => {
+    const rows: [string, number][] = [["connection", worst(await lags.ofConnections())]];
+    if (isMember)
+      rows.push(["session", worst(await lags.ofOfflineSessions())], ["share", worst(lags.ofShares())]);
+    return rows;
+  };
+  const help = "The highest lag of this node's connections, of offline sessions and of shares";
+  metrics.gauges("lag_messages", help, "reader", forScrapes(clock, [], count));
+}

@@ -1,0 +1,144 @@
+/** Rates of single clients and topics. Only an active one has a meter, so idle ones cost neither memory nor time. */
+import type { Clock } from "../../base/runtime/clock.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
+import type { ClientName, Rates } from "./report.js";
+
+/** Rates cover the running step and the one before it. */
+export const STEP_MS = 5_000;
+
+/** Counts since the start of the previous step. */
+export class Meter {
+  messagesIn = 0;
+  bytesIn = 0;
+  messagesOut = 0;
+  bytesOut = 0;
+  #oldMessagesIn = 0;
+  #oldBytesIn = 0;
+  #oldMessagesOut = 0;
+  #oldBytesOut = 0;
+
+  received(messages: number, bytes: number): void {
+    this.messagesIn += messages;
+    this.bytesIn += bytes;
+  }
+
+  sent(messages: number, bytes: number): void {
+    this.messagesOut += messages;
+    this.bytesOut += bytes;
+  }
+
+  /** Forgets the previous step. False when no count is left. */
+  step(): boolean {
+    this.messagesIn -= this.#oldMessagesIn;
+    this.bytesIn -= this.#oldBytesIn;
+    this.messagesOut -= this.#oldMessagesOut;
+    this.bytesOut -= this.#oldBytesOut;
+    this.#oldMessagesIn = this.messagesIn;
+    this.#oldBytesIn = this.bytesIn;
+    this.#oldMessagesOut = this.messagesOut;
+    this.#oldBytesOut = this.bytesOut;
+    return this.messagesIn + this.messagesOut > 0;
+  }
+}
+
+export interface Metered extends Pick<ClientName, "id" | "edge"> {
+  /** `null` while the client is idle; set by `Meters`. */
+  meter: Meter | null;
+  view(): ClientName;
+}
+
+/** HTTP has no client ids, and connections may last for one request: a publisher is a user at an address. */
+export interface HttpPublisher extends Metered {
+  view(): ClientName & { readonly connectedAtMs: number };
+}
+
+const IDLE = new Meter();
+
+export function rounded(value: number): number {
+  return Math.round(value * 100) / 100;
+}
+
+export class Meters {
+  readonly clients = new Set<Metered>();
+  readonly httpPublishers = new Map<string, HttpPublisher>();
+  /** By topic id. Every node applies every message, so these are the whole group's. */
+  readonly topics = new Map<number, Meter>();
+  /** Messages of all topics since the start. */
+  published = 0;
+  readonly #clock: Clock;
+  #stepAtMs: number;
+  #countedSinceMs: number;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#stepAtMs = clock.monotonicMs();
+    this.#countedSinceMs = this.#stepAtMs;
+  }
+
+  of(client: Metered): Meter {
+    if (client.meter === null) {
+      client.meter = new Meter();
+      this.clients.add(client);
+    }
+    return client.meter;
+  }
+
+  ofHttpPublisher(user: string, address: string): Meter {
+    const id = user === "" ? address : `${user}@${address}`;
+    let publisher = this.httpPublishers.get(id);
+    if (publisher === undefined) {
+      const view = { id, edge: "http", user, address, connectedAtMs: this.#clock.nowMs() } as const;
+      publisher = { id, edge: "http", meter: null, view: () => view };
+      this.httpPublishers.set(id, publisher);
+    }
+    return this.of(publisher);
+  }
+
+  applied(messages: readonly StoredMessage[]): void {
+    this.published += messages.length;
+    let topicId = 0;
+    let meter: Meter | undefined;
+    for (const { topic, payload } of messages) {
+      if (topic.id !== topicId) meter = this.topics.get(topic.id);
+      topicId = topic.id;
+      if (meter === undefined) {
+        meter = new Meter();
+        this.topics.set(topicId, meter);
+      }
+      meter.received(1, payload.length);
+    }
+  }
+
+  /** The time that the counts cover; at least a step, or a node's first message would be a flood. */
+  get seconds(): number {
+    return Math.max(STEP_MS, this.#clock.monotonicMs() - this.#countedSinceMs) / 1_000;
+  }
+
+  rates(meter: Meter | null | undefined, seconds = this.seconds): Rates {
+    const { messagesIn, bytesIn, messagesOut, bytesOut } = meter ?? IDLE;
+    return {
+      messagesIn: rounded(messagesIn / seconds),
+      bytesIn: rounded(bytesIn / seconds),
+      messagesOut: rounded(messagesOut / seconds),
+      bytesOut: rounded(bytesOut / seconds),
+    };
+  }
+
+  topicRates(topicId: number, seconds = this.seconds): Pick<Rates, "messagesIn" | "bytesIn"> {
+    const { messagesIn, bytesIn } = this.rates(this.topics.get(topicId), seconds);
+    return { messagesIn, bytesIn };
+  }
+
+  /** To be called every `STEP_MS`. */
+  step(): void {
+    this.#countedSinceMs = this.#stepAtMs;
+    this.#stepAtMs = this.#clock.monotonicMs();
+    for (const [topicId, meter] of this.topics) if (!meter.step()) this.topics.delete(topicId);
+    for (const client of this.clients) {
+      if (client.meter?.step()) continue;
+      client.meter = null;
+      this.clients.delete(client);
+      if (client.edge === "http") this.httpPublishers.delete(client.id);
+    }
+  }
+}

@@ -1,0 +1,223 @@
+/** Puts the overview together from the reports of all members, edges and workers. Without a request it only samples, once a step. */
+
+import { systemScheduler } from "../../../common/scheduler.js";
+import type { MemoryUse } from "../../base/limits/limits.js";
+import type { NodeStatus } from "../../broker.js";
+import type { RuleKeeper } from "../../replica/rule-keeper.js";
+import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
+import { consumerProblems, consumerRows } from "./consumers.js";
+import { History, type HistorySources } from "./history.js";
+import { type LagSources, Lags, NO_LAG } from "./lags.js";
+import { highest, Leaders } from "./leaders.js";
+import { type Metered, STEP_MS } from "./meters.js";
+import {
+  type DiskUse,
+  diskProblems,
+  floodProblems,
+  memberProblems,
+  memoryProblems,
+  returnProblems,
+  silenceProblems,
+  slowProblems,
+  USER_LIMIT,
+} from "./problems.js";
+import {
+  addedRates,
+  type ClientRow,
+  clientKey,
+  type NodeReport,
+  type OverviewReport,
+  type Problem,
+} from "./report.js";
+import { overbookedProblem, ruleProblems, ruleRows } from "./retention.js";
+import { StoppedDelays } from "./stopped-delays.js";
+
+export interface OverviewSources extends LagSources, HistorySources {
+  readonly status: () => NodeStatus;
+  readonly disks: () => ReadonlyMap<string, DiskUse>;
+  readonly memories: () => readonly MemoryUse[];
+  /** Only a member has it. */
+  readonly rules?: Pick<RuleKeeper, "latest" | "overbooked">;
+  /** The problems that only this node can see. */
+  readonly ownProblems: (history: History) => Iterable<Problem>;
+  /** The `nodeReport` of a member, an edge or a worker, this one's too; `null` without an answer. */
+  readonly reportAt: (node: string) => Promise<NodeReport | null>;
+}
+
+export type TopicFigure = "messagesIn" | "bytesIn" | "messages" | "bytes";
+
+const ROWS = 10;
+
+export class Overview {
+  readonly lags: Lags;
+  readonly #sources: OverviewSources;
+  readonly #history: History;
+  readonly #stoppedDelays: StoppedDelays;
+
+  constructor(sources: OverviewSources) {
+    this.#sources = sources;
+    this.lags = new Lags(sources);
+    this.#history = new History(sources);
+    this.#stoppedDelays = new StoppedDelays(sources.clock);
+  }
+
+  /** To be called every `STEP_MS`. */
+  step(): Promise<void> {
+    this.#sources.meters.step();
+    this.lags.step();
+    return this.#history.step();
+  }
+
+  /** `mayRead` decides which topics, shares and rules are named. */
+  async report(
+    sinceMs: number,
+    mayRead: (name: string) => boolean,
+    isAdmin: boolean,
+  ): Promise<OverviewReport> {
+    const { clock, disks, machine, memories, reportAt, rules } = this.#sources;
+    const status = this.#sources.status();
+    const fed = [...machine().nodesUp()].map(({ node }) => node).filter(isEdge);
+    const edges = fed.filter((name) => nodeOfWorker(name) === null);
+    const ask = async (process: string) => [process, await reportAt(process)] as const;
+    const [given, now] = await Promise.all([
+      Promise.all([...status.members.map(({ id }) => id), ...fed].map(ask)),
+      this.#history.now(),
+    ]);
+    const byNode = reportsByNode(new Map(given));
+    const reports = [...byNode.values()];
+    const clients = reports.flatMap((report) => report.clients);
+    const slow = highest(clients, ROWS, ({ lag }) => lag);
+    const waiting = [...this.lags.ofShares()].map(([name, lag]) => ({
+      name: mayRead(name) ? name : "",
+      ...lag,
+    }));
+    const shares = highest(waiting, ROWS, ({ name, lag }) => (name === "" ? 0 : lag));
+    const unnamed = highest(waiting, 1, ({ name, lag }) => (name === "" ? lag : 0));
+    const consumerLags = await this.lags.ofAllConsumers();
+    const consumers = [...machine().consumers.all()];
+    const ruled = rules?.latest().filter(({ rule }) => mayRead(rule.filter)) ?? [];
+    const problems = [
+      ...memberProblems(status),
+      ...silenceProblems(given.flatMap(([name, report]) => (report === null ? [name] : []))),
+      ...diskProblems(disks()),
+      ...memoryProblems(memories()),
+      ...reports.flatMap((report) => report.problems),
+      ...ruleProblems(ruled),
+      ...(rules?.overbooked().map(overbookedProblem) ?? []),
+      ...floodProblems(reports),
+      ...slowProblems(slow, [...shares, ...unnamed]),
+      ...(await this.#stoppedDelays.problems(machine())),
+      ...consumerProblems(consumers, consumerLags, {
+        nowMs: machine().calendar.logTimeOf(clock.nowMs()),
+        isAdmin,
+      }),
+    ];
+    return {
+      nodeId: status.nodeId,
+      at: clock.nowMs(),
+      problems: distinct(problems)
+        .filter(({ kind }) => isAdmin || kind !== USER_LIMIT)
+        .map((it) => ({ ...it, topics: it.topics.filter(mayRead) }))
+        .sort((one, other) => Number(other.severity === "critical") - Number(one.severity === "critical")),
+      now,
+      history: { stepMs: STEP_MS, points: this.#history.since(sinceMs) },
+      nodes: status.members.map(({ id, role, alive }) => ({
+        id,
+        role,
+        alive,
+        now: byNode.get(id)?.now ?? null,
+      })),
+      edges: edges.map((id) => ({ id, now: byNode.get(id)?.now ?? null })),
+      publishers: highest(clients, ROWS, ({ rates }) => rates.messagesIn),
+      subscribers: highest(clients, ROWS, ({ rates }) => rates.messagesOut),
+      slow,
+      shares,
+      consumers: consumerRows(consumers, consumerLags, ROWS),
+      retention: ruleRows(ruled),
+      topics: await this.#busiestTopics(mayRead),
+    };
+  }
+
+  /** `now` and `clientCount` cover a member's workers, and the rest is of this process alone. */
+  async nodeReport(): Promise<NodeReport> {
+    const { clients, meters, ownProblems } = this.#sources;
+    const [lags, now] = await Promise.all([this.lags.ofConnections(), this.#history.now()]);
+    const status = this.#sources.status();
+    const lagOf = (client: Metered) => lags.get(clientKey(client)) ?? NO_LAG;
+    const busiest = (["messagesIn", "bytesIn", "messagesOut"] as const).flatMap((figure) =>
+      highest(meters.clients, ROWS, ({ meter }) => meter?.[figure] ?? 0),
+    );
+    const slowest = highest(lags.size === 0 ? [] : clients(), ROWS, (client) => lagOf(client).lag);
+    const rowOf = (client: Metered): ClientRow => {
+      const { id, edge, user, address } = client.view();
+      return {
+        node: nodeOf(status.nodeId),
+        id,
+        edge,
+        user,
+        address,
+        rates: meters.rates(client.meter),
+        ...lagOf(client),
+      };
+    };
+    return {
+      now,
+      problems: [...returnProblems(status), ...ownProblems(this.#history)],
+      clients: [...new Set([...busiest, ...slowest])].map(rowOf),
+      clientCount: now.clients + meters.httpPublishers.size,
+    };
+  }
+
+  /** Visits every topic with a number that orders the topics as the figure does. */
+  measureTopics(figure: TopicFigure, visit: (name: string, value: number) => void): Promise<void> {
+    const { machine, meters, store } = this.#sources;
+    const isKept = figure === "messages" || figure === "bytes";
+    return systemScheduler.each(machine().allTopics(), ({ id, name }) =>
+      visit(name, isKept ? store.stats(id)[figure] : (meters.topics.get(id)?.[figure] ?? 0)),
+    );
+  }
+
+  async #busiestTopics(mayRead: (topic: string) => boolean): Promise<OverviewReport["topics"]> {
+    const { machine, meters } = this.#sources;
+    type Row = { id: number; name: string; count: number };
+    const leaders = new Leaders<Row>(ROWS, (one, other) => other.count - one.count);
+    await systemScheduler.each(meters.topics, ([id, { messagesIn: count }]) => {
+      const name = machine().topicById(id)?.name;
+      if (name !== undefined && mayRead(name)) leaders.offer({ id, name, count });
+    });
+    return leaders.sorted().map(({ id, name }) => ({ name, rates: meters.topicRates(id) }));
+  }
+}
+
+/** Every member reports the replicated ceilings, and several workers may have the same problem. The worst one stays. */
+function distinct(problems: readonly Problem[]): Problem[] {
+  const mildFirst = problems.toSorted(
+    (one, other) => Number(one.severity === "critical") - Number(other.severity === "critical"),
+  );
+  return [...new Map(mildFirst.map((it) => [`${it.kind} ${it.node} ${it.subject}`, it])).values()];
+}
+
+/** Puts the reports of workers into those of their nodes. */
+function reportsByNode(given: ReadonlyMap<string, NodeReport | null>): ReadonlyMap<string, NodeReport> {
+  const byNode = new Map<string, NodeReport>();
+  for (const [process, report] of given)
+    if (report !== null && nodeOfWorker(process) === null) byNode.set(process, report);
+  for (const [process, report] of given) {
+    const node = nodeOfWorker(process) ?? "";
+    const whole = byNode.get(node);
+    if (report === null || whole === undefined) continue;
+    const clients = new Map(whole.clients.map((row) => [clientKey(row), row]));
+    for (const row of report.clients) {
+      // An HTTP publisher may reach several workers.
+      const other = clients.get(clientKey(row));
+      clients.set(clientKey(row), other ? { ...row, rates: addedRates(row.rates, other.rates) } : row);
+    }
+    byNode.set(node, {
+      now: whole.now,
+      problems: [...whole.problems, ...report.problems],
+      clients: [...clients.values()],
+      clientCount: whole.clientCount + report.clientCount - report.now.clients,
+    });
+  }
+  return byNode;
+}

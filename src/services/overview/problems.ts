@@ -1,0 +1,322 @@
+/** The rules by which figures become problems, each with its cause and remedy. Pure. */
+import {
+  escaped,
+  formatBytes,
+  formatNumber,
+  formatSpan,
+  quoted,
+  spelledOut,
+} from "../../../common/format.js";
+import { ANONYMOUS } from "../../base/access/model.js";
+import { limits, type MemoryUse } from "../../base/limits/limits.js";
+import type { NodeStatus } from "../../broker.js";
+import type { EarlyTopic } from "../../replica/housekeeping.js";
+import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
+import type { ClientRow, Lag, NodeReport, Problem } from "./report.js";
+
+/** The part of a ceiling, a disk or the memory above which its use is a problem. */
+const HIGH = 0.8;
+/** A flood is at least one of these a second, and so many times the average of all other clients. */
+const FLOOD = { messagesIn: 500, bytesIn: 5 * 1024 * 1024, times: 10 };
+/** A reader is slow when it lags by so many messages, and by more than it takes in so many seconds. */
+export const SLOW = { messages: 1_000, seconds: 2 };
+export const HOUR_MS = 3_600_000;
+/** The kind of problem that only administrators see, as only they may read limits. */
+export const USER_LIMIT = "user_limit";
+/** A smaller limit, such as one connection for a device, is meant to be used up. */
+const USER_LIMIT_MIN = 10;
+const USERS_NAMED_MAX = 5;
+const COUNTED = ["connections", "subscriptions"] as const;
+type Counted = (typeof COUNTED)[number];
+
+export interface Ceiling {
+  readonly subject: string;
+  readonly used: number;
+  readonly max: number;
+  readonly remedy: string;
+  /** Equal on all nodes, so it is reported once. */
+  readonly isReplicated?: boolean;
+}
+
+export interface DiskUse {
+  readonly state: string;
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+}
+
+export function problem(
+  kind: string,
+  isCritical: boolean,
+  fields: Pick<Problem, "cause" | "remedy"> & Partial<Problem>,
+): Problem {
+  return {
+    kind,
+    severity: isCritical ? "critical" : "warning",
+    node: null,
+    subject: "",
+    topics: [],
+    ...fields,
+    cause: escaped(fields.cause),
+  };
+}
+
+export const whole = (value: number): string => formatNumber(Math.round(value));
+const percent = (part: number): string => `${Math.floor(100 * part)}%`;
+
+export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<Problem> {
+  const voters = members.filter(({ role }) => role !== "learner");
+  const alive = voters.filter((voter) => voter.alive).length;
+  const spare = alive - Math.floor(voters.length / 2) - 1;
+  if (leaderId === "")
+    yield problem("no_leader", true, {
+      cause: `Node ${nodeId} knows no leader and refuses writes. It reaches ${alive} of ${voters.length} voters.`,
+      remedy:
+        "Start the missing nodes and check the network. If most are lost for good, see `jangada recover --help`.",
+    });
+  for (const { id: node, role } of members.filter((member) => !member.alive)) {
+    const isVital = role !== "learner" && spare <= 0;
+    yield problem("member_down", isVital, {
+      node,
+      cause: `Node ${node} does not answer.${isVital && spare === 0 ? " One more failure stops all writes." : ""}`,
+      remedy: `Read its log and start it again. If it is lost for good, run \`jangada cluster remove ${node}\` and add a new node.`,
+    });
+  }
+}
+
+/** `silent` are the processes that have not answered. The workers of a member that is among them need no word. */
+export function* silenceProblems(silent: readonly string[]): Iterable<Problem> {
+  for (const name of silent.filter(isEdge)) {
+    const node = nodeOfWorker(name);
+    if (node === null)
+      yield problem("edge_silent", false, {
+        node: name,
+        cause: `Edge ${name} does not answer, so its clients are left out here.`,
+        remedy:
+          "Read its log, and check its processor and its network. If it has died, the cluster forgets it within seconds.",
+      });
+    else if (!silent.includes(node))
+      yield problem("worker_silent", false, {
+        node,
+        cause: `A worker of node ${node} does not answer, so its clients are left out here.`,
+        remedy: "Read the node's log, and check that the machine has a core for each worker.",
+      });
+  }
+}
+
+/** Only the leader knows the progress of all members. */
+export function* returnProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<Problem> {
+  for (const { id: node, catchUp } of nodeId === leaderId ? members : []) {
+    if (catchUp === undefined) continue;
+    const { by, bytesLeft, bytesTotal, secondsLeft } = catchUp;
+    const time = secondsLeft === null ? "" : `, about ${formatSpan(1_000 * secondsLeft)}`;
+    yield problem("member_returning", false, {
+      node,
+      cause: `Node ${node} catches up by ${by}: ${formatBytes(bytesLeft)} of ${formatBytes(bytesTotal)} left${time}.`,
+      remedy:
+        "Restart no other node until it is done. If it does not gain, check its disk, processor and network.",
+    });
+  }
+}
+
+export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Problem> {
+  for (const [node, { state, freeBytes, totalBytes }] of disks) {
+    const used = 1 - freeBytes / totalBytes;
+    const free = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} free`;
+    const remedy =
+      "Delete large topics (`jangada topics ls --sort bytes`), lower `--retention-bytes`, or enlarge the disk.";
+    const effect =
+      state === "paused"
+        ? "takes no entries and serves no clients"
+        : "refuses publishes. If no majority has room, delayed messages, schedules and wills wait too";
+    if (state !== "ok") {
+      const cause = `The disk of node ${node} is full (${free}), so the node ${effect}.`;
+      yield problem("disk_full", true, { node, cause, remedy });
+    } else if (used > HIGH) {
+      const cause = `The disk of node ${node} is ${percent(used)} full (${free}).`;
+      yield problem("disk_low", false, { node, cause, remedy });
+    }
+  }
+}
+
+export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<Problem> {
+  for (const { node, usedBytes, limitBytes, advice } of uses) {
+    const use = `state and clients take ${formatBytes(usedBytes)} of ${formatBytes(limitBytes)}`;
+    const relief = advice
+      ? escaped(advice.charAt(0).toUpperCase() + advice.slice(1))
+      : "Delete unused topics (`jangada topics delete --prefix PREFIX`) or sessions (`jangada sessions rm CLIENT-ID`)";
+    const remedy = `${relief}, or restart the node with more memory (\`--max-old-space-size\` in \`NODE_OPTIONS\`, and the container's limit).`;
+    if (usedBytes >= limitBytes) {
+      const cause = `The memory of node ${node} is full (${use}), so new topics, retained messages and kept sessions are refused.`;
+      yield problem("memory_full", true, { node, cause, remedy });
+    } else if (usedBytes > HIGH * limitBytes) {
+      const cause = `The memory of node ${node} is ${percent(usedBytes / limitBytes)} full (${use}).`;
+      yield problem("memory_low", false, { node, cause, remedy });
+    }
+  }
+}
+
+/** Each worker has ceilings of its own. */
+export function* ceilingProblems(process: string, ceilings: Iterable<Ceiling>): Iterable<Problem> {
+  const node = nodeOf(process);
+  const own = node === process ? `Node ${node}` : `A worker of node ${node}`;
+  for (const { subject, used, max, remedy, isReplicated } of ceilings) {
+    if (max === 0 || used <= HIGH * max) continue;
+    const place = isReplicated ? "The cluster" : own;
+    const cause = `${place} has ${whole(used)} of at most ${whole(max)} ${subject} (${percent(used / max)}).`;
+    yield problem("ceiling", used >= max, { node: isReplicated ? null : node, subject, cause, remedy });
+  }
+}
+
+/** A user's use of one node. A limit of 0 is none. */
+export interface UserUse extends Record<Counted, number> {
+  readonly user: string;
+  readonly limits: Readonly<Record<Counted, number>>;
+  readonly waitMs: number;
+}
+
+/** Names only a few users, because a fleet has one for each device. */
+export function* userProblems(node: string, users: Iterable<UserUse>): Iterable<Problem> {
+  let named = 0;
+  for (const use of users) {
+    const { limits: max, waitMs } = use;
+    const near = COUNTED.filter((kind) => max[kind] >= USER_LIMIT_MIN && use[kind] > HIGH * max[kind]);
+    const facts = near.map((kind) => `has ${whole(use[kind])} of at most ${whole(max[kind])} ${kind}`);
+    if (waitMs > 0) facts.push("is slowed to the allowed rate");
+    if (facts.length === 0) continue;
+    const subject = use.user || ANONYMOUS;
+    yield problem(USER_LIMIT, false, {
+      node,
+      subject,
+      cause: `User ${subject} on node ${node} ${facts.join(" and ")}.`,
+      remedy: "Check the user's programs, or raise the limit with `jangada user limit`.",
+    });
+    named += 1;
+    if (named === USERS_NAMED_MAX) return;
+  }
+}
+
+export function certificateProblem(node: string, leftMs: number): Problem {
+  const when = leftMs > 0 ? `expires in ${formatSpan(leftMs)}` : `expired ${formatSpan(-leftMs)} ago`;
+  return problem("certificate", leftMs <= 0, {
+    node,
+    cause: `The TLS certificate of node ${node}, or its issuer, ${when}.`,
+    remedy: "Replace the files of `--tls-cert` and `--tls-key`; the node takes them without a restart.",
+  });
+}
+
+export function proxyProblem(node: string, sign: string): Problem {
+  return problem("open_behind_proxy", false, {
+    node,
+    cause: `Node ${node} has no users, and a proxy seems to have passed a request on to it: ${sign}. Every visitor of that proxy is an administrator.`,
+    remedy:
+      "Add a user (`jangada user add`), after which clients have to log in. Or remove the proxy, and stream from your app with `jangada/streams`.",
+  });
+}
+
+/** A failure shows for so long after the service has answered again. */
+const RECOVERED_MS = 60_000;
+/** One user whom the service stumbles over is no outage. */
+const OUTAGE_FAILURES = 3;
+
+/** Without a later answer it shows for an hour: a node asks only when a client logs in. */
+export function* loginServiceProblems(
+  node: string,
+  trouble: { readonly reason: string; readonly ageMs: number; readonly inRow: number } | null,
+): Iterable<Problem> {
+  if (trouble === null || trouble.ageMs >= (trouble.inRow > 0 ? HOUR_MS : RECOVERED_MS)) return;
+  const { reason, ageMs, inRow } = trouble;
+  const which =
+    inRow > 1 ? `the last ${whole(inRow)} logins` : inRow === 1 ? "the last login" : "some logins";
+  yield problem("login_service", inRow >= OUTAGE_FAILURES, {
+    node,
+    cause: `The login service of node ${node} could not check ${which}, most recently ${formatSpan(ageMs)} ago: ${reason}.`,
+    remedy:
+      "Mend the service; its users are told to try again, and connected clients are not affected. If it is only slow, adjust `--login-timeout` and `--login-concurrency`.",
+  });
+}
+
+/** The names of topics stay out of the text, because a user may not be allowed to see them. */
+export function* removalProblems(
+  node: string,
+  { latest, lost, nowMs }: { latest: readonly EarlyTopic[]; lost: number; nowMs: number },
+): Iterable<Problem> {
+  const recent = latest.filter(({ atMs }) => nowMs - atMs < HOUR_MS);
+  const own = recent.filter(({ isProtected }) => isProtected);
+  const limit = own.length > 0 ? "their topics' own retention or rule" : "`--retention-age`";
+  if (recent.length > 0)
+    yield problem("removed_early", own.length > 0, {
+      node,
+      topics: (own.length > 0 ? own : recent).map(({ topic }) => topic),
+      cause: `In the last hour node ${node} reached \`--retention-bytes\` and removed messages within ${limit}.`,
+      remedy:
+        "Raise `--retention-bytes`, give topics a budget (`jangada retention set`), or shorten the retention of large topics (`jangada topics ls --sort bytes`).",
+    });
+  if (lost > 0)
+    yield problem("messages_lost", true, {
+      node,
+      cause: `In the last hour node ${node} removed up to ${whole(lost)} messages that sessions, shares or consumers still needed.`,
+      remedy:
+        "Raise `--session-backlog-bytes`, or remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`).",
+    });
+}
+
+const EDGE_NAMES = { mqtt: "MQTT client", sse: "Stream", http: "HTTP publisher" };
+
+function nameOf({ edge, id, node }: ClientRow): string {
+  return `${EDGE_NAMES[edge]} ${id} on node ${node}`;
+}
+
+export function trendOf({ lagTrend }: Lag): string {
+  if (lagTrend === null || Math.abs(lagTrend) < 1) return "";
+  return `, ${whole(Math.abs(lagTrend))} ${lagTrend > 0 ? "more" : "fewer"} each second`;
+}
+
+/** A backtick in the name would end the command early, and a leading dash would make the name a flag. */
+function limitCommand(user: string, flag: string): string {
+  const name = quoted(user).replaceAll("`", () => `'${spelledOut("`")}'`);
+  return `jangada user limit ${user.startsWith("-") ? `${flag} -- ${name}` : `${name} ${flag}`}`;
+}
+
+export function* floodProblems(reports: readonly NodeReport[]): Iterable<Problem> {
+  const others = Math.max(1, reports.reduce((sum, { clientCount }) => sum + clientCount, 0) - 1);
+  const floods = ({ rates }: ClientRow, figure: "messagesIn" | "bytesIn"): boolean => {
+    const rest = reports.reduce((sum, { now }) => sum + now[figure], 0) - rates[figure];
+    return rates[figure] >= Math.max(FLOOD[figure], (FLOOD.times * rest) / others);
+  };
+  for (const client of reports.flatMap(({ clients }) => clients)) {
+    if (!floods(client, "messagesIn") && !floods(client, "bytesIn")) continue;
+    const { node, id, user, address, rates } = client;
+    const flag = floods(client, "messagesIn") ? "--publishes-per-second 100" : "--bytes-per-second 1MiB";
+    const limit = `\`${limitCommand(user || "USER", flag)}\``;
+    yield problem("flooding_client", false, {
+      node,
+      subject: id,
+      cause: `${nameOf(client)} publishes ${whole(rates.messagesIn)} messages (${formatBytes(rates.bytesIn)}) a second, far more than the average client.`,
+      remedy: `If that is not intended, stop the program at ${address}, or ${user ? "limit its user" : "give it a login with a limit"}: ${limit}.`,
+    });
+  }
+}
+
+/** A share whose filter the user may not read has the name "". */
+export function* slowProblems(
+  clients: readonly ClientRow[],
+  shares: readonly (Lag & { name: string })[],
+): Iterable<Problem> {
+  for (const client of clients) {
+    const { node, id, address, lag, lagExact, rates } = client;
+    const isGrowing = (client.lagTrend ?? 0) > rates.messagesOut;
+    if (lag < SLOW.messages || (lag < SLOW.seconds * rates.messagesOut && !isGrowing)) continue;
+    yield problem("slow_client", false, {
+      node,
+      subject: id,
+      cause: `${nameOf(client)} is ${lagExact ? "" : "about "}${whole(lag)} messages behind${trendOf(client)}.`,
+      remedy: `Check the program at ${address} and its network, narrow its filters, or spread the work over a share.`,
+    });
+  }
+  for (const share of shares.filter(({ lag }) => lag >= SLOW.messages))
+    yield problem("slow_share", share.lag > HIGH * limits.sharedBacklogMax, {
+      subject: share.name,
+      cause: `${whole(share.lag)} messages wait in ${share.name || "a share"}${trendOf(share)}. Beyond ${whole(limits.sharedBacklogMax)} the oldest are lost.`,
+      remedy: "Start more members of the share, or find out why its members acknowledge slowly.",
+    });
+}

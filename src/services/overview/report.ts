@@ -1,0 +1,165 @@
+/** The shapes of GET /overview. They check the answers of peers, and describe the route in /openapi.json. */
+import * as z from "zod";
+import { RULE_STATES } from "../../broker.js";
+
+export const rates = z
+  .object({ messagesIn: z.number(), bytesIn: z.number(), messagesOut: z.number(), bytesOut: z.number() })
+  .describe("Per second, over the last 5 to 10 seconds. `In` is published, `Out` is delivered.");
+
+export const lag = z.object({
+  lag: z.number().describe("Kept messages that match and are not yet sent or acknowledged."),
+  lagExact: z.boolean().describe("False for an estimate."),
+  lagTrend: z.number().nullable().describe("The lag's growth in messages a second; null while unknown."),
+});
+
+export const clientName = z.object({
+  id: z.string(),
+  edge: z.enum(["mqtt", "sse", "http"]),
+  user: z.string(),
+  address: z.string(),
+});
+
+const clientRow = z.object({ node: z.string(), ...clientName.shape, rates, ...lag.shape });
+
+const problem = z.object({
+  kind: z.string(),
+  severity: z.enum(["critical", "warning"]),
+  node: z.string().nullable().describe("Null for the whole cluster."),
+  subject: z.string().describe("The client, share, consumer, user or ceiling; may be empty."),
+  cause: z.string(),
+  remedy: z.string(),
+  topics: z.array(z.string()).describe("Affected topics that the user may read."),
+});
+
+const latency = z.number().nullable();
+
+const point = z.object({
+  at: z.number(),
+  published: z.number().describe("Messages a second in the whole cluster; all else is of one node."),
+  ...rates.shape,
+  refused: z.number(),
+  clients: z.number(),
+  memoryBytes: z.number(),
+  heapBytes: z.number(),
+  publishP50Ms: latency,
+  publishP99Ms: latency,
+  deliveryP99Ms: latency,
+  diskP50Ms: latency,
+  diskP99Ms: latency,
+});
+
+const nodeReport = z.object({
+  now: point,
+  problems: z.array(problem),
+  /** The leaders by each figure. */
+  clients: z.array(clientRow),
+  /** With the HTTP publishers. */
+  clientCount: z.number(),
+});
+
+export const CONSUMER_STATES = ["active", "paused", "down", "unauthorized"] as const;
+
+const consumerRow = z.object({
+  name: z.string(),
+  state: z.string().describe(`One of ${CONSUMER_STATES.join(", ")}.`),
+  ...lag.shape,
+  open: z.number(),
+  dead: z.number().describe("Dead letters that have not been redriven."),
+});
+
+const ruleRow = z.object({
+  filter: z.string(),
+  ageMs: z.number().nullable().describe("Null for no limit, as in `bytes` and `last`."),
+  bytes: z.number().nullable(),
+  last: z.number().nullable(),
+  whenFull: z.string().describe("drop or refuse."),
+  state: z.string().describe(`One of ${RULE_STATES.join(", ")}.`),
+  topics: z.number(),
+  messages: z.number(),
+  usedBytes: z.number().describe("On this node's disk."),
+  reachMs: z.number().nullable().describe("The age of the oldest message; null without one."),
+  budgetReachMs: z.number().nullable().describe("How far back a full budget would reach at the rate so far."),
+});
+
+const overview = z.object({
+  nodeId: z.string(),
+  at: z.number(),
+  problems: z.array(problem).describe("The worst first."),
+  now: point,
+  history: z.object({ stepMs: z.number(), points: z.array(point) }),
+  nodes: z.array(
+    z.object({
+      id: z.string(),
+      role: z.string(),
+      alive: z.boolean(),
+      now: point.nullable().describe("Null without an answer; the node's clients are then left out."),
+    }),
+  ),
+  edges: z
+    .array(
+      z.object({ id: z.string(), now: point.nullable().describe("Null without an answer, as for a node.") }),
+    )
+    .optional()
+    .describe("By name. An older release leaves the field out."),
+  publishers: z.array(clientRow),
+  subscribers: z.array(clientRow),
+  slow: z.array(clientRow),
+  shares: z.array(z.object({ name: z.string(), ...lag.shape })),
+  consumers: z
+    .array(consumerRow)
+    .optional()
+    .describe(
+      "Those that are not active or have dead letters first, then by lag. An older release leaves the field out.",
+    ),
+  retention: z
+    .array(ruleRow)
+    .optional()
+    .describe(
+      "The rules whose filters the user may read, those in trouble first. An older release leaves the field out.",
+    ),
+  topics: z.array(z.object({ name: z.string(), rates: rates.pick({ messagesIn: true, bytesIn: true }) })),
+});
+
+export const shapes = { overview };
+
+/** What nodes ask each other for the overview. The questions have no content. */
+export const overviewQuestions = {
+  report: { name: "overview", question: z.undefined(), answer: nodeReport },
+  lags: { name: "lags", question: z.undefined(), answer: z.array(z.tuple([z.string(), lag])) },
+};
+
+/** What a worker and an edge ask their member for `$SYS`. */
+export const sysQuestions = {
+  topics: { name: "sys-topics", question: z.undefined(), answer: z.array(z.tuple([z.string(), z.string()])) },
+  stored: {
+    name: "sys-stored",
+    question: z.undefined(),
+    answer: z.object({ storedMessages: z.number(), storedBytes: z.number() }),
+  },
+};
+
+export type Rates = z.infer<typeof rates>;
+export type Lag = z.infer<typeof lag>;
+export type ClientName = z.infer<typeof clientName>;
+export type ClientRow = z.infer<typeof clientRow>;
+export type ConsumerRow = z.infer<typeof consumerRow>;
+export type RuleRow = z.infer<typeof ruleRow>;
+export type Problem = z.infer<typeof problem>;
+export type Point = z.infer<typeof point>;
+export type NodeReport = z.infer<typeof nodeReport>;
+export type OverviewReport = z.infer<typeof overview>;
+
+export function addedRates(one: Rates, other: Rates): Rates {
+  const sum = (figure: keyof Rates): number => Math.round(100 * (one[figure] + other[figure])) / 100;
+  return {
+    messagesIn: sum("messagesIn"),
+    bytesIn: sum("bytesIn"),
+    messagesOut: sum("messagesOut"),
+    bytesOut: sum("bytesOut"),
+  };
+}
+
+/** Client ids have no control characters, so the separator is unambiguous. */
+export function clientKey({ id, edge }: Pick<ClientName, "id" | "edge">): string {
+  return `${id}\n${edge}`;
+}

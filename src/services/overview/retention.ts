@@ -1,0 +1,69 @@
+/** The retention rules in the overview: their rows and their problems. Pure. */
+import { formatBytes, formatSpan } from "../../../common/format.js";
+import { type PostponedRemoval, RULE_STATES, type RuleView } from "../../broker.js";
+import { type Overbooked, POSTPONED_REMEDY, postponedText } from "../../replica/rule-advice.js";
+import { problem } from "./problems.js";
+import type { Problem, RuleRow } from "./report.js";
+
+/** A cluster may have a rule for each tenant. The rows show the state of all. */
+const RULES_NAMED_MAX = 10;
+const MORE_BYTES = "Give the rule more bytes with `jangada retention set`";
+
+function worstFirst(views: readonly RuleView[]): RuleView[] {
+  return views.toSorted((a, b) => RULE_STATES.indexOf(b.state) - RULE_STATES.indexOf(a.state));
+}
+
+export function ruleRows(views: readonly RuleView[]): RuleRow[] {
+  return worstFirst(views).map(
+    ({ rule: { filter, ageMs = null, bytes = null, last = null, whenFull }, ...figures }) => ({
+      filter,
+      ageMs: Number.isFinite(ageMs) ? ageMs : null,
+      bytes,
+      last,
+      whenFull,
+      ...figures,
+    }),
+  );
+}
+
+/** A rule without a budget is cut short by `--retention-bytes`, which is a problem of its own. */
+export function ruleProblems(views: readonly RuleView[]): Problem[] {
+  const troubled = views.filter(({ rule, state }) => state !== "ok" && rule.bytes !== undefined);
+  return worstFirst(troubled).slice(0, RULES_NAMED_MAX).map(problemOf);
+}
+
+function problemOf({ rule, state, usedBytes, reachMs, budgetReachMs }: RuleView): Problem {
+  const { filter: subject, ageMs = Number.POSITIVE_INFINITY, bytes = 0, whenFull } = rule;
+  const budget = `The budget of the retention rule ${subject}`;
+  const asked = Number.isFinite(ageMs) ? ` instead of ${formatSpan(ageMs)}` : "";
+  const remedy = `${MORE_BYTES}, shorten its age, or delete some of its topics (\`jangada topics ls --sort bytes\`).`;
+  if (state === "refusing") {
+    const cause = `${budget} (${formatBytes(bytes)}) is full, so new messages to its topics are refused.`;
+    return problem("rule_refusing", true, { subject, cause, remedy });
+  }
+  if (state === "cut_short") {
+    const cause = `${budget} (${formatBytes(bytes)}) removed messages early in the last hour. It reaches back ${formatSpan(reachMs ?? 0)}${asked}.`;
+    return problem("rule_cut_short", true, { subject, cause, remedy });
+  }
+  const leftMs = Math.max(0, (budgetReachMs ?? 0) - (reachMs ?? 0));
+  const then =
+    whenFull === "refuse"
+      ? "refuse new messages"
+      : `reach back only ${formatSpan(budgetReachMs ?? 0)}${asked}`;
+  const cause = `${budget} has ${formatBytes(usedBytes)} of ${formatBytes(bytes)} in use. At the rate so far it will be full in ${formatSpan(leftMs)}, and then ${then}.`;
+  return problem("rule_filling", false, { subject, cause, remedy });
+}
+
+export function postponedProblem(node: string, removal: PostponedRemoval): Problem {
+  const cause = postponedText(`Node ${node}`, removal);
+  return problem("removal_postponed", true, { node, cause, remedy: POSTPONED_REMEDY });
+}
+
+export function overbookedProblem({ node, neededBytes, roomBytes }: Overbooked): Problem {
+  return problem("budgets_exceed_disk", false, {
+    node,
+    cause: `The budgets of the retention rules and \`--retention-bytes\` add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has room for ${formatBytes(roomBytes)}.`,
+    remedy:
+      "Lower the budgets (`jangada retention ls`) or enlarge the disk, because a full disk refuses all publishes.",
+  });
+}

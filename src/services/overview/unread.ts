@@ -1,0 +1,221 @@
+/**
+ * Counts the kept messages above a cursor that filters match. A topic wholly above or below the cursor is counted from
+ * memory. For any other, one read finds the offset of its first unread message, which holds until the cursor moves.
+ * Very many topics are sampled, and reads end at a deadline; such a count is marked as an estimate.
+ */
+import { systemScheduler } from "../../../common/scheduler.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.js";
+import type { Machine } from "../../state-machine/machine.js";
+import type { Topic } from "../../state-machine/topics/topics.js";
+import type { MessageStore, TopicSelection } from "../../store/message-store.js";
+import { FilterSet } from "../../topics/filter-set.js";
+import type { Meters } from "./meters.js";
+
+export interface UnreadSources {
+  /** A getter because a snapshot replaces the machine. */
+  readonly machine: () => Machine;
+  readonly store: Pick<MessageStore, "stats" | "read" | "readRecent">;
+  readonly selection: (filters: FilterSet) => TopicSelection;
+  readonly meters: Meters;
+  readonly clock: Clock;
+}
+
+/** By filter, the position above which its messages are unread. */
+export type Cursors = ReadonlyMap<string, number>;
+
+export interface Unread {
+  readonly messages: number;
+  readonly isExact: boolean;
+  /** Messages a second that the topics with unread messages get. */
+  readonly inflow: number;
+}
+
+/** A topic that stands for `weight` topics like it. */
+interface Picked {
+  readonly topic: Topic;
+  readonly weight: number;
+}
+
+/** The readers of one filter at a similar distance from the head: one sample of topics serves them all. */
+interface Cohort {
+  readonly filter: string;
+  after: number;
+  readers: number;
+  picks: readonly Picked[];
+  isSampled: boolean;
+}
+
+type Part = { readonly cohort: Cohort; readonly after: number };
+
+/** Topics in a cohort's sample: a share of the first number, within the other two. */
+const PICKS_PER_COHORT = 65_536;
+const PICKS_MIN = 16;
+const PICKS_MAX = 1_024;
+/** After so many filters that are too wide for a search by name, one walk over all topics is cheaper. */
+const WIDE_FILTERS_MAX = 16;
+const READING_MS = 500;
+/** About 100 bytes each. */
+const OFFSETS_MAX = 250_000;
+
+export class UnreadCounter {
+  readonly #sources: UnreadSources;
+  /** By topic id and cursor, the offset of the first unread message. */
+  readonly #offsets = new Map<string, number>();
+
+  constructor(sources: UnreadSources) {
+    this.#sources = sources;
+  }
+
+  /** Frees the memory of past reads. */
+  forget(): void {
+    this.#offsets.clear();
+  }
+
+  async count<Reader extends { readonly cursors: Cursors }>(
+    readers: readonly Reader[],
+    counted: (reader: Reader, unread: Unread) => void,
+  ): Promise<void> {
+    const cohorts = new Map<string, Cohort>();
+    const plans: { reader: Reader; parts: readonly Part[] }[] = [];
+    for (const reader of readers) {
+      plans.push({ reader, parts: this.#join(cohorts, reader.cursors) });
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn();
+    }
+    const topics = await this.#match(cohorts.values());
+    for (const cohort of cohorts.values()) {
+      await this.#sample(cohort, topics.get(cohort.filter) ?? []);
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn();
+    }
+    // A wide reader must not use up the time for reads that would make many narrow ones exact.
+    const isWide = ({ cohort }: Part): boolean => cohort.picks.length > PICKS_MIN;
+    const narrow = plans.filter(({ parts }) => !parts.some(isWide));
+    const wide = plans.filter(({ parts }) => parts.some(isWide));
+    const reading = { leftMs: READING_MS };
+    for (const { reader, parts } of [...narrow, ...wide]) {
+      counted(reader, await this.#sum(parts, reading));
+      if (systemScheduler.isDue()) await systemScheduler.nextTurn();
+    }
+  }
+
+  #join(cohorts: Map<string, Cohort>, cursors: Cursors): readonly Part[] {
+    const { head } = this.#sources.machine();
+    const parts: Part[] = [];
+    for (const [filter, after] of cursors) {
+      if (after >= head) continue;
+      const key = `${Math.floor(Math.log2(head - after))} ${filter}`;
+      const cohort = cohorts.get(key) ?? { filter, after, readers: 0, picks: [], isSampled: false };
+      cohorts.set(key, cohort);
+      cohort.after = Math.min(cohort.after, after);
+      cohort.readers += 1;
+      parts.push({ cohort, after });
+    }
+    return parts;
+  }
+
+  /** The topics of each filter. */
+  async #match(cohorts: Iterable<Cohort>): Promise<ReadonlyMap<string, readonly Topic[]>> {
+    const machine = this.#sources.machine();
+    const found = new Map<string, Topic[]>();
+    const wide = new TopicTrie<Topic[]>();
+    let [wideCount, lowest] = [0, machine.head];
+    const search = ({ filter, after }: Cohort): void => {
+      lowest = Math.min(lowest, after);
+      if (found.has(filter)) return;
+      const selected =
+        wideCount < WIDE_FILTERS_MAX ? this.#sources.selection(new FilterSet([{ filter, qos: 0 }])) : null;
+      const ids = selected !== null && "ids" in selected ? selected.ids : null;
+      const topics = ids?.map((id) => machine.topicById(id)).filter((topic) => topic !== undefined) ?? [];
+      found.set(filter, topics);
+      if (ids !== null) return;
+      wide.add(filter, topics);
+      wideCount += 1;
+    };
+    await systemScheduler.each(cohorts, search);
+    await systemScheduler.each(wideCount === 0 ? [] : machine.allTopics(), (topic) => {
+      if (topic.newestPosition > lowest) for (const topics of wide.match(topic.name)) topics.push(topic);
+    });
+    return found;
+  }
+
+  /** Systematic sampling with probability proportional to size, so a large backlog is never left out. */
+  async #sample(cohort: Cohort, topics: readonly Topic[]): Promise<void> {
+    const picksMax = Math.max(PICKS_MIN, Math.min(PICKS_MAX, PICKS_PER_COHORT / cohort.readers));
+    const unread = topics.filter(({ newestPosition }) => newestPosition > cohort.after);
+    cohort.isSampled = unread.length > picksMax;
+    if (!cohort.isSampled) {
+      cohort.picks = unread.map((topic) => ({ topic, weight: 1 }));
+      return;
+    }
+    const sizes: number[] = [];
+    await systemScheduler.each(unread, (topic) => sizes.push(this.#guess(topic, cohort.after)));
+    const stride = Math.max(1, sizes.reduce((sum, size) => sum + size, 0) / picksMax);
+    const picks: Picked[] = [];
+    let passed = stride / 2;
+    await systemScheduler.each(unread.entries(), ([index, topic]) => {
+      const size = Math.min(stride, sizes[index] ?? 0);
+      passed += size;
+      if (passed < stride) return;
+      passed -= stride;
+      picks.push({ topic, weight: stride / size });
+    });
+    cohort.picks = picks;
+  }
+
+  async #sum(parts: readonly Part[], reading: { leftMs: number }): Promise<Unread> {
+    const { clock, machine, meters } = this.#sources;
+    const seen = new Set<Topic>();
+    let [messages, inflow] = [0, 0];
+    let isExact = !parts.some(({ cohort }) => cohort.isSampled);
+    // Of overlapping filters the one with the lowest cursor counts.
+    const ordered = [...parts].sort((one, other) => one.after - other.after);
+    for (const { cohort, after } of ordered) {
+      for (const { topic, weight } of cohort.picks) {
+        if (seen.has(topic)) continue;
+        seen.add(topic);
+        let count = this.#known(topic, after);
+        if (count === null && reading.leftMs > 0) {
+          const startMs = clock.monotonicMs();
+          // The overview must also answer while the store is damaged or being replaced.
+          count = await this.#read(topic, after).catch(() => null);
+          reading.leftMs -= clock.monotonicMs() - startMs;
+          if (systemScheduler.isDue()) await systemScheduler.nextTurn();
+        }
+        isExact &&= count !== null;
+        messages += weight * (count ?? this.#guess(topic, after));
+        inflow += weight * (meters.topics.get(topic.id)?.messagesIn ?? 0);
+      }
+    }
+    const positions = machine().head - (ordered[0]?.after ?? 0);
+    return { messages: Math.min(positions, Math.round(messages)), isExact, inflow: inflow / meters.seconds };
+  }
+
+  /** `null` when it takes a read. */
+  #known({ id, newestPosition, nextOffset }: Topic, after: number): number | null {
+    if (newestPosition <= after) return 0;
+    const { messages, firstPosition } = this.#sources.store.stats(id);
+    if (messages === 0 || firstPosition > after) return messages;
+    // The first is read and the last is not.
+    if (messages === 2) return 1;
+    const offset = this.#offsets.get(`${id} ${after}`);
+    return offset === undefined ? null : nextOffset - offset;
+  }
+
+  async #read(topic: Topic, after: number): Promise<number> {
+    const { id, newestPosition: through } = topic;
+    const query = { topics: { ids: [id] }, after, through, messagesMax: 1, bytesMax: 1 };
+    const { store } = this.#sources;
+    const [first] = (store.readRecent(query) ?? (await store.read(query))).messages;
+    if (first === undefined) return 0;
+    if (this.#offsets.size === OFFSETS_MAX) this.forget();
+    this.#offsets.set(`${id} ${after}`, first.offset);
+    return topic.nextOffset - first.offset;
+  }
+
+  /** As if the topic's messages were spread evenly from its first to its newest. */
+  #guess({ id, newestPosition }: Topic, after: number): number {
+    const { messages, firstPosition } = this.#sources.store.stats(id);
+    if (messages === 0 || firstPosition > after) return messages;
+    return Math.ceil(((messages - 1) * (newestPosition - after)) / (newestPosition - firstPosition));
+  }
+}

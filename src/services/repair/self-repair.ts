@@ -1,0 +1,352 @@
+/**
+ * A member's answer to damaged files, whichever read has found them: it reports them, hands over the leadership and replaces them.
+ * Messages come from the other members. A damaged snapshot is taken again, and a damaged part of the log is cut off behind one.
+ */
+import { basename } from "node:path";
+import { ClusterError } from "../../../cluster/base/errors.js";
+import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
+import type { RaftNode } from "../../../cluster/node.js";
+import type { Pace } from "../../../common/disk.js";
+import { asError, unlessDamaged } from "../../../common/errors.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.js";
+import { JangadaError } from "../../base/errors.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import { GROUP, NAMES } from "../../replica/data-directory.js";
+import { EventIds } from "../../replica/event-id.js";
+import type { Replica } from "../../replica/replica.js";
+import type { Storage } from "../../replica/storage.js";
+import { HOLES_SINCE, PACKING_SINCE } from "../../state-machine/behaviour.js";
+import { messagesDamaged } from "../../store/message-store.js";
+import type { Hole, RepairOutcome, Repairs, Shortfall } from "../../store/repairs.js";
+import {
+  DAMAGE_ADVICE,
+  type DamageControl,
+  type DamagedFileRow,
+  type DamageReport,
+  type DamageState,
+} from "../overview/damage.js";
+import { RepairPeers } from "./repair-peers.js";
+import { Scrubber, type ScrubLimits } from "./scrubber.js";
+
+export interface SelfRepairOptions {
+  readonly nodeId: string;
+  readonly raft: RaftNode;
+  readonly replica: Replica;
+  readonly storage: Storage;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly scrub: ScrubLimits;
+}
+
+/** The pause between two attempts doubles from the first of these to the second. */
+const RETRY_MS_MIN = 250;
+const RETRY_MS_MAX = 5_000;
+/** A reader that meets damage waits this long for the first attempt, which usually succeeds. */
+const READER_PATIENCE_MS = 3_000;
+const HOLES_NAMED_MAX = 100;
+const GROUP_DIR = `${NAMES.groups}/${GROUP}`;
+const MESSAGES_DIR = `${GROUP_DIR}/messages`;
+
+const STATES: Readonly<Record<RepairOutcome["kind"], DamageState>> = {
+  repaired: "repairing",
+  busy: "repairing",
+  unanswered: "unanswered",
+  "no-room": "no-room",
+  damaged: "no-copy",
+  removed: "no-copy",
+};
+
+export class SelfRepair implements DamageControl {
+  readonly scrubber: Scrubber;
+  /** Damaged files that have been replaced since the start, by whether messages were given up. */
+  readonly totals = { repaired: 0, given_up: 0 };
+  readonly #options: SelfRepairOptions;
+  readonly #peers: RepairPeers;
+  readonly #warnings: RateLimitedLog;
+  /** By the name of a file of messages, the outcome of the last attempt. */
+  readonly #attempts = new Map<string, RepairOutcome>();
+  /** By path, the state that the log has last told of. */
+  #told = new Map<string, DamageState>();
+  /** `null` for one that the start could not open. */
+  #damagedSnapshot: SnapshotSource | null | undefined;
+  /** The newest snapshot may still link a file that has been replaced. */
+  #hasStaleLinks = false;
+  #isStateDamaged = false;
+  #repairedAt: number | null = null;
+  #isRunning = false;
+  #isQueued = false;
+  #turn: Promise<unknown> = Promise.resolve();
+  #retryMs = RETRY_MS_MIN;
+  #cancelRetry: Cancel | null = null;
+
+  /** To be made before the stores are opened, so that they open despite damage. */
+  constructor(options: SelfRepairOptions) {
+    this.#options = options;
+    const { nodeId, raft, storage, clock, logger } = options;
+    this.#warnings = new RateLimitedLog(logger, clock);
+    const isDamaged = (): boolean => this.damagedFiles > 0 || !this.hasSoundMessages;
+    this.#peers = new RepairPeers({ nodeId, raft, isDamaged, repairs: () => this.#repairs });
+    this.scrubber = new Scrubber({
+      clock,
+      limits: options.scrub,
+      pass: (pace, followsStart) => this.#scrub(pace, followsStart),
+      onFailed: ({ message }) =>
+        logger.warn(
+          { reason: message },
+          "the node could not finish checking its files, and tries again later",
+        ),
+    });
+    storage.store.tolerateDamage?.({ onSuspect: () => this.#wake(), repaired: () => this.#attempted() });
+    storage.snapshots.tolerateDamage?.(() => {
+      this.#damagedSnapshot = null;
+    });
+    storage.log.repairs?.onDamage(() => this.#wake());
+  }
+
+  start(): void {
+    this.#isRunning = true;
+    this.scrubber.start();
+    this.#wake();
+  }
+
+  async stop(): Promise<void> {
+    if (!this.#isRunning) return;
+    this.#isRunning = false;
+    this.#cancelRetry?.();
+    this.#peers.stop();
+    await this.scrubber.stop();
+    await this.#turn;
+  }
+
+  get hasSoundMessages(): boolean {
+    return this.#repairs?.isSound !== false;
+  }
+
+  get damagedFiles(): number {
+    return this.#told.size;
+  }
+
+  report(): DamageReport {
+    const { isAsked: checking, checkedAt } = this.scrubber;
+    return {
+      nodeId: this.#options.nodeId,
+      files: this.#files(),
+      checking,
+      checkedAt,
+      repairedAt: this.#repairedAt,
+    };
+  }
+
+  check(): void {
+    this.scrubber.ask();
+  }
+
+  /** A backup or a snapshot could not read the state store. */
+  stateIsDamaged(): void {
+    this.#isStateDamaged = true;
+    this.#wake();
+  }
+
+  /** Before a backup, which would hold the repair up and then fail. Rejects with `not_ready`. */
+  async assertSoundMessages(): Promise<void> {
+    if (!this.hasSoundMessages) await this.#attempted();
+    if (!this.hasSoundMessages) throw messagesDamaged();
+  }
+
+  giveUp(path: string, messagesMax: number): Promise<Pick<DamagedFileRow, "messages" | "holes">> {
+    const refused = (why: string): Error =>
+      new JangadaError("give_up_refused", `nothing was given up. ${why}`);
+    return this.#inTurn(async () => {
+      const file = this.#files().find((known) => known.path === path && path.startsWith(MESSAGES_DIR));
+      if (file === undefined) throw refused("This node has no such damaged file of messages.");
+      if (file.messages > messagesMax)
+        throw refused(`By now ${file.messages} messages of the file are damaged.`);
+      if (this.#options.replica.machine.behaviour < HOLES_SINCE) throw new JangadaError("upgrade_pending");
+      const outcome = await this.#attempt(basename(path), ["removed", "damaged"]);
+      this.#tell();
+      this.#wake();
+      if (outcome.kind === "repaired") return this.#described(outcome.lost);
+      const busy = "A snapshot is being taken, or the damage has changed. Try again.";
+      throw refused(outcome.kind === "busy" ? busy : DAMAGE_ADVICE[STATES[outcome.kind]]);
+    });
+  }
+
+  get #repairs(): Repairs | undefined {
+    const { replica, storage } = this.#options;
+    return replica.needsSnapshot ? undefined : storage.store.repairs;
+  }
+
+  get #isSnapshotDamaged(): boolean {
+    return this.#damagedSnapshot === this.#options.storage.snapshots.latest();
+  }
+
+  #files(): DamagedFileRow[] {
+    const files = (this.#repairs?.damaged ?? []).map(({ name, holes }) => ({
+      path: `${MESSAGES_DIR}/${name}`,
+      state: STATES[this.#attempts.get(name)?.kind ?? "busy"],
+      ...this.#described(holes),
+    }));
+    const add = (path: string, state: DamageState): void => {
+      files.push({ path: `${GROUP_DIR}/${path}`, state, messages: 0, holes: [] });
+    };
+    for (const path of this.#options.storage.log.repairs?.damaged() ?? [])
+      add(`${NAMES.log}/${basename(path)}`, "repairing");
+    if (this.#isSnapshotDamaged) add(NAMES.snapshots, "repairing");
+    if (this.#isStateDamaged) add("state/data.mdb", "beyond-repair");
+    return files;
+  }
+
+  #described(holes: readonly Hole[]): Pick<DamagedFileRow, "messages" | "holes"> {
+    const { machine } = this.#options.replica;
+    const ids = new EventIds(GROUP, machine);
+    return {
+      messages: holes.reduce((sum, { messages }) => sum + messages, 0),
+      holes: holes.slice(0, HOLES_NAMED_MAX).map(({ topicId, after, through, messages }) => ({
+        topic: machine.topicById(topicId)?.name ?? null,
+        messages,
+        firstId: ids.format(after + 1),
+        lastId: ids.format(through),
+      })),
+    };
+  }
+
+  async #scrub(pace: Pace, followsStart: boolean): Promise<void> {
+    await this.#repairs?.scrub(pace);
+    await this.#turn;
+    // A snapshot shares its files of messages with the store, so their damage would be reported twice.
+    if (this.hasSoundMessages) await this.#scrubSnapshot(pace);
+    if (!followsStart) {
+      await this.#options.storage.log.repairs?.scrub(pace);
+      this.#isStateDamaged = (await unlessDamaged(this.#scrubState(pace))) === null;
+    }
+    this.#wake();
+    await this.#turn;
+  }
+
+  /** It does not hold the snapshot, whose room a full disk may need. The files of one that is replaced meanwhile go missing. */
+  async #scrubSnapshot(pace: Pace): Promise<void> {
+    const { raft, storage } = this.#options;
+    const newest = raft.isRenewingSnapshot ? null : storage.snapshots.latest();
+    if (newest !== null && (await unlessDamaged(newest.verify(pace))) === null)
+      this.#damagedSnapshot = newest;
+  }
+
+  async #scrubState(pace: Pace): Promise<void> {
+    const { replica, storage } = this.#options;
+    // LMDB reuses no page while a view is open, so its file may grow.
+    if (storage.space.leftBytes() !== null && !this.#isStateDamaged) return;
+    const { records: view } = await replica.view();
+    try {
+      for await (const records of view.entries())
+        await pace(records.reduce((sum, { key, value }) => sum + key.length + value.length, 0));
+    } finally {
+      view.release();
+    }
+  }
+
+  #inTurn<Result>(task: () => Promise<Result>): Promise<Result> {
+    const result = this.#turn.then(task);
+    this.#turn = result.catch(() => undefined);
+    return result;
+  }
+
+  #attempted(): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = this.#options.clock.after(READER_PATIENCE_MS, resolve);
+      void this.#turn.then(cancel).then(resolve);
+    });
+  }
+
+  #wake(): void {
+    if (this.#isQueued || !this.#isRunning) return;
+    this.#isQueued = true;
+    void this.#inTurn(async () => {
+      this.#isQueued = false;
+      if (!this.#isRunning) return;
+      await this.#round().catch((error: unknown) => this.#failed(error));
+      this.#cancelRetry?.();
+      if (this.damagedFiles === 0 && this.hasSoundMessages) this.#retryMs = RETRY_MS_MIN;
+      else if (this.#isRunning) {
+        this.#cancelRetry = this.#options.clock.after(this.#retryMs, () => this.#wake());
+        this.#retryMs = Math.min(RETRY_MS_MAX, 2 * this.#retryMs);
+      }
+    });
+  }
+
+  #failed(error: unknown): void {
+    this.#warnings.warn(
+      "repair",
+      { reason: asError(error).message },
+      "a repair was interrupted; the node tries again",
+    );
+  }
+
+  async #round(): Promise<void> {
+    const { raft, replica, storage } = this.#options;
+    await this.#repairs?.examine();
+    this.#tell();
+    if (this.damagedFiles > 0) void this.#peers.handOver();
+    // Messages that the retention of all other members has removed are gone for the cluster, and need no operator's word.
+    const givesUp: Shortfall[] = replica.machine.behaviour < HOLES_SINCE ? [] : ["removed"];
+    for (const { name } of this.#repairs?.damaged ?? []) {
+      if (this.#isRunning) await this.#attempt(name, givesUp).catch((error: unknown) => this.#failed(error));
+    }
+    if (!this.#isRunning) return;
+    if (this.hasSoundMessages && (this.#hasStaleLinks || this.#isSnapshotDamaged)) {
+      raft.renewSnapshot(
+        new ClusterError("snapshot_corrupt", "one of its files is damaged"),
+        this.#hasStaleLinks,
+      );
+      this.#hasStaleLinks = false;
+    }
+    if ((await storage.log.repairs?.dropDamaged()) === false) raft.cutLog();
+    this.#tell();
+  }
+
+  async #attempt(name: string, givesUp: readonly Shortfall[]): Promise<RepairOutcome> {
+    const { replica, storage } = this.#options;
+    const outcome = (await this.#repairs?.repair(name, {
+      givesUp,
+      mayPack: replica.machine.behaviour >= PACKING_SINCE,
+      sources: this.#peers.sources(),
+      // The other half is for the log.
+      roomBytes: storage.space.freeBytes() / 2,
+      atCheckpoint: (work) => replica.atCheckpoint(work),
+    })) ?? { kind: "busy" };
+    this.#attempts.set(name, outcome);
+    return outcome;
+  }
+
+  /** Logs and counts what has changed since the last call. */
+  #tell(): void {
+    const { logger, clock, storage } = this.#options;
+    const files = this.#files();
+    const before = this.#told;
+    this.#told = new Map(files.map(({ path, state }) => [path, state]));
+    for (const { path, state, messages } of files) {
+      if (before.get(path) === state) continue;
+      logger.error({ code: codeOf(path), path, messages, remedy: DAMAGE_ADVICE[state] }, "a file is damaged");
+    }
+    for (const path of before.keys()) {
+      if (this.#told.has(path)) continue;
+      const outcome = this.#attempts.get(basename(path));
+      const lost = outcome?.kind === "repaired" ? outcome.lost : [];
+      this.#attempts.delete(basename(path));
+      this.#hasStaleLinks ||= path.startsWith(MESSAGES_DIR) && storage.snapshots.latest() !== null;
+      this.#repairedAt = clock.nowMs();
+      this.totals[lost.length > 0 ? "given_up" : "repaired"] += 1;
+      if (lost.length === 0) logger.info({ path }, "a damaged file was replaced");
+      else
+        logger.warn(
+          { path, ...this.#described(lost) },
+          "damaged messages were given up, and their readers get a gap",
+        );
+    }
+  }
+}
+
+function codeOf(path: string): string {
+  if (path.startsWith(`${GROUP_DIR}/${NAMES.log}/`)) return "log_corrupt";
+  return path.endsWith(NAMES.snapshots) ? "snapshot_corrupt" : "store_corrupt";
+}

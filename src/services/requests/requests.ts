@@ -1,0 +1,196 @@
+/**
+ * Publishes requests and waits for their replies. Every process applies every reply, so a request needs no replicated state, and
+ * outlasts a change of leader.
+ */
+import type { Login } from "../../base/access/model.js";
+import { assertInvariant } from "../../base/errors.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import { isReplyTopic } from "../../base/topic-names/topic-name.js";
+import type { Broker } from "../../broker.js";
+import { REQUESTS_SINCE } from "../../state-machine/behaviour.js";
+import type { PublishCommand } from "../../state-machine/command.js";
+import type { CommandResult, Failed, Published, Reply, StoredMessage } from "../../state-machine/effects.js";
+import { readMessageProperties } from "../../state-machine/message-properties.js";
+import { RecentReplies } from "./recent-replies.js";
+import { isRepeatable } from "./reply-topic.js";
+import { correlationOf, type MatchedField, TopicReplies } from "./topic-reply.js";
+
+/** `topic` is missing for a reply under `$reply/`. */
+export type RequestOutcome =
+  | { readonly kind: "replied"; readonly reply: Reply; readonly topic?: string }
+  | Failed;
+
+export interface Caller {
+  readonly login: Login | undefined;
+  readonly timeoutMs: number;
+  readonly field: MatchedField | null;
+  /** The topics on which the device answers, if it does not answer under `$reply/`. */
+  readonly filter?: string | undefined;
+  /** The request is committed, or is a repeat of one that was. */
+  published(result: Published): void;
+  /** Called once, possibly before `send` returns, unless the request is cancelled. */
+  done(outcome: RequestOutcome): void;
+}
+
+type RequestBroker = Pick<Broker, "behaviour" | "submit" | "subscribe" | "topic" | "messageAt" | "nowMs">;
+
+interface Waiting {
+  readonly caller: Caller;
+  /** That of the stored request, which the machine may have stretched. */
+  expiresAtMs: number;
+  /** It has a key, and an earlier attempt with a later expiry has not been ruled out. */
+  mayBeOutlived: boolean;
+  isCommitted: boolean;
+  cancelTimer: Cancel;
+  readonly listeners: Cancel[];
+}
+
+const NO_REPLY: RequestOutcome = { kind: "failed", code: "no_reply" };
+const UNCONFIRMED: RequestOutcome = {
+  kind: "failed",
+  code: "no_reply",
+  detail:
+    "the time was over before the cluster confirmed the request, which may have been delivered; allow a longer ?timeout=, or check the cluster",
+};
+const PERHAPS_VALID: RequestOutcome = {
+  kind: "failed",
+  code: "outcome_unknown",
+  detail:
+    "the time was over before the cluster confirmed the request, and an earlier attempt with its Idempotency-Key may still be delivered; ask again with the same key and a longer ?timeout=",
+};
+const LOST: RequestOutcome = {
+  kind: "failed",
+  code: "outcome_unknown",
+  detail:
+    "the request was published, but this node cannot find its reply: messages were deleted or cannot be read",
+};
+
+export class Requests {
+  readonly #broker: RequestBroker;
+  readonly #clock: Clock;
+  readonly #waiting = new Set<Waiting>();
+  /** By a topic under `$reply/`. The repeats of a request share it. */
+  readonly #byTopic = new Map<string, Set<Waiting>>();
+  readonly #recent: RecentReplies;
+  readonly #topicReplies: TopicReplies;
+
+  constructor(broker: RequestBroker, clock: Clock) {
+    this.#broker = broker;
+    this.#clock = clock;
+    this.#recent = new RecentReplies(clock);
+    this.#topicReplies = new TopicReplies(broker);
+  }
+
+  get size(): number {
+    return this.#waiting.size;
+  }
+
+  /** `command` has one message, with a Response Topic. It gets its expiry here, and its payload is not kept. */
+  send(command: PublishCommand, caller: Caller): Cancel {
+    const [message] = command.messages;
+    assertInvariant(message !== undefined, "a request has a message");
+    const { properties } = message;
+    const expiresAtMs = this.#broker.nowMs() + caller.timeoutMs;
+    const waiting: Waiting = {
+      caller,
+      expiresAtMs,
+      mayBeOutlived: command.idempotency !== null,
+      isCommitted: false,
+      cancelTimer: this.#clock.after(caller.timeoutMs, () => this.#timeOut(waiting)),
+      listeners: [],
+    };
+    this.#waiting.add(waiting);
+    // The device would carry the command out, and its reply would be refused.
+    if (this.#broker.behaviour < REQUESTS_SINCE)
+      this.#end(waiting, { kind: "failed", code: "upgrade_pending" });
+    else
+      this.#broker.submit(
+        { ...command, messages: [{ ...message, expiresAtMs }] },
+        (result) => this.#applied(waiting, properties, result),
+        caller.login,
+      );
+    return () => void this.#forget(waiting);
+  }
+
+  /** A reply of this user was applied. */
+  replied(topic: string, reply: Reply, user: string): void {
+    if (isRepeatable(topic)) this.#recent.add(topic, reply, user);
+    for (const waiting of this.#byTopic.get(topic) ?? []) this.#end(waiting, { kind: "replied", reply });
+  }
+
+  /** This process will apply no more replies. `reason` says why. */
+  abandon(reason: string): void {
+    const detail = `the request may have been delivered, but its reply cannot come here: ${reason}. Ask again with the same Idempotency-Key`;
+    for (const waiting of [...this.#waiting])
+      this.#end(waiting, { kind: "failed", code: "outcome_unknown", detail });
+  }
+
+  #applied(waiting: Waiting, properties: Uint8Array, result: CommandResult): void {
+    if (result.kind === "failed") this.#end(waiting, result);
+    if (result.kind !== "published") return;
+    waiting.isCommitted = true;
+    waiting.caller.published(result);
+    const { replayed, firstPosition } = result;
+    waiting.mayBeOutlived = replayed;
+    if (!replayed) this.#listen(waiting, properties, firstPosition);
+    this.#read(result, (stored) => {
+      waiting.expiresAtMs = stored?.expiresAtMs ?? waiting.expiresAtMs;
+      waiting.mayBeOutlived = false;
+      if (!replayed) return;
+      // The responder knows only the Response Topic of the first attempt.
+      if (stored === null) this.#end(waiting, LOST);
+      else this.#listen(waiting, stored.properties, firstPosition);
+    });
+  }
+
+  #read({ topic, firstPosition }: Published, then: (stored: StoredMessage | null) => void): void {
+    const id = this.#broker.topic(topic)?.id;
+    const stored = id === undefined ? null : this.#broker.messageAt(id, firstPosition);
+    if (stored instanceof Promise) void stored.then(then, () => then(null));
+    else then(stored);
+  }
+
+  #listen(waiting: Waiting, properties: Uint8Array, after: number): void {
+    if (!this.#waiting.has(waiting)) return;
+    const topic = readMessageProperties(properties).responseTopic;
+    const { field, filter = isReplyTopic(topic) ? null : topic } = waiting.caller;
+    if (filter !== null) {
+      const expiresAtMs = (): number => waiting.expiresAtMs;
+      const wanted = { filter, after, expiresAtMs, correlation: correlationOf(properties), field };
+      waiting.listeners.push(
+        this.#topicReplies.listen(wanted, (reply) =>
+          this.#end(waiting, reply === null ? LOST : { kind: "replied", reply, topic: reply.topic.name }),
+        ),
+      );
+    }
+    if (!isReplyTopic(topic)) return;
+    const listening = (this.#byTopic.get(topic) ?? new Set()).add(waiting);
+    this.#byTopic.set(topic, listening);
+    waiting.listeners.push(() => {
+      listening.delete(waiting);
+      if (listening.size === 0) this.#byTopic.delete(topic);
+    });
+    const reply = this.#recent.get(topic);
+    if (reply !== undefined) this.#end(waiting, { kind: "replied", reply });
+  }
+
+  /** `no_reply` promises that the request is not delivered any more, so it waits for the expiry by the log's time too. */
+  #timeOut(waiting: Waiting): void {
+    const leftMs = waiting.expiresAtMs - this.#broker.nowMs();
+    if (leftMs > 0) waiting.cancelTimer = this.#clock.after(leftMs, () => this.#timeOut(waiting));
+    else if (waiting.mayBeOutlived) this.#end(waiting, PERHAPS_VALID);
+    else this.#end(waiting, waiting.isCommitted ? NO_REPLY : UNCONFIRMED);
+  }
+
+  #end(waiting: Waiting, outcome: RequestOutcome): void {
+    if (this.#forget(waiting)) waiting.caller.done(outcome);
+  }
+
+  /** False if the request has ended before. */
+  #forget(waiting: Waiting): boolean {
+    if (!this.#waiting.delete(waiting)) return false;
+    waiting.cancelTimer();
+    for (const stop of waiting.listeners) stop();
+    return true;
+  }
+}

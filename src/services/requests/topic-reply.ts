@@ -1,0 +1,122 @@
+/** Finds the reply of a device that answers on a topic of its own, among the messages that follow the request. */
+
+import { packed } from "../../base/codec/owned-copy.js";
+import { fieldValueAt } from "../../base/fields/scanner.js";
+import type { FieldPath } from "../../base/fields/syntax.js";
+import type { Cancel } from "../../base/runtime/clock.js";
+import type { Broker } from "../../broker.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
+import {
+  BACKLOG_PROPERTY,
+  DUE_PROPERTY,
+  readMessageProperties,
+} from "../../state-machine/message-properties.js";
+import { FilterSet } from "../../topics/filter-set.js";
+import type { BatchEncoder, DeliveryBatch } from "../../topics/subscriber.js";
+
+/** A field of the request that its reply repeats. `value` comes from `fieldValueAt`. */
+export interface MatchedField {
+  readonly path: FieldPath;
+  readonly value: string;
+}
+
+export interface WantedReply {
+  readonly filter: string;
+  /** The position of the request. */
+  readonly after: number;
+  /** After this time the request is not delivered any more. */
+  readonly expiresAtMs: () => number;
+  /** See `correlationOf`. */
+  readonly correlation: string;
+  readonly field: MatchedField | null;
+}
+
+/** The Correlation Data in a message's properties as text; "" for none. */
+export function correlationOf(properties: Uint8Array): string {
+  const { correlationData } = readMessageProperties(properties);
+  return correlationData === null ? "" : packed(correlationData);
+}
+
+/** It was sent or due long before it was stored, so its place behind a request says nothing. */
+function isLate({ properties }: StoredMessage): boolean {
+  const { userProperties } = readMessageProperties(properties);
+  return userProperties.some(([name]) => name === BACKLOG_PROPERTY || name === DUE_PROPERTY);
+}
+
+const keyOf = (value: string, correlation: string): string => `${value.length} ${value}${correlation}`;
+
+/** Indexes a batch once for all the requests that match by the same field, of which thousands may share a topic. */
+class ReplyIndex implements BatchEncoder<ReadonlyMap<string, StoredMessage>> {
+  requests = 0;
+  readonly #path: FieldPath | undefined;
+
+  constructor(path: FieldPath | undefined) {
+    this.#path = path;
+  }
+
+  encode(messages: readonly StoredMessage[]): ReadonlyMap<string, StoredMessage> {
+    const index = new Map<string, StoredMessage>();
+    // Backwards, so that the first of equal replies stays.
+    for (const message of messages.toReversed()) {
+      const value = this.#path === undefined ? "" : fieldValueAt(message.payload, this.#path);
+      if (value === null) continue;
+      const correlation = correlationOf(message.properties);
+      const namesRequest = this.#path !== undefined || correlation !== "";
+      if (namesRequest || !isLate(message)) index.set(keyOf(value, correlation), message);
+    }
+    return index;
+  }
+
+  /**
+   * A message with other Correlation Data answers another request. One that names no request counts only while this one could be
+   * delivered: a device that returns later reports its state without having got the command.
+   */
+  find(batch: DeliveryBatch, { field, correlation, expiresAtMs }: WantedReply): StoredMessage | undefined {
+    const index = batch.encodedBy(this);
+    const value = field?.value ?? "";
+    const named = correlation === "" ? undefined : index.get(keyOf(value, correlation));
+    const next = index.get(keyOf(value, ""));
+    const counts = next !== undefined && (field !== null || next.timestampMs <= expiresAtMs());
+    return named ?? (counts ? next : undefined);
+  }
+}
+
+export class TopicReplies {
+  readonly #broker: Pick<Broker, "subscribe">;
+  /** By the path of the field, as JSON. */
+  readonly #indexes = new Map<string, ReplyIndex>();
+
+  constructor(broker: Pick<Broker, "subscribe">) {
+    this.#broker = broker;
+  }
+
+  /** Calls `found` with the reply, or with `null` if that may have been removed. The caller cancels exactly once, at the latest then. */
+  listen(wanted: WantedReply, found: (reply: StoredMessage | null) => void): Cancel {
+    const name = JSON.stringify(wanted.field?.path ?? null);
+    const index = this.#indexes.get(name) ?? new ReplyIndex(wanted.field?.path);
+    this.#indexes.set(name, index);
+    index.requests += 1;
+    const lost = (): void => found(null);
+    const subscription = this.#broker.subscribe({
+      filters: new FilterSet([{ filter: wanted.filter, qos: 0 }]),
+      after: wanted.after,
+      sink: {
+        isWritable: () => true,
+        deliver(batch) {
+          const reply = index.find(batch, wanted);
+          if (reply !== undefined) found(reply);
+          return batch.through;
+        },
+        // Without a field, the message after a gap would pass for the one that is gone.
+        gap: wanted.field === null ? lost : () => undefined,
+        topicDeleted: lost,
+        failed: lost,
+      },
+    });
+    return () => {
+      subscription.close();
+      index.requests -= 1;
+      if (index.requests === 0) this.#indexes.delete(name);
+    };
+  }
+}

@@ -1,0 +1,121 @@
+/** Finds the times of a cron expression for the leader. A node with newer zone data may have accepted a zone that it lacks, so then it asks its peers. */
+import type { CallAnswer, Calls } from "../../../cluster/calls.js";
+import { isCount } from "../../../cluster/log/snapshot-meta.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import type { CronRule } from "../../state-machine/delays/commands.js";
+import { lastOccurrence } from "./cron.js";
+
+export interface CronTimesOptions {
+  /** As `nextOccurrence`. */
+  readonly own: (rule: CronRule, afterMs: number) => number;
+  readonly calls: Pick<Calls, "call" | "handle">;
+  readonly peers: () => readonly string[];
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** The times on both sides of a moment. */
+export interface Around {
+  readonly lastMs: number;
+  readonly nextMs: number;
+}
+
+/** The last time after `fromMs` that was not after `nowMs`, if there was one, and coming times. */
+interface Answer {
+  readonly fromMs: number;
+  readonly nowMs: number;
+  readonly times: readonly number[];
+}
+
+const METHOD = "occurrences";
+const TIMEOUT_MS = 1_000;
+/** A peer names several coming times, because the first may have passed when the leader looks again. */
+const TIMES_PER_ANSWER = 8;
+const QUESTIONS_MAX = 16;
+const ANSWERS_MAX = 4_096;
+
+export class CronTimes {
+  readonly #options: CronTimesOptions;
+  readonly #log: RateLimitedLog;
+  /** Both by zone and expression. */
+  readonly #answers = new Map<string, Answer>();
+  readonly #questions = new Set<string>();
+
+  constructor(options: CronTimesOptions) {
+    this.#options = options;
+    this.#log = new RateLimitedLog(options.logger, options.clock);
+    options.calls.handle(METHOD, async (_, params) => {
+      const { cron, zone, afterMs, fromMs } = params;
+      const rule = { cron: String(cron), zone: String(zone) };
+      const times = this.#ownTimes(rule, Number(fromMs ?? afterMs), Number(afterMs), TIMES_PER_ANSWER);
+      return { params: { times } };
+    });
+  }
+
+  /** For a schedule that has been due since `dueMs`. `null` if the peers have to be asked first. */
+  around(rule: CronRule, dueMs: number, nowMs: number): Around | null {
+    const key = `${rule.zone}\n${rule.cron}`;
+    if (this.#questions.has(key)) return null;
+    const known = this.#answers.get(key);
+    const fits =
+      known !== undefined &&
+      known.nowMs <= nowMs &&
+      (known.fromMs <= dueMs || Number(known.times[0]) <= nowMs);
+    let times = fits ? known.times : [];
+    if (!times.some((ms) => ms > nowMs)) {
+      times = this.#ownTimes(rule, dueMs, nowMs, 1);
+      this.#remember(key, { fromMs: dueMs, nowMs, times });
+    }
+    const nextMs = times.find((ms) => ms > nowMs);
+    if (nextMs !== undefined)
+      return { lastMs: Math.max(dueMs, ...times.filter((ms) => ms <= nowMs)), nextMs };
+    if (this.#questions.size < QUESTIONS_MAX) void this.#ask(key, rule, dueMs, nowMs);
+    return null;
+  }
+
+  /** As `Answer.times`; none if this node does not know the zone. */
+  #ownTimes(rule: CronRule, fromMs: number, nowMs: number, count: number): number[] {
+    const next = (afterMs: number): number => this.#options.own(rule, afterMs);
+    try {
+      const lastMs = lastOccurrence(next, fromMs, nowMs);
+      const times = lastMs > fromMs ? [lastMs] : [];
+      for (let left = count; left > 0; left -= 1) times.push(next(Math.max(nowMs, ...times)));
+      return times;
+    } catch {
+      return [];
+    }
+  }
+
+  #remember(key: string, answer: Answer): void {
+    if (this.#answers.size >= ANSWERS_MAX) this.#answers.clear();
+    this.#answers.set(key, answer);
+  }
+
+  async #ask(key: string, { cron, zone }: CronRule, fromMs: number, afterMs: number): Promise<void> {
+    const { calls, peers } = this.#options;
+    this.#questions.add(key);
+    const answers = await Promise.all(
+      peers().map((peer) =>
+        calls
+          .call(peer, METHOD, { cron, zone, fromMs, afterMs }, { timeoutMs: TIMEOUT_MS })
+          .then(timesIn, () => []),
+      ),
+    );
+    this.#questions.delete(key);
+    const times = answers.find(({ length }) => length > 0);
+    if (times !== undefined) this.#remember(key, { fromMs, nowMs: afterMs, times });
+    else
+      this.#log.warn(
+        zone,
+        { cron, zone },
+        "a schedule waits, because no running member knows its time zone; update Node, or give the schedule another zone",
+      );
+  }
+}
+
+function timesIn({ params }: CallAnswer): readonly number[] {
+  const { times } = params;
+  return Array.isArray(times) ? times.filter(isCount) : [];
+}

@@ -1,0 +1,109 @@
+/** The times of a cron expression. They depend on this process's zone data, so the state machine must never ask for them. */
+import { Cron } from "croner";
+import { JangadaError } from "../../base/errors.js";
+import { DAY_MS } from "../../config/units.js";
+import { offsetMs, type Zone, zoneNamed } from "../../config/zone.js";
+import type { CronRule } from "../../state-machine/delays/commands.js";
+
+/** Completes a sentence that ends in "is". */
+export const CRON_RULE =
+  "minute, hour, day, month and weekday, such as 0 3 * * MON-FRI, with optional seconds before them, or a name such as @daily";
+
+const CRON_LENGTH_MAX = 255;
+/** The library would also take a date. A `?` stands only for a day, which reveals AWS's six fields: they end with a year. */
+const EXPRESSION = /^(?:@[a-z]+|(?:[\d*,/-]+ ){2,3}[\w*,/?-]+ [\w*,/-]+ [\w*,/?#+-]+)$/i;
+/** No `*` or step before the last three fields. */
+const FIXED_TIME = /^[\d, -]+(?: \S+){3}$/;
+/** Quartz's seventh field, and AWS's sixth, which shows in a number or in the place of the `?`. */
+const WITH_YEAR = /^(?:(?:\S+ ){6}\S+|(?:\S+ ){5}\d{4}\S*|(?:\S+ ){2}(?:\? \S+ \S+|\S+ \S+ \?) \S+)$/;
+const WEEKDAYS = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"] as const;
+const OPTIONS = { mode: "5-or-6-parts", fixedTimeRule: "no-wildcard", sloppyRanges: true } as const;
+const ANSWERS_MAX = 4_096;
+
+/** The last answer for each rule, since a fleet's schedules share a few. */
+const answers = new Map<string, { readonly afterMs: number; readonly nextMs: number }>();
+
+const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
+
+/** The first occurrence after a time. Throws `invalid_request` for a bad expression, one that never occurs, or an unknown zone. */
+export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): number {
+  const key = `${zone}\n${cron}`;
+  const known = answers.get(key);
+  if (known !== undefined && known.afterMs <= afterMs && afterMs < known.nextMs) return known.nextMs;
+  if (cron.length > CRON_LENGTH_MAX) throw invalid(`cron has at most ${CRON_LENGTH_MAX} characters`);
+  if (WITH_YEAR.test(cron))
+    throw invalid(
+      "cron takes no year, with which expressions of Quartz and AWS end: leave out the last field, and write weekdays as names such as MON, because those two count Sunday as 1",
+    );
+  if (!EXPRESSION.test(cron)) throw invalid(`cron is ${CRON_RULE}`);
+  const found = zoneNamed(zone);
+  const nextMs = search(cron, found.name, afterMs);
+  const answer = { afterMs, nextMs: Math.min(nextMs, skippedBeforeMidnight(cron, found, afterMs) ?? nextMs) };
+  if (answers.size >= ANSWERS_MAX) answers.clear();
+  answers.set(key, answer);
+  return answer.nextMs;
+}
+
+/**
+ * A `?` for the day is the mark of Quartz and AWS, which count weekdays from 1. Spring takes it too and counts as cron does, so the
+ * expression keeps its meaning. The result ends a sentence that begins with the option's name.
+ */
+export function doubtOfCron(cron: string): string | undefined {
+  const [day, , weekday = ""] = cron.split(" ").slice(-3);
+  const numbers = (weekday.match(/(?<![#/\d])\d+/g) ?? []).map(Number);
+  const [first] = numbers;
+  if (day !== "?" || first === undefined || numbers.some((number) => number < 1 || number > 7))
+    return undefined;
+  return `has the weekday ${first}, which is read as ${WEEKDAYS[first % 7]}. In Quartz and AWS it is ${WEEKDAYS[first - 1]}, since they count Sunday as 1: write the weekdays as names`;
+}
+
+/** The last time of a rule that is not after `nowMs`, or `fromMs` if none lies between them. It halves the span, since a month has millions. */
+export function lastOccurrence(next: (afterMs: number) => number, fromMs: number, nowMs: number): number {
+  let lastMs = fromMs;
+  let endMs = nowMs;
+  for (let afterMs = next(lastMs); afterMs <= nowMs; afterMs = next(lastMs)) {
+    const middleMs = Math.floor((afterMs + endMs) / 2);
+    const foundMs = next(middleMs);
+    lastMs = foundMs <= nowMs ? foundMs : afterMs;
+    if (foundMs > nowMs) endMs = middleMs;
+  }
+  return lastMs;
+}
+
+function search(cron: string, timezone: string, afterMs: number): number {
+  let next: Date | null;
+  try {
+    const place = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
+    const times = new Cron(cron, { ...OPTIONS, ...place });
+    next = everOccurs(cron) ? times.nextRun(new Date(afterMs)) : null;
+  } catch (error) {
+    throw invalid(`cron is ${CRON_RULE} (${String(error).replace(/^.*CronPattern: /, "")})`);
+  }
+  if (next === null) throw invalid(`cron ${cron} never occurs: check its day and its month`);
+  return next.getTime();
+}
+
+/** The library would search 400 years, which takes 80 ms. These 28 have every kind of year. */
+function everOccurs(cron: string): boolean {
+  if (cron.startsWith("@") || cron.endsWith(" * *")) return true;
+  const days = `0 0 0 ${cron.split(" ").slice(-3).join(" ")} 2001-2028`;
+  return (
+    new Cron(days, { ...OPTIONS, mode: "7-part", utcOffset: 0 }).nextRun(new Date(Date.UTC(2000, 11))) !==
+    null
+  );
+}
+
+/**
+ * The library moves a fixed time that the clocks skip to the end of the gap, but drops it if that is on the next day, as in
+ * Greenland. Returns that midnight if the next time of day is such a one.
+ */
+function skippedBeforeMidnight(cron: string, zone: Zone, afterMs: number): number | null {
+  if (zone.name === "UTC" || !FIXED_TIME.test(cron)) return null;
+  const localMs = search(cron, "UTC", afterMs + offsetMs(zone, afterMs));
+  const localMidnightMs = Math.ceil(localMs / DAY_MS) * DAY_MS;
+  const midnightMs = localMidnightMs - offsetMs(zone, localMidnightMs + DAY_MS);
+  const isSkipped =
+    midnightMs + offsetMs(zone, midnightMs - 1) <= localMs &&
+    midnightMs + offsetMs(zone, midnightMs) > localMs;
+  return isSkipped && midnightMs > afterMs ? midnightMs : null;
+}

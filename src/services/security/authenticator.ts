@@ -1,0 +1,199 @@
+/** Tells passwords, tokens, certificates, cookies and the local secret apart, and makes a login of each. The gate decides whether that login is admitted. */
+import { LOCAL_LOGIN, type Login, NO_LOGIN } from "../../base/access/model.js";
+import type { AccessRules } from "../../base/access/rules.js";
+import { JangadaError } from "../../base/errors.js";
+import { loginLimits } from "../../base/limits/limits.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import type { Metrics } from "../../base/runtime/metrics.js";
+import { certificateLogin } from "./client-certificate.js";
+import { isSameSecret, readCookie, writeCookie } from "./cookies.js";
+import type { Authenticator, Credentials, Withdrawals } from "./credentials.js";
+import { GroupDigests } from "./group-digests.js";
+import { HashThread } from "./hash-thread.js";
+import { LOCAL_SECRET_PREFIX } from "./local-secret.js";
+import type { LoginQuestion } from "./login-question.js";
+import { PasswordChecker, type Passwords } from "./password-checker.js";
+import { questionOf } from "./questioning.js";
+import { TICKET_PREFIX } from "./tickets.js";
+import { readToken, TokenChecker } from "./token-checker.js";
+
+export interface AuthenticatorOptions {
+  readonly rules: () => AccessRules;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly localSecret: string;
+  readonly metrics?: Pick<Metrics, "totals">;
+  /** A worker's way to its node's `passwords`. */
+  readonly passwords?: Pick<Passwords, "fits"> | undefined;
+  /** The login service; it gives `null` for a refusal. */
+  readonly service?: { logIn(question: LoginQuestion): Login | null | Promise<Login | null> } | undefined;
+}
+
+export interface OwnAuthenticator extends Authenticator {
+  readonly passwords: Pick<Passwords, "fits">;
+  close(): void;
+}
+
+/** A JSON object in base64url begins with "e". The white space is the line end of a token that was read from a file. */
+const TOKEN_AS_PASSWORD = /^(?:[Bb]earer )?(e[\w=-]+\.[\w=-]+\.[\w=-]*)\s*$/;
+
+const WRONG_PASSWORD = "the name or the password is wrong";
+
+/** Whether a password has the form of a token or of the local secret, which log in without a user name. */
+export function needsNoName(password: Uint8Array): boolean {
+  const text = Buffer.from(password).toString("latin1");
+  return text.startsWith(LOCAL_SECRET_PREFIX) || TOKEN_AS_PASSWORD.test(text);
+}
+
+export function createAuthenticator(options: AuthenticatorOptions): OwnAuthenticator {
+  return new NodeAuthenticator(options);
+}
+
+class NodeAuthenticator implements OwnAuthenticator {
+  readonly passwords: Pick<Passwords, "fits">;
+  readonly #rules: () => AccessRules;
+  readonly #clock: Clock;
+  readonly #localSecret: Buffer;
+  readonly #thread: HashThread;
+  readonly #checker: PasswordChecker;
+  readonly #tokens: TokenChecker;
+  readonly #groups: GroupDigests;
+  readonly #service: AuthenticatorOptions["service"];
+
+  constructor({ rules, clock, logger, localSecret, metrics, passwords, service }: AuthenticatorOptions) {
+    this.#service = service;
+    this.#rules = rules;
+    this.#clock = clock;
+    this.#localSecret = Buffer.from(localSecret);
+    this.#thread = new HashThread(clock, logger);
+    this.#checker = new PasswordChecker(this.#thread, clock);
+    this.passwords = passwords ?? this.#checker;
+    this.#tokens = new TokenChecker(rules, clock, logger);
+    this.#groups = new GroupDigests(rules);
+    if (metrics !== undefined) this.#tokens.register(metrics);
+  }
+
+  get hasService(): boolean {
+    return this.#service !== undefined;
+  }
+
+  get withdrawals(): Withdrawals {
+    return this.#tokens;
+  }
+
+  verify(credentials: Credentials, address: string): Login | Promise<Login> {
+    if (credentials.kind === "password") return this.#byPassword(credentials, address);
+    if (credentials.kind === "cookie") {
+      const login = this.#byCookie(credentials.value);
+      return this.#tokens.lookUpKey(login)?.then(() => login) ?? login;
+    }
+    if (credentials.kind === "certificate")
+      return certificateLogin(credentials, this.#rules(), this.#clock.nowMs());
+    const token = credentials.token.trim();
+    if (isSameSecret(Buffer.from(token), this.#localSecret)) return LOCAL_LOGIN;
+    return (
+      this.#tokens.logIn(token, address) ??
+      this.#byService({ kind: "bearer", token }, address, "the token is not accepted") ??
+      refuse(token, "the bearer token is not a signed JWT; send a password with HTTP Basic")
+    );
+  }
+
+  hash(password: Uint8Array): Promise<string> {
+    return this.#checker.hash(password);
+  }
+
+  cookieOf(login: Login): { readonly value: string; readonly expiresAtMs: number } {
+    const rules = this.#rules();
+    const { key } = rules;
+    if (key === "")
+      throw new JangadaError(
+        "invalid_request",
+        "there are no cookies before the first user: jangada user add NAME",
+      );
+    const latestMs = this.#clock.nowMs() + loginLimits.cookieMs;
+    const expiresAtMs = Math.min(login.expiresAtMs || latestMs, latestMs);
+    // A connection remembers its login, and a cookie of that old revision could count as logged out from the start.
+    const revision = rules.admits(login) ? rules.revision : login.revision;
+    const value = writeCookie({ ...login, revision, expiresAtMs }, key);
+    if (value.length <= loginLimits.cookieBytesMax) return { value, expiresAtMs };
+    throw new JangadaError(
+      "invalid_request",
+      login.by === "service"
+        ? "the login has too many grants or groups for a cookie, which holds about 2,500 bytes of filters; let the login service answer with wildcards or groups, or use Authorization and tickets"
+        : "the token has too many groups for a cookie, which holds about 300; send it in Authorization, or issue it with fewer",
+    );
+  }
+
+  close(): void {
+    this.#thread.close();
+    this.#tokens.close();
+  }
+
+  #byPassword(
+    credentials: Extract<Credentials, { kind: "password" }>,
+    address: string,
+  ): Login | Promise<Login> {
+    const { user, password } = credentials;
+    if (isSameSecret(password, this.#localSecret)) return LOCAL_LOGIN;
+    const text = Buffer.from(password).toString("latin1");
+    const token = TOKEN_AS_PASSWORD.exec(text)?.[1];
+    const byToken = token === undefined ? null : this.#tokens.logIn(token, address);
+    if (byToken !== null) return byToken;
+    const rules = this.#rules();
+    // The password of a local user never leaves the node, and the service cannot let anyone in under that name.
+    const byService = rules.user(user)?.password
+      ? null
+      : this.#byService(credentials, address, WRONG_PASSWORD);
+    if (byService !== null) return byService;
+    const login: Login = { ...NO_LOGIN, by: "password", user, revision: rules.revision };
+    const answer = (isRight: boolean): Login => (isRight ? login : refuse(token ?? text, WRONG_PASSWORD));
+    const verdict = this.passwords.fits(user, rules.user(user)?.password ?? "", password, address);
+    return typeof verdict === "boolean" ? answer(verdict) : verdict.then(answer);
+  }
+
+  /** `null` where no service is asked: it sees no secret of the cluster, not even an outdated one. */
+  #byService(
+    credentials: Parameters<typeof questionOf>[0],
+    address: string,
+    refusal: string,
+  ): Login | Promise<Login> | null {
+    if (this.#service === undefined) return null;
+    const question = questionOf(credentials, address);
+    const secret = question.password || question.token;
+    if (secret === "" || secret.startsWith(LOCAL_SECRET_PREFIX) || secret.startsWith(TICKET_PREFIX))
+      return null;
+    const answer = (login: Login | null): Login => {
+      if (login === null) throw new JangadaError("login_failed", refusal);
+      return login;
+    };
+    const login = this.#service.logIn(question);
+    return login instanceof Promise ? login.then(answer) : answer(login);
+  }
+
+  #byCookie(value: string): Login {
+    const login = readCookie(value, this.#rules().key, this.#groups);
+    if (login !== null && login.expiresAtMs > this.#clock.nowMs()) return login;
+    throw new JangadaError(
+      "login_failed",
+      "the cookie has expired or is not from this cluster; log in again",
+    );
+  }
+}
+
+/** The message depends on the form of the secret alone, so it does not show which users exist. */
+function refuse(secret: string, otherwise: string): never {
+  if (secret.startsWith(LOCAL_SECRET_PREFIX)) {
+    throw new JangadaError(
+      "login_failed",
+      "the local secret is of another node or an earlier start; use this node's data directory",
+    );
+  }
+  if (secret.startsWith(TICKET_PREFIX))
+    throw new JangadaError(
+      "login_failed",
+      "a ticket is not a login: it opens only the stream for which it was made",
+    );
+  const unknownIssuer = 'the token names no known issuer: its "iss" must equal a name in `jangada issuer ls`';
+  throw new JangadaError("login_failed", readToken(secret) === null ? otherwise : unknownIssuer);
+}

@@ -1,0 +1,62 @@
+/** The certificate that a client has shown in its TLS handshake, and the login that follows from it: CN is the user, each O a group. */
+import type { Duplex } from "node:stream";
+import type { TLSSocket } from "node:tls";
+import { isUserName } from "../../base/access/check.js";
+import { type Login, NO_LOGIN } from "../../base/access/model.js";
+import type { AccessRules } from "../../base/access/rules.js";
+import { JangadaError } from "../../base/errors.js";
+import type { ClientCertificate } from "./credentials.js";
+import { conferredGroups } from "./token-claims.js";
+
+const EXPIRED = "or its issuer has expired; issue a new one";
+const CAUSES: Readonly<Record<string, string>> = {
+  CERT_HAS_EXPIRED: EXPIRED,
+  CERT_NOT_YET_VALID: "is not valid yet; check the clocks of the node and of the authority",
+  // The chain reached a listed intermediate that `trustedPems` did not mark.
+  UNABLE_TO_GET_ISSUER_CERT:
+    "has an issuer in --tls-client-ca that has expired, is not valid yet or is not meant for clients; renew that issuer",
+  INVALID_PURPOSE: "is not meant for clients; issue one with the extended key usage clientAuth",
+};
+
+const shown = new WeakMap<Duplex, ClientCertificate>();
+
+/** To be called at the end of the handshake. A resumed session has the certificate and the verdict of its first handshake. */
+export function noteCertificate(socket: TLSSocket): void {
+  const { raw, subject, valid_to: validTo } = socket.getPeerCertificate();
+  // `authorized` alone would not do: it is true for a resumed TLS 1.3 session without any certificate.
+  if (raw === undefined) return;
+  shown.set(socket, {
+    kind: "certificate",
+    failure: socket.authorized ? null : String(socket.authorizationError),
+    commonNames: [subject?.CN ?? []].flat(),
+    organizations: [subject?.O ?? []].flat(),
+    expiresAtMs: Date.parse(validTo),
+  });
+}
+
+export function certificateOf(socket: Duplex): ClientCertificate | null {
+  return shown.get(socket) ?? null;
+}
+
+/** Throws `login_failed`. */
+export function certificateLogin(certificate: ClientCertificate, rules: AccessRules, nowMs: number): Login {
+  const { failure, commonNames, organizations, expiresAtMs } = certificate;
+  if (failure !== null) {
+    const remedy =
+      "use one from an authority in --tls-client-ca, and send its intermediates with it; where that file lists an intermediate, its root alone is not enough";
+    refuse(CAUSES[failure] ?? `is not trusted (${failure}); ${remedy}`);
+  }
+  if (!(expiresAtMs > nowMs)) refuse(EXPIRED);
+  // Directories put containers first: CN=Users, CN=alice. Guessing could give two clients one name.
+  const [user = ""] = commonNames;
+  if (commonNames.length > 1 || !isUserName(user))
+    refuse("names no user; issue one with a single common name (CN) that does not begin with @");
+  if (rules.user(user)?.password)
+    refuse(`names ${JSON.stringify(user)}, a user with a password; send the password, or use another name`);
+  const groups = conferredGroups(organizations);
+  return { ...NO_LOGIN, by: "certificate", user, groups, revision: rules.revision, expiresAtMs };
+}
+
+function refuse(cause: string): never {
+  throw new JangadaError("login_failed", `the client certificate ${cause}`);
+}

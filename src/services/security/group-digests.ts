@@ -1,0 +1,58 @@
+/** A short form for groups whose names do not fit into a cookie, such as the 200 ids that Microsoft Entra may send. */
+import { createHmac } from "node:crypto";
+import { isGroupName } from "../../base/access/check.js";
+import type { Login } from "../../base/access/model.js";
+import type { AccessRules } from "../../base/access/rules.js";
+
+/** Enough, because the digest has a secret key: a name that collides with another group's cannot be searched for. */
+const DIGEST_BYTES = 8;
+
+function digestOf(group: string, key: string): Buffer {
+  return createHmac("sha256", key).update(`group ${group}`).digest().subarray(0, DIGEST_BYTES);
+}
+
+export function digestsOf(groups: readonly string[], key: string): string {
+  return Buffer.concat(groups.map((group) => digestOf(group, key))).toString("base64url");
+}
+
+/** Finds the names again among the groups that have grants or limits. No other group makes a difference to a login's rights. */
+export class GroupDigests {
+  readonly #rules: () => AccessRules;
+  #known = { revision: -1, byDigest: new Map<bigint, string>() };
+
+  constructor(rules: () => AccessRules) {
+    this.#rules = rules;
+  }
+
+  /** Its `groups` follow the rules, so a later grant also reaches the streams and connections that hold this login. */
+  loginWith(login: Login, digests: string): Login {
+    const bytes = Buffer.from(digests, "base64url");
+    let found = { revision: -1, groups: login.groups };
+    const groups = (): readonly string[] => {
+      const { revision } = this.#rules();
+      if (found.revision !== revision) found = { revision, groups: this.#namesOf(bytes) };
+      return found.groups;
+    };
+    return {
+      ...login,
+      get groups() {
+        return groups();
+      },
+    };
+  }
+
+  #namesOf(digests: Buffer): string[] {
+    const rules = this.#rules();
+    if (this.#known.revision !== rules.revision) {
+      const named = [...rules.subjects()].filter(isGroupName);
+      const byDigest = new Map(named.map((group) => [digestOf(group, rules.key).readBigUInt64BE(), group]));
+      this.#known = { revision: rules.revision, byDigest };
+    }
+    const names: string[] = [];
+    for (let at = 0; at < digests.length; at += DIGEST_BYTES) {
+      const name = this.#known.byDigest.get(digests.readBigUInt64BE(at));
+      if (name !== undefined) names.push(name);
+    }
+    return names;
+  }
+}

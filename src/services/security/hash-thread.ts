@@ -1,0 +1,83 @@
+/** One thread for slow hashes, which runs only while it has work. Node's own pool is left to the Raft log. */
+import { Worker } from "node:worker_threads";
+import { asError } from "../../../common/errors.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.js";
+import { JangadaError } from "../../base/errors.js";
+import { loginLimits } from "../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import { threadProgram } from "../../base/runtime/package.js";
+import type { HashJob } from "./hash-worker.js";
+
+interface Caller {
+  resolve(digest: Uint8Array): void;
+  reject(error: Error): void;
+}
+
+export class HashThread {
+  readonly #program = threadProgram("hash");
+  readonly #clock: Clock;
+  readonly #log: RateLimitedLog;
+  readonly #callers: Caller[] = [];
+  #worker: Worker | null = null;
+  #cancelIdle: Cancel | null = null;
+  #isClosed = false;
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#log = new RateLimitedLog(logger, clock);
+  }
+
+  /** Rejects with `not_ready` when the thread fails. The next job starts a new one. */
+  digest(job: HashJob): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      this.#callers.push({ resolve, reject });
+      this.#cancelIdle?.();
+      if (this.#isClosed) return this.#end();
+      try {
+        this.#worker ??= this.#start();
+        this.#worker.postMessage(job);
+      } catch (error) {
+        this.#fail(error);
+      }
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#end();
+  }
+
+  #start(): Worker {
+    // Without the process's options, so that modules preloaded for the node do not run here.
+    const worker = new Worker(this.#program, { eval: true, execArgv: [], env: {} });
+    worker.on("message", (digest: Uint8Array) => {
+      if (worker !== this.#worker) return;
+      this.#callers.shift()?.resolve(digest);
+      if (this.#callers.length === 0)
+        this.#cancelIdle = this.#clock.after(loginLimits.hashThreadIdleMs, () => this.#end());
+    });
+    worker.on("error", (error) => {
+      if (worker === this.#worker) this.#fail(error);
+    });
+    return worker;
+  }
+
+  #fail(error: unknown): void {
+    this.#log.warn("thread", { reason: asError(error).message }, "the thread that hashes passwords failed");
+    this.#end();
+  }
+
+  #end(): void {
+    this.#cancelIdle?.();
+    void this.#worker?.terminate();
+    this.#worker = null;
+    for (const { reject } of this.#callers.splice(0)) {
+      reject(
+        new JangadaError("not_ready", "the node cannot check passwords now; try again", {
+          retryAfterSeconds: 1,
+        }),
+      );
+    }
+  }
+}

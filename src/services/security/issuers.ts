@@ -1,0 +1,143 @@
+/** The settings of an issuer of tokens, checked as an administrator gives them. */
+import { isUtf8 } from "node:buffer";
+import { createPublicKey } from "node:crypto";
+import { isUserName } from "../../base/access/check.js";
+import { JangadaError } from "../../base/errors.js";
+import { loginLimits } from "../../base/limits/limits.js";
+import { markedEncoding } from "../../config/encoding.js";
+import { isLoopback } from "../../config/hosts.js";
+import { ALGORITHMS, isHmac, isRecord, type JWK, usableKeys } from "./token-keys.js";
+
+export interface IssuerSettings {
+  /** Must be in a token's `aud`, or be the `client_id` of a token without one. */
+  readonly audience: string;
+  readonly algorithms: string[];
+  /** Either these or `jwksUrl`. */
+  readonly keys?: JWK[];
+  readonly jwksUrl?: string;
+  /** "sub" by default. */
+  readonly userClaim?: string;
+  /** Without it, tokens confer no groups. */
+  readonly groupsClaim?: string;
+  /** Keeps the users of several issuers apart. */
+  readonly userPrefix?: string;
+}
+
+const OPTIONAL_TEXTS = ["userClaim", "groupsClaim", "userPrefix"] as const;
+const FIELDS: readonly string[] = ["audience", "algorithms", "keys", "jwksUrl", ...OPTIONAL_TEXTS];
+const PEM_BLOCK = /-----BEGIN ([A-Z ]*(?:KEY|CERTIFICATE))-----.*?-----END \1-----/gs;
+
+function refuse(detail: string): never {
+  throw new JangadaError("invalid_request", detail);
+}
+
+/** Gives the fields in a fixed order, so that equal settings are equal JSON. Throws `invalid_request`. */
+export function checkIssuer(given: unknown): IssuerSettings {
+  if (!isRecord(given)) refuse("an issuer is an object with audience, algorithms, and keys or jwksUrl");
+  const unknown = Object.keys(given).find((field) => !FIELDS.includes(field));
+  if (unknown !== undefined)
+    refuse(`an issuer has no ${JSON.stringify(unknown.slice(0, 100))}; its fields are ${FIELDS.join(", ")}`);
+  const { keys, jwksUrl } = given;
+  const audience = checkText("audience", given["audience"]);
+  const algorithms = checkAlgorithms(given["algorithms"]);
+  if ((keys === undefined) === (jwksUrl === undefined))
+    refuse("an issuer needs either keys or a JWKS address");
+  const source =
+    keys === undefined ? { jwksUrl: checkUrl(jwksUrl, algorithms) } : { keys: checkKeys(keys, algorithms) };
+  const texts: Partial<Record<(typeof OPTIONAL_TEXTS)[number], string>> = {};
+  for (const field of OPTIONAL_TEXTS) {
+    if ((given[field] ?? "") !== "") texts[field] = checkText(field, given[field]);
+  }
+  if (!isUserName(`${texts.userPrefix ?? ""}x`))
+    refuse("userPrefix must be the beginning of a user's name, such as partner-");
+  return { audience, algorithms, ...source, ...texts };
+}
+
+/** Leaves out `keys` where they are shared secrets. */
+export function withoutSecrets(settings: IssuerSettings): IssuerSettings {
+  const { keys: _secrets, ...rest } = settings;
+  return settings.algorithms.some(isHmac) ? rest : settings;
+}
+
+/** Reads PEM keys or certificates, a JWK, a JWKS or a shared secret. Of a private key it gives the public part. Throws `invalid_request`. */
+export function keysOfFile(bytes: Uint8Array, algorithms: readonly string[]): JWK[] {
+  const pinned = checkAlgorithms(algorithms);
+  const encoding = markedEncoding(bytes);
+  const text = new TextDecoder(encoding ?? "utf-8").decode(bytes);
+  if (/^[\s[]*\{\s*"/.test(text)) return checkKeys(keysOfJson(text), pinned);
+  if (!pinned.some(isHmac)) return checkKeys(keysOfPem(text), pinned);
+  const isText = encoding !== null || isUtf8(bytes);
+  const secret = isText ? Buffer.from(text.replace(/[\r\n]+$/, "")) : Buffer.from(bytes);
+  return checkKeys([{ kty: "oct", k: secret.toString("base64url") }], pinned);
+}
+
+function keysOfJson(text: string): unknown {
+  try {
+    const parsed: JWK = JSON.parse(text);
+    return Array.isArray(parsed) ? parsed : (parsed["keys"] ?? [parsed]);
+  } catch {
+    // The parser's message would quote the file.
+    return refuse("the key file begins like JSON but is not valid JSON");
+  }
+}
+
+function keysOfPem(text: string): JWK[] {
+  const blocks =
+    text.match(PEM_BLOCK) ??
+    refuse("the key file has no PEM key or certificate (-----BEGIN PUBLIC KEY-----), JWK or JWKS");
+  if (text.includes("ENCRYPTED"))
+    refuse("the key is encrypted; give its public part: openssl pkey -in FILE -pubout");
+  // In a chain, the certificates after the first belong to authorities, whose keys must not sign tokens.
+  const [, ...authorities] = blocks.filter((block) => block.includes("CERTIFICATE-----"));
+  try {
+    return blocks
+      .filter((block) => !authorities.includes(block))
+      .map((block) => createPublicKey(block).export({ format: "jwk" }));
+  } catch {
+    return refuse("a PEM block of the key file is damaged, or is not an RSA, EC or Ed25519 key");
+  }
+}
+
+function checkText(field: string, value: unknown): string {
+  if (typeof value === "string" && /^\P{Cc}{1,2048}$/u.test(value)) return value;
+  return refuse(`${field} must be a text of 1 to 2048 characters, without control characters`);
+}
+
+function checkAlgorithms(given: unknown): string[] {
+  const detail = `algorithms must list one or more of ${ALGORITHMS.join(", ")}`;
+  if (!Array.isArray(given) || given.length === 0) refuse(detail);
+  const names = new Set(given.map((name) => (typeof name === "string" ? name.trim().toLowerCase() : "")));
+  const algorithms = ALGORITHMS.filter((name) => names.has(name.toLowerCase()));
+  if (algorithms.length < names.size) refuse(detail);
+  if (algorithms.some(isHmac) && !algorithms.every(isHmac)) {
+    refuse(
+      "an issuer signs either with a shared secret (HS256, HS384, HS512) or with a private key; pin one kind",
+    );
+  }
+  return algorithms;
+}
+
+function checkKeys(given: unknown, algorithms: readonly string[]): JWK[] {
+  if (!Array.isArray(given) || given.length === 0 || given.length > loginLimits.issuerKeysMax) {
+    refuse(`keys must list 1 to ${loginLimits.issuerKeysMax} JWKs`);
+  }
+  const { keys, problem } = usableKeys(given, algorithms);
+  return problem === null ? keys.map(({ jwk }) => jwk) : refuse(problem);
+}
+
+function checkUrl(given: unknown, algorithms: readonly string[]): string {
+  if (algorithms.some(isHmac)) refuse("a JWKS address serves public keys; give a shared secret as a key");
+  const text = checkText("jwksUrl", given);
+  const url = URL.canParse(text) ? new URL(text) : null;
+  const isLocal = url?.protocol === "http:" && isLoopback(url.hostname.replace(/^\[|\]$/g, ""));
+  if (url === null || (url.protocol !== "https:" && !isLocal)) {
+    refuse(
+      "the JWKS address must begin with https://, or with http:// for localhost; otherwise give the keys as a file",
+    );
+  }
+  if (url.username !== "" || url.password !== "")
+    refuse("the JWKS address must not contain a name or a password");
+  if (url.pathname.endsWith("/openid-configuration"))
+    refuse("that is the issuer's discovery document; give the address in its jwks_uri");
+  return url.href;
+}

@@ -1,0 +1,193 @@
+/** The keys behind a JWKS address, fetched from the first token on. Unlike jose's own key set, it outlasts an outage and bounds the answer. */
+import http, { type IncomingMessage } from "node:http";
+import https from "node:https";
+import { brotliDecompressSync, unzipSync } from "node:zlib";
+import { asError } from "../../../common/errors.js";
+import { loginLimits } from "../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import { urgentLookup } from "../../base/runtime/resolver.js";
+import { isRecord, type TokenKey, usableKeys } from "./token-keys.js";
+
+const { issuerKeysMax, jwksBytesMax, jwksFreshMs, jwksOutageMs, jwksPauseMs, jwksTimeoutMs } = loginLimits;
+const NEVER = Number.NEGATIVE_INFINITY;
+/** The issuer says that it has no keys here. Any other failure is an outage. */
+const GONE_STATUSES = [404, 410];
+
+export interface JwksOptions {
+  readonly url: string;
+  readonly algorithms: readonly string[];
+  readonly clock: Clock;
+  /** False once the issuer is removed or has other settings. */
+  isInUse(): boolean;
+  onFailure(reason: string): void;
+  /** `hasWithdrawn` may have become true for some keys. */
+  onWithdrawal(): void;
+}
+
+export class Jwks {
+  readonly #options: JwksOptions;
+  /** `null` until the issuer has said which keys it has. */
+  #keys: readonly TokenKey[] | null = null;
+  #fetching: Promise<void> | null = null;
+  #fetchedAtMs = NEVER;
+  #failedAtMs = NEVER;
+  #missedAtMs = NEVER;
+  #goneSinceMs: number | null = null;
+  #cancelNext: Cancel | null = null;
+  #isClosed = false;
+
+  constructor(options: JwksOptions) {
+    this.#options = options;
+  }
+
+  /** A key stays the same object for as long as the issuer lists it. */
+  get keys(): readonly TokenKey[] {
+    return this.#ageMs(this.#fetchedAtMs) < jwksOutageMs ? (this.#keys ?? []) : [];
+  }
+
+  get isDown(): boolean {
+    return this.#failedAtMs !== NEVER;
+  }
+
+  /** Whether the logins that this key has proved must end. An outage ends none. */
+  hasWithdrawn(keyId: string): boolean {
+    return this.#keys?.every(({ id }) => id !== keyId) ?? false;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelNext?.();
+  }
+
+  /** Fetches the keys if they are old. Gives a promise if the login has to wait for that, which in a known outage it does not. */
+  refresh(): Promise<void> | null {
+    if (this.#ageMs(this.#fetchedAtMs) < jwksFreshMs) return null;
+    const fetching = this.#fetch();
+    return this.#ageMs(this.#failedAtMs) < jwksFreshMs ? null : fetching;
+  }
+
+  /** For a token that fits no key: the issuer may have a new one. */
+  lookAgain(): Promise<void> | null {
+    if (this.#ageMs(this.#missedAtMs) < jwksPauseMs) return this.#fetching;
+    this.#missedAtMs = this.#options.clock.monotonicMs();
+    return this.#fetch();
+  }
+
+  #ageMs(atMs: number): number {
+    return this.#options.clock.monotonicMs() - atMs;
+  }
+
+  #fetch(): Promise<void> | null {
+    if (this.#ageMs(this.#failedAtMs) >= jwksPauseMs) this.#fetching ??= this.#load();
+    return this.#fetching;
+  }
+
+  async #load(): Promise<void> {
+    const { url, clock, onFailure } = this.#options;
+    const late = new AbortController();
+    const cancel = clock.after(jwksTimeoutMs, () =>
+      late.abort(new Error(`no answer within ${jwksTimeoutMs / 1_000} s`)),
+    );
+    try {
+      const answer = await download(new URL(url), late.signal);
+      if (typeof answer === "number") this.#takeGone(answer);
+      else this.#takeSet(keysOfBody(answer));
+    } catch (thrown) {
+      this.#failedAtMs = clock.monotonicMs();
+      const cause: NodeJS.ErrnoException = asError(late.signal.reason ?? thrown);
+      onFailure(cause.message || String(cause.code));
+    } finally {
+      cancel();
+      this.#fetching = null;
+      this.#fetchLater();
+    }
+  }
+
+  /** Open connections show no token again, so without this a withdrawal could go unnoticed. */
+  #fetchLater(): void {
+    const { clock, isInUse } = this.#options;
+    this.#cancelNext?.();
+    if (this.#isClosed) return;
+    this.#cancelNext = clock.after(jwksFreshMs, () => {
+      if (isInUse()) void this.#fetch();
+    });
+  }
+
+  /** A set replaces the keys even if none of its own is usable: it still says that the old ones are withdrawn. */
+  #takeSet(listed: readonly unknown[]): void {
+    const { algorithms, clock, onFailure } = this.#options;
+    const { keys, problem } = usableKeys(listed.slice(0, issuerKeysMax), algorithms);
+    this.#fetchedAtMs = clock.monotonicMs();
+    this.#failedAtMs = NEVER;
+    this.#goneSinceMs = null;
+    this.#replace(keys);
+    if (problem !== null) onFailure(`${problem}; the issuer's tokens are refused`);
+    else if (listed.length > issuerKeysMax)
+      onFailure(`the answer has more than ${issuerKeysMax} keys; the further ones are not used`);
+  }
+
+  /** Tokens are refused at once. Open connections get a second look, because some proxies answer 404 while the issuer restarts. */
+  #takeGone(status: number): void {
+    const { clock, onFailure } = this.#options;
+    this.#fetchedAtMs = NEVER;
+    this.#failedAtMs = clock.monotonicMs();
+    this.#goneSinceMs ??= this.#failedAtMs;
+    if (this.#ageMs(this.#goneSinceMs) >= jwksFreshMs) this.#replace([]);
+    onFailure(`status ${status}; the issuer's tokens are refused until the address serves keys`);
+  }
+
+  #replace(keys: readonly TokenKey[]): void {
+    const before = this.#keys;
+    const known = new Map(before?.map((key) => [JSON.stringify(key.jwk), key]));
+    this.#keys = keys.map((key) => known.get(JSON.stringify(key.jwk)) ?? key);
+    // Before the first answer, cookies from other nodes were taken without a look at their key.
+    if (before?.some(({ id }) => this.hasWithdrawn(id)) ?? true) this.#options.onWithdrawal();
+  }
+}
+
+/** The body, or one of `GONE_STATUSES`. Not by `fetch`, whose look-up could take the thread that is kept for peers. */
+async function download(url: URL, signal: AbortSignal): Promise<Buffer | number> {
+  const headers = { accept: "application/json, application/jwk-set+json", "user-agent": "jangada" };
+  // The global agent goes through a proxy under NODE_USE_ENV_PROXY, which may be the only way to the issuer.
+  const options = { signal, headers: { ...headers, connection: "close" }, lookup: urgentLookup };
+  const response = await new Promise<IncomingMessage>((resolve, reject) =>
+    (url.protocol === "https:" ? https : http).get(url, options, resolve).on("error", reject),
+  );
+  const status = response.statusCode ?? 0;
+  if (status !== 200) {
+    response.destroy();
+    if (GONE_STATUSES.includes(status)) return status;
+    // A redirect could lead to plain HTTP, or to a host that the administrator did not name.
+    throw new Error(
+      status >= 300 && status < 400 ? "the address redirects; give the final one" : `status ${status}`,
+    );
+  }
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of response) {
+    bytes += chunk.length;
+    if (bytes > jwksBytesMax) throw new Error(`the answer has more than ${jwksBytesMax} bytes`);
+    chunks.push(chunk);
+  }
+  // A store of static files sends a compressed one as it is, also to those who have not asked for that.
+  const coding = response.headers["content-encoding"] ?? "";
+  const unpack = /gzip|deflate/i.test(coding)
+    ? unzipSync
+    : /^br$/i.test(coding)
+      ? brotliDecompressSync
+      : null;
+  const body = Buffer.concat(chunks);
+  return unpack?.(body, { maxOutputLength: jwksBytesMax }) ?? body;
+}
+
+function keysOfBody(body: Buffer): unknown[] {
+  let parsed: unknown;
+  try {
+    parsed = JSON.parse(new TextDecoder().decode(body));
+  } catch {
+    throw new Error("the answer is not JSON");
+  }
+  const keys = isRecord(parsed) ? parsed["keys"] : null;
+  if (!Array.isArray(keys)) throw new Error('the answer has no list of "keys"');
+  return keys;
+}

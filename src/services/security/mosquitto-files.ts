@@ -1,0 +1,240 @@
+/** mosquitto's password file and ACL file as changes of access. */
+import { isUserName } from "../../base/access/check.js";
+import {
+  type AccessChange,
+  type AccessGrant,
+  ANONYMOUS,
+  EVERYONE,
+  type Right,
+  USERS,
+} from "../../base/access/model.js";
+import { JangadaError } from "../../base/errors.js";
+import { isTopicFilter } from "../../base/topic-names/topic-name.js";
+import { type Acl, type AclRule, AclTranslation, type Difference, type Sink } from "./mosquitto-acl.js";
+import { isPasswordHash } from "./passwords.js";
+
+export interface MosquittoFiles {
+  readonly passwords?: string | undefined;
+  readonly acl?: string | undefined;
+  /** mosquitto's `allow_anonymous`. */
+  readonly anonymous?: boolean | undefined;
+}
+
+/** The cluster that takes the import. */
+export interface ImportTarget {
+  /** Then a password file alone grants nothing: importing new passwords must not undo the rules. */
+  readonly hasGrants: boolean;
+  readonly users: Iterable<string>;
+  /** The most changes that are made at once. */
+  readonly entriesMax: number;
+}
+
+export interface Imported {
+  readonly changes: readonly AccessChange[];
+  /** By line; at most `DIFFERENCES_MAX`. */
+  readonly differences: readonly Difference[];
+  readonly differenceCount: number;
+}
+
+/** Takes a line, and gives its problem if it has one. A problem never quotes the line, which may hold a password. */
+type LineReader = (line: string, number: number) => string | undefined;
+
+const PROBLEMS_SHOWN_MAX = 10;
+/** With the comments, blank lines and `user` lines around it. */
+const LINES_PER_ENTRY = 4;
+const DIFFERENCES_MAX = 1_000;
+const BAD_NAME = "the user's name is empty or too long, begins with @, or has a control character";
+const RIGHTS: ReadonlyMap<string, readonly Right[]> = new Map([
+  ["read", ["read"]],
+  ["write", ["write"]],
+  ["readwrite", ["read", "write"]],
+  ["deny", []],
+]);
+/** mosquitto without an ACL file allows everything. */
+const WITHOUT_ACL = [
+  ["read", "#"],
+  ["write", "#"],
+  ["read", "$SYS/#"],
+] as const;
+const QUOTED = /^["'“‘].*["'”’]$/;
+const COMMENT = /[ \t]#/;
+
+/** What an import has found so far. Every part is bounded. */
+class Findings implements Sink {
+  readonly changes = new Map<string, AccessChange>();
+  readonly differences: Difference[] = [];
+  readonly problems: string[] = [];
+  differenceCount = 0;
+  #problemCount = 0;
+  readonly #entriesMax: number;
+
+  constructor(entriesMax: number) {
+    this.#entriesMax = entriesMax;
+  }
+
+  add(key: string, change: AccessChange): void {
+    this.changes.set(key, change);
+    this.assertRoom(this.changes.size, 1, "users and grants");
+  }
+
+  grant(grant: AccessGrant): void {
+    this.add(`${grant.to}\0${grant.right}\0${grant.filter}`, { op: "grant", ...grant });
+  }
+
+  differs(line: number, detail: string, offers: Difference["offers"] = []): void {
+    this.differenceCount += 1;
+    if (this.differenceCount <= DIFFERENCES_MAX) this.differences.push({ line, detail, offers });
+  }
+
+  problem(text: string): void {
+    this.#problemCount += 1;
+    if (this.#problemCount <= PROBLEMS_SHOWN_MAX) this.problems.push(text);
+  }
+
+  assertRoom(count: number, perEntry: number, noun: string): void {
+    if (count <= this.#entriesMax * perEntry) return;
+    this.problems.push(
+      `the files have more than ${this.#entriesMax * perEntry} ${noun}, the most that this node's heap holds at once`,
+    );
+    this.assertSound();
+  }
+
+  assertSound(): void {
+    if (this.problems.length === 0) return;
+    const more = this.#problemCount - PROBLEMS_SHOWN_MAX;
+    const all = more > 0 ? [...this.problems, `and ${more} more`] : this.problems;
+    throw new JangadaError("invalid_request", `nothing was imported: ${all.join("; ")}`);
+  }
+}
+
+/** Throws `invalid_request` with the file and number of each bad line. */
+export function importOfMosquitto(
+  { passwords, acl, anonymous = false }: MosquittoFiles,
+  { hasGrants, users, entriesMax }: ImportTarget,
+): Imported {
+  const found = new Findings(entriesMax);
+  if (passwords === undefined && acl === undefined)
+    found.problem("give a password file, an ACL file or both");
+  const lineOfUser = new Map<string, number>();
+  const rules: Acl = { topics: new Map(), patterns: [] };
+  if (passwords !== undefined)
+    readLines("password file", passwords, passwordReader(lineOfUser, found), found);
+  if (acl !== undefined) readLines("ACL file", acl, aclReader(rules, found), found);
+  found.assertSound();
+  if (acl !== undefined) {
+    const subjects = new Set([...lineOfUser.keys(), ...rules.topics.keys(), ...users, ANONYMOUS]);
+    if (!anonymous) subjects.delete(ANONYMOUS);
+    new AclTranslation(rules, subjects, found).run();
+  } else if (!hasGrants) {
+    for (const [right, filter] of WITHOUT_ACL)
+      found.grant({ to: anonymous ? EVERYONE : USERS, right, filter });
+  }
+  const { changes, differences, differenceCount } = found;
+  return {
+    changes: [...changes.values()],
+    differences: differences.sort((a, b) => a.line - b.line),
+    differenceCount,
+  };
+}
+
+function readLines(file: string, text: string, read: LineReader, found: Findings): void {
+  if (text.includes("\0")) {
+    found.problem(`the ${file} is not UTF-8 text (convert the file)`);
+    return;
+  }
+  let [number, isEmpty] = [0, true];
+  // Not `split`: its list for a file of line ends alone would fill the heap.
+  for (const [raw] of text.matchAll(/[^\r\n]*(?:\r\n?|\n|$)/g)) {
+    number += 1;
+    found.assertRoom(number, LINES_PER_ENTRY, "lines");
+    // `trim` also removes a byte-order mark.
+    const line = raw.trim();
+    if (line === "" || line.startsWith("#")) continue;
+    isEmpty = false;
+    const problem = line.includes("\ufffd") ? "it is not UTF-8 (convert the file)" : read(line, number);
+    if (problem !== undefined) found.problem(`${file}, line ${number}: ${problem}`);
+  }
+  if (isEmpty) found.problem(`the ${file} is empty`);
+}
+
+function passwordReader(lineOf: Map<string, number>, found: Findings): LineReader {
+  return (line, number) => {
+    // mosquitto ignores a third field.
+    const [name = "", password = ""] = line.split(":", 2).map((field) => field.trim());
+    if (password === "")
+      return /^(user|topic|pattern)\s/.test(line)
+        ? "expected NAME:HASH, but this is a line of an ACL file"
+        : "expected NAME:HASH";
+    if (!isUserName(name)) return BAD_NAME;
+    if (lineOf.has(name)) return `the same user is in line ${lineOf.get(name)}`;
+    lineOf.set(name, number);
+    if (isPasswordHash(password)) {
+      found.add(name, { op: "set-user", name, password });
+      return undefined;
+    }
+    if (/^["'“‘]\$|^\$.*["'”’]$/.test(password)) return "mosquitto's files have no quotes (remove them)";
+    if (!/^\$(6|7|argon2id)\$/.test(password))
+      return "expected a $6$, $7$ or $argon2id$ hash (mosquitto_passwd -U hashes a file of plain passwords)";
+    if (COMMENT.test(password)) return "a comment needs a line of its own";
+    return "the hash is cut short, damaged or too costly (set it again with mosquitto_passwd)";
+  };
+}
+
+function aclReader({ topics, patterns }: Acl, found: Findings): LineReader {
+  const rulesOf = (subject: string): AclRule[] => {
+    const rules = topics.get(subject) ?? [];
+    topics.set(subject, rules);
+    return rules;
+  };
+  // `topic` lines before the first `user` line are for clients without a name.
+  let subject = ANONYMOUS;
+  return (line, number) => {
+    const [written, rest] = firstWord(line);
+    const keyword = written.toLowerCase();
+    if (keyword === "user") {
+      if (!isUserName(rest)) return BAD_NAME;
+      subject = rest;
+      rulesOf(subject);
+      if (QUOTED.test(rest) || COMMENT.test(rest))
+        found.differs(
+          number,
+          `the user is named ${JSON.stringify(rest)}, as for mosquitto, whose files have no quotes and no comments after a name`,
+        );
+      return undefined;
+    }
+    if (keyword !== "topic" && keyword !== "pattern")
+      return /^[^:]+:\$/.test(line)
+        ? "expected user, topic or pattern, but this is a line of a password file"
+        : "expected user, topic or pattern";
+    const rule = ruleOf(rest, keyword === "pattern");
+    if (typeof rule === "string") return rule;
+    if (QUOTED.test(rule.filter))
+      found.differs(number, "the quotes are a part of the topic, as for mosquitto");
+    (keyword === "pattern" ? patterns : rulesOf(subject)).push({ line: number, ...rule });
+    return undefined;
+  };
+}
+
+/** The rule after `topic` or `pattern`, or its problem. */
+function ruleOf(text: string, isPattern: boolean): Omit<AclRule, "line"> | string {
+  const [word, tail] = firstWord(text);
+  // mosquitto would take `topic read` for a topic of that name. It is more likely a line that was cut short.
+  if (tail === "" && (word === "" || RIGHTS.has(word))) return "the topic is missing";
+  const rights = RIGHTS.get(tail === "" ? "readwrite" : word.toLowerCase());
+  const written = tail || word;
+  const isValid = isTopicFilter(written);
+  if (rights === undefined && !tail.startsWith("#"))
+    return "expected read, write, readwrite or deny before the topic";
+  if (rights === undefined || (!isValid && COMMENT.test(written)))
+    return "the topic filter is not valid (a comment needs a line of its own)";
+  if (!isValid && QUOTED.test(written))
+    return "the topic filter is not valid (mosquitto's files have no quotes)";
+  const filter = isValid && written.replace(isPattern ? /%(?![uc])/g : /%/g, "%%");
+  return filter && isTopicFilter(filter) ? { rights, filter } : "the topic filter is not valid";
+}
+
+/** The rest may contain spaces. */
+function firstWord(text: string): readonly [word: string, rest: string] {
+  const end = text.search(/[ \t]/);
+  return end === -1 ? [text, ""] : [text.slice(0, end), text.slice(end).trim()];
+}

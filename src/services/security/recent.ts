@@ -1,0 +1,41 @@
+/** A table that keeps the entries used last. It forgets the older half at once, which costs less than an exact order. */
+import { loginLimits } from "../../base/limits/limits.js";
+
+export class Recent<Value> {
+  #newer = new Map<string, Value>();
+  #older = new Map<string, Value>();
+  #newerWeight = 0;
+  readonly #weightMax: number;
+  readonly #weigh: (value: Value) => number;
+
+  /** By default each entry weighs 1. */
+  constructor(weightMax = loginLimits.rememberedMax, weigh: (value: Value) => number = () => 1) {
+    this.#weightMax = weightMax;
+    this.#weigh = weigh;
+  }
+
+  get(key: string): Value | undefined {
+    const newer = this.#newer.get(key);
+    if (newer !== undefined) return newer;
+    const older = this.#older.get(key);
+    if (older !== undefined) this.set(key, older);
+    return older;
+  }
+
+  set(key: string, value: Value): void {
+    this.delete(key);
+    this.#newer.set(key, value);
+    this.#newerWeight += this.#weigh(value);
+    if (2 * this.#newerWeight < this.#weightMax) return;
+    this.#newerWeight = 0;
+    this.#older = this.#newer;
+    this.#newer = new Map();
+  }
+
+  delete(key: string): void {
+    const newer = this.#newer.get(key);
+    if (newer !== undefined) this.#newerWeight -= this.#weigh(newer);
+    this.#newer.delete(key);
+    this.#older.delete(key);
+  }
+}

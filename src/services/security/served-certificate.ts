@@ -1,0 +1,240 @@
+/** The node's certificate and client authorities, taken anew when their files change. */
+import type { X509Certificate } from "node:crypto";
+import { type FSWatcher, watch } from "node:fs";
+import { basename, dirname, resolve } from "node:path";
+import type { SecureContextOptions } from "node:tls";
+import { asError } from "../../../common/errors.js";
+import { RestingTimer } from "../../../common/resting-timer.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import { clientAuthorities, ROOT_IN_DOUBT, rootsInDoubt, trustedPems } from "./authorities.js";
+import {
+  authoritiesOf,
+  type CertificatePair,
+  pairOf,
+  readPairFiles,
+  readTlsFile,
+  type TlsFile,
+} from "./certificate-files.js";
+
+export interface ServedCertificateOptions {
+  readonly tlsCert: string;
+  readonly tlsKey: string | null;
+  readonly tlsClientCa: string | null;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const DAY_MS = 86_400_000;
+const WARNING_MS = 14 * DAY_MS;
+/** A certificate and its key are written one after the other, so a failure is logged only when it has lasted for this many looks. */
+const LOOKS_BEFORE_LOG = 3;
+
+/** Compares contents, because events of the file system miss swapped links and mounted folders. */
+class Watched<Files extends TlsFile[], Value> {
+  readonly #read: () => Promise<Files>;
+  readonly #parse: (...files: Files) => Value;
+  #taken: Buffer | null = null;
+  #failure = { reason: "", looks: 0 };
+
+  constructor(read: () => Promise<Files>, parse: (...files: Files) => Value) {
+    this.#read = read;
+    this.#parse = parse;
+  }
+
+  async first(): Promise<Value> {
+    const files = await this.#read();
+    this.#taken = contentOf(files);
+    return this.#parse(...files);
+  }
+
+  /** Calls `take`, which may throw a refusal, if the files have changed. Gives the reason if they cannot be used. */
+  async look(logger: Logger, take: (value: Value) => void): Promise<string | null> {
+    try {
+      const files = await this.#read();
+      const content = contentOf(files);
+      if (!this.#taken?.equals(content)) take(this.#parse(...files));
+      this.#taken = content;
+      this.#failure.looks = 0;
+      return null;
+    } catch (error) {
+      const reason = asError(error).message;
+      this.#failure = { reason, looks: reason === this.#failure.reason ? this.#failure.looks + 1 : 1 };
+      if (this.#failure.looks === LOOKS_BEFORE_LOG)
+        logger.error({ reason }, "the changed TLS files cannot be used; the old certificate stays");
+      return reason;
+    }
+  }
+}
+
+function contentOf(files: readonly TlsFile[]): Buffer {
+  return Buffer.concat(files.map(({ bytes }) => bytes));
+}
+
+export interface Reloaded {
+  /** Whether a new certificate or new authorities were taken. */
+  readonly changed: boolean;
+  /** Why files cannot be used. What was read from them before stays in use. */
+  readonly failures: readonly string[];
+}
+
+export interface ServedCertificate {
+  pair(): CertificatePair;
+  /** Only a worker is given `ticketKeys`, by its node. */
+  material(): Pick<SecureContextOptions, "cert" | "key" | "ca" | "ticketKeys">;
+  /** Looks at the files and at the expiry until it is cancelled. */
+  watch(onChange: () => void): Cancel;
+  /** Reads the files now, after a look that is under way. Never rejects. */
+  reload(): Promise<Reloaded>;
+}
+
+/** Rejects with `ConfigError`. An expired certificate does not stop the start: the cluster may need this node's vote. */
+export async function loadCertificate(options: ServedCertificateOptions): Promise<ServedCertificate> {
+  const { tlsCert, tlsKey, tlsClientCa, clock, logger } = options;
+  const pairFiles = new Watched(() => readPairFiles(tlsCert, tlsKey), pairOf);
+  const caFile =
+    tlsClientCa === null
+      ? null
+      : new Watched(
+          async (): Promise<[TlsFile]> => [await readTlsFile("--tls-client-ca", tlsClientCa)],
+          (file) => clientAuthoritiesIn(file, logger),
+        );
+  let pair = await pairFiles.first();
+  // An empty list, because Node would otherwise load and trust the public authorities.
+  let authorities = (await caFile?.first()) ?? [];
+  let ca = trustedPems(authorities, "clientAuth", clock.nowMs());
+  const warn = expiryWarner(options);
+  let onChange = (): void => {};
+  const look = async (): Promise<Reloaded> => {
+    const before = { pair, ca };
+    const pairFailure = await pairFiles.look(logger, (next) => {
+      const problem = dateProblem(next, clock.nowMs());
+      if (problem !== null && dateProblem(pair, clock.nowMs()) === null) throw new Error(problem);
+      pair = next;
+      onChange();
+      logger.info(factsOf(pair), "the new TLS certificate is served");
+    });
+    const caFailure = await caFile?.look(logger, (next) => {
+      authorities = next;
+    });
+    // An intermediate also comes and goes with its dates.
+    const trusted = trustedPems(authorities, "clientAuth", clock.nowMs());
+    if (trusted.join() !== ca.join()) {
+      ca = trusted;
+      onChange();
+      logger.info({ authorities: ca.length }, "the new client CA is used");
+    }
+    warn(pair);
+    const failures = [pairFailure, caFailure].filter((reason) => typeof reason === "string");
+    return { changed: pair !== before.pair || ca !== before.ca, failures };
+  };
+  // One look at a time: a folder that hangs must not fill the thread pool that writes the log.
+  let looking: Promise<Reloaded> | null = null;
+  const lookOnce = (): Promise<Reloaded> => {
+    looking ??= look().finally(() => {
+      looking = null;
+    });
+    return looking;
+  };
+  return {
+    pair: () => pair,
+    material: () => ({ cert: pair.cert, key: pair.key, ca }),
+    watch(listener) {
+      onChange = listener;
+      warn(pair);
+      const paths = [tlsCert, tlsKey, tlsClientCa].filter((path) => path !== null);
+      return lookAfterChanges(clock, paths, () => void lookOnce());
+    },
+    async reload() {
+      const earlier = await looking;
+      const { changed, failures } = await lookOnce();
+      return { changed: changed || (earlier?.changed ?? false), failures };
+    },
+  };
+}
+
+function clientAuthoritiesIn(file: TlsFile, logger: Logger): X509Certificate[] {
+  const listed = authoritiesOf(file);
+  const trusted = clientAuthorities(listed);
+  const above = listed.filter((one) => !trusted.includes(one)).map(({ subject }) => subject);
+  if (above.length > 0)
+    logger.info(
+      { authorities: above },
+      "--tls-client-ca lists these authorities together with intermediates of theirs, so only certificates from those intermediates can log in; to accept all certificates under these authorities, remove the intermediates from the file",
+    );
+  for (const { subject } of rootsInDoubt(listed))
+    logger.warn({ authority: subject }, `this root ${ROOT_IN_DOUBT}`);
+  return trusted;
+}
+
+/** Calls `look` several times after each event of the files or their folders, and seldom otherwise. Without events it never rests. */
+function lookAfterChanges(clock: Clock, paths: readonly string[], look: () => void): Cancel {
+  let looks = 0;
+  let hasEvents = true;
+  const timer = new RestingTimer({
+    clock,
+    periodMs: limits.certificateLookMs,
+    task: () => {
+      looks += 1;
+      look();
+    },
+    restMs: () => (hasEvents && looks > LOOKS_BEFORE_LOG ? limits.certificateRestMs : 0),
+  });
+  const changed = (): void => {
+    looks = 0;
+    timer.wake();
+  };
+  const failed = (): void => {
+    hasEvents = false;
+    timer.wake();
+  };
+  const watchers: FSWatcher[] = [];
+  const follow = (path: string, onlyName?: string): void => {
+    const watcher = watch(path, { persistent: false }, (_event, name) => {
+      if (onlyName === undefined || name === onlyName) changed();
+    });
+    watchers.push(watcher.on("error", failed));
+  };
+  try {
+    for (const path of paths) {
+      follow(path);
+      follow(dirname(path));
+      // Any folder above may be a link that is swapped.
+      for (let at = resolve(dirname(path)); at !== dirname(at); at = dirname(at))
+        follow(dirname(at), basename(at));
+    }
+  } catch {
+    failed();
+  }
+  return () => {
+    timer.stop();
+    for (const watcher of watchers) watcher.close();
+  };
+}
+
+function factsOf({ names, expiresAtMs }: CertificatePair): object {
+  return { names, expiresAt: new Date(expiresAtMs).toJSON() };
+}
+
+function dateProblem({ validFromMs, expiresAtMs }: CertificatePair, nowMs: number): string | null {
+  if (expiresAtMs <= nowMs) return "the TLS certificate or its issuer has expired: renew it";
+  return validFromMs > nowMs ? "the TLS certificate is not valid yet: check this machine's clock" : null;
+}
+
+/** Warns once a day. A short-lived certificate is usually renewed with a third of its life left, so its warning waits for the last quarter. */
+export function expiresSoon({ validFromMs, expiresAtMs }: CertificatePair, nowMs: number): boolean {
+  return expiresAtMs - nowMs < Math.min(WARNING_MS, (expiresAtMs - validFromMs) / 4);
+}
+
+function expiryWarner({ clock, logger }: ServedCertificateOptions): (pair: CertificatePair) => void {
+  let last = { text: "", atMs: 0 };
+  return (pair) => {
+    const nowMs = clock.nowMs();
+    const isSoon = expiresSoon(pair, nowMs);
+    const text = dateProblem(pair, nowMs) ?? (isSoon ? "the TLS certificate expires soon: renew it" : "");
+    if (text === last.text && nowMs - last.atMs < DAY_MS) return;
+    last = { text, atMs: nowMs };
+    if (text !== "") logger.warn(factsOf(pair), text);
+  };
+}

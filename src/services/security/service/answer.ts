@@ -1,0 +1,74 @@
+/** Checks what a login service has answered. No reason quotes a value, because a service may echo the password. */
+import * as z from "zod";
+import { isUserName } from "../../../base/access/check.js";
+import { placeholderWarnings } from "../../../base/access/filters.js";
+import type { Login, OwnGrants, Right } from "../../../base/access/model.js";
+import { loginLimits } from "../../../base/limits/limits.js";
+import { isTopicFilter, utf8Bytes } from "../../../base/topic-names/topic-name.js";
+import { conferredGroups } from "../token-claims.js";
+
+/** The part of a login that the service decides. */
+export type Accepted = Pick<Login, "user" | "groups" | "expiresAtMs"> & { readonly grants: OwnGrants };
+
+/** The service has answered, but not with an answer. */
+export class InvalidAnswer extends Error {}
+
+const { answerEntriesMax, answerBytesMax } = loginLimits;
+/** Ten years. A larger number is a date, or counts milliseconds. */
+const SECONDS_MAX = 3_650 * 86_400;
+const NAME = "must be a name of 1 to 256 bytes without control characters";
+const RIGHT = 'must be "read" or "write"; for both, give two grants';
+const FILTER = "must be a topic filter, with # only as the last level and + only as a whole level";
+const SECONDS = "must be a number of seconds, at most ten years";
+const TIME = "must be a Date, or a time with a zone such as 2030-01-31T12:00:00Z; for seconds, use expiresIn";
+const TOO_MANY = `has more than ${answerEntriesMax} entries; use wildcards, or grant the rights to a group`;
+
+/** A database's id is often a number. */
+const name = z.union([z.string(), z.int().transform(String)], NAME);
+const grant = z.strictObject(
+  { right: z.enum(["read", "write"], RIGHT), filter: z.string(FILTER).refine(isTopicFilter, FILTER) },
+  "must have only right and filter",
+);
+
+/** Strict, or `{user, allowed: false}` would log in, and a misspelt expiry would last for ever. Many languages write a missing value as `null`. */
+const answerSchema = z.strictObject(
+  {
+    user: name.refine(isUserName, `${NAME}, not beginning with @`),
+    groups: z.array(name, "must be a list of names").max(answerEntriesMax, TOO_MANY).nullish(),
+    grants: z.array(grant, "must be a list of {right, filter}").max(answerEntriesMax, TOO_MANY).nullish(),
+    expiresIn: z.number(SECONDS).max(SECONDS_MAX, SECONDS).nullish(),
+    expiresAt: z.union([z.date(), z.iso.datetime({ offset: true, error: TIME })], TIME).nullish(),
+  },
+  "must be an object with only user, groups, grants, expiresIn and expiresAt",
+);
+
+/** Throws `InvalidAnswer`. `warn` gets what is valid but probably not meant. */
+export function acceptedOf(answer: unknown, nowMs: number, warn: (warning: string) => void): Accepted {
+  const checked = answerSchema.safeParse(answer);
+  if (!checked.success) {
+    const { path = [], message = "" } = checked.error.issues[0] ?? {};
+    throw new InvalidAnswer(`${path.length === 0 ? "the answer" : path.join(".")} ${message}`);
+  }
+  const { user, expiresIn, expiresAt } = checked.data;
+  const [named, given] = [checked.data.groups ?? [], checked.data.grants ?? []];
+  const filters = given.map(({ filter }) => filter);
+  if (utf8Bytes([...named, ...filters].join("")) > answerBytesMax)
+    throw new InvalidAnswer(`the groups and filters have more than ${answerBytesMax} bytes together`);
+  for (const warning of placeholderWarnings(filters)) warn(warning);
+  if (named.some((group) => conferredGroups([group]).length === 0))
+    warn("a group was left out: it has no valid name, or is built in, as @admins is");
+  const filtersOf = (wanted: Right): string[] => [
+    ...new Set(given.flatMap(({ right, filter }) => (right === wanted ? [filter] : []))),
+  ];
+  const endMs = Math.min(
+    nowMs + 1_000 * (expiresIn ?? Infinity),
+    expiresAt ? +new Date(expiresAt) : Infinity,
+  );
+  return {
+    user,
+    groups: conferredGroups(named),
+    grants: { read: filtersOf("read"), write: filtersOf("write") },
+    // 0 means never.
+    expiresAtMs: endMs === Infinity ? 0 : Math.max(1, Math.floor(endMs)),
+  };
+}

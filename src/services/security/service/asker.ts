@@ -1,0 +1,155 @@
+/** Asks a login service one question: waits no longer than the time-out, checks the answer, and counts and logs what went wrong. */
+import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
+import { JangadaError } from "../../../base/errors.js";
+import type { Clock } from "../../../base/runtime/clock.js";
+import type { Logger } from "../../../base/runtime/logger.js";
+import type { LoginQuestion } from "../login-question.js";
+import { quotesSecret } from "../questioning.js";
+import { type Accepted, acceptedOf, InvalidAnswer } from "./answer.js";
+import { NoAnswer } from "./login-url.js";
+
+export interface AskerOptions {
+  /** `authenticate`, or `LoginUrl.ask`. */
+  readonly ask: (question: LoginQuestion, options: { readonly signal: AbortSignal }) => unknown;
+  readonly timeoutMs: number;
+  /** `nowMs` gives the date by which logins expire. */
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** The latest failure. */
+export interface ServiceTrouble {
+  /** Holds no secret, and nothing that the service wrote. */
+  readonly reason: string;
+  readonly ageMs: number;
+  /** The failures since the latest answer. */
+  readonly inRow: number;
+}
+
+const OUTCOMES = ["accepted", "refused", "timeout", "failed", "invalid"] as const;
+type Outcome = (typeof OUTCOMES)[number];
+
+const TIMED_OUT = Symbol("timed out");
+const ERROR_LENGTH_MAX = 300;
+
+export class Asker {
+  readonly counts = new Map<Outcome, number>(OUTCOMES.map((outcome) => [outcome, 0]));
+  readonly seconds = new Map(this.counts);
+  readonly #options: AskerOptions;
+  readonly #log: RateLimitedLog;
+  readonly #open = new Set<AbortController>();
+  #failure: { readonly reason: string; readonly atMs: number } | null = null;
+  #failuresInRow = 0;
+  #isClosed = false;
+
+  constructor(options: AskerOptions) {
+    this.#options = options;
+    this.#log = new RateLimitedLog(options.logger, options.clock);
+  }
+
+  get open(): number {
+    return this.#open.size;
+  }
+
+  get trouble(): ServiceTrouble | null {
+    if (this.#failure === null) return null;
+    const { reason, atMs } = this.#failure;
+    return { reason, ageMs: this.#options.clock.monotonicMs() - atMs, inRow: this.#failuresInRow };
+  }
+
+  /** `null` for a refusal. Rejects with `not_ready` when the service fails, or with `shutting_down`. */
+  async ask(question: LoginQuestion): Promise<Accepted | null> {
+    const { clock } = this.#options;
+    const startMs = clock.monotonicMs();
+    let outcome: Outcome = "refused";
+    try {
+      const accepted = this.#checked(await this.#inTime(question), question);
+      if (accepted !== null) outcome = "accepted";
+      this.#failuresInRow = 0;
+      return accepted;
+    } catch (error) {
+      outcome = error === TIMED_OUT ? "timeout" : error instanceof InvalidAnswer ? "invalid" : "failed";
+      throw this.#isClosed ? new JangadaError("shutting_down") : this.#failed(outcome, error, question);
+    } finally {
+      this.counts.set(outcome, (this.counts.get(outcome) ?? 0) + 1);
+      this.seconds.set(outcome, (this.seconds.get(outcome) ?? 0) + (clock.monotonicMs() - startMs) / 1_000);
+    }
+  }
+
+  /** For a failure of many logins that no single question shows. */
+  noteTrouble(reason: string): void {
+    if (this.#failuresInRow === 0) this.#failure = { reason, atMs: this.#options.clock.monotonicMs() };
+    this.#log.warn(reason, { reason }, "logins are refused, because the login service is too slow for them");
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const controller of this.#open) controller.abort();
+  }
+
+  /** Settles in time even if the service ignores its signal. */
+  #inTime(question: LoginQuestion): Promise<unknown> {
+    if (this.#isClosed) return Promise.reject(TIMED_OUT);
+    const { ask, clock, timeoutMs } = this.#options;
+    const controller = new AbortController();
+    const { signal } = controller;
+    const cancel = clock.after(timeoutMs, () => controller.abort());
+    this.#open.add(controller);
+    return new Promise((resolve, reject) => {
+      signal.addEventListener("abort", () => reject(TIMED_OUT));
+      Promise.resolve(ask({ ...question }, { signal })).then(resolve, reject);
+    }).finally(() => {
+      cancel();
+      this.#open.delete(controller);
+    });
+  }
+
+  #checked(answer: unknown, question: LoginQuestion): Accepted | null {
+    if (answer === null || answer === undefined || answer === false) return null;
+    const nowMs = this.#options.clock.nowMs();
+    const warn = (warning: string): void => {
+      // A filter may be made of the name that the client sent, and a filter is no secret. The password is.
+      const shown = quotesSecret(warning, { ...question, user: "" })
+        ? warning.replace(/".*": /, "")
+        : warning;
+      this.#log.warn(
+        warning.replace(/".*": /, ""),
+        { warning: shown },
+        "the login service's answer looks wrong",
+      );
+    };
+    const accepted = acceptedOf(answer, nowMs, warn);
+    if (accepted.expiresAtMs === 0 || accepted.expiresAtMs > nowMs) return accepted;
+    warn("the login has expired already, and is refused; if it should not have, compare the clocks");
+    return null;
+  }
+
+  #failed(outcome: Outcome, error: unknown, question: LoginQuestion): JangadaError {
+    const { clock, timeoutMs } = this.#options;
+    const own = ownReason(error, timeoutMs);
+    const reason = own ?? "the function has thrown an error, which the node's log shows";
+    this.#failure = { reason, atMs: clock.monotonicMs() };
+    this.#failuresInRow += 1;
+    const facts = { outcome, reason: own ?? `the function has thrown ${thrownText(error, question)}` };
+    this.#log.warn(outcome, facts, "the login service has failed, and the client was told to try again");
+    // A stranger learns nothing about the service.
+    return new JangadaError("not_ready", "the login service cannot check logins now; try again", {
+      retryAfterSeconds: 5,
+    });
+  }
+}
+
+/** `null` for what the host's function has thrown. */
+function ownReason(error: unknown, timeoutMs: number): string | null {
+  if (error === TIMED_OUT) return `it did not answer within ${timeoutMs} ms`;
+  if (error instanceof InvalidAnswer) return `its answer is not valid: ${error.message}`;
+  return error instanceof NoAnswer ? error.message : null;
+}
+
+function thrownText(error: unknown, question: LoginQuestion): string {
+  if (!(error instanceof Error)) return "a value that is no Error";
+  const text = `${error.name}: ${error.message}`.slice(0, ERROR_LENGTH_MAX);
+  return quotesSecret(text, question)
+    ? "an error that is not shown, because it may quote the credentials"
+    : text;
+}

@@ -1,0 +1,145 @@
+/** Asks the login service of `--login-url`. Not by `fetch`, which takes no authority of its own. */
+import { X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import http, { type IncomingMessage } from "node:http";
+import https from "node:https";
+import { systemCode } from "../../../../common/errors.js";
+import { ConfigError } from "../../../base/errors.js";
+import { loginLimits } from "../../../base/limits/limits.js";
+import { urgentLookup } from "../../../base/runtime/resolver.js";
+import { isLoopback } from "../../../config/hosts.js";
+import { readLoginSecret } from "../../../config/secret-file.js";
+import type { ServeConfig } from "../../../config/serve-config.js";
+import { trustedPems } from "../authorities.js";
+import type { LoginQuestion } from "../login-question.js";
+import { InvalidAnswer } from "./answer.js";
+
+/** Servers close an idle connection after 5 s or more, and a firewall forgets one without a word. */
+const IDLE_MS = 4_000;
+
+/** The service gave no answer. The message is the node's own, and holds no secret. */
+export class NoAnswer extends Error {}
+
+export class LoginUrl {
+  /** What is allowed but unsafe. */
+  readonly warnings: string[] = [];
+  readonly #url: URL;
+  readonly #transport: typeof http | typeof https;
+  readonly #agent: http.Agent;
+  readonly #secret: string | null;
+
+  /** Throws `ConfigError` for a file that cannot be used. */
+  constructor(url: string, files: Pick<ServeConfig, "loginSecretFile" | "loginCa">, nowMs: number) {
+    this.#url = new URL(url);
+    const { protocol, hostname } = this.#url;
+    const secret = files.loginSecretFile === null ? null : readLoginSecret(files.loginSecretFile);
+    this.#secret = secret?.text ?? null;
+    if (secret?.warning) this.warnings.push(secret.warning);
+    if (protocol === "http:" && !isLoopback(hostname.replace(/^\[|\]$/g, "")))
+      this.warnings.push(
+        "passwords travel unencrypted to --login-url; use https outside a network that you trust",
+      );
+    const ca = files.loginCa === null ? {} : { ca: authoritiesIn(files.loginCa, nowMs) };
+    this.#transport = protocol === "https:" ? https : http;
+    this.#agent = new this.#transport.Agent({
+      keepAlive: true,
+      timeout: IDLE_MS,
+      lookup: urgentLookup,
+      ...ca,
+    });
+  }
+
+  /** Resolves with the parsed body, or with `null` for a refusal. Rejects with `NoAnswer` or `InvalidAnswer`. */
+  readonly ask = async (question: LoginQuestion, { signal }: { signal: AbortSignal }): Promise<unknown> => {
+    try {
+      const response = await this.#post(JSON.stringify(question), signal);
+      // Read whatever the status is, so that the connection can serve the next question.
+      const body = await bodyOf(response);
+      return this.#answerOf(response.statusCode ?? 0, body);
+    } catch (error) {
+      if (error instanceof NoAnswer || error instanceof InvalidAnswer) throw error;
+      const code = systemCode(error) || "no code";
+      const remedy = /CERT|SIGNATURE/.test(code) ? "; check its certificate, and --login-ca" : "";
+      throw new NoAnswer(`the connection to it failed (${code})${remedy}`);
+    }
+  };
+
+  close(): void {
+    this.#agent.destroy();
+  }
+
+  #post(body: string, signal: AbortSignal): Promise<IncomingMessage> {
+    const headers = {
+      accept: "application/json",
+      "content-type": "application/json",
+      "content-length": Buffer.byteLength(body),
+      "user-agent": "jangada",
+      ...(this.#secret !== null && { authorization: `Bearer ${this.#secret}` }),
+    };
+    return new Promise((resolve, reject) => {
+      let isAnswered = false;
+      const request = this.#transport.request(this.#url, {
+        method: "POST",
+        headers,
+        agent: this.#agent,
+        signal,
+      });
+      request.on("response", (response) => {
+        isAnswered = true;
+        resolve(response);
+      });
+      request.on("error", (error) => {
+        // The service may close an idle connection just as it is used again.
+        const isStale = request.reusedSocket && !isAnswered && /^(ECONNRESET|EPIPE)$/.test(systemCode(error));
+        if (isStale) resolve(this.#post(body, signal));
+        else reject(error);
+      });
+      request.end(body);
+    });
+  }
+
+  #answerOf(status: number, body: Buffer | null): unknown {
+    // Otherwise a wrong secret would tell every client that its password is wrong.
+    if (status === 401 && this.#secret !== null)
+      throw new NoAnswer(
+        "it refuses the secret of --login-secret-file (status 401); a client is refused with 403",
+      );
+    if (status === 401 || status === 403) return null;
+    // A redirect could take the password to plain HTTP, or to a host that the operator did not name.
+    if (status >= 300 && status < 400)
+      throw new NoAnswer(`it redirects (status ${status}); give the final address in --login-url`);
+    if (status < 200 || status >= 300) throw new NoAnswer(`it answers with status ${status}`);
+    if (body === null)
+      throw new InvalidAnswer(`the body has more than ${loginLimits.answerBodyBytesMax} bytes`);
+    try {
+      return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(body));
+    } catch {
+      throw new InvalidAnswer(`the body (status ${status}) is not JSON in UTF-8, such as {"user": "NAME"}`);
+    }
+  }
+}
+
+/** `null` for one that is too long, whose connection is then closed. */
+async function bodyOf(response: IncomingMessage): Promise<Buffer | null> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of response) {
+    bytes += chunk.length;
+    if (bytes > loginLimits.answerBodyBytesMax) return null;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+function authoritiesIn(path: string, nowMs: number): string[] {
+  let reason = "it has no certificate in PEM";
+  try {
+    const pems = readFileSync(path, "latin1").match(/-+BEGIN CERTIFICATE-+[^-]+-+END CERTIFICATE-+/g) ?? [];
+    const listed = pems.map((pem) => new X509Certificate(pem));
+    if (listed.length > 0) return trustedPems(listed, "serverAuth", nowMs);
+  } catch (error) {
+    const code = systemCode(error);
+    reason = code === "ENOENT" ? "there is no such file" : `the file cannot be read (${code})`;
+  }
+  throw new ConfigError(`--login-ca: ${reason}: ${JSON.stringify(path)}`);
+}

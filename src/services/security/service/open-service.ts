@@ -1,0 +1,44 @@
+/** A node's login service from its settings: the host's function, or `--login-url`. */
+
+import { ConfigError } from "../../../base/errors.js";
+import { loginLimits } from "../../../base/limits/limits.js";
+import { systemClock } from "../../../base/runtime/clock.js";
+import { givenMemory } from "../../../base/runtime/given-memory.js";
+import type { ServeConfig } from "../../../config/serve-config.js";
+import type { Authenticate } from "../login-question.js";
+import type { AskerOptions } from "./asker.js";
+import { LoginService } from "./login-service.js";
+import { LoginUrl } from "./login-url.js";
+
+export type ServiceSource = Pick<LoginUrl, "warnings" | "close"> & Pick<AskerOptions, "ask">;
+
+/** `null` for a node without a service. Opens nothing. Throws `ConfigError`. */
+export function sourceOfLogins(config: ServeConfig, authenticate?: Authenticate): ServiceSource | null {
+  const { loginUrl, edgeOf, clusterSecretFile } = config;
+  if (loginUrl !== null && authenticate !== undefined)
+    throw new ConfigError("a node has one login service: give either authenticate or --login-url");
+  if (loginUrl === null && authenticate === undefined) return null;
+  if (edgeOf.length > 0 && clusterSecretFile === null)
+    throw new ConfigError(
+      "a login service closes the cluster, which then takes only edges that have its secret: give the members and this edge --cluster-secret-file",
+    );
+  if (authenticate !== undefined) return { ask: authenticate, warnings: [], close: () => undefined };
+  return loginUrl === null ? null : new LoginUrl(loginUrl, config, systemClock.nowMs());
+}
+
+export function serviceOf(
+  { ask, warnings }: ServiceSource,
+  { loginTimeoutMs, loginCacheMs, loginConcurrency }: ServeConfig,
+  { clock, logger }: Pick<AskerOptions, "clock" | "logger">,
+): LoginService {
+  for (const warning of warnings) logger.warn({}, warning);
+  return new LoginService({
+    ask,
+    clock,
+    logger,
+    timeoutMs: loginTimeoutMs,
+    cacheMs: loginCacheMs,
+    openMax: loginConcurrency,
+    cacheBytesMax: Math.min(loginLimits.answerCacheBytesMax, givenMemory().heapBytes / 32),
+  });
+}

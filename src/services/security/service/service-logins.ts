@@ -1,0 +1,78 @@
+/** Makes logins of a login service's verdicts. They count only once the cluster's rules say that it uses such a service. */
+import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
+import type { Login } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.js";
+import type { Logger } from "../../../base/runtime/logger.js";
+import type { Broker } from "../../../broker.js";
+import { newSigningKey } from "../cookies.js";
+import type { LoginQuestion } from "../login-question.js";
+import type { Accepted } from "./answer.js";
+import type { Verdicts } from "./login-service.js";
+
+const RETRY_MS = 1_000;
+const OLD_MEMBER =
+  "the login service is not asked until every member of the cluster runs a release that knows login services; finish the upgrade";
+
+export class ServiceLogins {
+  readonly #verdicts: Verdicts;
+  readonly #broker: Pick<Broker, "access" | "submit">;
+  readonly #log: RateLimitedLog;
+  readonly #stopTrying: Cancel;
+  #announcing: Promise<JangadaError | null> | null = null;
+
+  constructor(verdicts: Verdicts, broker: Pick<Broker, "access" | "submit">, clock: Clock, logger: Logger) {
+    this.#verdicts = verdicts;
+    this.#broker = broker;
+    this.#log = new RateLimitedLog(logger, clock);
+    // Without waiting for a login, because the nodes that have no service stay open until then.
+    this.#stopTrying = clock.every(RETRY_MS, () => void this.announce());
+  }
+
+  /** Closes the cluster, if that is still to do. Resolves with the obstacle, or with `null`. */
+  async announce(): Promise<JangadaError | null> {
+    if (this.#broker.access.usesLoginService) {
+      this.#stopTrying();
+      return null;
+    }
+    const changes = [{ op: "set-key", key: newSigningKey() }, { op: "use-login-service" }] as const;
+    this.#announcing ??= new Promise<JangadaError | null>((resolve) =>
+      this.#broker.submit({ kind: "change-access", changes }, (result) =>
+        resolve(result.kind === "failed" ? this.#obstacle(result.code) : null),
+      ),
+    ).finally(() => {
+      this.#announcing = null;
+    });
+    return await this.#announcing;
+  }
+
+  /** `null` for a refusal. Throws or rejects as `Verdicts.verdictOn` does. */
+  logIn(question: LoginQuestion): Login | null | Promise<Login | null> {
+    const { revision, usesLoginService } = this.#broker.access;
+    if (!usesLoginService)
+      return this.announce().then((obstacle) => (obstacle ? Promise.reject(obstacle) : this.logIn(question)));
+    const verdict = this.#verdicts.verdictOn(question);
+    const loginOf = (accepted: Accepted | null): Login | null =>
+      accepted && this.#loginOf(accepted, revision);
+    return verdict instanceof Promise ? verdict.then(loginOf) : loginOf(verdict);
+  }
+
+  close(): void {
+    this.#stopTrying();
+  }
+
+  #loginOf(accepted: Accepted, revision: number): Login | null {
+    const { user } = accepted;
+    if (!this.#broker.access.user(user)?.password)
+      return { by: "service", ...accepted, issuer: "", revision };
+    const text = "the login service has named a user who has a password here, so the client was refused";
+    this.#log.warn("local user", { user }, text);
+    return null;
+  }
+
+  #obstacle(code: string): JangadaError {
+    const detail = code === "upgrade_pending" ? OLD_MEMBER : `the login service is not in use yet (${code})`;
+    this.#log.warn(code, { code }, detail);
+    return new JangadaError("not_ready", detail, { retryAfterSeconds: 5 });
+  }
+}

@@ -1,0 +1,127 @@
+/** The account that a node with workers keeps of its users with limits. Each of its processes reports to it (usage-reporter.ts). */
+import type { UserLimits } from "../../../base/access/model.js";
+import { limits as ceilings } from "../../../base/limits/limits.js";
+import type { Clock } from "../../../base/runtime/clock.js";
+import { ACCOUNTS_KEPT, COUNTED, type Counts, fits, hasSameRates, NONE, type UserUse } from "../usage.js";
+
+/** What one process says of one user. */
+export interface UsageReport {
+  readonly user: string;
+  readonly limits: UserLimits;
+  /** The revision of the rules that the limits are from. */
+  readonly revision: number;
+  readonly held: Counts;
+  /** The clients that wait to be let in, in their order. */
+  readonly wanted: readonly Counts[];
+  /** The publishes since the last report, as the time that they take at the user's rates. */
+  readonly spentMs: number;
+}
+
+export interface UsageAnswer {
+  /** What the other processes hold, or are about to take. */
+  readonly elsewhere: Counts;
+  /** How long it takes until the publishes at all processes are paid for. */
+  readonly debtMs: number;
+  /** How many processes have added to that debt. */
+  readonly spenders: number;
+}
+
+interface Entry {
+  limits: UserLimits;
+  revision: number;
+  paidAtMs: number;
+  readonly spenders: Set<string>;
+  /** By process. */
+  readonly held: Map<string, Counts>;
+}
+
+function sum(one: Counts, other: Counts): Counts {
+  return {
+    connections: one.connections + other.connections,
+    subscriptions: one.subscriptions + other.subscriptions,
+  };
+}
+
+export class UsageLedger {
+  readonly #clock: Clock;
+  readonly #isAlive: (process: string) => boolean;
+  readonly #entries = new Map<string, Entry>();
+  #sweepAt = ACCOUNTS_KEPT;
+
+  /** What a process holds counts until `isAlive` is false for it. */
+  constructor(clock: Clock, isAlive: (process: string) => boolean) {
+    this.#clock = clock;
+    this.#isAlive = isAlive;
+  }
+
+  /** The room that is wanted counts as taken until the process reports again, so two processes cannot both take the last place. */
+  take(process: string, report: UsageReport): UsageAnswer {
+    const entry = this.#entryOf(report);
+    const debtMs = this.#charge(entry, process, report);
+    entry.held.delete(process);
+    const elsewhere = this.#heldOf(entry);
+    const { limits } = report;
+    let { held } = report;
+    for (const wanted of report.wanted) {
+      const used = sum(held, elsewhere);
+      if (!fits(limits, used, { ...wanted, subscriptions: 0 })) continue;
+      // A SUBSCRIBE gets as many of its filters as fit.
+      const room =
+        limits.subscriptions === 0 ? wanted.subscriptions : limits.subscriptions - used.subscriptions;
+      held = sum(held, { ...wanted, subscriptions: Math.max(0, Math.min(wanted.subscriptions, room)) });
+    }
+    if (COUNTED.some((kind) => held[kind] > 0)) entry.held.set(process, held);
+    return { elsewhere, debtMs, spenders: entry.spenders.size };
+  }
+
+  *all(): Iterable<UserUse> {
+    for (const [user, entry] of this.#entries) {
+      const waitMs = Math.max(0, this.#debtMs(entry) - ceilings.userBurstMs);
+      yield { user, limits: entry.limits, waitMs, ...this.#heldOf(entry) };
+    }
+  }
+
+  #entryOf({ user, limits, revision }: UsageReport): Entry {
+    let entry = this.#entries.get(user);
+    if (entry === undefined) {
+      if (this.#entries.size >= this.#sweepAt) this.#sweep();
+      entry = { limits, revision, paidAtMs: 0, spenders: new Set(), held: new Map() };
+      this.#entries.set(user, entry);
+    }
+    return entry;
+  }
+
+  /** As in an `Account`, a wait ends with the rate that caused it. The processes learn of a new rate at different times. */
+  #charge(entry: Entry, process: string, { limits, revision, spentMs }: UsageReport): number {
+    if (!hasSameRates(limits, entry.limits)) {
+      if (revision < entry.revision) return 0;
+      if (revision > entry.revision) entry.paidAtMs = 0;
+    }
+    if (revision >= entry.revision) Object.assign(entry, { limits, revision });
+    const debtMs = this.#debtMs(entry);
+    if (debtMs === 0) entry.spenders.clear();
+    if (spentMs > 0) entry.spenders.add(process);
+    for (const spender of entry.spenders) if (!this.#isAlive(spender)) entry.spenders.delete(spender);
+    entry.paidAtMs = this.#clock.monotonicMs() + debtMs + spentMs;
+    return debtMs + spentMs;
+  }
+
+  #debtMs({ paidAtMs }: Entry): number {
+    return Math.max(0, paidAtMs - this.#clock.monotonicMs());
+  }
+
+  #heldOf({ held }: Entry): Counts {
+    let total = NONE;
+    for (const [process, counts] of held) {
+      if (this.#isAlive(process)) total = sum(total, counts);
+      else held.delete(process);
+    }
+    return total;
+  }
+
+  #sweep(): void {
+    for (const [user, entry] of this.#entries)
+      if (this.#heldOf(entry) === NONE && this.#debtMs(entry) === 0) this.#entries.delete(user);
+    this.#sweepAt = Math.max(ACCOUNTS_KEPT, 2 * this.#entries.size);
+  }
+}

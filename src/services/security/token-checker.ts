@@ -1,0 +1,260 @@
+/** Verifies JSON Web Tokens against the issuers in the rules. A verified token is remembered for as long as its key is valid. */
+import { createHash } from "node:crypto";
+import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "jose";
+import { RateLimitedLog } from "../../../common/rate-limited-log.js";
+import type { Login } from "../../base/access/model.js";
+import type { AccessRules } from "../../base/access/rules.js";
+import { JangadaError } from "../../base/errors.js";
+import { loginLimits } from "../../base/limits/limits.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import type { Metrics } from "../../base/runtime/metrics.js";
+import type { AccessListener } from "../../broker.js";
+import { sourceOf } from "./guesses.js";
+import { checkIssuer, type IssuerSettings } from "./issuers.js";
+import { Jwks } from "./jwks.js";
+import { LoginQueue } from "./login-queue.js";
+import { Recent } from "./recent.js";
+import { type Bearer, badToken, bearerOf, checkAudience, whyNoGroups } from "./token-claims.js";
+import { type TokenKey, usableKeys } from "./token-keys.js";
+
+/** jose verifies on the pool that also writes the log. With so few at once, a write waits about a millisecond at most. */
+const SIGNATURES_AT_ONCE = 16;
+/** base64 decoders skip white space, which would let one token fill the memory under many spellings. */
+const COMPACT = /^[\w-]+={0,2}\.[\w-]+={0,2}\.[\w-]*={0,2}$/;
+const EXPIRED = "has expired; get a new one";
+
+/** An issuer, ready for use. */
+interface Signer {
+  readonly name: string;
+  /** The settings as the rules have them. */
+  readonly stored: string;
+  readonly settings: IssuerSettings;
+  readonly source: Pick<Jwks, keyof Jwks>;
+}
+
+interface Verified {
+  readonly issuer: string;
+  readonly key: TokenKey;
+  readonly bearer: Bearer;
+}
+
+/** A token with the parts that choose its key. None of them is verified. */
+interface Token {
+  readonly text: string;
+  readonly iss: string;
+  readonly alg: string;
+  readonly kid: unknown;
+}
+
+/** `null` unless the text has the form of a signed JWT. */
+export function readToken(text: string): Token | null {
+  if (!COMPACT.test(text)) return null;
+  try {
+    const { alg, kid } = decodeProtectedHeader(text);
+    const { iss } = decodeJwt(text);
+    return { text, iss: typeof iss === "string" ? iss : "", alg: alg ?? "", kid };
+  } catch {
+    return null;
+  }
+}
+
+export class TokenChecker {
+  readonly #rules: () => AccessRules;
+  readonly #clock: Clock;
+  readonly #log: RateLimitedLog;
+  readonly #queue = new LoginQueue(SIGNATURES_AT_ONCE);
+  readonly #signers = new Map<string, Signer>();
+  /** By the token's SHA-256. */
+  readonly #verified = new Recent<Verified>();
+  /** By issuer. */
+  readonly #failedFetches = new Map<string, number>();
+  readonly #listeners: AccessListener[] = [];
+
+  constructor(rules: () => AccessRules, clock: Clock, logger: Logger) {
+    this.#rules = rules;
+    this.#clock = clock;
+    this.#log = new RateLimitedLog(logger, clock);
+  }
+
+  /** `null` unless the text is a token of a known issuer. Throws or rejects with `login_failed`, `overloaded` or `not_ready`. */
+  logIn(text: string, address: string): Login | Promise<Login> | null {
+    const { revision } = this.#rules();
+    const fingerprint = createHash("sha256").update(text).digest("base64");
+    const known = this.#verified.get(fingerprint);
+    if (known !== undefined) {
+      const source = this.#signer(known.issuer)?.source;
+      if (source?.refresh() === null && source.keys.includes(known.key))
+        return this.#loginOf(known, revision);
+    }
+    const token = readToken(text);
+    const signer = token === null ? null : this.#signer(token.iss);
+    if (token === null || signer === null) return null;
+    const { algorithms } = signer.settings;
+    if (!algorithms.includes(token.alg)) throw badToken(`must be signed with ${algorithms.join(" or ")}`);
+    return this.#verify(token, signer, address).then((verified) => {
+      this.#verified.set(fingerprint, verified);
+      return this.#loginOf(verified, revision);
+    });
+  }
+
+  /** For the login in a cookie, whose key this node may not have seen yet. Gives a promise if `isWithdrawn` has to wait for the issuer. */
+  lookUpKey({ issuer, keyId }: Login): Promise<void> | null {
+    if (keyId === undefined) return null;
+    const source = this.#signer(issuer)?.source;
+    return source?.refresh() ?? (source?.hasWithdrawn(keyId) ? source.lookAgain() : null);
+  }
+
+  isWithdrawn({ issuer, keyId }: Login): boolean {
+    return keyId !== undefined && (this.#signers.get(issuer)?.source.hasWithdrawn(keyId) ?? false);
+  }
+
+  onWithdrawal(listener: AccessListener): void {
+    this.#listeners.push(listener);
+  }
+
+  register(metrics: Pick<Metrics, "totals">): void {
+    const help = "Fetches from a JWKS address that failed, or gave keys that cannot be used";
+    metrics.totals("jwks_fetch_failures", help, "issuer", () => this.#failedFetches);
+  }
+
+  close(): void {
+    for (const { source } of this.#signers.values()) source.close();
+  }
+
+  #loginOf({ issuer, bearer }: Verified, revision: number): Login {
+    if (bearer.expiresAtMs <= this.#clock.nowMs()) throw badToken(EXPIRED);
+    if ((this.#rules().user(bearer.user)?.password ?? "") !== "") {
+      throw badToken(
+        "names a user who has a password here; log in with that, or give the issuer a user prefix",
+      );
+    }
+    return { by: "token", ...bearer, issuer, revision };
+  }
+
+  async #verify(token: Token, signer: Signer, address: string): Promise<Verified> {
+    const { source } = signer;
+    const attempt = (keys: readonly TokenKey[]): Promise<Verified | null> =>
+      this.#queue.run(sourceOf(address), 1, token.text.length, () => this.#tryKeys(token, signer, keys));
+    await source.refresh();
+    const tried = source.keys;
+    let verified = await attempt(tried);
+    if (verified === null) {
+      await source.lookAgain();
+      verified = await attempt(source.keys.filter((key) => !tried.includes(key)));
+    }
+    if (verified !== null) return verified;
+    if (!source.isDown) throw badToken("has a signature that fits none of its issuer's keys");
+    throw new JangadaError(
+      "not_ready",
+      "the keys of the token's issuer cannot be fetched; the node's log says why",
+      {
+        retryAfterSeconds: loginLimits.jwksPauseMs / 1_000,
+      },
+    );
+  }
+
+  async #tryKeys(
+    { text, alg, kid }: Token,
+    signer: Signer,
+    keys: readonly TokenKey[],
+  ): Promise<Verified | null> {
+    const { name, settings } = signer;
+    const options = {
+      issuer: name,
+      algorithms: settings.algorithms,
+      requiredClaims: ["exp"],
+      currentDate: new Date(this.#clock.nowMs()),
+      // For `nbf` only: `#loginOf` holds `exp` exactly.
+      clockTolerance: loginLimits.issuerAheadMs / 1_000,
+    };
+    for (const key of keys) {
+      const isOther = kid !== undefined && (key.jwk["kid"] ?? kid) !== kid;
+      if (isOther || !key.algorithms.includes(alg)) continue;
+      const result = await jwtVerify(text, key.object, options).catch((error: unknown) => {
+        if (error instanceof errors.JWSSignatureVerificationFailed) return null;
+        throw badToken(causeOf(error));
+      });
+      if (result !== null) return { issuer: name, key, bearer: this.#bearerOf(result.payload, signer, key) };
+    }
+    return null;
+  }
+
+  #bearerOf(claims: JWTPayload, { name: issuer, settings }: Signer, key: TokenKey): Bearer {
+    checkAudience(claims, settings.audience);
+    const bearer = bearerOf(claims, settings);
+    const { groupsClaim: claim, jwksUrl } = settings;
+    if (claim !== undefined && bearer.groups.length === 0) {
+      const facts = { issuer, user: bearer.user, claim, reason: whyNoGroups(claims, claim) };
+      this.#log.warn(`groups ${issuer}`, facts, "no groups were found in the groups claim of a token");
+    }
+    // Stored keys change only with the issuer's settings, which ends its logins anyway.
+    return jwksUrl === undefined ? bearer : { ...bearer, keyId: key.id };
+  }
+
+  #signer(name: string): Signer | null {
+    const rules = this.#rules();
+    const stored = rules.issuer(name)?.settings;
+    if (stored === undefined) return null;
+    const known = this.#signers.get(name);
+    if (known?.stored === stored) return known;
+    for (const [other, { source }] of this.#signers) {
+      if (other !== name && rules.issuer(other)) continue;
+      source.close();
+      this.#signers.delete(other);
+      this.#failedFetches.delete(other);
+    }
+    let settings: IssuerSettings;
+    try {
+      settings = checkIssuer(JSON.parse(stored));
+    } catch {
+      // A newer build may have stored a condition that this one would skip.
+      throw badToken(
+        "has an issuer whose settings this node cannot read; upgrade the node, or add the issuer again",
+      );
+    }
+    const signer = { name, stored, settings, source: this.#keySource(name, stored, settings) };
+    this.#signers.set(name, signer);
+    return signer;
+  }
+
+  #keySource(
+    issuer: string,
+    stored: string,
+    { keys = [], jwksUrl, algorithms }: IssuerSettings,
+  ): Signer["source"] {
+    if (jwksUrl === undefined)
+      return {
+        keys: usableKeys(keys, algorithms).keys,
+        isDown: false,
+        refresh: () => null,
+        lookAgain: () => null,
+        hasWithdrawn: () => false,
+        close: () => {},
+      };
+    this.#failedFetches.set(issuer, 0);
+    return new Jwks({
+      url: jwksUrl,
+      algorithms,
+      clock: this.#clock,
+      isInUse: () => this.#rules().issuer(issuer)?.settings === stored,
+      onFailure: (reason) => {
+        this.#failedFetches.set(issuer, (this.#failedFetches.get(issuer) ?? 0) + 1);
+        this.#log.warn(`keys ${issuer}`, { issuer, reason }, "the keys of an issuer cannot be fetched");
+      },
+      onWithdrawal: () => {
+        for (const listener of this.#listeners) listener((login) => this.isWithdrawn(login));
+      },
+    });
+  }
+}
+
+/** Never quotes the token. */
+function causeOf(error: unknown): string {
+  if (error instanceof errors.JWTExpired) return EXPIRED;
+  if (!(error instanceof errors.JWTClaimValidationFailed))
+    return "is malformed, or needs an extension that is not supported";
+  if (error.reason === "check_failed")
+    return 'is not valid yet ("nbf"); compare the clocks of the issuer and the node';
+  return `must have a number of seconds in "${error.claim}"`;
+}

@@ -1,0 +1,143 @@
+/**
+ * Converts a message's MQTT 5 properties (`OutgoingMessage.properties`) between wire form and values. Between MQTT
+ * clients they pass unparsed.
+ */
+
+import { JangadaError } from "../base/errors.js";
+import { limits } from "../base/limits/limits.js";
+import { NO_PROPERTIES } from "./command.js";
+
+export interface MessageProperties {
+  /** Payload Format Indicator (MQTT 5.0, 3.3.2.3.2): 1 says that the payload is UTF-8. */
+  readonly payloadFormat: 0 | 1;
+  /** "" for none. */
+  readonly responseTopic: string;
+  /** `null` for none; it may be empty. */
+  readonly correlationData: Uint8Array | null;
+  /** In their order; a name may come several times (MQTT-3.3.2-17, 3.3.2-18). */
+  readonly userProperties: readonly (readonly [name: string, value: string])[];
+}
+
+export const EMPTY_PROPERTIES: MessageProperties = {
+  payloadFormat: 0,
+  responseTopic: "",
+  correlationData: null,
+  userProperties: [],
+};
+
+/** The user property with the time that a series gives a message in place of that of its storage. */
+export const TIME_PROPERTY = "jangada-time";
+/** The user property with the time at which a late delayed message was due. */
+export const DUE_PROPERTY = "jangada-due";
+/** The user property of a message that waited at another broker until a bridge connected. */
+export const BACKLOG_PROPERTY = "jangada-backlog";
+
+const PAYLOAD_FORMAT_INDICATOR = 0x01;
+const RESPONSE_TOPIC = 0x08;
+const CORRELATION_DATA = 0x09;
+const USER_PROPERTY = 0x26;
+
+/** Length prefixes are 16 bits (1.5.4). */
+const FIELD_BYTES_MAX = 0xffff;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** Parses the wire form. Throws `JangadaError` `internal` for bytes that no edge could have produced. */
+export function readMessageProperties(bytes: Uint8Array): MessageProperties {
+  if (bytes.length === 0) return EMPTY_PROPERTIES;
+  let at = 0;
+  let payloadFormat: 0 | 1 = 0;
+  let responseTopic = "";
+  let correlationData: Uint8Array | null = null;
+  const userProperties: [string, string][] = [];
+  const field = (): Uint8Array => {
+    const start = at + 2;
+    const end = start + (((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0));
+    if (end > bytes.length) throw damaged();
+    at = end;
+    return bytes.subarray(start, end);
+  };
+  while (at < bytes.length) {
+    const id = bytes[at];
+    at += 1;
+    if (id === PAYLOAD_FORMAT_INDICATOR && at < bytes.length) {
+      payloadFormat = bytes[at] === 1 ? 1 : 0;
+      at += 1;
+    } else if (id === RESPONSE_TOPIC) responseTopic = decoder.decode(field());
+    else if (id === CORRELATION_DATA) correlationData = field();
+    else if (id === USER_PROPERTY) userProperties.push([decoder.decode(field()), decoder.decode(field())]);
+    else throw damaged();
+  }
+  return { payloadFormat, responseTopic, correlationData, userProperties };
+}
+
+/**
+ * Builds the wire form. Throws `invalid_request` for ill-formed text, NUL, or a field above 65,535 bytes. The caller
+ * enforces `limits.messagePropertiesBytesMax`.
+ */
+export function buildMessageProperties(properties: MessageProperties): Uint8Array {
+  const { payloadFormat, responseTopic, correlationData, userProperties } = properties;
+  const parts: Uint8Array[] = [];
+  const field = (value: Uint8Array): void => {
+    if (value.length > FIELD_BYTES_MAX) throw unfit("is longer than 65,535 bytes");
+    parts.push(Uint8Array.of(value.length >> 8, value.length & 255), value);
+  };
+  if (payloadFormat === 1) parts.push(Uint8Array.of(PAYLOAD_FORMAT_INDICATOR, 1));
+  if (responseTopic !== "") {
+    parts.push(Uint8Array.of(RESPONSE_TOPIC));
+    field(utf8(responseTopic));
+  }
+  if (correlationData !== null) {
+    parts.push(Uint8Array.of(CORRELATION_DATA));
+    field(correlationData);
+  }
+  for (const [name, value] of userProperties) {
+    parts.push(Uint8Array.of(USER_PROPERTY));
+    field(utf8(name));
+    field(utf8(value));
+  }
+  return joined(parts);
+}
+
+/** Replaces any user property of that name. Properties that leave no room for it, or cannot be read, stay as they are. */
+export function withUserProperty(properties: Uint8Array, name: string, value: string): Uint8Array {
+  try {
+    const own = readMessageProperties(properties);
+    const userProperties = [
+      ...own.userProperties.filter(([other]) => other !== name),
+      [name, value] as const,
+    ];
+    const built = buildMessageProperties({ ...own, userProperties });
+    const fits =
+      userProperties.length <= limits.userPropertiesMax && built.length <= limits.messagePropertiesBytesMax;
+    return fits ? built : properties;
+  } catch {
+    // The state machine calls this, where one such message would stop every node at every start.
+    return properties;
+  }
+}
+
+function utf8(text: string): Uint8Array {
+  if (!text.isWellFormed() || text.includes("\0")) throw unfit("has NUL or half a character");
+  return encoder.encode(text);
+}
+
+function joined(parts: readonly Uint8Array[]): Uint8Array {
+  if (parts.length === 0) return NO_PROPERTIES;
+  const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+  let at = 0;
+  for (const part of parts) {
+    bytes.set(part, at);
+    at += part.length;
+  }
+  return bytes;
+}
+
+function damaged(): JangadaError {
+  return new JangadaError("internal", "a message's properties are damaged");
+}
+
+function unfit(what: string): JangadaError {
+  return new JangadaError("invalid_request", `a property of the message ${what}`);
+}

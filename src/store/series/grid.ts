@@ -1,0 +1,104 @@
+/** The steps of a series: counted from 1970 in UTC, or by the calendar of a zone. Pure. */
+import { lowerBound } from "../../../common/search.js";
+import { JangadaError } from "../../base/errors.js";
+import { DAY_MS, formatDurationMs } from "../../config/units.js";
+import type { LocalTime } from "./local-time.js";
+
+/** A week by the minute fits. */
+export const POINTS_MAX = 11_000;
+/** Without a given step, the values span at most so many steps. */
+export const DEFAULT_STEPS_MAX = 500;
+
+const HOUR_MS = 3_600_000;
+const WEEK_MS = 7 * DAY_MS;
+/** 1970 began on a Thursday. */
+const MONDAY_MS = -3 * DAY_MS;
+
+/** Each is a multiple of the one before, so sums can be merged into those of the next step without reading again. */
+const DEFAULT_STEPS_MS: readonly number[] = [
+  ...[1, 10, 100, 1_000, 5_000, 10_000, 30_000],
+  ...[1, 5, 10, 30, 60, 180, 360, 720].map((minutes) => minutes * 60_000),
+  ...[1, 7, 28].map((days) => days * DAY_MS),
+];
+const LONGEST_STEP_MS = 364 * DAY_MS;
+
+export interface Step {
+  /** For months, their usual length. */
+  readonly ms: number;
+  readonly months?: number;
+}
+
+export function monthsStep(months: number): Step {
+  return { months, ms: (365 * Math.floor(months / 12) + 30 * (months % 12)) * DAY_MS };
+}
+
+function stepsBetween(firstMs: number, lastMs: number, stepMs: number): number {
+  return Math.floor(lastMs / stepMs) - Math.floor(firstMs / stepMs) + 1;
+}
+
+export function finestStepMs(firstMs: number, lastMs: number, stepsMax = DEFAULT_STEPS_MAX): number {
+  return DEFAULT_STEPS_MS.find((ms) => stepsBetween(firstMs, lastMs, ms) <= stepsMax) ?? LONGEST_STEP_MS;
+}
+
+/** Throws `invalid_request` if the time from `firstMs` through `lastMs` has too many steps. */
+export function assertFewSteps(firstMs: number, lastMs: number, stepMs: number): void {
+  const steps = stepsBetween(firstMs, lastMs, stepMs);
+  if (steps <= POINTS_MAX) return;
+  const enough = formatDurationMs(finestStepMs(firstMs, lastMs, POINTS_MAX));
+  throw new JangadaError(
+    "invalid_request",
+    `too many points: this range has ${steps} steps of ${formatDurationMs(stepMs)}, and a series has at most ${POINTS_MAX}; ask for a step of ${enough}, for a shorter range, or for no step`,
+  );
+}
+
+export class Grid {
+  readonly step: Step;
+  readonly #local: LocalTime;
+
+  constructor(step: Step, local: LocalTime) {
+    this.step = step;
+    this.#local = local;
+  }
+
+  /** The start of the step that has this time. */
+  startOf(timeMs: number): number {
+    const offset = this.#local.offsetAt(timeMs);
+    const localStart = this.#floor(timeMs + offset);
+    let start = localStart - offset;
+    if (this.#local.zone === null) return start;
+    if (this.#local.offsetAt(start) !== offset) {
+      const from = start;
+      start += this.#firstOf(timeMs - from, (ms) => this.#local.offsetAt(from + ms) === offset);
+    }
+    const earlier = this.#local.offsetAt(start - 1);
+    // An hour that the clocks repeat is a step of its own, but it is a part of its day.
+    const goesOn =
+      earlier !== offset && this.step.ms > HOUR_MS && this.#floor(start - 1 + earlier) === localStart;
+    return goesOn ? this.startOf(start - 1) : start;
+  }
+
+  /** The start of the step after the one that begins at `start`. */
+  next(start: number): number {
+    let next = start;
+    for (let steps = 1; next === start; steps += 1) next = this.startOf(start + steps * this.step.ms);
+    for (let before = this.startOf(next - 1); before > start; before = this.startOf(next - 1)) next = before;
+    return next;
+  }
+
+  /** `lowerBound` counts in 32 bits, and offsets change at whole seconds. */
+  #firstOf(spanMs: number, isPast: (ms: number) => boolean): number {
+    const unit = this.step.ms % 1_000 === 0 ? 1_000 : 1;
+    return unit * lowerBound(Math.min(2 ** 31 - 1, Math.floor(spanMs / unit)), (nth) => isPast(nth * unit));
+  }
+
+  #floor(localMs: number): number {
+    const { ms, months } = this.step;
+    if (months !== undefined) {
+      const date = new Date(localMs);
+      const month = 12 * date.getUTCFullYear() + date.getUTCMonth();
+      return Date.UTC(1970, month - (month % months) - 12 * 1970);
+    }
+    const fromMs = this.#local.zone !== null && ms % WEEK_MS === 0 ? MONDAY_MS : 0;
+    return fromMs + ms * Math.floor((localMs - fromMs) / ms);
+  }
+}

@@ -1,0 +1,280 @@
+/**
+ * Sums up one line of a series. Its messages come in the order of the stream, which is not that of their own times. So each page is summed
+ * by itself, the sums are joined, and only the steps in which two pages overlap are read again, in the order of time.
+ */
+import { firstIndex } from "../../../common/search.js";
+import { JangadaError } from "../../base/errors.js";
+import { POINTS_MAX } from "./grid.js";
+import { type Point, pointsOf, type Shape } from "./points.js";
+import {
+  addTo,
+  CAUSES,
+  later,
+  type Range,
+  readingsOf,
+  type Selection,
+  type Surroundings,
+  type Tally,
+} from "./readings.js";
+import { PARTS_MAX, type Part, type Run, type RunCache } from "./run-cache.js";
+import { type Page, type ScanPlan, type Summed, sumUp } from "./scan.js";
+import { byTime, type Reading, Steps, type StepsOptions } from "./sums.js";
+
+/** The messages of one topic, the expired ones too. */
+export interface LineSource {
+  readonly topicId: number;
+  /** The page counts against the node's memory until `use` is done. */
+  page<Result>(after: number, through: number, use: (page: Page) => Promise<Result>): Promise<Result>;
+  /** The sums of the next pages, if the store has a long run of them to scan in another thread; otherwise none. */
+  scan(after: number, through: number, plan: Omit<ScanPlan, "dates">): Promise<readonly Summed[]>;
+  /** The position after which the last `count` messages up to `through` follow. */
+  startOfLast(count: number, through: number): Promise<number>;
+  /** Whether a message above `after` and up to `through` has been removed. */
+  hasLost(after: number, through: number): boolean;
+}
+
+export interface LinePlan extends Range, StepsOptions, Omit<Shape, "endMs"> {
+  readonly selection: Selection;
+  /** The messages to read. With `looksBack`, also earlier ones for as long as they matter. */
+  readonly after: number;
+  readonly through: number;
+  readonly looksBack: boolean;
+  /** A state is held until then, or until the last reading. */
+  readonly nowMs: number;
+}
+
+export interface Line {
+  readonly stepMs: number;
+  readonly points: readonly Point[];
+  readonly tally: Tally;
+}
+
+/** Pages that have readings of the range, and the span of those. */
+interface Stretch {
+  readonly after: number;
+  readonly through: number;
+  readonly firstMs: number;
+  readonly lastMs: number;
+}
+
+/** A shorter run at the end of a range is not kept: each refresh would add one. */
+const RUN_MESSAGES_MIN = 500;
+const LOOK_BACK_MIN = 1_000;
+const LOOK_BACK_MAX = 64_000;
+/** Readings that wait in memory for earlier ones. */
+const WAITING_MAX = 100_000;
+
+export class LineReader {
+  readonly #source: LineSource;
+  readonly #plan: LinePlan;
+  readonly #around: Surroundings;
+  readonly #cache: RunCache;
+  readonly #key: string;
+  readonly #partKey: string;
+  readonly #steps: Steps;
+  readonly #tally: Tally = {};
+  readonly #stretches: Stretch[] = [];
+  /** Kept sums of a longer step than the line has so far. It may still grow to theirs. */
+  readonly #coarse: { readonly run: Run; readonly part: Part }[] = [];
+  #prior: Reading | null = null;
+
+  constructor(source: LineSource, plan: LinePlan, around: Surroundings, cache: RunCache) {
+    this.#source = source;
+    this.#plan = plan;
+    this.#around = around;
+    this.#cache = cache;
+    this.#key = JSON.stringify([source.topicId, plan.selection, plan.local.zone?.name]);
+    this.#partKey = JSON.stringify([plan.step, plan.holdMs]);
+    this.#steps = new Steps(plan);
+  }
+
+  /** Throws `invalid_request` for too many points. */
+  async read(): Promise<Line> {
+    const [plan, steps] = [this.#plan, this.#steps];
+    this.#cache.touch(this.#key);
+    await this.#cover(plan.after, plan.through);
+    if (plan.looksBack) await this.#lookBack();
+    const endMs = Math.min(plan.beforeMs, Math.max(plan.nowMs, steps.lastMs));
+    if (plan.kind === "state") this.#widenForState(endMs);
+    for (const { run, part } of this.#coarse.splice(0)) {
+      if (part.stepMs <= steps.grid.step.ms) this.#add(run, part);
+      else await this.#readAll(run.after, run.through, "all");
+    }
+    if (plan.kind !== "reading") await this.#unmix();
+    const points: Point[] = [];
+    for (const point of pointsOf(steps.inOrder(), this.#prior, steps.grid, { ...plan, endMs })) {
+      if (points.push(point) > POINTS_MAX) steps.assertFew();
+      await this.#pause();
+    }
+    return { stepMs: steps.grid.step.ms, points, tally: this.#tally };
+  }
+
+  /** A state has points from the start of the range, and after its last reading. */
+  #widenForState(endMs: number): void {
+    const { sinceMs, holdMs } = this.#plan;
+    const { firstMs, lastMs } = this.#steps;
+    const priorMs = this.#prior?.timeMs ?? Number.NEGATIVE_INFINITY;
+    const fromMs = this.#prior !== null && priorMs + holdMs > sinceMs ? sinceMs : firstMs;
+    if (fromMs < endMs) this.#steps.widen(fromMs, Math.min(endMs, Math.max(priorMs, lastMs) + holdMs) - 1);
+  }
+
+  /** Earlier messages have the reading before the range, and may have times that lie ahead of their storage. */
+  async #lookBack(): Promise<void> {
+    const { kind, sinceMs, holdMs, selection } = this.#plan;
+    for (let [through, count] = [this.#plan.after, 1]; through > 0; ) {
+      const after = await this.#source.startOfLast(count, through);
+      const runs = await this.#cover(after, through);
+      const storedMs = runs[0]?.times[0]?.[1];
+      if (storedMs === undefined) return;
+      // One message without a time of its own is taken to show that the topic has none there.
+      const isPlain = !Array.isArray(selection.time) && runs[0]?.toMs === storedMs;
+      const isPast = count === 1 ? isPlain : runs.every(({ toMs }) => toMs < sinceMs);
+      const hasPrior =
+        kind === "reading" ||
+        (this.#prior?.timeMs ?? 0) >= storedMs ||
+        (kind === "state" && storedMs + holdMs <= sinceMs);
+      if (isPast && hasPrior) return;
+      [through, count] = [after, Math.min(LOOK_BACK_MAX, Math.max(LOOK_BACK_MIN, 2 * count))];
+    }
+  }
+
+  /** Takes the messages of these positions, from the cache where it can. */
+  async #cover(from: number, through: number): Promise<Run[]> {
+    const runs: Run[] = [];
+    for (let after = from; after < through; await this.#pause()) {
+      const kept = this.#kept(after);
+      const isAhead = kept !== undefined && after < kept.after;
+      const end = Math.min(through, (isAhead ? kept.after : kept?.through) ?? through);
+      const isWhole = !isAhead && kept !== undefined && after < kept.first && end === kept.through;
+      const isPart = kept !== undefined && !isAhead && !isWhole;
+      const keeps = isPart ? "none" : isWhole || end < through ? "all" : "long";
+      if (isWhole && this.#takeKept(kept)) runs.push(kept);
+      else runs.push(...(await this.#readAll(after, end, keeps)));
+      after = end;
+    }
+    return runs;
+  }
+
+  /** The first kept run above `after` that still is what the topic has. */
+  #kept(after: number): Run | undefined {
+    const { dates, nowMs } = this.#around;
+    for (;;) {
+      const run = this.#cache.above(this.#key, after);
+      if (run === undefined) return undefined;
+      const isDated = run.times.every(([logMs, dateMs]) => dates.dateOf(logMs) === dateMs);
+      if (isDated && run.expiresAtMs > nowMs && !this.#source.hasLost(run.first - 1, run.through)) return run;
+      this.#cache.forget(this.#key, run.first - 1, run.through);
+    }
+  }
+
+  /** False if the run has to be read again. */
+  #takeKept(run: Run): boolean {
+    const { sinceMs, beforeMs } = this.#plan;
+    if (run.toMs < sinceMs) this.#prior = later(this.#prior, run.latest);
+    if (run.toMs < sinceMs || run.fromMs >= beforeMs) return true;
+    const part = run.parts.find(({ key }) => key === this.#partKey);
+    if (part === undefined || !this.#isInside(run)) return false;
+    const [first, last] = [part.sums[0]?.first, part.sums.at(-1)?.last];
+    if (first !== undefined && last !== undefined) this.#steps.widen(first.timeMs, last.timeMs);
+    if (part.stepMs <= this.#steps.grid.step.ms || first === undefined) this.#add(run, part);
+    else this.#coarse.push({ run, part });
+    return true;
+  }
+
+  #isInside({ fromMs, toMs }: Pick<Run, "fromMs" | "toMs">): boolean {
+    return fromMs >= this.#plan.sinceMs && toMs < this.#plan.beforeMs;
+  }
+
+  /** `keeps` says which of the runs go into the cache. */
+  async #readAll(from: number, through: number, keeps: "all" | "long" | "none"): Promise<Run[]> {
+    const runs: Run[] = [];
+    for (let after = from; after < through; ) {
+      const { pages, next } = await this.#nextPages(after, through);
+      for (const page of pages) {
+        const run = this.#take(page, after);
+        const isLong = page.through < through || page.messages >= RUN_MESSAGES_MIN;
+        if (keeps === "all" || (keeps === "long" && isLong)) this.#cache.keep(this.#key, run);
+        runs.push(run);
+        after = page.through;
+        await this.#pause();
+      }
+      after = next;
+    }
+    return runs;
+  }
+
+  async #nextPages(after: number, through: number): Promise<{ pages: readonly Summed[]; next: number }> {
+    const { selection, sinceMs, beforeMs, step, holdMs, lastMs, local } = this.#plan;
+    const scanned = await this.#source.scan(after, through, {
+      ...{ selection, sinceMs, beforeMs, step, holdMs, lastMs },
+      ...{ leastStepMs: this.#steps.grid.step.ms, zone: local.zone?.name, nowMs: this.#around.nowMs },
+    });
+    if (scanned.length > 0) return { pages: scanned, next: scanned.at(-1)?.through ?? after };
+    return this.#source.page(after, through, async (read) => {
+      const page = await sumUp(read, this.#plan, this.#steps, this.#around);
+      return { pages: page === null ? [] : [page], next: read.next };
+    });
+  }
+
+  /** Adds a page that follows `after`. */
+  #take({ sums, stepMs, tally, prior, logTimes, messages: _, ...facts }: Summed, after: number): Run {
+    if (sums[0] !== undefined) this.#steps.widen(sums[0].first.timeMs, sums.at(-1)?.last.timeMs ?? 0);
+    const part = { key: this.#partKey, stepMs, sums, tally };
+    const known = this.#kept(after);
+    const parts = known?.first === facts.first && known.through === facts.through ? known.parts : [];
+    const run: Run = {
+      ...{ ...facts, after },
+      times: logTimes.map((logMs) => [logMs, this.#around.dates.dateOf(logMs)]),
+      parts: this.#isInside(facts)
+        ? [part, ...parts.filter(({ key }) => key !== part.key)].slice(0, PARTS_MAX)
+        : parts,
+    };
+    this.#prior = later(this.#prior, prior);
+    this.#add(run, part);
+    return run;
+  }
+
+  #add({ first, through }: Run, { sums, tally }: Part): void {
+    this.#steps.add(sums);
+    for (const cause of CAUSES) {
+      const some = tally[cause];
+      if (some !== undefined) addTo(this.#tally, cause, some.count, some.position);
+    }
+    const [firstMs, lastMs] = [sums[0]?.first.timeMs, sums.at(-1)?.last.timeMs];
+    if (firstMs !== undefined && lastMs !== undefined)
+      this.#stretches.push({ after: first - 1, through, firstMs, lastMs });
+  }
+
+  /** Sums up again the steps whose readings came out of order. A reading waits until no unread page can have an earlier one. */
+  async #unmix(): Promise<void> {
+    const steps = this.#steps;
+    const mixed = steps.inOrder().filter(({ isMixed }) => isMixed);
+    const touches = (firstMs: number, lastMs: number): boolean =>
+      (mixed[firstIndex(mixed, ({ last }) => last.timeMs >= firstMs)]?.first.timeMs ?? lastMs + 1) <= lastMs;
+    const stretches = this.#stretches.filter(({ firstMs, lastMs }) => touches(firstMs, lastMs));
+    stretches.sort((a, b) => a.firstMs - b.firstMs);
+    for (const { start } of mixed) steps.byStart.delete(start);
+    let waiting: Reading[] = [];
+    for (const [at, { after, through }] of stretches.entries()) {
+      for (let from = after; from < through; await this.#pause())
+        from = await this.#source.page(from, through, async ({ messages, next }) => {
+          const { readings } = await readingsOf(messages, this.#plan.selection, this.#plan, this.#around);
+          waiting = waiting.concat(readings.filter(({ timeMs }) => touches(timeMs, timeMs))).sort(byTime);
+          return next;
+        });
+      const nextMs = stretches[at + 1]?.firstMs ?? Number.POSITIVE_INFINITY;
+      const ready = firstIndex(waiting, ({ timeMs }) => timeMs >= nextMs);
+      steps.add(steps.fold(waiting.splice(0, ready)));
+      if (waiting.length > WAITING_MAX)
+        throw new JangadaError(
+          "invalid_request",
+          `over ${WAITING_MAX} readings of this range are out of order with each other: ask for a shorter range, or import them sorted by time`,
+        );
+    }
+  }
+
+  #pause(): Promise<void> | undefined {
+    const { scheduler, lane } = this.#around;
+    return scheduler.isDue() ? scheduler.nextTurn(lane) : undefined;
+  }
+}

@@ -1,0 +1,39 @@
+/** Tells the reader of a series why messages gave no reading. Pure. */
+import { ANALYSED_CHARACTERS_MAX, JSON_TOKEN, numericFieldsOf, WHOLE } from "../../../common/fields.js";
+import { textAt } from "../../base/fields/scanner.js";
+import { type FieldPath, PATH_LENGTH_MAX } from "../../base/fields/syntax.js";
+import { formatBytes } from "../../config/units.js";
+
+const HINTED_FIELDS_MAX = 10;
+const SHOWN_LENGTH_MAX = 40;
+
+export function shown(text: string): string {
+  return JSON.stringify(text.length > SHOWN_LENGTH_MAX ? `${text.slice(0, SHOWN_LENGTH_MAX)}...` : text);
+}
+
+/** What a skipped payload has in the field, if that may be meant as a number. */
+export function unreadText(payload: Uint8Array, path: FieldPath): string | null {
+  const text = textAt(payload, path);
+  return text === null || /^(?:|null|none|-?nan|unknown|unavailable)$/i.test(text) ? null : shown(text);
+}
+
+/** What to ask for instead, judged by the newest payload of a range in which every message was skipped. */
+export function hintOf(payload: Uint8Array, path: FieldPath): string {
+  if (payload.length > ANALYSED_CHARACTERS_MAX)
+    return `the newest payload is larger than the ${formatBytes(ANALYSED_CHARACTERS_MAX)} that a series reads`;
+  const fields = numericFieldsOf(jsonOf(payload));
+  if (fields.has(WHOLE)) return "the newest payload is a plain number: leave the field out";
+  const paths = [...fields.keys()].filter(({ length }) => length <= PATH_LENGTH_MAX);
+  const text = unreadText(payload, path);
+  const found = text === null ? "" : `; it has ${text}`;
+  if (paths.length === 0) return `the newest payload is neither a number nor JSON with a number${found}`;
+  const more = paths.length > HINTED_FIELDS_MAX ? " and more" : "";
+  return `the newest payload has numbers in the fields ${paths.slice(0, HINTED_FIELDS_MAX).join(", ")}${more}${found && `${found} in this one`}`;
+}
+
+/** Devices in C often send the NUL that ends a string. Python and many firmwares write a failed reading as NaN, which is no JSON. */
+function jsonOf(payload: Uint8Array): string {
+  const text = new TextDecoder().decode(payload).replace(/\0$/, "").trim();
+  if (!/nan|inf/i.test(text)) return text;
+  return text.replace(JSON_TOKEN, (token) => (/^-?(?:nan|inf|infinity)$/i.test(token) ? "null" : token));
+}

@@ -1,0 +1,118 @@
+/** Turns a page of a topic's messages into readings. */
+import type { Lane, Scheduler } from "../../../common/scheduler.js";
+import { holds, numberAt, textAt } from "../../base/fields/scanner.js";
+import type { Condition, FieldPath } from "../../base/fields/syntax.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
+import { readMessageProperties, TIME_PROPERTY } from "../../state-machine/message-properties.js";
+import type { Dates } from "../../state-machine/stream/calendar.js";
+import type { LocalTime } from "./local-time.js";
+import { byTime, type Reading } from "./sums.js";
+
+/** All that decides which reading a message gives. */
+export interface Selection {
+  readonly path: FieldPath;
+  readonly conditions: readonly Condition[];
+  /** With `null` the property counts where a message has it. */
+  readonly time: FieldPath | "stored" | null;
+  readonly hasExpired: boolean;
+}
+
+export const CAUSES = ["expired", "unselected", "badTimes", "skipped"] as const;
+type Cause = (typeof CAUSES)[number];
+
+/** The messages that gave no reading: how many for each cause, and the position of the newest. */
+export type Tally = Partial<Record<Cause, { readonly count: number; readonly position: number }>>;
+
+export function addTo(tally: Tally, cause: Cause, count: number, position: number): void {
+  const known = tally[cause];
+  tally[cause] = { count: count + (known?.count ?? 0), position: Math.max(position, known?.position ?? 0) };
+}
+
+export interface Range {
+  readonly sinceMs: number;
+  readonly beforeMs: number;
+}
+
+export interface Surroundings {
+  readonly local: LocalTime;
+  readonly dates: Dates;
+  /** The log's time. */
+  readonly nowMs: number;
+  readonly scheduler: Scheduler;
+  readonly lane?: Lane;
+}
+
+export interface Found {
+  /** Those of the range, in the order of `byTime`. */
+  readonly readings: readonly Reading[];
+  readonly tally: Tally;
+  /** The last reading before the range. */
+  readonly prior: Reading | null;
+  /** The last reading, and the span of all times, also outside the range. */
+  readonly latest: Reading | null;
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** The log's time at which the next of the messages expires. */
+  readonly expiresAtMs: number;
+}
+
+/** The scheduler's clock takes as long as a small message. */
+const BYTES_PER_STEP = 2_048;
+
+export function later(one: Reading | null, other: Reading | null): Reading | null {
+  return one === null || (other !== null && byTime(other, one) > 0) ? other : one;
+}
+
+/** The text that a message gives as its own time; `null` for none. */
+export function ownTimeOf({ payload, properties }: StoredMessage, time: Selection["time"]): string | null {
+  if (time === "stored") return null;
+  const text = time === null ? null : textAt(payload, time);
+  if (text !== null || properties.length === 0) return text;
+  return (
+    readMessageProperties(properties).userProperties.find(([name]) => name === TIME_PROPERTY)?.[1] ?? null
+  );
+}
+
+export async function readingsOf(
+  messages: readonly StoredMessage[],
+  selection: Selection,
+  { sinceMs, beforeMs }: Range,
+  { local, dates, nowMs, scheduler, lane }: Surroundings,
+): Promise<Found> {
+  const [readings, tally] = [[] as Reading[], {} as Tally];
+  let prior: Reading | null = null;
+  let latest: Reading | null = null;
+  let [fromMs, toMs, expiresAtMs] = [Number.POSITIVE_INFINITY, 0, Number.POSITIVE_INFINITY];
+  let stepBytes = 0;
+  for (const message of messages) {
+    const { position } = message;
+    const storedMs = dates.dateOf(message.timestampMs);
+    const written = ownTimeOf(message, selection.time);
+    const ownMs = written === null ? null : local.read(written, storedMs);
+    const timeMs = ownMs ?? storedMs;
+    const hasTime = ownMs !== null || (written === null && !Array.isArray(selection.time));
+    const expires = selection.hasExpired ? 0 : message.expiresAtMs;
+    if (expires > nowMs) expiresAtMs = Math.min(expiresAtMs, expires);
+    const value = expires !== 0 && expires <= nowMs ? "expired" : numberOrCause(message, selection, hasTime);
+    const isInRange = timeMs >= sinceMs && timeMs < beforeMs;
+    if (typeof value === "number") {
+      const reading = { timeMs, position, value };
+      if (isInRange) readings.push(reading);
+      else if (timeMs < sinceMs) prior = later(prior, reading);
+      latest = later(latest, reading);
+    } else if (isInRange) addTo(tally, value, 1, position);
+    fromMs = Math.min(fromMs, timeMs);
+    toMs = Math.max(toMs, timeMs);
+    stepBytes += 32 + message.payload.length;
+    if (stepBytes < BYTES_PER_STEP) continue;
+    stepBytes = 0;
+    if (scheduler.isDue()) await scheduler.nextTurn(lane);
+  }
+  return { readings: readings.sort(byTime), tally, prior, latest, fromMs, toMs, expiresAtMs };
+}
+
+function numberOrCause({ payload }: StoredMessage, selection: Selection, hasTime: boolean): number | Cause {
+  for (const condition of selection.conditions) if (holds(payload, condition) !== true) return "unselected";
+  const value = numberAt(payload, selection.path);
+  return value === null ? "skipped" : hasTime ? value : "badTimes";
+}
