@@ -4,7 +4,7 @@
  */
 
 import { everyStep } from "../base/runtime/every-step.js";
-import type { Edge } from "../protocols/edge.js";
+import type { ProtocolServer } from "../protocols/protocol-server.js";
 import { sleep } from "./lifecycle.js";
 import { Member } from "./member.js";
 import type { CorePorts, MemberLimits } from "./ports.js";
@@ -61,7 +61,7 @@ export async function startCore(core: AnyCore): Promise<void> {
 /** Hands the lead over, answers what is pending, and closes the edges and then the core. Resolves with the errors of closing the core. */
 export async function stopCore(
   core: AnyCore,
-  edges: readonly Pick<Edge, "stopAccepting" | "stop">[],
+  edges: readonly Pick<ProtocolServer, "stopAccepting" | "stop">[],
 ): Promise<readonly unknown[]> {
   const { clock, limits, lifecycle } = core.ports;
   const closingAtMs = clock.monotonicMs() + limits.stopDeadlineMs;

@@ -6,7 +6,7 @@ import { type Clock, keepAlive, systemClock } from "../base/runtime/clock.js";
 import { containerBytes, givenMemory } from "../base/runtime/given-memory.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { guardMemory } from "../base/runtime/memory-guard.js";
-import { createMetrics, type EdgeMetrics } from "../base/runtime/metrics.js";
+import { createMetrics, type ProtocolMetrics } from "../base/runtime/metrics.js";
 import { openFilesMax, socketsWithin } from "../base/runtime/open-files.js";
 import { version } from "../base/runtime/package.js";
 import { systemRandom } from "../base/runtime/random.js";
@@ -16,13 +16,13 @@ import type { Broker } from "../broker.js";
 import type { ServeConfig } from "../config/config.js";
 import { isLoopback } from "../config/hosts.js";
 import { readClusterSecret } from "../config/secret-file.js";
-import type { ConnectedClient, Edge } from "../protocols/edge.js";
 import type { NodeFacts, NodeServices } from "../protocols/http/context.js";
 import { HttpListener } from "../protocols/http/server/listener.js";
-import { createHttpEdge, type HttpEdge } from "../protocols/http/server/server.js";
+import { createHttpServer, type HttpServer } from "../protocols/http/server/server.js";
 import type { Sharing } from "../protocols/listen/sharing.js";
 import { TlsService } from "../protocols/listen/tls-service.js";
-import { createMqttEdge, type MqttEdge } from "../protocols/mqtt/server.js";
+import { createMqttServer, type MqttServer } from "../protocols/mqtt/server.js";
+import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
 import { SocketBudget } from "../protocols/socket-budget.js";
 import { checkDestination, systemAddresses } from "../protocols/webhook/addresses.js";
 import { ClientEvents, eventBytesWithin } from "../services/overview/clients/events.js";
@@ -101,8 +101,8 @@ export interface Backing
 }
 
 interface Wired {
-  readonly mqtt: MqttEdge;
-  readonly http: HttpEdge;
+  readonly mqtt: MqttServer;
+  readonly http: HttpServer;
   readonly gate: Gate;
   readonly passwords: OwnAuthenticator["passwords"];
 }
@@ -113,7 +113,7 @@ export class Front {
   readonly listener: HttpListener;
   readonly tls: TlsService | null;
   /** MQTT, then HTTP; empty before `wire`. */
-  readonly edges: Edge[] = [];
+  readonly edges: ProtocolServer[] = [];
   /** `host:port` of the plain ports; "" before `start`. */
   readonly addresses = { mqtt: "", http: "" };
   /** `null` before `wire`, and in a worker. */
@@ -123,7 +123,7 @@ export class Front {
   readonly #localSecret: string;
   readonly #clusterSecret: Uint8Array | null;
   readonly #sharing: Sharing | undefined;
-  readonly #httpMetrics: EdgeMetrics;
+  readonly #httpMetrics: ProtocolMetrics;
   readonly #closers: (() => void)[] = [];
   #wired: Wired | null = null;
 
@@ -178,7 +178,7 @@ export class Front {
     const { parts, tls, edges } = this;
     const { config, metrics } = parts;
     const { passwords, ...shared } = this.#sharedOptions(backing);
-    const mqtt = createMqttEdge({
+    const mqtt = createMqttServer({
       ...shared,
       port: config.mqttPort,
       tls: tls && { service: tls, port: config.mqttsPort, allowsPlain: config.allowPlainMqtt },
@@ -187,7 +187,7 @@ export class Front {
       random: systemRandom,
       sys: { intervalMs: config.sysIntervalMs, version: version(), links: backing.sources.links },
     });
-    const http = createHttpEdge(
+    const http = createHttpServer(
       {
         ...shared,
         port: config.httpPort,
@@ -348,7 +348,7 @@ export function clusterSecretOf({ clusterSecretFile }: ServeConfig): Uint8Array 
 }
 
 /** A paused member gets no messages, and its subscribers would not notice. */
-function sendAway(mqtt: MqttEdge, http: HttpEdge): void {
+function sendAway(mqtt: MqttServer, http: HttpServer): void {
   mqtt.sendAway(PAUSED);
   http.endPulls();
   for (const { id } of http.clients()) http.kick(id);

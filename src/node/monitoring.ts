@@ -3,9 +3,9 @@
 import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../base/limits/limits.js";
 import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
 import { givenMemory } from "../base/runtime/given-memory.js";
-import type { ConnectedClient, Edge } from "../protocols/edge.js";
 import type { MemberFacts, NodeServices } from "../protocols/http/context.js";
 import type { TlsService } from "../protocols/listen/tls-service.js";
+import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
 import type { SocketBudget } from "../protocols/socket-budget.js";
 import type { RetentionReport } from "../replica/housekeeping.js";
 import { registerAlarmMetrics } from "../services/overview/alarm-metrics.js";
@@ -43,7 +43,7 @@ import type { Serving } from "./serving.js";
 
 interface Front {
   /** The MQTT edge, then the HTTP edge; filled after the start. */
-  readonly edges: readonly (Edge & {
+  readonly edges: readonly (ProtocolServer & {
     readonly connectionsOpen?: number;
     readonly signOfProxy?: string | undefined;
   })[];

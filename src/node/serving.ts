@@ -6,9 +6,9 @@
 import type { ErrorCode } from "../base/errors.js";
 import { memoryLimitOf } from "../base/limits/limits.js";
 import { LogClock } from "../commands/log-clock.js";
+import { SessionEvents } from "../replica/client-events.js";
 import { ContactWatch, type ContactWatchOptions } from "../replica/contact-watch.js";
 import { DiskShares, type DiskSharesOptions } from "../replica/disk-shares.js";
-import { SessionEvents } from "../replica/edge-events.js";
 import { EventIds } from "../replica/event-id.js";
 import { LocalBroker, type LocalBrokerOptions } from "../replica/local-broker.js";
 import { MemoryWatch, type MemoryWatchOptions } from "../replica/memory-watch.js";

@@ -5,7 +5,7 @@
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { ClientEvents, Happening } from "../services/overview/clients/events.js";
-import type { ClientView } from "./edge.js";
+import type { ClientView } from "./protocol-server.js";
 
 /** Lines are written synchronously, so a fleet that reconnects must not get one for each of its devices. */
 export const LINES_PER_PERIOD_MAX = 1_000;

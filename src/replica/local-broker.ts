@@ -41,8 +41,8 @@ import type { MessageStore, ReadPage, ReadQuery, TopicStats } from "../store/mes
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
+import type { SessionEvents } from "./client-events.js";
 import type { DiskShares } from "./disk-shares.js";
-import type { SessionEvents } from "./edge-events.js";
 import type { EventIds } from "./event-id.js";
 import type { MemoryWatch } from "./memory-watch.js";
 import type { NodeLiveness } from "./node-liveness.js";

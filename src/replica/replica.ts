@@ -23,7 +23,7 @@ import {
 import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { StateStore, StateView } from "../store/state/state-store.js";
 import { addedBytes } from "./added-bytes.js";
-import { AccessEvents, type Remnant, remnantOf, type Watched } from "./edge-events.js";
+import { AccessEvents, type Remnant, remnantOf, type Watched } from "./client-events.js";
 import { ErasureDebt, type Owed, type StoredDebt } from "./erasure-debt.js";
 import { readStateFile, STATE_FILE, writeStateFile } from "./state-file.js";
 

@@ -2,7 +2,7 @@
 import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { TopicDirectory } from "../topics/topic-selection.js";
-import type { Remnant } from "./edge-events.js";
+import type { Remnant } from "./client-events.js";
 
 /** `machine` is a getter because a snapshot replaces the machine. */
 export function topicsOf(machine: () => Machine): TopicDirectory {

@@ -6,11 +6,11 @@ import type { Server } from "node:http";
 import { Duplex } from "node:stream";
 import { type Clock, systemClock } from "../../src/base/runtime/clock.js";
 import { HttpListener } from "../../src/protocols/http/server/listener.js";
-import type { HttpEdgeOptions } from "../../src/protocols/http/server/server.js";
-import type { MqttEdge } from "../../src/protocols/mqtt/server.js";
+import type { HttpServerOptions } from "../../src/protocols/http/server/server.js";
+import type { MqttServer } from "../../src/protocols/mqtt/server.js";
 import { NO_PROPERTIES, type OutgoingMessage } from "../../src/state-machine/command.js";
 import { createSimEdge } from "../sim/sim-edge.js";
-import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-edge-host.js";
+import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-host.js";
 import { seededRandom } from "../support/seeded-random.js";
 import { must } from "./target.js";
 
@@ -133,7 +133,7 @@ export async function leave(socket: FuzzSocket): Promise<void> {
 
 export interface FuzzNode {
   readonly broker: HttpTestBroker;
-  readonly mqtt: MqttEdge;
+  readonly mqtt: MqttServer;
   /** `null` where only MQTT is asked for. */
   readonly host: HttpHost | null;
   /** What was logged as an error: nothing that a stranger does may bring that about. */
@@ -145,7 +145,7 @@ export interface FuzzNode {
 
 /** Starts the HTTP edge without a port; gives its server. */
 async function startedWithoutPort(
-  overrides: Partial<HttpEdgeOptions>,
+  overrides: Partial<HttpServerOptions>,
   broker: HttpTestBroker,
 ): Promise<{ readonly host: HttpHost; readonly server: Server }> {
   const { open } = HttpListener.prototype;

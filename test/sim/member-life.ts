@@ -10,7 +10,7 @@ import type { Login } from "../../src/base/access/model.js";
 import { PAUSED } from "../../src/base/errors.js";
 import type { ClusterControl } from "../../src/cluster-control.js";
 import { type Core, createCore, startCore, stopCore } from "../../src/node/core.js";
-import type { MqttEdge } from "../../src/protocols/mqtt/server.js";
+import type { MqttServer } from "../../src/protocols/mqtt/server.js";
 import type { Feeds } from "../../src/replica/feed/feeds.js";
 import type { LocalBroker } from "../../src/replica/local-broker.js";
 import type { Replica } from "../../src/replica/replica.js";
@@ -54,7 +54,7 @@ export class MemberLife implements Life {
   readonly shownFloors = new Map<number, number>();
   readonly #host: Host;
   readonly #core: Core;
-  readonly #mqtt: MqttEdge;
+  readonly #mqtt: MqttServer;
   /** The first error with which the node stopped by itself. */
   #failure: Error | null = null;
 

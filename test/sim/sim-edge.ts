@@ -4,10 +4,10 @@ import assert from "node:assert";
 import type { Login } from "../../src/base/access/model.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
-import type { EdgeMetrics } from "../../src/base/runtime/metrics.js";
+import type { ProtocolMetrics } from "../../src/base/runtime/metrics.js";
 import type { Random } from "../../src/base/runtime/random.js";
 import type { Broker, Management } from "../../src/broker.js";
-import { createMqttEdge, type MqttEdge } from "../../src/protocols/mqtt/server.js";
+import { createMqttServer, type MqttServer } from "../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
 import type { Presences } from "../../src/services/presences.js";
 import type { Authenticator } from "../../src/services/security/credentials.js";
@@ -17,7 +17,7 @@ import type { Host } from "./setting.js";
 import { simLogin } from "./sim-logins.js";
 
 const UNCOUNTED = { inc: () => undefined, total: 0 };
-const SILENT_EDGE: EdgeMetrics = {
+const SILENT_EDGE: ProtocolMetrics = {
   messagesIn: UNCOUNTED,
   bytesIn: UNCOUNTED,
   messagesOut: UNCOUNTED,
@@ -49,12 +49,12 @@ export function createSimEdge({
   random,
   packetIds = 65_535,
   onError,
-}: SimEdgeOptions): MqttEdge {
+}: SimEdgeOptions): MqttServer {
   const error = (facts: object, text: string): void =>
     "err" in facts
       ? onError(`${text}: ${String(facts.err)}`, facts.err)
       : onError(`${text}: ${JSON.stringify(facts)}`, null);
-  return createMqttEdge({
+  return createMqttServer({
     gate: new Gate({ broker, authenticator, clock, startsOpen: true }),
     broker,
     presences,

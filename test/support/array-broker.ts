@@ -3,7 +3,7 @@
 import { limits } from "../../src/base/limits/limits.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
 import type { Readiness } from "../../src/broker.js";
-import { AccessEvents } from "../../src/replica/edge-events.js";
+import { AccessEvents } from "../../src/replica/client-events.js";
 import { EventIds } from "../../src/replica/event-id.js";
 import { LocalBroker } from "../../src/replica/local-broker.js";
 import { RuleKeeper } from "../../src/replica/rule-keeper.js";

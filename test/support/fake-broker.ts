@@ -9,7 +9,7 @@ import { limits } from "../../src/base/limits/limits.js";
 import { type Clock, systemClock } from "../../src/base/runtime/clock.js";
 import type { SessionListener } from "../../src/broker.js";
 import { decodeEnvelope } from "../../src/commands/decode.js";
-import { SessionEvents } from "../../src/replica/edge-events.js";
+import { SessionEvents } from "../../src/replica/client-events.js";
 import { withActor } from "../../src/replica/local-broker.js";
 import { Submitter } from "../../src/replica/submitter.js";
 import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";

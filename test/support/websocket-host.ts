@@ -6,8 +6,8 @@ import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import { expect } from "vitest";
 import { WebSocket } from "ws";
-import type { HttpEdgeOptions } from "../../src/protocols/http/server/server.js";
-import { type HttpHost, startHttpHost } from "./http-edge-host.js";
+import type { HttpServerOptions } from "../../src/protocols/http/server/server.js";
+import { type HttpHost, startHttpHost } from "./http-host.js";
 import { parsedResponse, RawConnection } from "./raw-http.js";
 import { Opcode, type ServerFrame, serverFrames } from "./websocket-frames.js";
 
@@ -37,7 +37,7 @@ export async function closeAll(): Promise<void> {
 
 /** A host that keeps the streams it serves; each ends when the client ends. */
 export async function startServing(
-  overrides: Partial<HttpEdgeOptions> = {},
+  overrides: Partial<HttpServerOptions> = {},
 ): Promise<{ readonly host: HttpHost; readonly streams: Duplex[]; served(): Promise<Duplex> }> {
   const streams: Duplex[] = [];
   let onServed = (): void => undefined;

@@ -1,12 +1,12 @@
 /** MQTT on WebSockets as a node wires it, both edges over brokers of tests; what a client has to say is put into frames byte by byte. */
 import type { Clock } from "../../src/base/runtime/clock.js";
-import { startEdge, type TestEdge } from "../integration/mqtt/support/edge.js";
+import { startMqtt, type TestServer } from "../integration/mqtt/support/server.js";
 import type { RawConnection } from "./raw-http.js";
 import { clientFrame, Opcode } from "./websocket-frames.js";
 import { closeCodeOn, framesIn, openUpgraded, startServing } from "./websocket-host.js";
 
 export interface WebSocketMqtt {
-  readonly mqtt: TestEdge;
+  readonly mqtt: TestServer;
   /** An upgraded connection that has said nothing yet. */
   open(): Promise<RawConnection>;
   close(): Promise<void>;
@@ -14,7 +14,7 @@ export interface WebSocketMqtt {
 
 /** Starts both edges; `clock` is that of MQTT. */
 export async function startWebSocketMqtt(overrides: { readonly clock?: Clock } = {}): Promise<WebSocketMqtt> {
-  const mqtt = await startEdge(overrides);
+  const mqtt = await startMqtt(overrides);
   const { host } = await startServing({ serveMqtt: (stream, address) => mqtt.edge.attach(stream, address) });
   return { mqtt, open: () => openUpgraded(host), close: () => mqtt.close() };
 }

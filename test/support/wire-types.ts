@@ -1,6 +1,6 @@
 /** What goes into clients/js/src/wire.ts, the types that the client and the dashboard have of the routes. */
 import { createHash } from "node:crypto";
-import { startHttpHost } from "./http-edge-host.js";
+import { startHttpHost } from "./http-host.js";
 
 export const WIRE_FILE = "clients/js/src/wire.ts";
 export const WIRE_COMMAND = "npm run suite snippets -- wire --update";

@@ -54,7 +54,7 @@ const EDGES_SHARE = [
   "src/config/units.ts",
   "src/services/schedules/cron.ts",
   "src/config/zone.ts",
-  "src/protocols/edge.ts",
+  "src/protocols/protocol-server.ts",
   "src/protocols/trace.ts",
   "src/protocols/past-rules.ts",
   "src/protocols/presence-rules.ts",
@@ -358,10 +358,10 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
 
   // Bytes to commands, batches to bytes. One edge knows nothing of another, but some things are the same for all.
-  { files: "src/protocols/edge.ts", may: ["src/services/overview/"] },
+  { files: "src/protocols/protocol-server.ts", may: ["src/services/overview/"] },
   {
     files: "src/protocols/connection-log.ts",
-    may: [RUNTIME, "src/protocols/edge.ts", "src/services/overview/clients/events.ts"],
+    may: [RUNTIME, "src/protocols/protocol-server.ts", "src/services/overview/clients/events.ts"],
   },
   // A delay is written as the times of the settings are.
   {

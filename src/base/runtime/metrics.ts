@@ -23,10 +23,10 @@ export interface Timing {
   observe(value: number): void;
 }
 
-export type EdgeName = "mqtt" | "http";
+export type ProtocolName = "mqtt" | "http";
 
 /** Counters of one edge. */
-export interface EdgeMetrics {
+export interface ProtocolMetrics {
   readonly messagesIn: Total;
   readonly bytesIn: Total;
   readonly messagesOut: Total;
@@ -44,7 +44,7 @@ export interface EdgeMetrics {
 type Labelled = Iterable<readonly [string, number]>;
 
 export interface Metrics {
-  edge(name: EdgeName): EdgeMetrics;
+  edge(name: ProtocolName): ProtocolMetrics;
   /** Seconds from submit to applied, per command. */
   readonly publishSeconds: Timing;
   /** Seconds from commit on this node to hand-over to live subscribers, per flush. */
@@ -149,9 +149,9 @@ export function createMetrics(): Metrics {
     return latencies;
   };
   const readers = readersOf(registers);
-  const sums = (name: string, help: string): ((edge: EdgeName) => Total) =>
+  const sums = (name: string, help: string): ((edge: ProtocolName) => Total) =>
     sumsOf(readers.totals, name, help);
-  const perEdge = {
+  const perProtocol = {
     messagesIn: sums("messages_received", "Messages taken from publishers"),
     bytesIn: sums("message_received_bytes", "Payload bytes taken from publishers"),
     messagesOut: sums("messages_delivered", "Messages handed to subscribers' sockets"),
@@ -163,15 +163,15 @@ export function createMetrics(): Metrics {
   const droppedTotals = { mqtt: 0, http: 0 };
   return {
     edge: (edge) => ({
-      messagesIn: perEdge.messagesIn(edge),
-      bytesIn: perEdge.bytesIn(edge),
-      messagesOut: perEdge.messagesOut(edge),
-      bytesOut: perEdge.bytesOut(edge),
-      connections: perEdge.connections(edge),
-      refused: (code) => perEdge.refused.labels(edge, code).inc(),
+      messagesIn: perProtocol.messagesIn(edge),
+      bytesIn: perProtocol.bytesIn(edge),
+      messagesOut: perProtocol.messagesOut(edge),
+      bytesOut: perProtocol.bytesOut(edge),
+      connections: perProtocol.connections(edge),
+      refused: (code) => perProtocol.refused.labels(edge, code).inc(),
       dropped: (reason, messages) => {
         droppedTotals[edge] += messages;
-        perEdge.dropped.labels(edge, reason).inc(messages);
+        perProtocol.dropped.labels(edge, reason).inc(messages);
       },
       droppedTotal: () => droppedTotals[edge],
     }),
@@ -239,7 +239,7 @@ class Sum implements Total {
 }
 
 /** A counter for each edge that is one addition. prom-client's hashes its labels at every count, twice for each subscriber in a flush. */
-function sumsOf(totals: Metrics["totals"], name: string, help: string): (edge: EdgeName) => Total {
+function sumsOf(totals: Metrics["totals"], name: string, help: string): (edge: ProtocolName) => Total {
   const sums = { mqtt: new Sum(), http: new Sum() };
   totals(name, help, "edge", function* () {
     for (const [edge, { total, isCounted }] of Object.entries(sums)) if (isCounted) yield [edge, total];

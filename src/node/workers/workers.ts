@@ -11,8 +11,8 @@ import type { Logger } from "../../base/runtime/logger.js";
 import { version } from "../../base/runtime/package.js";
 import { systemRandom } from "../../base/runtime/random.js";
 import type { ServeConfig } from "../../config/config.js";
-import type { Edge } from "../../protocols/edge.js";
 import type { TlsService } from "../../protocols/listen/tls-service.js";
+import type { ProtocolServer } from "../../protocols/protocol-server.js";
 import { Child } from "./child.js";
 import { Dispatcher } from "./dispatcher.js";
 import { pack, sentTls } from "./messages.js";
@@ -64,7 +64,7 @@ interface Place {
   cancel: Cancel | null;
 }
 
-export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
+export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
   readonly dispatcher: Dispatcher;
   readonly #options: WorkersOptions;
   readonly #port = new PrivatePort((purpose, socket) => this.#running?.node.accept(purpose, socket));

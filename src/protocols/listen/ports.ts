@@ -8,7 +8,7 @@ import { limits } from "../../base/limits/limits.js";
 import { type Clock, systemClock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import { listenOnSecondLoopback } from "../../base/runtime/loopback.js";
-import type { EdgeMetrics } from "../../base/runtime/metrics.js";
+import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
 import { plainHost } from "../../config/hosts.js";
 import { inNetworks } from "../../config/networks.js";
 import type { ClientEvents } from "../../services/overview/clients/events.js";
@@ -38,7 +38,7 @@ export interface PortsOptions
   readonly host: string;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly metrics: Pick<EdgeMetrics, "refused">;
+  readonly metrics: Pick<ProtocolMetrics, "refused">;
   readonly sockets: SocketBudget;
   /** For both ports together. */
   readonly socketsMax: number;

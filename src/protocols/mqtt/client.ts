@@ -10,9 +10,9 @@ import { hasRates } from "../../services/security/usage.js";
 import type { DisplacedReason } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import { type Departure, DISCONNECTED } from "../connection-log.js";
-import type { ClientView, ConnectedClient } from "../edge.js";
+import type { ClientView, ConnectedClient } from "../protocol-server.js";
 import { type Connection, Hold, type PacketHandler } from "./connection.js";
-import type { EdgeContext } from "./context.js";
+import type { ServerContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
 import { Delivery } from "./delivery/delivery.js";
 import { KeepAlive, type Watched } from "./keep-alive.js";
@@ -31,8 +31,8 @@ import { refusalDisconnect } from "./refusal-notices.js";
 import { handleSubscribe } from "./subscribing.js";
 import { handleUnsubscribe, nameOf, type SubscribingClient, Subscriptions } from "./subscriptions.js";
 
-/** The parts of a client see only the `EdgeContext`, and no other client. */
-export interface ClientContext extends EdgeContext {
+/** The parts of a client see only the `ServerContext`, and no other client. */
+export interface ClientContext extends ServerContext {
   readonly clients: ClientRegistry;
 }
 

@@ -9,7 +9,7 @@ import { FatalError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import type { EdgeMetrics } from "../../base/runtime/metrics.js";
+import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
 import { connectionLost, type Departure, STOPPING } from "../connection-log.js";
 import type { Channel } from "../listen/channel.js";
 import { type FrameHandler, Framer } from "./packets/framer.js";
@@ -77,7 +77,7 @@ export interface PacketHandler extends FrameHandler {
 export interface ConnectionContext {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly metrics: Pick<EdgeMetrics, "refused">;
+  readonly metrics: Pick<ProtocolMetrics, "refused">;
   readonly traffic: Traffic;
   readonly flusher: ReplyFlusher;
 }

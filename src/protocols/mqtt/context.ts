@@ -3,7 +3,7 @@
 import type { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import type { EdgeMetrics } from "../../base/runtime/metrics.js";
+import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
 import type { Random } from "../../base/runtime/random.js";
 import type { Broker, Management } from "../../broker.js";
 import type { NodeLinks } from "../../services/overview/inquiry.js";
@@ -23,11 +23,11 @@ import type { Searches } from "./searches.js";
 import type { LostOpens, SessionCloser } from "./session-closer.js";
 import type { SysBoard } from "./sys/sys-board.js";
 
-export interface MqttEdgeOptions extends TransportOptions {
+export interface MqttServerOptions extends TransportOptions {
   readonly broker: Broker & Pick<Management, "figures" | "status">;
   readonly presences: Pick<Presences, "hold">;
   readonly gate: Gate;
-  readonly metrics: EdgeMetrics;
+  readonly metrics: ProtocolMetrics;
   readonly meters?: Meters;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -58,7 +58,7 @@ export interface MqttEdgeOptions extends TransportOptions {
   readonly sys: { readonly intervalMs: number; readonly version: string; readonly links?: NodeLinks };
 }
 
-export interface EdgeContext extends MqttEdgeOptions, Omit<ConnectionContext, "metrics"> {
+export interface ServerContext extends MqttServerOptions, Omit<ConnectionContext, "metrics"> {
   readonly topics: TopicCache;
   readonly madeKeys: MadeKeys;
   readonly pendingFilters: PendingFilters;

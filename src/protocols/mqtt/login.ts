@@ -13,7 +13,7 @@ import type { Account } from "../../services/security/usage.js";
 import type { Will } from "../../state-machine/command.js";
 import { nodeOfWorker } from "../../state-machine/effects.js";
 import { type Connection, Hold } from "./connection.js";
-import type { EdgeContext } from "./context.js";
+import type { ServerContext } from "./context.js";
 import { DELAYED_PREFIX } from "./delayed-topic.js";
 import type { ConnectPacket } from "./packets/connect.js";
 import { PacketRefused } from "./packets/refusal.js";
@@ -21,7 +21,7 @@ import { logRefused } from "./refusal-notices.js";
 
 /** Calls `onLogin`, at once or after a slow check during which the connection is not read; or refuses the connection. `onWait` may throw a refusal. */
 export function logIn(
-  context: EdgeContext,
+  context: ServerContext,
   connection: Connection,
   connect: ConnectPacket,
   onWait: (check: Promise<unknown>) => void,
@@ -57,7 +57,7 @@ export function logIn(
  * without a name.
  */
 function credentialsOf(
-  { broker, gate }: EdgeContext,
+  { broker, gate }: ServerContext,
   connect: ConnectPacket,
   { channel }: Connection,
 ): Credentials | null {
@@ -72,7 +72,7 @@ function credentialsOf(
 
 /** Why a login has failed, for the operator alone: the client must not learn which users exist. */
 export function causeOfFailedLogin(
-  context: EdgeContext,
+  context: ServerContext,
   connect: ConnectPacket,
   connection: Connection,
   provedUser: string,
@@ -91,7 +91,7 @@ function refusalOf(error: unknown): unknown {
   return error instanceof JangadaError ? new PacketRefused(error.code, error.message) : error;
 }
 
-interface LoginContext extends EdgeContext {
+interface LoginContext extends ServerContext {
   readonly clients: { get(id: string): { readonly user: string } | undefined };
 }
 
@@ -221,7 +221,7 @@ export class ClientAccess {
   }
 
   /** Holds a presence until `end`. */
-  hold(presences: EdgeContext["presences"], request: PresenceRequest, clientId: string): void {
+  hold(presences: ServerContext["presences"], request: PresenceRequest, clientId: string): void {
     const ended = (): void =>
       this.#connection.refuse("not_authorized", "the right to write the topic of its presence has ended");
     this.#hold = presences.hold({ ...request, login: this.login, clientId, ended });

@@ -15,7 +15,7 @@ import {
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";
 import { type Connection, Hold } from "./connection.js";
-import type { EdgeContext } from "./context.js";
+import type { ServerContext } from "./context.js";
 import { type DelayedTopic, delayedTopicOf, delayKeyOf, timingOf } from "./delayed-topic.js";
 import type { ClientSession } from "./delivery/context.js";
 import { VERSION_PROPERTY } from "./delivery/stamp.js";
@@ -71,7 +71,7 @@ const PASSING: ReadonlySet<RefusalCode> = new Set([
 /** The part of a `Client` that its publisher uses. */
 export interface PublishingClient {
   readonly id: string;
-  readonly context: EdgeContext;
+  readonly context: ServerContext;
   readonly connection: Connection;
   readonly connect: ConnectFields;
   readonly level: ProtocolLevel;

@@ -8,13 +8,13 @@ import { limits } from "../../base/limits/limits.js";
 import type { SessionListener } from "../../broker.js";
 import { joinPeer } from "../../config/peer-address.js";
 import { ConnectionLog } from "../connection-log.js";
-import type { ConnectedClient, Edge } from "../edge.js";
 import { type Admissions, createAdmissions } from "../listen/admission.js";
 import { type Channel, channelOf, PLAIN } from "../listen/channel.js";
 import { Ports } from "../listen/ports.js";
+import type { ConnectedClient, ProtocolServer } from "../protocol-server.js";
 import { type ClientContext, ClientRegistry } from "./client.js";
 import { Connection, ReplyFlusher } from "./connection.js";
-import type { EdgeContext, MqttEdgeOptions } from "./context.js";
+import type { MqttServerOptions, ServerContext } from "./context.js";
 import { MadeKeys } from "./delayed-topic.js";
 import { createDeliveryContext } from "./delivery/context.js";
 import { Handshake, PendingConnects } from "./handshake.js";
@@ -27,12 +27,12 @@ import { SysBoard } from "./sys/sys-board.js";
 import { sysSourceOf } from "./sys/sys-source.js";
 import { Traffic } from "./sys/sys-topics.js";
 
-export type { MqttEdgeOptions } from "./context.js";
+export type { MqttServerOptions } from "./context.js";
 
 /** Detects dead clients that have switched the MQTT keep-alive off. */
 const TCP_KEEP_ALIVE_MS = 60_000;
 
-export interface MqttEdge extends Edge {
+export interface MqttServer extends ProtocolServer {
   /** Disconnects all clients, and refers them to another node. */
   sendAway(reason: string): void;
   /**
@@ -45,16 +45,16 @@ export interface MqttEdge extends Edge {
 }
 
 /** Builds the edge; nothing listens before `start`. */
-export function createMqttEdge(options: MqttEdgeOptions): MqttEdge {
-  return new MqttServer(options);
+export function createMqttServer(options: MqttServerOptions): MqttServer {
+  return new NodeMqttServer(options);
 }
 
-function admissionsOf(context: EdgeContext): Admissions | undefined {
+function admissionsOf(context: ServerContext): Admissions | undefined {
   const { clock, refusalLog: log, admissionsPerSecond: perSecond = null } = context;
   return perSecond === null ? undefined : createAdmissions({ clock, log, perSecond });
 }
 
-class MqttServer implements MqttEdge, SessionListener {
+class NodeMqttServer implements MqttServer, SessionListener {
   readonly #context: ClientContext;
   readonly #ports: Ports;
   readonly #connections = new Set<Connection>();
@@ -62,7 +62,7 @@ class MqttServer implements MqttEdge, SessionListener {
   #isAccepting = false;
   #onAllClosed: (() => void) | null = null;
 
-  constructor(options: MqttEdgeOptions) {
+  constructor(options: MqttServerOptions) {
     const { broker, clock, logger, metrics, sys } = options;
     const clients = new ClientRegistry();
     const traffic = new Traffic();

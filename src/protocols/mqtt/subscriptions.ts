@@ -11,7 +11,7 @@ import type { Cancel } from "../../base/runtime/clock.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { LATE } from "../../state-machine/effects.js";
 import { type Connection, Hold } from "./connection.js";
-import type { EdgeContext } from "./context.js";
+import type { ServerContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
 import type { Delivery } from "./delivery/delivery.js";
 import type { WantedPast } from "./delivery/retained-source.js";
@@ -26,7 +26,7 @@ import { isSysFilter } from "./sys/sys-board.js";
 /** The part of a `Client` that its subscriptions use. */
 export interface SubscribingClient {
   readonly id: string;
-  readonly context: EdgeContext;
+  readonly context: ServerContext;
   readonly connection: Connection;
   readonly connect: ConnectFields;
   readonly level: ProtocolLevel;

@@ -6,7 +6,7 @@ import { decodeEnvelope } from "../../commands/decode.js";
 import { tooLittleMemory } from "../../state-machine/footprint.js";
 import { Machine, type MachineOptions, type StateRecord } from "../../state-machine/machine.js";
 import { addedBytes } from "../added-bytes.js";
-import { AccessEvents, remnantOf } from "../edge-events.js";
+import { AccessEvents, remnantOf } from "../client-events.js";
 import type { ReplicaOptions } from "../replica.js";
 import { decodeRecords } from "../state-file.js";
 import type { MirrorStore } from "./mirror-store.js";

@@ -1,7 +1,7 @@
 /** Bodies that are almost JSON: refused whole, at once, and nothing is made of a part. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 let host: HttpHost;
 beforeAll(async () => {

@@ -1,7 +1,7 @@
 /** Every number that a request can carry, taken from the document of the routes: one that is too large, or none at all, is refused by name. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 interface Parameter {
   readonly name: string;

@@ -1,7 +1,7 @@
 /** Strangers that take their time, and say nothing with what they send: each is cut off when its time is over, and others are served. */
 import { afterEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
 import { until } from "../../support/until.js";

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { readStream } from "../../../clients/js/src/read-stream.js";
-import { startHttpHost } from "../../support/http-edge-host.js";
+import { startHttpHost } from "../../support/http-host.js";
 import { playNode } from "./played-node.js";
 import { read } from "./reading.js";
 

@@ -7,8 +7,8 @@ import { findProgram } from "../../../load/lib/paths.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { ask } from "../http/access/closed-host.js";
-import { startEdge } from "../mqtt/support/edge.js";
 import { publishPacket, RawClient } from "../mqtt/support/raw-client.js";
+import { startMqtt } from "../mqtt/support/server.js";
 import * as v5 from "../mqtt/support/v5.js";
 
 let node: TestNode;
@@ -173,7 +173,7 @@ it.each([
   ["delayed_full", "97"],
   ["upgrade_pending", "83"],
 ] as const)("%s: 5.0 is told, and 3.1.1 gets no acknowledgement", async (code, reason) => {
-  const edge = await startEdge();
+  const edge = await startMqtt();
   onTestFinished(() => edge.close());
   const [newer, older] = [await v5.connected(edge.port, "5"), await RawClient.connected(edge.port, "4")];
   edge.broker.refusal = code;

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
 
 let host: HttpHost;

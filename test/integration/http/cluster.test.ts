@@ -1,7 +1,7 @@
 /** The group over HTTP: status, members, leadership; reads that wait for the group; positions; what a group without a leader answers. */
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
 

@@ -1,6 +1,6 @@
 /** Which of the things that a route does not declare it refuses, and which it lets pass. promises/guards.test.ts walks all routes. */
 import { expect, it, onTestFinished } from "vitest";
-import { startHttpHost } from "../../support/http-edge-host.js";
+import { startHttpHost } from "../../support/http-host.js";
 import { ask, type Headers } from "./access/closed-host.js";
 
 const PUBLISH = "POST /topics/heat/messages";

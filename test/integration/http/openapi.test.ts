@@ -1,6 +1,6 @@
 /** The document at /openapi.json: OpenAPI 3.1, complete, and true to the routes. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 type Json = { readonly [key: string]: Json } & { readonly [at: number]: Json };
 interface Operation {

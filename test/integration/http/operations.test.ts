@@ -2,7 +2,7 @@
 import { createServer } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
-import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";

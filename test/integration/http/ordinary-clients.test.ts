@@ -1,7 +1,7 @@
 /** What ordinary clients send without being asked to: defaults of programs, marks of editors, slashes of addresses that were put together. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { RawConnection } from "../../support/raw-http.js";
 
 let host: HttpHost;

@@ -1,6 +1,6 @@
 /** Pages and apps that the operator has let in: whatever they ask for is allowed, also on a WebSocket, and to nobody else. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { answerTo, closeAll } from "../../support/websocket-host.js";
 
 const LISTED = [

@@ -1,7 +1,7 @@
 /** A topic keeps only its newest message, and retention removes the old one while a reader is on its way to it. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 let host: HttpHost;
 beforeAll(async () => {

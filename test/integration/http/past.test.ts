@@ -1,7 +1,7 @@
 /** `last`, `since` and `before` on history, and the messages and retained messages of filters. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { as, closedHost, grant, revoke } from "./access/closed-host.js";
 
 const NDJSON = { accept: "application/x-ndjson" };

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { TopicRef } from "../../../src/state-machine/effects.js";
 import type { ReadPage } from "../../../src/store/message-store.js";
-import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { RawConnection } from "../../support/raw-http.js";
 
 /** Lets a test see and hold back the reading of history. */

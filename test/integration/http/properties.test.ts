@@ -1,7 +1,7 @@
 /** MQTT 5 properties over HTTP: what a publish's headers say is in the record, the stream and the retained message. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { StreamClient } from "../../support/stream-client.js";
 
 const HEADERS: [string, string][] = [

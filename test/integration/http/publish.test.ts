@@ -5,7 +5,7 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { STATUS_BY_CODE } from "../../../src/protocols/http/problem.js";
 import type { PublishCommand } from "../../../src/state-machine/command.js";
 import { expectProblem, jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
 
 let host: HttpHost;

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { Jangada, type SeriesOptions } from "../../../clients/js/src/index.js";
 import { jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { as, closedHost, grant } from "./access/closed-host.js";
 
 const [MINUTE_MS, HOUR_MS, DAY_MS] = [60_000, 3_600_000, 86_400_000];

@@ -10,7 +10,7 @@ import { POINTS_MAX } from "../../../src/store/series/grid.js";
 import { LineReader } from "../../../src/store/series/line.js";
 import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
 import { sample } from "../../support/effort.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { as, closedHost, grant, revoke } from "./access/closed-host.js";
 
 const HOUR_MS = 3_600_000;

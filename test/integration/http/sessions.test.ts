@@ -1,6 +1,6 @@
 /** MQTT sessions over HTTP: listed, shown, forgotten; clients disconnected wherever they are. */
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
-import type { ConnectedClient } from "../../../src/protocols/edge.js";
+import type { ConnectedClient } from "../../../src/protocols/protocol-server.js";
 import type {
   OpenSessionCommand,
   SessionCommand,
@@ -10,7 +10,7 @@ import type {
 import { NO_PROPERTIES, SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
 import type { CommandResult, Opened } from "../../../src/state-machine/effects.js";
 import { expectProblem } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 interface Row {
   readonly clientId: string;

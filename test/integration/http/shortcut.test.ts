@@ -2,8 +2,8 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import type { HttpEdgeOptions } from "../../../src/protocols/http/server/server.js";
-import { startHttpHost } from "../../support/http-edge-host.js";
+import type { HttpServerOptions } from "../../../src/protocols/http/server/server.js";
+import { startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
 import { until } from "../../support/until.js";
 import { as, closedHost, grant, limit, revoke } from "./access/closed-host.js";
@@ -47,7 +47,7 @@ async function connectTo({ port }: { port: number }) {
 }
 
 /** A host, and a connection to it that has published once. */
-async function begin(overrides: Partial<HttpEdgeOptions> = {}) {
+async function begin(overrides: Partial<HttpServerOptions> = {}) {
   const host = await startHttpHost(overrides);
   const client = await connectTo(host);
   onTestFinished(() => host.close());

@@ -1,7 +1,7 @@
 /** Bodies on slow lines: what counts is that bytes keep coming, not how long all of them take. Time passes only as the tests have it. */
 import { afterEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
 

@@ -1,7 +1,7 @@
 /** Streams with `until=end` whose messages retention has removed. The cluster's time is simulated, so that topics end. */
 import { expect, it, onTestFinished, vi } from "vitest";
 import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.js";
-import { startHttpHost } from "../../support/http-edge-host.js";
+import { startHttpHost } from "../../support/http-host.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
 import { StagedCluster } from "../promises/staged-cluster.js";

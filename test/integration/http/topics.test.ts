@@ -1,7 +1,7 @@
 /** Topics as resources, over real sockets. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 let host: HttpHost;
 beforeAll(async () => {

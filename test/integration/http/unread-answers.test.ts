@@ -7,7 +7,7 @@ import type { TopicView } from "../../../src/broker.js";
 import { AnswerBudget } from "../../../src/protocols/http/answer-budget.js";
 import type { TopicRef } from "../../../src/state-machine/effects.js";
 import type { ReadPage } from "../../../src/store/message-store.js";
-import { HttpTestBroker, startHttpHost } from "../../support/http-edge-host.js";
+import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
 

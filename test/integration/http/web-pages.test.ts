@@ -5,7 +5,7 @@
 import { hostname } from "node:os";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { problemCodeIn, RawConnection } from "../../support/raw-http.js";
 import { startTestNode } from "../../support/test-node.js";
 import { answerTo, closeAll } from "../../support/websocket-host.js";

@@ -1,6 +1,6 @@
 /** The opening handshake of a WebSocket, at /mqtt and elsewhere: who may open a WebSocket, and what requests get that ask for something else. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, problemCodeIn } from "../../support/raw-http.js";
 import {
   ACCEPT,

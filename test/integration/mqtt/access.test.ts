@@ -5,8 +5,8 @@ import { systemClock } from "../../../src/base/runtime/clock.js";
 import { until } from "../../support/until.js";
 import { change, grant, limit, revoke, user } from "../../unit/access/changes.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import {
   connack,
   connected,
@@ -17,7 +17,7 @@ import {
   subscribePacket,
 } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 /** The waits that the edge asked for, milliseconds. Its monotonic clock stands still. */
 let waits: number[];
 beforeEach(async () => {
@@ -26,7 +26,7 @@ beforeEach(async () => {
     waits.push(ms);
     return systemClock.after(ms, end);
   };
-  server = await startEdge({ clock: { ...systemClock, monotonicMs: () => 0, after } });
+  server = await startMqtt({ clock: { ...systemClock, monotonicMs: () => 0, after } });
 });
 afterEach(() => server.close());
 

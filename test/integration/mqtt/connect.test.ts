@@ -1,7 +1,6 @@
 /** CONNECT and CONNACK (MQTT 3.1.1, 3.1 and 3.2), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import {
   bytes,
   connectPacket,
@@ -11,10 +10,11 @@ import {
   subscribePacket,
   text,
 } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(() => server.close());
 
@@ -147,7 +147,7 @@ describe("connections and clients", () => {
   });
 
   it("past the ceiling: CONNACK 3; a takeover needs no room", async () => {
-    const small = await startEdge({ connectionsMax: 1 });
+    const small = await startMqtt({ connectionsMax: 1 });
     const first = await RawClient.connected(small.port, "a");
     const second = await RawClient.open(small.port);
     second.send(connectPacket("b"));

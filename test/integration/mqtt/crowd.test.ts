@@ -11,8 +11,8 @@ import { Ports } from "../../../src/protocols/listen/ports.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
-import { startEdge } from "./support/edge.js";
 import { connectPacket, publishPacket, RawClient } from "./support/raw-client.js";
+import { startMqtt } from "./support/server.js";
 
 function crowdOf(count: number, perSecond = 400) {
   const clock = new ManualClock();
@@ -31,7 +31,7 @@ function crowdOf(count: number, perSecond = 400) {
 }
 
 it("without a limit, clients enter while messages flow and no time passes", async () => {
-  const server = await startEdge({ clock: new ManualClock() });
+  const server = await startMqtt({ clock: new ManualClock() });
   const publisher = await RawClient.connected(server.port, "publisher");
   publisher.send(publishPacket("a", "x", 1));
   await publisher.expect("40 02 00 01");
@@ -98,10 +98,10 @@ it("a long turn is made up for by a tenth of a second at most", () => {
 });
 
 /** An edge with no turn left, and the next one due in a second. */
-async function crowdedEdge(options = {}) {
+async function crowdedServer(options = {}) {
   const clock = new ManualClock();
   const sockets = new SocketBudget(20);
-  const server = await startEdge({ clock, sockets, admissionsPerSecond: 1, ...options });
+  const server = await startMqtt({ clock, sockets, admissionsPerSecond: 1, ...options });
   const publisher = await RawClient.connected(server.port, "publisher");
   let packetId = 0;
   const publish = async (): Promise<void> => {
@@ -119,7 +119,7 @@ async function crowdedEdge(options = {}) {
 }
 
 it("a client waits for its turn, and is dropped by a stop", async () => {
-  const { clock, sockets, server, publish } = await crowdedEdge();
+  const { clock, sockets, server, publish } = await crowdedServer();
   const waiting: RawClient[] = [];
   for (const id of ["first", "second", "third"]) {
     waiting.push(await RawClient.open(server.port));
@@ -143,7 +143,7 @@ it.each([
   ["CONNECT and DISCONNECT", Buffer.from("e000", "hex"), 0],
   ["CONNECT and PUBLISH", publishPacket("b", "x", 1), 1],
 ])("a client that sends %s and leaves while it waits", async (_name, rest, entering) => {
-  const { clock, sockets, server, publish, clients } = await crowdedEdge();
+  const { clock, sockets, server, publish, clients } = await crowdedServer();
   // The length of this CONNECT takes two bytes.
   const bytes = Buffer.concat([connectPacket("x".repeat(200)), rest]);
   await once(connect(server.port, "127.0.0.1").end(bytes).resume(), "finish");
@@ -183,7 +183,7 @@ it("of the clients that waited unread behind a crowd, one that gave up never rea
 });
 
 it("a balancer's check that leaves while it waits never reaches the edge", async () => {
-  const { clock, sockets, server, publish, clients } = await crowdedEdge({
+  const { clock, sockets, server, publish, clients } = await crowdedServer({
     proxyProtocolFrom: ["127.0.0.1"],
   });
   const check = connect(server.port, "127.0.0.1").end("PROXY UNKNOWN\r\n").resume();
@@ -199,7 +199,7 @@ it("a balancer's check that leaves while it waits never reaches the edge", async
 
 it("connections that end at once are closed over several turns, so that heartbeats go on", async () => {
   const clock = new ManualClock();
-  const server = await startEdge({ clock });
+  const server = await startMqtt({ clock });
   onTestFinished(server.close);
   const streams = Array.from({ length: 20 }, () => new PassThrough());
   const ends = streams.map((stream) =>

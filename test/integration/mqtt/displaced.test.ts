@@ -1,13 +1,13 @@
 /** One live connection a client id, and what else the group ends (MQTT 5.0, 3.1.4, 4.13): who is told what. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connack, connected, connectPacket, KEPT, subscribePacket } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(() => server.close());
 
@@ -103,7 +103,7 @@ describe("the edge stops", () => {
     ["nowhere else to go", null, "e0 01 8b"],
     ["another node to go to (4.11)", "b:1883", "e0 0b 9c 09 1c 00 06 'b:1883'"],
   ])("with %s", async (_what, elsewhere, disconnect) => {
-    const leaving = await startEdge();
+    const leaving = await startMqtt();
     leaving.broker.elsewhere = elsewhere;
     const client = await connected(leaving.port, "me", KEPT);
     await leaving.close();
@@ -114,7 +114,7 @@ describe("the edge stops", () => {
   });
 
   it("lets a client in that waits for its session, to tell it", async () => {
-    const leaving = await startEdge();
+    const leaving = await startMqtt();
     const commit = leaving.broker.holdCommits();
     const client = await RawClient.open(leaving.port);
     client.send(connectPacket("late"));

@@ -1,14 +1,14 @@
 /** Clients that want a topic which has ended get what is published when its name comes back: those that stayed, and those that were away. */
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connack, connected, connectPacket, KEPT, publish, publishPacket, subscribe } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 let publisher: RawClient;
 
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
   publisher = await connected(server.port, "publisher");
   await server.broker.perform({ kind: "adopt-behaviour", behaviour: 2 });
 });

@@ -3,12 +3,12 @@ import { connect } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(() => server.close());
 

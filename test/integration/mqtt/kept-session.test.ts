@@ -4,8 +4,8 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { FIRST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { packet, RawClient, text, subscribePacket as v3Subscribe } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import {
   connack,
   connected,
@@ -17,10 +17,10 @@ import {
   subscribePacket,
 } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 let publisher: RawClient;
 beforeEach(async () => {
-  server = await startEdge({ denySubscribe: ["secret/#"] });
+  server = await startMqtt({ denySubscribe: ["secret/#"] });
   publisher = await connected(server.port, "publisher");
 });
 afterEach(async () => {
@@ -129,7 +129,7 @@ describe("its subscriptions", () => {
 
   it("past their ceiling (3.9.3: quota)", async () => {
     await server.close();
-    server = await startEdge({ broker: new FakeBroker(undefined, FIRST_BEHAVIOUR) });
+    server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_BEHAVIOUR) });
     client = await connected(server.port, "c", KEPT);
     const many = Array.from(
       { length: limits.subscriptionsPerConnectionMax },

@@ -5,9 +5,9 @@ import mqtt from "mqtt";
 import { beforeEach, describe, expect, it } from "vitest";
 import { accepts, freePort } from "../../../load/lib/support.js";
 import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
-import { startHttpHost } from "../../support/http-edge-host.js";
+import { startHttpHost } from "../../support/http-host.js";
 import { startTestNode } from "../../support/test-node.js";
-import { startEdge } from "./support/edge.js";
+import { startMqtt } from "./support/server.js";
 
 const hasIpv6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ address }) => address === "::1"),
@@ -24,7 +24,7 @@ async function occupy(host: string, port: number): Promise<Server> {
 
 /** Both edges by themselves: each with its warnings. */
 const EDGES = {
-  MQTT: (host: string, port: number, logger: Logger) => startEdge({ host, port, logger }),
+  MQTT: (host: string, port: number, logger: Logger) => startMqtt({ host, port, logger }),
   HTTP: (host: string, port: number, logger: Logger) => startHttpHost({ host, port, logger }),
 };
 

@@ -5,13 +5,13 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { bytes, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
-let server: TestEdge;
+let server: TestServer;
 let bystander: RawClient;
 beforeAll(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterAll(() => server.close());
 beforeEach(async () => {

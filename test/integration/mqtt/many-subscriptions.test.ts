@@ -4,11 +4,11 @@ import { type Clock, systemClock } from "../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import type { SubscribeRequest, Subscription } from "../../../src/topics/subscriber.js";
 import { FakeBroker } from "../../support/fake-broker.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import * as v5 from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 afterEach(() => server.close());
 
 const names = (count: number, from = 0): string[] =>
@@ -18,7 +18,7 @@ const granted = (suback: Buffer, count: number): boolean =>
   suback.subarray(-count).every((code) => code === 0);
 
 it("three thousand exact topics, five hundred a packet, and fifteen hundred more in one", async () => {
-  server = await startEdge();
+  server = await startMqtt();
   const client = await RawClient.connected(server.port, "hub");
   for (let from = 0; from < 3_000; from += 500) {
     client.send(subscribePacket(1, 0, ...names(500, from)));
@@ -43,7 +43,7 @@ it.each(SESSIONS)(
   async (_what, options) => {
     const lines: object[] = [];
     const logger = { ...silentLogger, warn: (facts: object) => void lines.push(facts) };
-    server = await startEdge({ logger, subscriptionsMax: 5 });
+    server = await startMqtt({ logger, subscriptionsMax: 5 });
     const client = await v5.connected(server.port, "hub", options);
     const ask = (id: number, ...filters: readonly string[]) =>
       client.send(
@@ -90,7 +90,7 @@ it("a change that took long is followed by a rest of the client, in which others
       return super.subscribe(request);
     }
   })();
-  server = await startEdge({ clock, broker });
+  server = await startMqtt({ clock, broker });
   const client = await RawClient.connected(server.port, "hub");
   client.send(subscribePacket(1, 0, "a"));
   await client.expect("90 03 00 01 00");
@@ -103,7 +103,7 @@ it("a change that took long is followed by a rest of the client, in which others
 });
 
 it("3.1.1 hears of a failure for each filter that is too many (3.9.3)", async () => {
-  server = await startEdge({ subscriptionsMax: 2 });
+  server = await startMqtt({ subscriptionsMax: 2 });
   const client = await RawClient.connected(server.port, "hub");
   client.send(subscribePacket(1, 1, "a", "b", "c"));
   await client.expect("90 05 00 01 01 01 80");
@@ -111,7 +111,7 @@ it("3.1.1 hears of a failure for each filter that is too many (3.9.3)", async ()
 });
 
 it("filters that wait for commit count: a client that asks on has no more in the end", async () => {
-  server = await startEdge({ subscriptionsMax: 5 });
+  server = await startMqtt({ subscriptionsMax: 5 });
   const client = await v5.connected(server.port, "hub", v5.KEPT);
   const commit = server.broker.holdCommits();
   for (let id = 1; id <= 3; id += 1) {

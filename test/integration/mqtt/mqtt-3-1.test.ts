@@ -7,13 +7,13 @@ import { jsonOf } from "../../support/answers.js";
 import { change, grant, user } from "../../unit/access/changes.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
 import { eventually, mqttAt, placeOf, startTlsNode } from "../tls/support.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { bytes, packet, publishPacket, RawClient, subscribePacket, text } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
 describe("on the wire", () => {
-  let server: TestEdge;
+  let server: TestServer;
   beforeEach(async () => {
-    server = await startEdge({ subscriptionsMax: 2 });
+    server = await startMqtt({ subscriptionsMax: 2 });
   });
   afterEach(() => server.close());
 

@@ -6,11 +6,11 @@ import { execFile } from "node:child_process";
 import mqtt from "mqtt";
 import { afterEach, beforeEach, describe, expect, it, type TestContext } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(() => server.close());
 

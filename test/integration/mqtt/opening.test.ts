@@ -1,8 +1,8 @@
 /** CONNECT waits for the group (MQTT 5.0, 3.1.4): what happens meanwhile, and when the group says no, or nothing. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import {
   type ConnectOptions,
   connack,
@@ -14,9 +14,9 @@ import {
   subscribePacket,
 } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(async () => {
   server.broker.refusal = null;
@@ -90,7 +90,7 @@ describe("while the session is not committed", () => {
   });
 
   it("a place is taken: no more are let in than may be", async () => {
-    const small = await startEdge({ connectionsMax: 1 });
+    const small = await startMqtt({ connectionsMax: 1 });
     const commit = small.broker.holdCommits();
     const first = await RawClient.open(small.port);
     first.send(connectPacket("a"));

@@ -2,12 +2,12 @@
 import mqtt, { type MqttClient } from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
-let server: TestEdge;
+let server: TestServer;
 let clients: MqttClient[];
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
   clients = [];
 });
 afterEach(async () => {

@@ -18,12 +18,12 @@ import { seededRandom } from "../../support/seeded-random.js";
 import { until } from "../../support/until.js";
 import { change, grant, revoke, user } from "../../unit/access/changes.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { bytes, RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(() => server.close());
 
@@ -419,7 +419,7 @@ describe("a kept session that is cut off midway", () => {
 
   it("frees the identifiers of messages that are gone, when the next message needs one", async () => {
     await server.close();
-    server = await startEdge({ packetIds: 1 });
+    server = await startMqtt({ packetIds: 1 });
     await publish("a a a");
     await (await begun()).leave();
     trim("a", 2);
@@ -486,7 +486,7 @@ describe("SUBACK names the cause", () => {
 
   it("for a kept session during an upgrade, while a clean one is served", async () => {
     await server.close();
-    server = await startEdge({ broker: new FakeBroker(systemClock, 6) });
+    server = await startMqtt({ broker: new FakeBroker(systemClock, 6) });
     await publish("a");
     const kept = await Reader.connect(KEPT, { clientId: "kept" });
     expect(await kept.subscribe("a", ALL)).toMatchObject({

@@ -4,13 +4,13 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { FIRST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { type ConnectOptions, connack, connected, connectPacket, KEPT, publishPacket } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(async () => {
   server.broker.refusal = null;
@@ -263,7 +263,7 @@ describe("5.0, a session that is kept, when the broker takes nothing", () => {
 
   it("one that a full session has no room for is refused, and the connection goes on: only its client can make room", async () => {
     await server.close();
-    server = await startEdge({ broker: new FakeBroker(undefined, FIRST_BEHAVIOUR) });
+    server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_BEHAVIOUR) });
     const lost = await connected(server.port, "publisher", KEPT);
     const full = Array.from({ length: limits.unreleasedMax }, (_, i) =>
       publishPacket("a", "x", { id: i + 1, qos: 2 }),

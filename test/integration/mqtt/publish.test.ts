@@ -5,8 +5,8 @@ import type { Command } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { publishPacket, RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
 /** Answers commands when the test says so, with what it says. */
 class UndecidedBroker extends FakeBroker {
@@ -30,10 +30,10 @@ const PUBLISHED: CommandResult = {
   replayed: false,
 };
 
-let server: TestEdge;
+let server: TestServer;
 let client: RawClient;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
   client = await RawClient.connected(server.port, "publisher");
 });
 afterEach(() => {
@@ -92,7 +92,7 @@ describe("QoS 1", () => {
 
   it("behind one that finds no room is acknowledged only if its topic is another", async () => {
     const broker = new UndecidedBroker();
-    const undecided = await startEdge({ broker });
+    const undecided = await startMqtt({ broker });
     const other = await RawClient.connected(undecided.port, "publisher");
     other.send(Buffer.concat(["a", "a", "b"].map((topic, at) => publishPacket(topic, "x", at + 1))));
     await until(() => broker.waiting.length === 3);
@@ -105,7 +105,7 @@ describe("QoS 1", () => {
 
   it("is not acknowledged once one before it is unknown, although it was committed: the client sends both again", async () => {
     const broker = new UndecidedBroker();
-    const undecided = await startEdge({ broker });
+    const undecided = await startMqtt({ broker });
     const other = await RawClient.connected(undecided.port, "publisher");
     other.send(Buffer.concat([publishPacket("a", "x", 1), publishPacket("a", "y", 2)]));
     await until(() => broker.waiting.length === 2);
@@ -119,7 +119,7 @@ describe("QoS 1", () => {
 
   it("what was committed before one that ends the connection is acknowledged, even in the same log entry", async () => {
     const broker = new UndecidedBroker();
-    const undecided = await startEdge({ broker });
+    const undecided = await startMqtt({ broker });
     const other = await RawClient.connected(undecided.port, "publisher");
     other.send(Buffer.concat([publishPacket("a", "x", 1), publishPacket("a", "y", 2)]));
     await until(() => broker.waiting.length === 2);
@@ -169,7 +169,7 @@ describe("packets in pieces", () => {
 });
 
 it("a topic is not made when the node makes none by itself", async () => {
-  const strict = await startEdge({ autoCreate: false });
+  const strict = await startMqtt({ autoCreate: false });
   const other = await RawClient.connected(strict.port, "publisher");
   other.send(publishPacket("missing", "x"));
   await other.expectNothing();

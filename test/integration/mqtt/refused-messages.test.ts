@@ -6,16 +6,16 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { ErrorCode } from "../../../src/base/errors.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { packet, RawClient, text } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connected, properties } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 let lines: object[];
 beforeEach(async () => {
   lines = [];
   const logger = { ...silentLogger, warn: (facts: object) => void lines.push(facts) };
-  server = await startEdge({ logger });
+  server = await startMqtt({ logger });
 });
 afterEach(() => server.close());
 

@@ -3,16 +3,16 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { bytes, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
 const RETAIN = 1;
 
-let server: TestEdge;
+let server: TestServer;
 let client: RawClient;
 let publisher: RawClient;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
   client = await RawClient.connected(server.port, "subscriber");
   publisher = await RawClient.connected(server.port, "publisher");
 });
@@ -102,7 +102,7 @@ describe("looking for them", () => {
   it("when others do it too, comes in its turn: after SUBACK and before live messages", async () => {
     await retain("a", "kept");
     const clock = new ManualClock();
-    const slow = await startEdge({ clock, broker: server.broker });
+    const slow = await startMqtt({ clock, broker: server.broker });
     const clients = await Promise.all(["x", "y"].map((id) => RawClient.connected(slow.port, id)));
     const look = server.broker.retained.bind(server.broker);
     vi.spyOn(server.broker, "retained").mockImplementation((filters) => {

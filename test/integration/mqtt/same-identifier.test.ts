@@ -8,14 +8,14 @@ import mqtt from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
 import { eventually } from "../../support/eventually.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connected, publish } from "./support/v5.js";
 
 const run = promisify(execFile);
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(() => server.close());
 

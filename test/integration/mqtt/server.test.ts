@@ -5,14 +5,14 @@ import { FatalError } from "../../../src/base/errors.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { until } from "../../support/until.js";
-import { startEdge } from "./support/edge.js";
 import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
+import { startMqtt } from "./support/server.js";
 
 it("a port that is taken is named, with the flag that changes it", async () => {
   const holder = createServer();
   await new Promise<void>((resolve) => holder.listen(0, "127.0.0.1", resolve));
   const { port } = holder.address() as AddressInfo;
-  const failure = await startEdge({ port }).catch((error: unknown) => error);
+  const failure = await startMqtt({ port }).catch((error: unknown) => error);
   expect(failure).toBeInstanceOf(FatalError);
   expect(failure).toMatchObject({ code: "port_taken" });
   expect(String(failure)).toContain(`MQTT port ${port} on 127.0.0.1 is taken`);
@@ -21,18 +21,18 @@ it("a port that is taken is named, with the flag that changes it", async () => {
 });
 
 it("an address that is not this machine's is a clear error", async () => {
-  const failure = await startEdge({ host: "192.0.2.1" }).catch((error: unknown) => error);
+  const failure = await startMqtt({ host: "192.0.2.1" }).catch((error: unknown) => error);
   expect(failure).toMatchObject({ code: "listen_failed" });
 });
 
 it("an edge that never listened can be stopped", async () => {
-  const server = await startEdge();
+  const server = await startMqtt();
   await server.close();
   await server.close();
 });
 
 it("takes no new connections after stopAccepting, and serves those that are there", async () => {
-  const server = await startEdge();
+  const server = await startMqtt();
   const client = await RawClient.connected(server.port, "early");
   server.edge.stopAccepting();
   await expect(RawClient.open(server.port)).rejects.toThrow(/ECONNREFUSED/);
@@ -43,7 +43,7 @@ it("takes no new connections after stopAccepting, and serves those that are ther
 });
 
 it("stop waits for what is being committed, acknowledges it, and reads no more", async () => {
-  const server = await startEdge();
+  const server = await startMqtt();
   const client = await RawClient.connected(server.port, "busy");
   const idle = await RawClient.connected(server.port, "idle");
   const stranger = await RawClient.open(server.port);
@@ -62,7 +62,7 @@ it("stop waits for what is being committed, acknowledges it, and reads no more",
 });
 
 it("stop does not wait for ever: not for a commit, not for a client that reads nothing", async () => {
-  const server = await startEdge();
+  const server = await startMqtt();
   const client = await RawClient.connected(server.port, "stuck");
   client.send(subscribePacket(1, 0, "big"));
   await client.expect("90 03 00 01 00");
@@ -79,7 +79,7 @@ it("stop does not wait for ever: not for a commit, not for a client that reads n
 });
 
 it("sockets far beyond the ceiling are closed before they can say anything", async () => {
-  const server = await startEdge({ connectionsMax: 0 });
+  const server = await startMqtt({ connectionsMax: 0 });
   const sockets = await Promise.all(
     Array.from({ length: limits.handshakesMax }, () => RawClient.open(server.port)),
   );
@@ -92,7 +92,7 @@ it("sockets far beyond the ceiling are closed before they can say anything", asy
 });
 
 it("sockets beyond those of all edges are closed at once, and one that leaves makes room", async () => {
-  const server = await startEdge({ sockets: new SocketBudget(2) });
+  const server = await startMqtt({ sockets: new SocketBudget(2) });
   const first = await RawClient.connected(server.port, "first");
   await RawClient.connected(server.port, "second");
   const tooMany = await RawClient.open(server.port);
@@ -105,7 +105,7 @@ it("sockets beyond those of all edges are closed at once, and one that leaves ma
 });
 
 it("counts connections", async () => {
-  const server = await startEdge();
+  const server = await startMqtt();
   await RawClient.connected(server.port, "a");
   await RawClient.connected(server.port, "b");
   expect(server.metrics.of("connections")).toBe(2);

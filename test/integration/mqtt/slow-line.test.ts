@@ -1,9 +1,9 @@
 /** Clients whose line takes little at a time: answers come soon, and messages that they do not want any more stay away. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { HeldLine } from "./support/held-line.js";
 import { packet, publishPacket, RawClient, subscribePacket, text } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
 const KIB = 1024;
 /** An answer never waits behind more. It is a quarter of that, unless the machine is so busy that the client counts as silent. */
@@ -11,11 +11,11 @@ const UNDER_WAY_MAX = 64 * KIB;
 const MESSAGES = 1_500;
 const PINGRESP = Buffer.from("d000", "hex");
 
-let server: TestEdge;
+let server: TestServer;
 let publisher: RawClient;
 let line: HeldLine;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
   publisher = await RawClient.connected(server.port, "publisher");
   line = await HeldLine.to(server.port);
 });

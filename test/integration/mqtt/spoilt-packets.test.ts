@@ -2,18 +2,18 @@
 import fc from "fast-check";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import {
   connectPacket as connect4,
   publishPacket,
   RawClient,
   subscribePacket,
 } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connectPacket } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(() => server.close());
 

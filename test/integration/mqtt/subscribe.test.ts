@@ -2,14 +2,14 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
-let server: TestEdge;
+let server: TestServer;
 let client: RawClient;
 let publisher: RawClient;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
   client = await RawClient.connected(server.port, "subscriber");
   publisher = await RawClient.connected(server.port, "publisher");
 });

@@ -5,16 +5,16 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { connectPacket, publishPacket, RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
 const CONNECTIONS_MAX = 10;
 
 let clock: ManualClock;
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
   clock = new ManualClock();
-  server = await startEdge({ clock, connectionsMax: CONNECTIONS_MAX });
+  server = await startMqtt({ clock, connectionsMax: CONNECTIONS_MAX });
 });
 afterEach(() => server.close());
 

@@ -1,12 +1,12 @@
 /** Enhanced authentication (MQTT 5.0, 4.12) is refused: no method is supported. */
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { bytes, RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connack, connected, connectPacket } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(() => server.close());
 

@@ -2,13 +2,13 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { bytes, RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connack, connected, connectPacket, KEPT, publishPacket } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterEach(() => server.close());
 
@@ -50,7 +50,7 @@ describe("a CONNECT that is accepted", () => {
   });
 
   it("is told that its keep-alive is too long, or that it has one (MQTT-3.2.2-21, 3.2.2-22)", async () => {
-    const strict = await startEdge({ keepAliveSecondsMax: 30 });
+    const strict = await startMqtt({ keepAliveSecondsMax: 30 });
     for (const [id, keepAlive, told] of [
       ["a", 60, "13 00 1e"],
       ["b", 0, "13 00 1e"],
@@ -63,7 +63,7 @@ describe("a CONNECT that is accepted", () => {
   });
 
   it("is told that its session will not last so long (3.2.2.3.2)", async () => {
-    const strict = await startEdge({ sessionExpirySecondsMax: 100 });
+    const strict = await startMqtt({ sessionExpirySecondsMax: 100 });
     const client = await answer(connectPacket("a", { properties: "11 ff ff ff ff" }), strict.port);
     await client.expect(connack(0, { first: "11 00 00 00 64" }));
     await strict.close();
@@ -167,7 +167,7 @@ describe("a CONNECT that is refused", () => {
   });
 
   it("past the ceiling of connections (3.2.2.2: server busy)", async () => {
-    const small = await startEdge({ connectionsMax: 1 });
+    const small = await startMqtt({ connectionsMax: 1 });
     await connected(small.port, "a");
     const second = await answer(connectPacket("b"), small.port);
     await second.expect("20 03 00 89 00");
@@ -233,7 +233,7 @@ describe("a connection that the server ends", () => {
   });
 
   it("because the node stops", async () => {
-    const other = await startEdge();
+    const other = await startMqtt();
     const client = await connected(other.port, "a");
     await other.close();
     await client.expect("e0 01 8b");
@@ -242,7 +242,7 @@ describe("a connection that the server ends", () => {
 
   it("because it was silent for too long (MQTT-3.1.2-22)", async () => {
     const clock = new ManualClock();
-    const slow = await startEdge({ clock });
+    const slow = await startMqtt({ clock });
     const client = await connected(slow.port, "a", { keepAlive: 10 });
     clock.advance(15_100);
     await client.expect("e0 01 8d");

@@ -1,15 +1,15 @@
 /** PUBLISH of MQTT 5.0 and its answers (3.3 to 3.7), byte for byte, from one client to another. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { bytes, RawClient, subscribePacket as subscribe4 } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connack, connected, connectPacket, publish, publishPacket, subscribe } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 let publisher: RawClient;
 let subscriber: RawClient;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
   publisher = await connected(server.port, "publisher");
   subscriber = await connected(server.port, "subscriber");
 });

@@ -4,14 +4,14 @@
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import type { RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connected, publish, publishPacket, subscribe } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 let bystander: RawClient;
 beforeAll(async () => {
-  server = await startEdge();
+  server = await startMqtt();
 });
 afterAll(() => server.close());
 beforeEach(async () => {

@@ -1,14 +1,14 @@
 /** Sessions that outlive their connection (MQTT 5.0, 4.1, 4.4, 4.6), byte for byte. Over one broker: what nodes do among them is tested elsewhere. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connack, connected, connectPacket, KEPT, publish, publishPacket, subscribe } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 let publisher: RawClient;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
   publisher = await connected(server.port, "publisher");
 });
 afterEach(() => server.close());

@@ -1,16 +1,16 @@
 /** SUBSCRIBE and UNSUBSCRIBE of MQTT 5.0 (3.8 to 3.11, 4.8), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import type { RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connected, KEPT, publish, publishPacket, subscribe, subscribePacket } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 let client: RawClient;
 /** Another client: answers to what a client publishes and what it is sent come in no certain order. */
 let publisher: RawClient;
 beforeEach(async () => {
-  server = await startEdge({ denySubscribe: ["secret/#"] });
+  server = await startMqtt({ denySubscribe: ["secret/#"] });
   client = await connected(server.port, "client");
   publisher = await connected(server.port, "publisher");
 });

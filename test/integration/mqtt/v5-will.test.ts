@@ -1,14 +1,14 @@
 /** Wills of MQTT 5.0 (3.1.2.5, 3.1.3.2): with properties, with a delay, and with a goodbye. */
 import { afterEach, beforeEach, describe, it } from "vitest";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 import { connack, connected, connectPacket, publishPacket, subscribe } from "./support/v5.js";
 
-let server: TestEdge;
+let server: TestServer;
 let watcher: RawClient;
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
   watcher = await connected(server.port, "watcher");
   await subscribe(watcher, "#", 0);
 });

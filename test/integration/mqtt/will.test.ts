@@ -3,7 +3,6 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
-import { startEdge, type TestEdge } from "./support/edge.js";
 import {
   connectWithWill,
   packet,
@@ -12,18 +11,19 @@ import {
   subscribePacket,
   text,
 } from "./support/raw-client.js";
+import { startMqtt, type TestServer } from "./support/server.js";
 
-let server: TestEdge;
+let server: TestServer;
 let watcher: RawClient;
 let mortal: RawClient;
 
-async function watch(on: TestEdge): Promise<void> {
+async function watch(on: TestServer): Promise<void> {
   watcher = await RawClient.connected(on.port, "watcher");
   watcher.send(subscribePacket(1, 1, "wills/#"));
   await watcher.expect("90 03 00 01 01");
 }
 
-async function connectMortal(on: TestEdge, flags?: number): Promise<void> {
+async function connectMortal(on: TestServer, flags?: number): Promise<void> {
   mortal = await RawClient.open(on.port);
   mortal.send(connectWithWill("mortal", "wills/m", "gone", flags));
   await mortal.expect("20 02 00 00");
@@ -32,7 +32,7 @@ async function connectMortal(on: TestEdge, flags?: number): Promise<void> {
 const WILL_AT_QOS_0 = "30 0d 00 07 'wills/m' 'gone'";
 
 beforeEach(async () => {
-  server = await startEdge();
+  server = await startMqtt();
   await watch(server);
   await connectMortal(server);
 });
@@ -130,7 +130,7 @@ it("published in the end when the node refuses at first to hear that the connect
 describe("silence", () => {
   it("is not what a slow line makes of a large message", async () => {
     const clock = new ManualClock();
-    const slow = await startEdge({ clock });
+    const slow = await startMqtt({ clock });
     mortal = await RawClient.open(slow.port);
     const connect = connectWithWill("mortal", "wills/m", "gone");
     connect[11] = 10;
@@ -150,7 +150,7 @@ describe("silence", () => {
 
   it("beyond one and a half times the keep-alive (MQTT-3.1.2-24)", async () => {
     const clock = new ManualClock();
-    const quiet = await startEdge({ clock });
+    const quiet = await startMqtt({ clock });
     await watch(quiet);
     mortal = await RawClient.open(quiet.port);
     const connect = connectWithWill("mortal", "wills/m", "gone");

@@ -8,7 +8,7 @@ import { History } from "../../../src/services/overview/history.js";
 import { type Backlog, Lags } from "../../../src/services/overview/lags.js";
 import { Meters, STEP_MS } from "../../../src/services/overview/meters.js";
 import { FakeBroker } from "../../support/fake-broker.js";
-import { startHttpHost } from "../../support/http-edge-host.js";
+import { startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const metrics = createMetrics();

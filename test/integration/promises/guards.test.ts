@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import { startHttpHost } from "../../support/http-edge-host.js";
+import { startHttpHost } from "../../support/http-host.js";
 import { Api } from "../consumers/api.js";
 import { clientAt, edgeOf, secretFile, threeMembers } from "../edge/stage.js";
 import { as, ask, type Headers, PASSWORD } from "../http/access/closed-host.js";

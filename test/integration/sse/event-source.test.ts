@@ -4,7 +4,7 @@
  */
 import { EventSource } from "eventsource";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { StreamClient } from "../../support/stream-client.js";
 

@@ -1,6 +1,6 @@
 /** Streams byte for byte, on bare sockets: head, first bytes, chunks, comments, end (WHATWG HTML, 9.2; RFC 9112, 7.1). */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
 

@@ -1,6 +1,6 @@
 /** A presence gets around no guard of a publish, and a start in the past loses no retained message. */
 import { expect, it, onTestFinished } from "vitest";
-import { startHttpHost } from "../../support/http-edge-host.js";
+import { startHttpHost } from "../../support/http-host.js";
 import { startTestNode } from "../../support/test-node.js";
 import { Admin } from "../clients/closed-node.js";
 import { as, ask, closedHost, grant, limit } from "../http/access/closed-host.js";

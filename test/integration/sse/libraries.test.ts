@@ -6,7 +6,7 @@ import { createParser } from "eventsource-parser";
 import { SSE } from "sse.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { EventStream } from "../../../src/protocols/http/stream/stream.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 /** Node has no XMLHttpRequest; this is the part that sse.js uses, with a browser's `Accept`. */

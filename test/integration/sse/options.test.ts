@@ -1,7 +1,7 @@
 /** Streams that begin in the past or hold a presence, trimmed and expired ends, and the values that are refused. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { expectProblem } from "../../support/answers.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
 import { as, closedHost, grant, limit, revoke } from "../http/access/closed-host.js";

@@ -4,7 +4,7 @@
  */
 import { EventSource } from "eventsource";
 import { expect, it, onTestFinished } from "vitest";
-import { startHttpHost } from "../../support/http-edge-host.js";
+import { startHttpHost } from "../../support/http-host.js";
 import { RawConnection } from "../../support/raw-http.js";
 
 const NOT_READY = { ready: false, reason: "the node is stopping", canRead: false } as const;

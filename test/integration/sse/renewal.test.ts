@@ -6,7 +6,7 @@ import { Nodes } from "../../../clients/js/src/nodes.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
-import { startHttpHost } from "../../support/http-edge-host.js";
+import { startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { until } from "../../support/until.js";

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { HEARTBEATS_PER_PERIOD } from "../../../src/protocols/http/stream/stream.js";
 import type { SubscribeRequest, SubscriberSink, Subscription } from "../../../src/topics/subscriber.js";
-import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { RawConnection } from "../../support/raw-http.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";

@@ -7,11 +7,11 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { HttpListener } from "../../../src/protocols/http/server/listener.js";
-import type { HttpEdgeOptions } from "../../../src/protocols/http/server/server.js";
+import type { HttpServerOptions } from "../../../src/protocols/http/server/server.js";
 import { TlsService } from "../../../src/protocols/listen/tls-service.js";
 import { pairOf } from "../../../src/services/security/certificate-files.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
-import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { TcpProxy } from "../../support/tcp-proxy.js";
 import { until } from "../../support/until.js";
@@ -22,7 +22,7 @@ import { placeOf } from "./support.js";
 const PUBLISH = "POST /topics/a/messages";
 
 async function start(
-  overrides: Partial<HttpEdgeOptions> = {},
+  overrides: Partial<HttpServerOptions> = {},
 ): Promise<HttpHost & { https: string; clock: ManualClock }> {
   const clock = new ManualClock();
   const file = { place: "", bytes: Buffer.from(server.cert + middle.cert + server.key) };

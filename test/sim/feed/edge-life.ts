@@ -4,7 +4,7 @@ import type { Login } from "../../../src/base/access/model.js";
 import { JangadaError, PAUSED } from "../../../src/base/errors.js";
 import { startCore, stopCore } from "../../../src/node/core.js";
 import { EdgeCore } from "../../../src/node/edge-core.js";
-import type { MqttEdge } from "../../../src/protocols/mqtt/server.js";
+import type { MqttServer } from "../../../src/protocols/mqtt/server.js";
 import type { FeedSocket } from "../../../src/replica/feed/link.js";
 import type { Mirror } from "../../../src/replica/feed/mirror.js";
 import type { LocalBroker } from "../../../src/replica/local-broker.js";
@@ -54,7 +54,7 @@ export class EdgeLife implements Life {
   readonly #options: EdgeLifeOptions;
   readonly #chance: Chance;
   readonly #clock: SimClock;
-  readonly #mqtt: MqttEdge;
+  readonly #mqtt: MqttServer;
   /** Those that it has been linked to. */
   readonly #members = new Set<MemberLife>();
   #failedReads = 0;

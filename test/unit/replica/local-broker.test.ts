@@ -2,7 +2,7 @@
 
 import { afterEach, describe, expect, it } from "vitest";
 import { systemScheduler } from "../../../common/scheduler.js";
-import { AccessEvents } from "../../../src/replica/edge-events.js";
+import { AccessEvents } from "../../../src/replica/client-events.js";
 import { LocalBroker } from "../../../src/replica/local-broker.js";
 import { topicsOf } from "../../../src/replica/topic-directory.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";

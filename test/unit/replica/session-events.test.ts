@@ -1,6 +1,6 @@
 /** What one process is told of its clients' sessions: by effects of the log, or by what lies between two states when a snapshot took their place. */
 import { describe, expect, it } from "vitest";
-import { SessionEvents } from "../../../src/replica/edge-events.js";
+import { SessionEvents } from "../../../src/replica/client-events.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ShareScript } from "../state-machine/share-script.js";

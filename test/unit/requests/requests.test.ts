@@ -6,7 +6,7 @@ import { Requests } from "../../../src/services/requests/requests.js";
 import { REQUESTS_SINCE } from "../../../src/state-machine/behaviour.js";
 import { replyCommand } from "../../../src/state-machine/command.js";
 import { call, said } from "../../integration/requests/stage.js";
-import { HttpTestBroker, startHttpHost } from "../../support/http-edge-host.js";
+import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";

@@ -7,7 +7,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import type { EdgeMetrics } from "../../../base/runtime/metrics.js";
+import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
 import { type Problem, problemBytes, problemOf } from "../problem.js";
 
 /** Connections beyond the limit that still get an error response; further ones are dropped. */
@@ -25,7 +25,7 @@ export const HEADERS_TOO_LARGE = problemOf(
 
 export interface ConnectionOptions {
   readonly clock: Clock;
-  readonly metrics: EdgeMetrics;
+  readonly metrics: ProtocolMetrics;
   readonly connectionsMax: number;
   /** How long a body may stall; defaults to `limits.httpBodyPatienceMs`. */
   readonly requestTimeoutMs?: number;

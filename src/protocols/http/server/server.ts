@@ -6,7 +6,7 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import { isLoopback } from "../../../config/hosts.js";
-import type { Edge } from "../../edge.js";
+import type { ProtocolServer } from "../../protocol-server.js";
 import { Audit } from "../access/audit.js";
 import { Guard } from "../access/guard.js";
 import { ProxyWatch } from "../access/proxy-watch.js";
@@ -28,7 +28,7 @@ import { isFromEdge, refuseUpgrade, type ServeMqtt, WebSockets } from "./websock
 
 export type { ServeMqtt } from "./websocket.js";
 
-export interface HttpEdgeOptions extends Omit<HttpListenerOptions, "logger" | "waiting">, NodeServices {
+export interface HttpServerOptions extends Omit<HttpListenerOptions, "logger" | "waiting">, NodeServices {
   readonly httpHosts: readonly string[];
   readonly clusterSecret?: HttpContext["clusterSecret"];
   /** Receives each opened WebSocket. */
@@ -36,7 +36,7 @@ export interface HttpEdgeOptions extends Omit<HttpListenerOptions, "logger" | "w
 }
 
 /** `connectionsOpen` also counts publishers, which `clients()` does not list. */
-export interface HttpEdge extends Edge {
+export interface HttpServer extends ProtocolServer {
   readonly connectionsOpen: number;
   /** See `ProxyWatch.sign`. */
   readonly signOfProxy: string | undefined;
@@ -59,7 +59,7 @@ const STOP_GRACE_MS = 2_000;
 const REPLY_GRACE_MS = 1_000;
 const STOP_POLL_MS = 20;
 
-class NodeHttpEdge implements HttpEdge {
+class NodeHttpServer implements HttpServer {
   readonly #listener: HttpListener;
   readonly #pipeline = new Pipeline();
   readonly #streams: EventStreams;
@@ -68,9 +68,9 @@ class NodeHttpEdge implements HttpEdge {
   readonly #context: HttpContext;
   readonly #proxies: ProxyWatch;
   #isStopping = false;
-  servePassedOn: HttpEdge["servePassedOn"] = (socket) => socket.destroy();
+  servePassedOn: HttpServer["servePassedOn"] = (socket) => socket.destroy();
 
-  constructor(options: HttpEdgeOptions, listener: HttpListener) {
+  constructor(options: HttpServerOptions, listener: HttpListener) {
     const cors = new Cors(options.corsOrigins);
     this.#context = {
       ...options,
@@ -175,7 +175,7 @@ class NodeHttpEdge implements HttpEdge {
     return this.#streams.size;
   }
 
-  clients(): ReturnType<Edge["clients"]> {
+  clients(): ReturnType<ProtocolServer["clients"]> {
     return this.#streams.clients();
   }
 
@@ -194,9 +194,9 @@ class NodeHttpEdge implements HttpEdge {
 }
 
 /** Makes the edge; nothing listens before `start`, unless the listener that is given does. */
-export function createHttpEdge(
-  options: HttpEdgeOptions,
+export function createHttpServer(
+  options: HttpServerOptions,
   listener: HttpListener = new HttpListener(options),
-): HttpEdge {
-  return new NodeHttpEdge(options, listener);
+): HttpServer {
+  return new NodeHttpServer(options, listener);
 }

@@ -9,12 +9,12 @@ import type { Writable } from "node:stream";
 import type { Scheduler } from "../../../../common/scheduler.js";
 import type { Login } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { EdgeMetrics } from "../../../base/runtime/metrics.js";
+import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
 import type { Backlog } from "../../../services/overview/lags.js";
 import type { Meter, Meters } from "../../../services/overview/meters.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topics/subscriber.js";
-import type { ClientView, ConnectedClient } from "../../edge.js";
+import type { ClientView, ConnectedClient } from "../../protocol-server.js";
 import type { RetainedQueue } from "../../retained-queue.js";
 import { chunkOf, type SharedBytes } from "./chunked.js";
 import { withEndReached, withRetainedToCome } from "./cursor.js";
@@ -44,7 +44,7 @@ export interface StreamOptions {
   /** The reader's id, if a restore or a recovery lost that part of the stream. */
   readonly lostId?: string | undefined;
   readonly connectedAtMs: number;
-  readonly metrics: EdgeMetrics;
+  readonly metrics: ProtocolMetrics;
   readonly meters: Meters;
   readonly scheduler: Scheduler;
   readonly eventId: (position: number) => string;

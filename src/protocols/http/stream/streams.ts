@@ -13,7 +13,7 @@ import {
   KICKED,
   STOPPING,
 } from "../../connection-log.js";
-import type { ConnectedClient } from "../../edge.js";
+import type { ConnectedClient } from "../../protocol-server.js";
 import { RetainedQueue } from "../../retained-queue.js";
 import { accountWithRoom, keptFilters, readableFilters, takePlace } from "../access/stream-rights.js";
 import type { HttpContext } from "../context.js";

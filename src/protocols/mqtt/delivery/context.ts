@@ -2,7 +2,7 @@
 import type { Rights } from "../../../base/access/rights.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
-import type { EdgeMetrics } from "../../../base/runtime/metrics.js";
+import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
 import type { Broker } from "../../../broker.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { PACKET_IDS } from "./packet-id.js";
@@ -14,7 +14,7 @@ export interface DeliveryContextOptions {
   readonly broker: Broker;
   /** Counts against the node's memory. */
   readonly usage?: { passBytes: number };
-  readonly metrics: Pick<EdgeMetrics, "messagesOut" | "bytesOut" | "dropped">;
+  readonly metrics: Pick<ProtocolMetrics, "messagesOut" | "bytesOut" | "dropped">;
   readonly logger: Logger;
   readonly clock: Clock;
   /** How many packet identifiers there are. A simulation has few, so that they collide. */

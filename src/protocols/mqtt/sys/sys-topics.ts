@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from "../../../base/runtime/clock.js";
-import type { EdgeMetrics } from "../../../base/runtime/metrics.js";
+import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
 import type { NodeFigures } from "../../../broker.js";
 import type { Figures, Numbers } from "../../../services/overview/worker-tally.js";
 
@@ -15,7 +15,7 @@ export interface SysFiguresOptions {
     readonly size: number;
     all(): readonly { readonly subscriptions: { readonly localCount: number } }[];
   };
-  readonly metrics: EdgeMetrics;
+  readonly metrics: ProtocolMetrics;
   readonly traffic: Traffic;
   readonly clock: Clock;
 }

@@ -3,11 +3,11 @@ import { createHmac } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
 import type { AccessChange } from "../../../../src/base/access/model.js";
 import { createLogger } from "../../../../src/base/runtime/logger.js";
-import type { HttpEdgeOptions } from "../../../../src/protocols/http/server/server.js";
+import type { HttpServerOptions } from "../../../../src/protocols/http/server/server.js";
 import { createAuthenticator } from "../../../../src/services/security/authenticator.js";
 import { Gate } from "../../../../src/services/security/gate.js";
 import { generatePassword } from "../../../../src/services/security/passwords.js";
-import { HttpTestBroker, startHttpHost } from "../../../support/http-edge-host.js";
+import { HttpTestBroker, startHttpHost } from "../../../support/http-host.js";
 import { ManualClock } from "../../../support/manual-clock.js";
 
 export type Headers = Record<string, string>;
@@ -55,7 +55,7 @@ export async function ask(url: string, line: string, headers: Headers = {}, sent
   return { outcome: json.code ?? response.status, status: response.status, headers: response.headers, json };
 }
 
-export async function openHost(overrides: Partial<HttpEdgeOptions> = {}) {
+export async function openHost(overrides: Partial<HttpServerOptions> = {}) {
   const clock = new ManualClock();
   const broker = new HttpTestBroker();
   const lines: Record<string, unknown>[] = [];
@@ -90,7 +90,7 @@ export async function openHost(overrides: Partial<HttpEdgeOptions> = {}) {
   };
 }
 
-export async function closedHost(changes: AccessChange[] = [], overrides: Partial<HttpEdgeOptions> = {}) {
+export async function closedHost(changes: AccessChange[] = [], overrides: Partial<HttpServerOptions> = {}) {
   const host = await openHost(overrides);
   host.change(
     { op: "set-key", key: generatePassword().password },

@@ -5,11 +5,11 @@ import { NO_PROPERTIES } from "../../../../src/state-machine/command.js";
 import type { StoredMessage } from "../../../../src/state-machine/effects.js";
 import { FilterSet } from "../../../../src/topics/filter-set.js";
 import { Replicated, TestNode } from "./support/node.js";
-import { type ConnectOptions, Peer, TestEdge } from "./support/peer.js";
+import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
 
-let edge: TestEdge;
+let edge: TestServer;
 beforeEach(() => {
-  edge = new TestEdge(new TestNode(new Replicated()));
+  edge = new TestServer(new TestNode(new Replicated()));
 });
 
 const message = (name: string, text: string): StoredMessage => ({

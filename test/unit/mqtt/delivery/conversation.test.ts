@@ -1,15 +1,15 @@
 /** What a client is sent, in words, for what it does and what is published: one client, one node, nothing goes wrong. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { Replicated, TestNode } from "./support/node.js";
-import { type ConnectOptions, Peer, TestEdge } from "./support/peer.js";
+import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
 import { options } from "./support/session.js";
 
 let node: TestNode;
-let edge: TestEdge;
+let edge: TestServer;
 
 beforeEach(() => {
   node = new TestNode(new Replicated());
-  edge = new TestEdge(node);
+  edge = new TestServer(node);
 });
 
 const connect = (more: ConnectOptions = {}): Peer => new Peer(edge, more);

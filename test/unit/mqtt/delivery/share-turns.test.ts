@@ -2,17 +2,17 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { Replicated, TestNode } from "./support/node.js";
-import { type ConnectOptions, Peer, TestEdge } from "./support/peer.js";
+import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
 import { options } from "./support/session.js";
 
 let state: Replicated;
 let node: TestNode;
-let edge: TestEdge;
+let edge: TestServer;
 
 function begin(behaviour?: number): void {
   state = new Replicated(behaviour);
   node = new TestNode(state);
-  edge = new TestEdge(node);
+  edge = new TestServer(node);
 }
 
 beforeEach(() => begin());

@@ -2,17 +2,17 @@
 import { beforeEach, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { Replicated, TestNode } from "./support/node.js";
-import { type ConnectOptions, Peer, TestEdge } from "./support/peer.js";
+import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
 import { options } from "./support/session.js";
 
 let state: Replicated;
 let node: TestNode;
-let edge: TestEdge;
+let edge: TestServer;
 
 beforeEach(() => {
   state = new Replicated();
   node = new TestNode(state);
-  edge = new TestEdge(node);
+  edge = new TestServer(node);
 });
 
 const member = (clientId: string, more: ConnectOptions = {}): Peer => new Peer(edge, { clientId, ...more });
@@ -69,7 +69,7 @@ test("QoS 2: PUBREL when PUBREC is committed; it goes on at another node", () =>
   expect(before.receive()).toEqual(["PUBREL 2"]);
   node.die();
   node = new TestNode(state);
-  edge = new TestEdge(node);
+  edge = new TestServer(node);
   const after = member("one");
   expect(after.receive()).toEqual(["PUBREL 2", "PUBLISH a m1 q2 id=1 dup"]);
   after.pubcomp(2);

@@ -11,7 +11,7 @@ import type { StoredMessage } from "../../../../../src/state-machine/effects.js"
 import type { SubscribeCommand } from "../../../../../src/state-machine/sessions/commands.js";
 import { seededRandom } from "../../../../support/seeded-random.js";
 import { Replicated, TestNode } from "./node.js";
-import { inWords, Peer, TestEdge } from "./peer.js";
+import { inWords, Peer, TestServer } from "./peer.js";
 import { REAL, scale } from "./scale.js";
 import { options } from "./session.js";
 
@@ -44,7 +44,7 @@ export class World {
   readonly unit: () => number;
   readonly clients: Client[];
   node: TestNode;
-  edge: TestEdge;
+  edge: TestServer;
   isCalm = false;
   deaths = 0;
   /** By position: what was published, and with what QoS. */
@@ -60,7 +60,7 @@ export class World {
     this.state = new Replicated(this.pick([2, 3, 3]));
     this.replaced = REPLACED.slice(0, isNarrow ? REPLACED.length : 3);
     this.node = this.#start();
-    this.edge = new TestEdge(this.node, this.packetIds);
+    this.edge = new TestServer(this.node, this.packetIds);
     this.clients = ["c", "d"].map((id) => new Client(this, id));
     for (const topic of [...RETAINED, ...this.replaced]) this.publish(topic, true);
     for (const client of this.clients) client.connect();
@@ -112,7 +112,7 @@ export class World {
     for (const client of this.clients) client.lost();
     this.node.die(this.below(this.node.pending.length + 1));
     this.node = this.#start();
-    this.edge = new TestEdge(this.node, this.packetIds);
+    this.edge = new TestServer(this.node, this.packetIds);
   }
 
   turn(): void {

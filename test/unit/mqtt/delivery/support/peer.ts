@@ -11,7 +11,7 @@ import {
 import { Delivery } from "../../../../../src/protocols/mqtt/delivery/delivery.js";
 import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
 import type { Session } from "../../../../../src/state-machine/sessions/session-view.js";
-import { CountingMetrics } from "../../../../integration/mqtt/support/edge.js";
+import { CountingMetrics } from "../../../../integration/mqtt/support/server.js";
 import type { TestNode } from "./node.js";
 
 /** A packet in a line: `PUBLISH a m1 q1 id=1`, with `dup`, `retain` and properties where it has them; `PUBREL 1`. */
@@ -58,7 +58,7 @@ export class Wire {
 }
 
 /** The edge of a node, as far as delivery needs it. */
-export class TestEdge {
+export class TestServer {
   readonly node: TestNode;
   readonly metrics = new CountingMetrics();
   readonly context: DeliveryContext;
@@ -93,7 +93,7 @@ export class Peer {
   readonly failures: unknown[] = [];
   readonly #filters = new Map<string, SubscriptionOptions>();
 
-  constructor(edge: TestEdge, options: ConnectOptions = {}) {
+  constructor(edge: TestServer, options: ConnectOptions = {}) {
     const { level = 5, clientId = "c", isKept = true, cleanStart = false } = options;
     this.node = edge.node;
     this.wire = new Wire(level);

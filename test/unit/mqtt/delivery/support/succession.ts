@@ -1,17 +1,17 @@
 /** Nodes of one group, one after the other: when one dies, the next goes on with what was committed. */
 import { limits } from "../../../../../src/base/limits/limits.js";
 import { Replicated, TestNode } from "./node.js";
-import { type ConnectOptions, Peer, TestEdge } from "./peer.js";
+import { type ConnectOptions, Peer, TestServer } from "./peer.js";
 
 export class Succession {
   readonly state: Replicated;
   node: TestNode;
-  edge: TestEdge;
+  edge: TestServer;
 
   constructor(behaviour?: number) {
     this.state = new Replicated(behaviour);
     this.node = new TestNode(this.state);
-    this.edge = new TestEdge(this.node);
+    this.edge = new TestServer(this.node);
   }
 
   connect(options: ConnectOptions = {}): Peer {
@@ -22,7 +22,7 @@ export class Succession {
   die(): void {
     this.node.die();
     this.node = new TestNode(this.state);
-    this.edge = new TestEdge(this.node);
+    this.edge = new TestServer(this.node);
   }
 
   /** Until what was acknowledged is committed. */

@@ -22,7 +22,7 @@ export interface ConnectedClient extends Subscriber {
   mqttFacts?(): MqttFacts;
 }
 
-export interface Edge {
+export interface ProtocolServer {
   /** Listens; resolves with `host:port`. Rejects with `FatalError` `port_taken` or `listen_failed`. */
   start(): Promise<string>;
   /** Accepts no new connections; running requests continue. */

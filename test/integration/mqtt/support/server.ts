@@ -2,11 +2,11 @@
 
 import { systemClock } from "../../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../../src/base/runtime/logger.js";
-import type { EdgeMetrics, Total } from "../../../../src/base/runtime/metrics.js";
+import type { ProtocolMetrics, Total } from "../../../../src/base/runtime/metrics.js";
 import {
-  createMqttEdge,
-  type MqttEdge,
-  type MqttEdgeOptions,
+  createMqttServer,
+  type MqttServer,
+  type MqttServerOptions,
 } from "../../../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../../../src/protocols/socket-budget.js";
 import { Presences } from "../../../../src/services/presences.js";
@@ -16,7 +16,7 @@ import { plainGate } from "../../../support/gate.js";
 import { seededRandom } from "../../../support/seeded-random.js";
 
 /** What was counted. */
-export class CountingMetrics implements EdgeMetrics {
+export class CountingMetrics implements ProtocolMetrics {
   readonly counts = new Map<string, number>();
   readonly messagesIn = this.#count("messagesIn");
   readonly bytesIn = this.#count("bytesIn");
@@ -58,20 +58,20 @@ export class CountingMetrics implements EdgeMetrics {
   }
 }
 
-export interface TestEdge {
+export interface TestServer {
   readonly port: number;
   readonly broker: FakeBroker;
   readonly metrics: CountingMetrics;
-  readonly edge: MqttEdge;
+  readonly edge: MqttServer;
   close(): Promise<void>;
 }
 
-export async function startEdge(
-  overrides: Partial<MqttEdgeOptions> & { readonly broker?: FakeBroker } = {},
-): Promise<TestEdge> {
+export async function startMqtt(
+  overrides: Partial<MqttServerOptions> & { readonly broker?: FakeBroker } = {},
+): Promise<TestServer> {
   const { broker = new FakeBroker() } = overrides;
   const metrics = new CountingMetrics();
-  const edge = createMqttEdge({
+  const edge = createMqttServer({
     gate: plainGate(broker, overrides.clock ?? systemClock),
     presences: new Presences({ broker, autoCreate: true, clock: systemClock, logger: silentLogger }),
     metrics,

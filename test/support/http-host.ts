@@ -7,9 +7,9 @@ import { systemClock } from "../../src/base/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/base/runtime/logger.js";
 import { createMetrics } from "../../src/base/runtime/metrics.js";
 import {
-  createHttpEdge,
-  type HttpEdge,
-  type HttpEdgeOptions,
+  createHttpServer,
+  type HttpServer,
+  type HttpServerOptions,
 } from "../../src/protocols/http/server/server.js";
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
 import { ClientEvents } from "../../src/services/overview/clients/events.js";
@@ -24,7 +24,7 @@ import { FakeCluster } from "./fake-cluster.js";
 import { plainGate } from "./gate.js";
 
 /** Routes reach pulls and acknowledgements only through a consumer. */
-const NO_CONSUMERS = { byName: () => undefined, all: () => [] } as unknown as HttpEdgeOptions["consumers"];
+const NO_CONSUMERS = { byName: () => undefined, all: () => [] } as unknown as HttpServerOptions["consumers"];
 
 /** The tests' broker at today's date, which HTTP answers show. */
 export class HttpTestBroker extends FakeBroker {
@@ -36,7 +36,7 @@ export interface HttpHost {
   readonly port: number;
   readonly broker: HttpTestBroker;
   readonly cluster: FakeCluster;
-  readonly edge: HttpEdge;
+  readonly edge: HttpServer;
   /** What the edge logged as an error. */
   readonly errors: readonly object[];
   metrics(): Promise<string>;
@@ -45,7 +45,7 @@ export interface HttpHost {
 
 /** Starts an edge; `overrides` change its options. */
 export async function startHttpHost(
-  overrides: Partial<HttpEdgeOptions> = {},
+  overrides: Partial<HttpServerOptions> = {},
   broker = new HttpTestBroker(),
   metrics = createMetrics(),
 ): Promise<HttpHost> {
@@ -85,7 +85,7 @@ export async function startHttpHost(
     sessionOf: (clientId) => broker.sessionOf(clientId),
     dateOf: (timeMs) => broker.calendar.dateOf(timeMs),
   });
-  const edge: HttpEdge = createHttpEdge({
+  const edge: HttpServer = createHttpServer({
     clientEvents,
     clientFinder,
     nodeClients,
