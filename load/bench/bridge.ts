@@ -11,12 +11,12 @@ import { askOnce } from "../lib/http-client.js";
 import { LinkProxy } from "../lib/link-proxy.js";
 import { cpuSeconds, describeCommit, describeMachine, output } from "../lib/machine.js";
 import { PUBACK, publishPacket } from "../lib/mqtt-packets.js";
+import { connectMqtt, openMqttDrain } from "../lib/mqtt-socket.js";
 import { Options } from "../lib/options.js";
 import type { Address } from "../lib/server.js";
 import { median, spread } from "../lib/statistics.js";
 import { freePort, runMain, waitUntil } from "../lib/support.js";
 import { formatNumber, formatPercent, renderText } from "../lib/table.js";
-import { connectMqtt, openMqttDrain } from "./clients/mqtt-socket.js";
 import { Group, HOST, installed } from "./contestants.js";
 
 const TOPICS = 100;

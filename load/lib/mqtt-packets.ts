@@ -1,6 +1,6 @@
 /**
- * The few MQTT 3.1.1 packets that a load client sends and reads, by hand: a client library would be the bottleneck.
- * Section numbers are those of the standard.
+ * The few MQTT packets that a load client sends and reads, by hand: a client library would be the bottleneck.
+ * Section numbers are those of the standard. A packet with `properties` is one of MQTT 5.0, and any other one of 3.1.1.
  */
 import type { Account } from "./accounts.js";
 
@@ -11,6 +11,9 @@ export const PUBREC = 5;
 export const PUBREL = 6;
 export const PUBCOMP = 7;
 export const SUBACK = 9;
+
+export const PACKET_IDS = 65_535;
+export const NO_PROPERTIES = Buffer.alloc(0);
 
 function lengthBytes(length: number): number[] {
   const bytes: number[] = [];
@@ -32,22 +35,44 @@ export function packet(firstByte: number, ...parts: readonly Buffer[]): Buffer {
   return Buffer.concat([Buffer.from([firstByte, ...lengthBytes(length)]), ...parts]);
 }
 
+/** The properties (2.2.2) behind their length. */
+function propertyParts(properties: Buffer | undefined): Buffer[] {
+  return properties === undefined ? [] : [Buffer.from(lengthBytes(properties.length)), properties];
+}
+
 /** CONNECT (3.1): clean session unless told otherwise, no keep-alive, so that a client may stop reading without being thrown out for it. */
-export function connectPacket(clientId: string, isClean = true, account?: Account): Buffer {
+export function connectPacket(
+  clientId: string,
+  isClean = true,
+  account?: Account,
+  properties?: Buffer,
+): Buffer {
   const login = account === undefined ? [] : [text(account.name), text(account.password)];
   const flags = (isClean ? 0x02 : 0) | (account === undefined ? 0 : 0xc0);
-  return packet(0x10, text("MQTT"), Buffer.from([4, flags, 0, 0]), text(clientId), ...login);
+  const header = Buffer.from([properties === undefined ? 4 : 5, flags, 0, 0]);
+  return packet(0x10, text("MQTT"), header, ...propertyParts(properties), text(clientId), ...login);
 }
 
 /** SUBSCRIBE (3.8) to one filter, with packet identifier 1. */
-export function subscribePacket(filter: string, qos: 0 | 1 | 2): Buffer {
-  return packet(0x82, Buffer.from([0, 1]), text(filter), Buffer.from([qos]));
+export function subscribePacket(filter: string, qos: 0 | 1 | 2, properties?: Buffer): Buffer {
+  return packet(0x82, Buffer.from([0, 1]), ...propertyParts(properties), text(filter), Buffer.from([qos]));
 }
 
 /** PUBLISH (3.3). A packet identifier makes it QoS 1. */
-export function publishPacket(topic: string, payload: Buffer, packetId?: number): Buffer {
-  if (packetId === undefined) return packet(0x30, text(topic), payload);
-  return packet(0x32, text(topic), Buffer.from([packetId >> 8, packetId & 255]), payload);
+export function publishPacket(
+  topic: string,
+  payload: Buffer,
+  packetId?: number,
+  properties?: Buffer,
+): Buffer {
+  if (packetId === undefined) return packet(0x30, text(topic), ...propertyParts(properties), payload);
+  return packet(
+    0x32,
+    text(topic),
+    Buffer.from([packetId >> 8, packetId & 255]),
+    ...propertyParts(properties),
+    payload,
+  );
 }
 
 /** PUBACK (3.4). */

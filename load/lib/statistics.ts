@@ -1,5 +1,9 @@
 /** Medians, percentiles and a latency histogram that costs one array write a value. */
 
+export function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
+
 /** Middle value; NaN for none. */
 export function median(values: readonly number[]): number {
   return percentile(values, 0.5);

@@ -2,8 +2,9 @@
  * Event streams of one HTTP/2 connection that are only drained. Node's client would spend more on them than the server
  * does, so this one opens its windows wide and reads nothing but the heads of frames (RFC 9113, 4.1).
  */
+
+import { drainSocket } from "../../lib/drain-socket.js";
 import type { Address } from "../../lib/server.js";
-import { drainSocket } from "./drain-socket.js";
 
 const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 const Frame = { Data: 0, Headers: 1, Reset: 3, Settings: 4, WindowUpdate: 8 } as const;

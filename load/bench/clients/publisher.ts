@@ -4,10 +4,10 @@
  */
 import type { Socket } from "node:net";
 import type { Account } from "../../lib/accounts.js";
+import { drainSocket } from "../../lib/drain-socket.js";
 import { PUBACK, publishPacket } from "../../lib/mqtt-packets.js";
+import { connectMqtt } from "../../lib/mqtt-socket.js";
 import type { Address } from "../../lib/server.js";
-import { drainSocket } from "./drain-socket.js";
-import { connectMqtt } from "./mqtt-socket.js";
 import { numberedPayload, SEQUENCE_AT, SEQUENCE_DIGITS, WARM_UP_BASE, writeSequence } from "./sequence.js";
 
 export type Protocol = "mqtt" | "nats";

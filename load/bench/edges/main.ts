@@ -2,25 +2,24 @@
  * `npm run bench edges -- [--clients 100000] [--edges 7]`: three members and their edges take a large fleet, and one edge is killed.
  * Fails if a client does not get in, misses a message or is dropped by a living edge, or if the members hold an election.
  */
+
 import { askOnce } from "../../lib/http-client.js";
 import { Loader } from "../../lib/loader.js";
 import { cpuSeconds, describeMachine, peakResidentMib, residentMib } from "../../lib/machine.js";
-import { PUBACK, publishPacket } from "../../lib/mqtt-packets.js";
+import { openBatchPublisher } from "../../lib/mqtt-socket.js";
 import { Options } from "../../lib/options.js";
 import type { Address, Server } from "../../lib/server.js";
+import { sum } from "../../lib/statistics.js";
 import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
 import { formatNumber, renderText } from "../../lib/table.js";
-import { connectMqtt } from "../clients/mqtt-socket.js";
 import { Group } from "../contestants.js";
 import type { AwaitArgs, DevicesArgs, DevicesReport } from "../loaders/devices.js";
 import { leaderOf, startThree } from "../stores/jangada.js";
 import { COMMON_TOPIC, clientIdOf, isLate, payloadOf, topicOf } from "./devices.js";
-import { sum } from "./sizing.js";
 
 /** Leaves room below the 20,000 open files and connections of a process. */
 const CLIENTS_PER_PROCESS = 17_000;
 const WINDOW = 500;
-const PACKET_IDS = 65_535;
 /** These times leave room for a machine that has other work too. */
 const PATIENCE_MS = 300_000;
 const STEP_MS_MAX = 1_200_000;
@@ -59,36 +58,23 @@ function askAll<Result>({ loaders }: Stage, command: string, args: object = {}):
   return Promise.all(loaders.map((loader) => loader.ask<Result>(command, args, STEP_MS_MAX)));
 }
 
-/** Resolves when every publish is acknowledged. `onHalf` is called when half of them are, with others in flight. */
-async function publish(at: Address, topics: readonly string[], message: number, onHalf?: () => void) {
-  let [sent, acknowledged] = [0, 0];
-  let failure: string | undefined;
-  const sendNext = (into: Buffer[]): void => {
-    const topic = topics[sent];
-    if (topic !== undefined)
-      into.push(publishPacket(topic, Buffer.from(payloadOf(topic, message)), (sent++ % PACKET_IDS) + 1));
-  };
-  const { socket } = await connectMqtt({
-    ...at,
-    clientId: `publisher-${message}`,
-    onPacket(firstByte, _, answers) {
-      if (firstByte >> 4 !== PUBACK) return;
-      if (++acknowledged === Math.ceil(topics.length / 2)) onHalf?.();
-      sendNext(answers);
-    },
-    onClose: () => {
-      failure = "its connection was closed";
-    },
-  });
-  const window: Buffer[] = [];
-  for (let count = 0; count < WINDOW; count++) sendNext(window);
-  socket.write(Buffer.concat(window));
-  await waitUntil(() => acknowledged === topics.length || failure !== undefined, STEP_MS_MAX, 5);
-  socket.destroy();
-  if (acknowledged < topics.length)
-    throw new Error(
-      `the publisher had ${acknowledged} of ${topics.length} answers when ${failure ?? "time was up"}`,
-    );
+/** Resolves when every publish is acknowledged. `onHalf` is called when half of them are sent, with some in flight. */
+async function publish(
+  at: Address,
+  topics: readonly string[],
+  message: number,
+  onHalf?: () => void,
+): Promise<void> {
+  const publisher = await openBatchPublisher(at, `publisher-${message}`);
+  // A small run too has acknowledged publishes before `onHalf`.
+  const window = Math.min(WINDOW, topics.length / 4);
+  for (const [sent, topic] of topics.entries()) {
+    if (sent === Math.ceil(topics.length / 2)) onHalf?.();
+    publisher.add(topic, Buffer.from(payloadOf(topic, message)));
+    await publisher.flush(window);
+  }
+  await publisher.flush();
+  publisher.close();
 }
 
 async function expectMessage(stage: Stage, name: keyof typeof Message, among: AwaitArgs["among"]) {

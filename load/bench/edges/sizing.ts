@@ -1,4 +1,5 @@
 /** What a message costs in a member and in an edge, and the rates that follow for machines with more cores. */
+import { sum } from "../../lib/statistics.js";
 import { formatNumber, type Table } from "../../lib/table.js";
 
 /** Microseconds of processor time for each message, in a run in which some edges have clients and one has none. */
@@ -13,10 +14,6 @@ export interface Spread {
 export type Costs = Readonly<Record<"log" | "feed" | "apply" | "serve", number>>;
 
 const MICROSECONDS = 1e6;
-
-export function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0);
-}
 
 /** Noise can make the member look cheaper with more edges, which would promise a gain from every further edge. */
 export function costsOf(few: Spread, many: Spread): Costs {

@@ -2,18 +2,20 @@
  * `npm run bench workers -- [--only pairs,costs,tls] [--workers 4] [--pairs 9000] [--rate 5000] [--seconds 6] [--handshakes 5000]`:
  * where the work is in a node with workers, beside a node without. Fails if a message is lost or doubled.
  */
+
 import { readFileSync } from "node:fs";
 import { Loader } from "../../lib/loader.js";
 import { describeMachine, peakResidentMib } from "../../lib/machine.js";
 import { Options } from "../../lib/options.js";
 import type { Address, Server } from "../../lib/server.js";
+import { sum } from "../../lib/statistics.js";
 import { runMain } from "../../lib/support.js";
 import { formatMs, formatNumber, formatPercent, renderText, type Table } from "../../lib/table.js";
 import { makeCertificate, tlsFlags, trusting } from "../../lib/tls.js";
 import { Group } from "../contestants.js";
 import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
 import type { HandshakeArgs, HandshakeReport } from "../loaders/handshakes.js";
-import { computedTable, costsOf, costTable, type Spread, sum } from "./sizing.js";
+import { computedTable, costsOf, costTable, type Spread } from "./sizing.js";
 
 const options = new Options(["only", "workers", "pairs", "rate", "seconds", "handshakes"]);
 const parts = options.words("only", ["pairs", "costs", "tls"]);

@@ -1,8 +1,7 @@
 /** Fills the store to its limit with readings on the topics of the load, so that it looks as it would after hours of that load. */
-import { publishPacket } from "../../lib/mqtt-packets.js";
-import { delay, waitUntil } from "../../lib/support.js";
+import { openBatchPublisher } from "../../lib/mqtt-socket.js";
+import { delay } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
-import { connectMqtt } from "../clients/mqtt-socket.js";
 import { gaugesOf, type Node } from "./node.js";
 import { readingOf, topicOf } from "./readings.js";
 import { type Gauges, MIB, type Plan } from "./run.js";
@@ -30,33 +29,19 @@ export function nextStep(
 
 /** Resolves with the number of readings, once retention has removed some of them. */
 export async function fill(node: Node, plan: Plan): Promise<number> {
-  let [sent, answered, isClosed] = [0, 0, false];
-  const { socket } = await connectMqtt({
-    ...node.mqtt,
-    clientId: "fill",
-    onPacket: () => {
-      answered += 1;
-    },
-    onClose: () => {
-      isClosed = true;
-    },
-  });
+  let sent = 0;
+  const publisher = await openBatchPublisher(node.mqtt, "fill");
   const { pairs, streams } = plan.sizes;
   const write = async (): Promise<void> => {
-    const [packets, before] = [[] as Buffer[], sent];
+    const before = sent;
     for (let bytes = 0; bytes < WRITE_BYTES; sent += 1) {
       const isPair = Math.random() * (pairs.rate + streams.rate) < pairs.rate;
       const topic = sent % (isPair ? pairs : streams).count;
       const payload = Buffer.from(readingOf(sent, topic, plan.noiseBytes));
-      packets.push(publishPacket(topicOf(isPair ? "pairs" : "streams", topic), payload, 1 + (sent % 65_535)));
+      publisher.add(topicOf(isPair ? "pairs" : "streams", topic), payload);
       bytes += payload.length;
     }
-    socket.write(Buffer.concat(packets));
-    await answeredUpTo(before);
-  };
-  const answeredUpTo = async (count: number): Promise<void> => {
-    await waitUntil(() => isClosed || answered >= count, PATIENCE_MS, 1);
-    if (answered < count) throw new Error(`the fill got no answer\n${node.child.tail}`);
+    await publisher.flush(sent - before);
   };
   let [gauges, movedMs] = [await gaugesOf(node), performance.now()];
   if (gauges.storeMib === null || gauges.removed === null)
@@ -70,7 +55,7 @@ export async function fill(node: Node, plan: Plan): Promise<number> {
     const step = nextStep(gauges, plan);
     if (step === "publish") {
       for (let bytes = 0; bytes < STEP_SHARE * plan.fileMib * MIB; bytes += WRITE_BYTES) await write();
-      await answeredUpTo(sent);
+      await publisher.flush();
       movedMs = performance.now();
     } else if (performance.now() - movedMs < PATIENCE_MS) await delay(200);
     else throw new Error(`the fill had to ${step} for more than ${PATIENCE_MS / 1000} s`);
@@ -81,6 +66,6 @@ export async function fill(node: Node, plan: Plan): Promise<number> {
     isFull = gauges.removed !== removedBefore;
   }
   clearInterval(progress);
-  socket.destroy();
+  publisher.close();
   return sent;
 }

@@ -1,68 +1,42 @@
 /** Judges a kept run: the proofs, the store at its limit, a level second half, and what explains each peak. Pure. */
-import { slopeWithin } from "../../lib/slope.js";
-import { median } from "../../lib/statistics.js";
-import { groupBy } from "../../lib/support.js";
+import { describeGrowth, GROWTH_MINUTES_MIN, judgeGrowth, type Limit, type Trend } from "../../lib/growth.js";
+import { sum } from "../../lib/statistics.js";
 import { formatNumber } from "../../lib/table.js";
 import { KIND_NAMES, type Peak, type Run, type Sample, type Span } from "./run.js";
 
-/** In a shorter run the node still warms up in the second half, and may have no reason to remove a file. */
-export const JUDGED_MINUTES = 15;
 /** The store shrinks by nearly a file when one is packed, and by up to a file when the oldest is removed. */
 const FILES_OFF_LIMIT = 2;
 /** Retention removes whole files, and a packed one can hold 256 MiB of readings, which the default load sends in about four minutes. */
 const REMOVAL_MINUTES_MAX = 8;
-/** The parts of the second half whose lowest values stand for a figure that garbage makes rise and fall. */
-const PARTS = 6;
 
-interface Figure {
-  readonly name: string;
+interface Figure extends Limit {
   readonly read: (sample: Sample) => number | null;
-  /** It may gain this share of its median over the second half, or `least` if that is more. */
-  readonly share: number;
-  readonly least: number;
-  readonly byLows?: boolean;
 }
 
 const FIGURES: readonly Figure[] = [
-  { name: "resident memory, MiB", read: (one) => one.residentMib, share: 0.05, least: 8 },
-  { name: "heap at its lowest, MiB", read: (one) => one.heapMib, share: 0.1, least: 4, byLows: true },
-  { name: "descriptors", read: (one) => one.descriptors, share: 0, least: 8 },
-  { name: "sessions", read: (one) => one.sessions, share: 0, least: 20 },
+  { name: "resident memory, MiB", read: (one) => one.residentMib, share: 0.05, gainMax: 8 },
+  { name: "heap at its lowest, MiB", read: (one) => one.heapMib, share: 0.1, gainMax: 4, byLows: true },
+  { name: "descriptors", read: (one) => one.descriptors, gainMax: 8 },
+  { name: "sessions", read: (one) => one.sessions, gainMax: 20 },
   ...KIND_NAMES.flatMap((kind): Figure[] => [
-    { name: `p50 of ${kind}, ms`, read: (one) => one.latency[kind].p50, share: 0.25, least: 0.5 },
-    { name: `p99 of ${kind}, ms`, read: (one) => one.latency[kind].p99, share: 0.5, least: 2 },
+    { name: `p50 of ${kind}, ms`, read: (one) => one.latency[kind].p50, share: 0.25, gainMax: 0.5 },
+    { name: `p99 of ${kind}, ms`, read: (one) => one.latency[kind].p99, share: 0.5, gainMax: 2 },
   ]),
 ];
 
-export interface Trend {
-  readonly name: string;
-  readonly median: number;
-  /** By the slope, over the second half. */
-  readonly gain: number;
-  readonly gainMax: number;
-  readonly isLevel: boolean;
-}
-
 export function isJudged({ plan }: Run): boolean {
-  return plan.seconds >= 60 * JUDGED_MINUTES;
+  return plan.seconds >= 60 * GROWTH_MINUTES_MIN;
 }
 
 /** A figure that most samples lack is not level. */
 export function trendsOf({ samples, plan }: Run): Trend[] {
-  const half = plan.seconds / 2;
-  const late = samples.filter(({ second }) => second > half);
-  return FIGURES.map(({ name, read, share, least, byLows }) => {
-    const all = late.flatMap((sample) => {
-      const y = read(sample);
+  const pointsMin = Math.floor(plan.seconds / plan.sampleSeconds / 4) + 1;
+  return FIGURES.map((figure) => {
+    const points = samples.flatMap((sample) => {
+      const y = figure.read(sample);
       return y === null ? [] : [{ group: "", x: sample.second, y }];
     });
-    const parts = groupBy(all, ({ x }) => Math.min(PARTS, Math.ceil(((x - half) / half) * PARTS)));
-    const lows = [...parts.values()].map((part) => part.reduce((low, one) => (one.y < low.y ? one : low)));
-    const points = byLows ? lows : all;
-    const middle = median(points.map(({ y }) => y));
-    const [gain, gainMax] = [slopeWithin(points) * half, Math.max(least, share * middle)];
-    const isKnown = all.length > half / plan.sampleSeconds / 2;
-    return { name, median: middle, gain, gainMax, isLevel: isKnown && gain <= gainMax };
+    return judgeGrowth(points, plan.seconds, figure, pointsMin);
   });
 }
 
@@ -109,26 +83,20 @@ export function faultsOf(run: Run): string[] {
   const { outcomes, samples, failure = "it has no end" } = run;
   if (outcomes === undefined) return [`the run broke off: ${failure}`];
   const lost = samples.at(-1)?.lost ?? 0;
-  const growing = isJudged(run) ? trendsOf(run).filter(({ isLevel }) => !isLevel) : [];
+  const growing = isJudged(run) ? trendsOf(run).filter(({ isFlat }) => !isFlat) : [];
   return [
     ...KIND_NAMES.flatMap((kind) =>
       outcomes[kind].proof === "ok" ? [] : `${kind}: ${outcomes[kind].proof}`,
     ),
     ...(lost > 0 ? [`the node counts ${formatNumber(lost)} messages as lost to sessions`] : []),
     ...storeFaults(run),
-    ...growing.map(({ name, gain, gainMax }) =>
-      gain > gainMax
-        ? `${name}: gained ${formatNumber(gain)}, where ${formatNumber(gainMax)} are allowed`
-        : `${name}: too few samples`,
-    ),
+    ...growing.map(describeGrowth),
   ];
 }
 
 function overlapMs(a: Span, b: Span): number {
   return Math.max(0, Math.min(a.endAtMs, b.endAtMs) - Math.max(a.endAtMs - a.ms, b.endAtMs - b.ms));
 }
-
-const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
 export function describeStall({ ms, cause, during }: Run["stalls"][number]): string {
   return `${formatNumber(ms)} ms, ${cause}${during.length > 0 ? `, during ${during.join(" and ")}` : ""}`;

@@ -1,6 +1,8 @@
 /** `npm run bench hour`: one node under mixed load at its limit of retention. docs/measuring.md has the method and the options. */
+
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { GROWTH_MINUTES_MIN } from "../../lib/growth.js";
 import { Loader } from "../../lib/loader.js";
 import { describeCommit, describeMachine, output, residentMib, threadMeter } from "../../lib/machine.js";
 import { Options } from "../../lib/options.js";
@@ -8,7 +10,7 @@ import { builtFile, repositoryRoot } from "../../lib/paths.js";
 import { delay, runMain } from "../../lib/support.js";
 import { formatNumber, formatPercent, renderMarkdown } from "../../lib/table.js";
 import { fill } from "./fill.js";
-import { faultsOf, isJudged, JUDGED_MINUTES } from "./judge.js";
+import { faultsOf, isJudged } from "./judge.js";
 import type { Finish, StartArgs } from "./load/main.js";
 import type { Notes } from "./load/watch.js";
 import {
@@ -165,7 +167,7 @@ runMain(async () => {
   );
   const plan = planOf(given);
   // A trial must not replace the samples of a real run.
-  const kept = plan.seconds >= 60 * JUDGED_MINUTES ? KEPT_DIRECTORY : `${KEPT_DIRECTORY}-trial`;
+  const kept = plan.seconds >= 60 * GROWTH_MINUTES_MIN ? KEPT_DIRECTORY : `${KEPT_DIRECTORY}-trial`;
   const out = resolve(given.text("out", join(repositoryRoot(), kept)));
   if (!given.has("report")) await runHour(plan, given.oldProgram(), out);
   return report(out);

@@ -1,20 +1,13 @@
 /** A kept run as a chart, as a section of the results page, and as the full lists of its peaks and stalls. */
+
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { GROWTH_MINUTES_MIN, trendTable } from "../../lib/growth.js";
 import { median } from "../../lib/statistics.js";
 import { groupBy } from "../../lib/support.js";
 import { formatNumber, formatPercent, renderMarkdown, type Table } from "../../lib/table.js";
 import { type Panel, PENS, svgOf } from "../chart.js";
-import {
-  describeStall,
-  explain,
-  faultsOf,
-  isJudged,
-  JUDGED_MINUTES,
-  storeOf,
-  type Trend,
-  trendsOf,
-} from "./judge.js";
+import { describeStall, explain, faultsOf, isJudged, storeOf, trendsOf } from "./judge.js";
 import { flagsOf } from "./node.js";
 import { KIND_NAMES, KINDS, PEAK_MS, type Peak, type Run, type Sample, type Span } from "./run.js";
 
@@ -92,20 +85,6 @@ function loadTable(run: Run): Table {
   return { title: "Load", columns: [...columns, "max ms", "proof"], rows };
 }
 
-function trendTable(trends: readonly Trend[]): Table {
-  return {
-    title: "The second half",
-    columns: ["second half", "median", "gain", "allowed", "level"],
-    rows: trends.map((trend) => [
-      trend.name,
-      ...[trend.median, trend.gain, trend.gainMax].map((value) =>
-        formatNumber(value).replace(/^-(0\.0)$/, "$1"),
-      ),
-      trend.isLevel ? "yes" : "NO",
-    ]),
-  };
-}
-
 function peakTable(peaks: readonly Peak[], run: Run): Table {
   return {
     title: `Peaks over ${PEAK_MS} ms`,
@@ -147,7 +126,7 @@ function verdictOf(run: Run): string {
   if (faults.length > 0) return `**The run FAILED:** ${faults.join("; ")}.`;
   const level = isJudged(run)
     ? "Memory, descriptors and latency were level in the second half."
-    : `A run of less than ${JUDGED_MINUTES} minutes is too short to say what is level.`;
+    : `A run of less than ${GROWTH_MINUTES_MIN} minutes is too short to say what is level.`;
   return `Nothing was lost, doubled or out of order. ${level}`;
 }
 
@@ -168,7 +147,7 @@ const untitled = (table: Table): string => renderMarkdown(table).replace(/^## .*
 
 /** It shows the trends of latency only for the pairs and the streams, and for any that is not level. */
 export function hourSectionOf(run: Run, chartPath = `../docs/${CHART}`): string {
-  const trends = trendsOf(run).filter(({ name, isLevel }) => !isLevel || !/ of (?!pairs|streams)/.test(name));
+  const trends = trendsOf(run).filter(({ name, isFlat }) => !isFlat || !/ of (?!pairs|streams)/.test(name));
   const longest = [...run.peaks].sort((a, b) => b.ms - a.ms).slice(0, PEAKS_SHOWN);
   const shown = run.peaks.filter((peak) => longest.includes(peak));
   return [

@@ -4,12 +4,21 @@
  *
  *   run ConditionalArgs -> ConditionalReport
  */
+
+import { drainSocket } from "../../lib/drain-socket.js";
 import { serveCommands } from "../../lib/loader.js";
-import { CONNACK, PacketReader, PUBACK, packet, text } from "../../lib/mqtt-packets.js";
+import {
+  CONNACK,
+  connectPacket,
+  NO_PROPERTIES,
+  PacketReader,
+  PUBACK,
+  packet,
+  text,
+} from "../../lib/mqtt-packets.js";
 import { CONFLICT, MQTT_CONFLICT } from "../../lib/retained-api.js";
 import type { Address } from "../../lib/server.js";
 import { LatencyHistogram } from "../../lib/statistics.js";
-import { drainSocket } from "../clients/drain-socket.js";
 import { AnswerReader, statusOf } from "../clients/http-answers.js";
 import { type Metered, meter, type Timing } from "../clients/meter.js";
 import { numberedPayload, WARM_UP_BASE } from "../clients/sequence.js";
@@ -78,7 +87,7 @@ const mqtt: WireOf = (bucket, key, { onOutcome }) => {
     onOutcome(isConflict ? null : versionIn(body.toString("latin1"), /jangada-version..([\w-]+)/s));
   });
   return {
-    greeting: packet(0x10, text("MQTT"), Buffer.of(5, 2, 0, 0, 0), text(`${bucket}-${key}`)),
+    greeting: connectPacket(`${bucket}-${key}`, true, undefined, NO_PROPERTIES),
     encode(version, payload) {
       const [name, value] = [version === null ? ifNoneMatch : ifMatch, text(version ?? "*")];
       const properties = Buffer.from([1 + name.length + value.length, USER_PROPERTY]);

@@ -10,9 +10,9 @@
  */
 import { serveCommands } from "../../lib/loader.js";
 import { PUBLISH, pubackPacket, readPublish } from "../../lib/mqtt-packets.js";
+import { connectMqtt } from "../../lib/mqtt-socket.js";
 import type { Address } from "../../lib/server.js";
 import { delay, inParallel, waitUntil } from "../../lib/support.js";
-import { connectMqtt } from "../clients/mqtt-socket.js";
 import { COMMON_TOPIC, clientIdOf, DeviceTally, isLate, topicOf } from "../edges/devices.js";
 import { nodeAt } from "./fleet/plan.js";
 

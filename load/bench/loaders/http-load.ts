@@ -7,10 +7,10 @@
  */
 import type { Socket } from "node:net";
 import { type Account, basic } from "../../lib/accounts.js";
+import { drainSocket } from "../../lib/drain-socket.js";
 import { serveCommands } from "../../lib/loader.js";
 import { LatencyHistogram } from "../../lib/statistics.js";
 import { delay, waitUntil } from "../../lib/support.js";
-import { drainSocket } from "../clients/drain-socket.js";
 import { AnswerReader } from "../clients/http-answers.js";
 import { type PostRoute, postOf } from "../clients/post.js";
 import { follow, type Schedule } from "../clients/schedule.js";

@@ -6,9 +6,9 @@
  */
 import type { Account } from "../../lib/accounts.js";
 import { serveCommands } from "../../lib/loader.js";
+import { connectMqtt, type MqttSocket } from "../../lib/mqtt-socket.js";
 import type { Address } from "../../lib/server.js";
 import { inParallel } from "../../lib/support.js";
-import { connectMqtt, type MqttSocket } from "../clients/mqtt-socket.js";
 
 interface ConnectArgs extends Address {
   /** One for each connection. */

@@ -6,9 +6,9 @@
  */
 
 import { serveCommands } from "../../lib/loader.js";
+import { openMqttDrain } from "../../lib/mqtt-socket.js";
 import type { Address } from "../../lib/server.js";
 import { inParallel } from "../../lib/support.js";
-import { openMqttDrain } from "../clients/mqtt-socket.js";
 
 export interface MqttDrainArgs extends Address {
   /** Of the client ids. */

@@ -8,10 +8,10 @@ import type { Socket } from "node:net";
 import type { Account } from "../../lib/accounts.js";
 import { serveCommands } from "../../lib/loader.js";
 import { publishPacket } from "../../lib/mqtt-packets.js";
+import { connectMqtt, openMqttDrain } from "../../lib/mqtt-socket.js";
 import type { Address } from "../../lib/server.js";
 import { delay, inParallel } from "../../lib/support.js";
 import { type Metered, meter, type Timing } from "../clients/meter.js";
-import { connectMqtt, openMqttDrain } from "../clients/mqtt-socket.js";
 import {
   MEASURED_BASE,
   numberedPayload,

@@ -8,11 +8,11 @@
 import type { Socket } from "node:net";
 import { serveCommands } from "../../lib/loader.js";
 import { PUBCOMP, PUBLISH, PUBREC, PUBREL, publishPacket, readPublish } from "../../lib/mqtt-packets.js";
+import { connectMqtt } from "../../lib/mqtt-socket.js";
 import type { Address } from "../../lib/server.js";
 import { LatencyHistogram } from "../../lib/statistics.js";
 import { waitUntil } from "../../lib/support.js";
 import { type Metered, meter, type Timing } from "../clients/meter.js";
-import { connectMqtt } from "../clients/mqtt-socket.js";
 import {
   numberedPayload,
   readSequence,

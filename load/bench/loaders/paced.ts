@@ -8,9 +8,9 @@
 import { Child } from "../../lib/children.js";
 import { serveCommands } from "../../lib/loader.js";
 import { publishPacket } from "../../lib/mqtt-packets.js";
+import { connectMqtt, openMqttDrain } from "../../lib/mqtt-socket.js";
 import type { Address } from "../../lib/server.js";
 import { delay, inParallel, waitUntil } from "../../lib/support.js";
-import { connectMqtt, openMqttDrain } from "../clients/mqtt-socket.js";
 import { PacedTally } from "../clients/sequence.js";
 
 export interface PacedArgs extends Address {

@@ -3,12 +3,13 @@
  *
  *   connect {host, port, count, presences} -> seconds until every stream has answered 200, and every presence has arrived
  */
+
+import { drainSocket } from "../../lib/drain-socket.js";
 import { serveCommands } from "../../lib/loader.js";
 import { presencePath } from "../../lib/presence.js";
 import type { Address } from "../../lib/server.js";
 import { openSse } from "../../lib/sse-stream.js";
 import { inParallel } from "../../lib/support.js";
-import { drainSocket } from "../clients/drain-socket.js";
 
 export interface SseConnectArgs extends Address {
   readonly count: number;

@@ -6,11 +6,11 @@ import { Numbering } from "../../campaigns/harness/deliveries.js";
 import { HttpConnection, topicPath } from "../../lib/http-client.js";
 import { Loader } from "../../lib/loader.js";
 import { bytesInKernel, peakResidentMib, residentMib } from "../../lib/machine.js";
+import { openMqttDrain } from "../../lib/mqtt-socket.js";
 import type { Server } from "../../lib/server.js";
 import { openSse } from "../../lib/sse-stream.js";
 import { LatencyHistogram } from "../../lib/statistics.js";
 import { delay, waitUntil } from "../../lib/support.js";
-import { openMqttDrain } from "../clients/mqtt-socket.js";
 import {
   MEASURED_BASE,
   numberedPayload,

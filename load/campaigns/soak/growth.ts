@@ -1,20 +1,63 @@
 /** Samples what the members take while the soak runs, and judges whether it still grows at the end. */
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
+import { describeGrowth, judgeGrowth, type Trend, trendTable } from "../../lib/growth.js";
 import { delay } from "../../lib/support.js";
 import type { Table } from "../../lib/table.js";
 import type { Report } from "../harness/campaign.js";
-import { FIGURES, type Sample, type Trend, trendOf } from "./flatness.js";
 import { sampleAll, sampleHeld } from "./samples.js";
 import { LASTING_NODE } from "./site.js";
 
-/** In a shorter run the nodes are still filling their caches and segments in the second half. */
-export const GROWTH_MINUTES_MIN = 15;
+export { GROWTH_MINUTES_MIN } from "../../lib/growth.js";
+
 const SAMPLE_MS = 5_000;
 /** A collection stops the node for a tenth of a second. */
 const HELD_SAMPLE_MS = 10_000;
 /** On a busy machine a collection takes seconds, and the node needs time to catch up before the next. */
 const REST_FACTOR = 10;
+
+const GAIN_MAX = {
+  "live heap, MiB": 3,
+  /** Up to 32 MiB of the log's newest entries come and go as it is cut. */
+  "buffers held, MiB": 16,
+  "outside of the heap, MiB": 12,
+  "timers and handles": 12,
+  "series of metrics": 12,
+  "state file, MiB": 8,
+  descriptors: 8,
+  sockets: 8,
+  /** Segments are whole files: one more or less of the log and of the store. */
+  "disk, MiB": 48,
+  /** Generous, since V8 collects late and the allocator keeps freed pages. Live memory has its own bounds above. */
+  "rss, MiB": 128,
+} as const;
+
+type Figure = keyof typeof GAIN_MAX;
+const FIGURES = Object.keys(GAIN_MAX) as readonly Figure[];
+
+export interface Sample {
+  readonly node: number;
+  /** Since the run began. */
+  readonly atSeconds: number;
+  /** Since the node was started. */
+  readonly ageSeconds: number;
+  readonly values: Readonly<Partial<Record<Figure, number>>>;
+}
+
+/** Ages are grouped in steps of this length. The last group has all higher ages, because a node has filled its pools by then. */
+const AGE_SECONDS = 30;
+const AGE_GROUPS = 6;
+const SAMPLES_MIN = 6;
+
+/** A node that has just restarted takes less, so a sample is compared only with those of the same node at the same age. */
+export function trendOf(samples: readonly Sample[], name: Figure, seconds: number): Trend {
+  const points = samples.flatMap(({ node, atSeconds, ageSeconds, values }) => {
+    const y = values[name];
+    const age = Math.min(AGE_GROUPS, Math.floor(ageSeconds / AGE_SECONDS));
+    return y === undefined ? [] : [{ group: `${node}/${age}`, x: atSeconds, y }];
+  });
+  return judgeGrowth(points, seconds, { name, gainMax: GAIN_MAX[name] }, SAMPLES_MIN);
+}
 
 export class Growth {
   readonly samples: Sample[] = [];
@@ -43,25 +86,18 @@ export class Growth {
 
   /** A figure that grows or has too few samples is a violation. */
   judge(seconds: number, report: Report): readonly Trend[] {
-    return FIGURES.flatMap((figure) => {
+    return FIGURES.map((figure) => {
       const trend = trendOf(this.samples, figure, seconds);
-      if (trend === null) report("stuck", `${figure}: too few samples`);
-      else if (!trend.isFlat) report("grows", `${figure}: ${trend.gain.toFixed(1)} over the second half`);
-      return trend ?? [];
+      if (!trend.isFlat) report(trend.gain > trend.gainMax ? "grows" : "stuck", describeGrowth(trend));
+      return trend;
     });
   }
 }
 
 export function tableOf(trends: readonly Trend[], minutes: number): Table {
-  const fixed = (value: number): string => value.toFixed(1);
   return {
+    ...trendTable(trends),
     title: `What nodes take, second half of ${minutes} minutes`,
-    columns: ["", "mean", "gain over the half", "allowed", "per hour", "flat"],
-    rows: trends.map(({ figure, mean, gain, gainMax, perHour, isFlat }) => [
-      figure,
-      ...[mean, gain, gainMax, perHour].map(fixed),
-      isFlat ? "yes" : "no",
-    ]),
     notes: [
       `By the slope within samples of the same node and age. Node ${LASTING_NODE}, which is never restarted, is asked what it holds after a collection;`,
       "descriptors, sockets, disk and rss are those of all nodes. Handles, descriptors and sockets are without those of connected clients, and without one for each file of messages.",

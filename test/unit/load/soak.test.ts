@@ -1,7 +1,7 @@
 /** The judges of the soak find what is planted: holes, repeats, changes of order, and what grows; and nothing where all is well. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { type Sample, trendOf } from "../../../load/campaigns/soak/flatness.js";
+import { type Sample, trendOf } from "../../../load/campaigns/soak/growth.js";
 import { Register } from "../../../load/campaigns/soak/register.js";
 import { payloadOf, RowReader, Rows } from "../../../load/campaigns/soak/rows.js";
 import { Timetable } from "../../../load/campaigns/soak/timetable.js";
@@ -141,8 +141,8 @@ describe("what nodes take", () => {
       "disk, MiB",
       SECONDS,
     );
-    expect(trend?.isFlat).toBe(true);
-    expect(Math.abs(trend?.gain ?? 100)).toBeLessThan(2);
+    expect(trend.isFlat).toBe(true);
+    expect(Math.abs(trend.gain)).toBeLessThan(2);
   });
 
   it("is not flat where a node leaks, from life to life or in one", () => {
@@ -151,26 +151,25 @@ describe("what nodes take", () => {
       "disk, MiB",
       SECONDS,
     );
-    expect(trend?.isFlat).toBe(false);
-    expect(trend?.perHour).toBeCloseTo(120, -1);
-    expect(trend?.gain).toBeCloseTo(60, -1);
+    expect(trend.isFlat).toBe(false);
+    expect(trend.gain).toBeCloseTo(60, -1);
   });
 
   it("may fall, and grow in the first half", () => {
     const falling = samples(
       (atSeconds) => Math.min(atSeconds, 1_800) / 10 - Math.max(0, atSeconds - 1_800) / 100,
     );
-    expect(trendOf(falling, "disk, MiB", SECONDS)?.isFlat).toBe(true);
+    expect(trendOf(falling, "disk, MiB", SECONDS).isFlat).toBe(true);
   });
 
-  it("is unknown where there are too few samples", () => {
+  it("is not flat where there are too few samples", () => {
     expect(
       trendOf(
         samples(() => 0),
         "sockets",
         SECONDS,
       ),
-    ).toBe(null);
+    ).toMatchObject({ isFlat: false, gain: 0 });
     expect(slopeWithin([{ group: "a", x: 1, y: 1 }])).toBe(0);
   });
 
@@ -239,14 +238,14 @@ describe("what the lasting node holds", () => {
   };
 
   it("is flat in a sound run", () => {
-    expect(heapTrend(SOUND, 600)?.isFlat).toBe(true);
+    expect(heapTrend(SOUND, 600).isFlat).toBe(true);
   });
 
   it("is not flat in a run with a planted leak", () => {
     const trend = heapTrend(LEAKING, 300);
-    expect(trend?.isFlat).toBe(false);
+    expect(trend.isFlat).toBe(false);
     // 58,573 publishes, 74 bytes each, are 4.1 MiB; the rest is the noise.
-    expect(trend?.gain).toBeGreaterThan(4);
+    expect(trend.gain).toBeGreaterThan(4);
   });
 
   it.each([
@@ -259,6 +258,6 @@ describe("what the lasting node holds", () => {
       const [, noise = 0] = SOUND[at % SOUND.length] ?? [];
       return [at * 10, noise + (at * 10 * 200 * bytes) / 1024 / 1024] as const;
     });
-    expect(heapTrend(curve, SECONDS)?.isFlat).toBe(isFlat);
+    expect(heapTrend(curve, SECONDS).isFlat).toBe(isFlat);
   });
 });

@@ -1,9 +1,9 @@
 /** The hour's HTTP clients: event streams, a worker, and the back end that publishes to them. */
 import type { Socket } from "node:net";
 import { askJson, finish, pull } from "../../../lib/consumer-api.js";
+import { drainSocket } from "../../../lib/drain-socket.js";
 import { HttpConnection, topicPath } from "../../../lib/http-client.js";
 import { openSse } from "../../../lib/sse-stream.js";
-import { drainSocket } from "../../clients/drain-socket.js";
 import { AnswerReader } from "../../clients/http-answers.js";
 import { messageIn, readingOf, topicOf } from "../readings.js";
 import { type Begin, comeAndGo, detach, joinAll, type Send, type Stage } from "./stage.js";

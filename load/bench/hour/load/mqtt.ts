@@ -1,23 +1,19 @@
 /** The hour's MQTT clients, all at QoS 1. */
 import type { Socket } from "node:net";
 import {
-  CONNACK,
-  PacketReader,
+  NO_PROPERTIES,
+  PACKET_IDS,
   PUBACK,
   PUBLISH,
   packet,
   pubackPacket,
   publishPacket,
   readPublish,
-  SUBACK,
-  text,
 } from "../../../lib/mqtt-packets.js";
-import { drainSocket } from "../../clients/drain-socket.js";
-import { connectMqtt, type MqttSocket } from "../../clients/mqtt-socket.js";
+import { connectMqtt, type MqttSocket } from "../../../lib/mqtt-socket.js";
 import { messageIn, readingOf, topicOf } from "../readings.js";
 import { type Begin, comeAndGo, detach, joinAll, type Send, type Stage } from "./stage.js";
 
-const PACKET_IDS = 65_535;
 const DISCONNECT = packet(0xe0);
 /** A visitor stays so long after its message has come back, in which a second copy would be seen. */
 const VISIT_MS = 1_000;
@@ -90,18 +86,16 @@ export const sessions: Begin = async (stage) => {
   return publishers(stage);
 };
 
-/** CONNECT of MQTT 5.0 (3.1) with Clean Start and a Session Expiry Interval, which 3.1.1 does not have. */
-function expiringConnect(clientId: string, seconds: number): Buffer {
-  const properties = Buffer.from([5, 0x11, 0, 0, 0, 0]);
-  properties.writeUInt32BE(seconds, 2);
-  return packet(0x10, text("MQTT"), Buffer.from([5, 0x02, 0, 0]), properties, text(clientId));
+/** The property Session Expiry Interval of MQTT 5.0 (3.1.2.11.2). */
+function sessionExpiry(seconds: number): Buffer {
+  const property = Buffer.from([0x11, 0, 0, 0, 0]);
+  property.writeUInt32BE(seconds, 1);
+  return property;
 }
 
 /** Connects, subscribes, publishes, and waits for its own message. Every second one leaves without a DISCONNECT. */
 async function visit({ kind, flow, mqtt, plan }: Stage, message: number, topic: number): Promise<void> {
   const take = flow.reader(message, message + 1);
-  const name = text(topicOf(kind, topic));
-  const idWithoutProperties = Buffer.from([0, 1, 0]);
   let hasLeft = false;
   const leave = (): void => {
     hasLeft = true;
@@ -122,27 +116,25 @@ async function visit({ kind, flow, mqtt, plan }: Stage, message: number, topic: 
     awaited -= 1;
     if (awaited === 0) setTimeout(leave, VISIT_MS);
   };
-  const packets = new PacketReader((firstByte, body) => {
-    const type = firstByte >> 4;
-    if (hasLeft) return;
-    if (type === PUBLISH) onPublish(firstByte, body);
-    else if (type === CONNACK && body[1] === 0)
-      socket.write(packet(0x82, idWithoutProperties, name, Buffer.from([1])));
-    else if (type === SUBACK && body.at(-1) === 1) {
-      const payload = Buffer.from(readingOf(message, topic, plan.noiseBytes));
-      socket.write(packet(0x32, name, idWithoutProperties, payload));
-    } else if (type === PUBACK && (body[2] ?? 0) < 0x80) {
-      flow.acknowledge();
-      answered();
-    } else flow.fail(`a visitor got the packet ${packet(firstByte, body).toString("hex", 0, 8)}`);
-  });
-  const socket: Socket = await drainSocket(mqtt, {
-    onBytes: (buffer, length) => packets.feed(buffer.subarray(0, length)),
+  const { socket, subscribe } = await connectMqtt({
+    ...mqtt,
+    clientId: `visitor-${message}`,
+    properties: sessionExpiry(Math.ceil(plan.cycleSeconds)),
+    onPacket(firstByte, body) {
+      if (hasLeft) return;
+      if (firstByte >> 4 === PUBLISH) onPublish(firstByte, body);
+      else if (firstByte >> 4 === PUBACK && (body[2] ?? 0) < 0x80) {
+        flow.acknowledge();
+        answered();
+      } else flow.fail(`a visitor got the packet ${packet(firstByte, body).toString("hex", 0, 8)}`);
+    },
     onClose() {
       if (!hasLeft) flow.fail("a visitor's connection was closed");
     },
   });
-  socket.write(expiringConnect(`visitor-${message}`, Math.ceil(plan.cycleSeconds)));
+  await subscribe(topicOf(kind, topic), 1);
+  const payload = Buffer.from(readingOf(message, topic, plan.noiseBytes));
+  socket.write(publishPacket(topicOf(kind, topic), payload, 1, NO_PROPERTIES));
 }
 
 export const visitors: Begin = async (stage) => (message, topic) =>

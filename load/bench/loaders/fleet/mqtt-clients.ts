@@ -1,8 +1,8 @@
 /** A fleet of MQTT 3.1.1 clients at QoS 1, spread over the nodes. Pairs have kept sessions. */
 import type { Socket } from "node:net";
-import { PUBACK, PUBLISH, pubackPacket, publishPacket } from "../../../lib/mqtt-packets.js";
+import { PACKET_IDS, PUBACK, PUBLISH, pubackPacket, publishPacket } from "../../../lib/mqtt-packets.js";
+import { connectMqtt, type MqttOptions, type MqttSocket } from "../../../lib/mqtt-socket.js";
 import type { Address } from "../../../lib/server.js";
-import { connectMqtt, type MqttOptions, type MqttSocket } from "../../clients/mqtt-socket.js";
 import { numberedPayload, readSequence, SEQUENCE_AT, writeSequence } from "../../clients/sequence.js";
 import {
   BYSTANDER_SEQUENCE,
@@ -14,7 +14,6 @@ import {
   type Plan,
 } from "./plan.js";
 
-const PACKET_IDS = 65_535;
 const ACKNOWLEDGEMENTS_PER_TURN = 16;
 const PAYLOAD = Buffer.from(numberedPayload(BYSTANDER_SEQUENCE, FLEET_PAYLOAD_BYTES));
 

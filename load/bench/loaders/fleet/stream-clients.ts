@@ -1,8 +1,8 @@
 /** A fleet of event streams with a topic each, spread over the nodes, and a back end that publishes over a pool of HTTP connections. */
 import { createHmac } from "node:crypto";
 import type { Socket } from "node:net";
+import { drainSocket } from "../../../lib/drain-socket.js";
 import type { Address } from "../../../lib/server.js";
-import { drainSocket } from "../../clients/drain-socket.js";
 import { AnswerReader } from "../../clients/http-answers.js";
 import { numberedPayload, SEQUENCE_DIGITS } from "../../clients/sequence.js";
 import {

@@ -3,8 +3,8 @@
  * bytes are valid until the callback returns.
  */
 import type { OnReadOpts, Socket } from "node:net";
-import type { Address } from "../../lib/server.js";
-import { dial, openEvent } from "../../lib/tls.js";
+import type { Address } from "./server.js";
+import { dial, openEvent } from "./tls.js";
 
 const sharedBuffer = Buffer.allocUnsafeSlow(1024 * 1024);
 

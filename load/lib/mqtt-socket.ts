@@ -1,0 +1,147 @@
+/** The fast MQTT client of the load programs. It connects and subscribes, and passes every other packet to its caller. */
+import type { Socket } from "node:net";
+import type { Account } from "./accounts.js";
+import { drainSocket } from "./drain-socket.js";
+import {
+  CONNACK,
+  connectPacket,
+  NO_PROPERTIES,
+  PACKET_IDS,
+  PacketReader,
+  PUBACK,
+  PUBLISH,
+  pubackPacket,
+  publishPacket,
+  readPublish,
+  SUBACK,
+  subscribePacket,
+} from "./mqtt-packets.js";
+import type { Address } from "./server.js";
+
+export interface MqttOptions extends Address {
+  readonly clientId: string;
+  readonly isClean?: boolean;
+  readonly account?: Account | undefined;
+  /** Those of its CONNECT. With them it speaks MQTT 5.0, and otherwise 3.1.1. */
+  readonly properties?: Buffer;
+  /** The body is valid during the call. The answers to one read go out in one write. Left out: nothing is parsed. */
+  readonly onPacket?: ((firstByte: number, body: Buffer, answers: Buffer[]) => void) | undefined;
+  /** Called after each read, except while a CONNACK or SUBACK is awaited. */
+  readonly onBytes?: ((length: number) => void) | undefined;
+  readonly onClose: (error: Error | undefined) => void;
+}
+
+export interface MqttSocket {
+  readonly socket: Socket;
+  /** Rejects unless this QoS is granted. */
+  subscribe(filter: string, qos: 0 | 1 | 2): Promise<void>;
+}
+
+/** Rejects when the broker refuses or closes the connection. */
+export async function connectMqtt(options: MqttOptions): Promise<MqttSocket> {
+  const { clientId, isClean, account, properties, onPacket, onBytes, onClose } = options;
+  const answers: Buffer[] = [];
+  let awaited: ((code?: number) => void) | undefined;
+  const reader = new PacketReader((firstByte, body) => {
+    if (awaited !== undefined && firstByte >> 4 === CONNACK) awaited(body[1]);
+    else if (awaited !== undefined && firstByte >> 4 === SUBACK) awaited(body.at(-1));
+    else onPacket?.(firstByte, body, answers);
+  });
+  const socket: Socket = await drainSocket(options, {
+    onBytes(buffer, length) {
+      const isAnswer = awaited !== undefined;
+      if (isAnswer || onPacket !== undefined) reader.feed(buffer.subarray(0, length));
+      if (answers.length > 0) socket.write(Buffer.concat(answers.splice(0)));
+      if (!isAnswer) onBytes?.(length);
+    },
+    onClose(error) {
+      awaited?.();
+      onClose(error);
+    },
+  });
+  const ask = (packet: Buffer, answer: string, expected: number): Promise<void> =>
+    new Promise((resolve, reject) => {
+      awaited = (code) => {
+        awaited = undefined;
+        if (code === expected) resolve();
+        else
+          reject(new Error(code === undefined ? `closed before ${answer}` : `${answer} with code ${code}`));
+      };
+      socket.write(packet);
+    });
+  await ask(connectPacket(clientId, isClean, account, properties), "CONNACK", 0);
+  return {
+    socket,
+    subscribe: (filter, qos) => ask(subscribePacket(filter, qos, properties && NO_PROPERTIES), "SUBACK", qos),
+  };
+}
+
+export interface MqttDrainOptions extends Omit<MqttOptions, "onPacket"> {
+  readonly filter: string;
+  readonly qos: 0 | 1;
+  /** The payload is valid during the call. A subscriber of QoS 1 needs it, to acknowledge. */
+  readonly onPayload?: ((payload: Buffer) => void) | undefined;
+}
+
+/**
+ * An MQTT subscriber that only drains. Without `onPayload` it only counts bytes, which is enough for packets of one length. Resolves
+ * when the subscription is granted.
+ */
+export async function openMqttDrain({
+  filter,
+  qos,
+  onPayload,
+  ...options
+}: MqttDrainOptions): Promise<Socket> {
+  const onPacket = (firstByte: number, body: Buffer, answers: Buffer[]): void => {
+    if (firstByte >> 4 !== PUBLISH) return;
+    const publish = readPublish(firstByte, body);
+    onPayload?.(body.subarray(publish.payloadAt));
+    if (publish.qos === 1) answers.push(pubackPacket(publish.packetId));
+  };
+  const { socket, subscribe } = await connectMqtt({ ...options, onPacket: onPayload && onPacket });
+  await subscribe(filter, qos);
+  return socket;
+}
+
+/** Leaves room for a machine that has other work too. */
+const SILENCE_MS_MAX = 180_000;
+
+export interface BatchPublisher {
+  /** Adds a publish at QoS 1 to the batch, and returns the batch's length. */
+  add(topic: string, payload: Buffer): number;
+  /** Sends the batch, and waits until at most so many publishes are unacknowledged. Rejects if the broker closes or falls silent. */
+  flush(unacknowledgedMax?: number): Promise<void>;
+  close(): void;
+}
+
+export async function openBatchPublisher(address: Address, clientId: string): Promise<BatchPublisher> {
+  const batch: Buffer[] = [];
+  let [added, acknowledged] = [0, 0];
+  let wake = (): void => undefined;
+  const { socket } = await connectMqtt({
+    ...address,
+    clientId,
+    onPacket(firstByte) {
+      if (firstByte >> 4 === PUBACK) acknowledged += 1;
+    },
+    onBytes: () => wake(),
+    onClose: () => wake(),
+  });
+  socket.on("timeout", () => socket.destroy());
+  return {
+    add: (topic, payload) => batch.push(publishPacket(topic, payload, 1 + (added++ % PACKET_IDS))),
+    async flush(unacknowledgedMax = 0) {
+      socket.setTimeout(SILENCE_MS_MAX).write(Buffer.concat(batch.splice(0)));
+      while (added - acknowledged > unacknowledgedMax) {
+        if (socket.destroyed)
+          throw new Error(`${clientId} got answers to only ${acknowledged} of ${added} publishes`);
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+        });
+      }
+      socket.setTimeout(0);
+    },
+    close: () => void socket.destroy(),
+  };
+}
