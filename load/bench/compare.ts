@@ -21,7 +21,6 @@ const SIZES = [
   "clients",
   "duration",
   "jobs",
-  "consumers",
 ];
 
 runMain(async () => {

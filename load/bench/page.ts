@@ -18,22 +18,12 @@ interface Choice {
 
 const SECONDS = 4;
 /** They tell nothing about the choice of a server: a share loses to mosquitto as pairs do, and the others have no peer. */
-const LEFT_OUT: readonly PartName[] = [
-  "share",
-  "idle-consumers",
-  "waiting-pull",
-  "presence",
-  "grants",
-  "logins",
-  "embedded-start",
-  "embedded-mqtt",
-];
+const LEFT_OUT: readonly PartName[] = ["share", "grants", "logins"];
 /** The fleets name their own rows for the page. */
 const CHOICES: Partial<Record<PartName, Choice>> = {
   http: { sizes: { subs: [1_000] } },
   "http2-rates": { sizes: { rates: [10, 100] } },
   "live-app": { keys: ["jangada", "redis"] },
-  steady: { sizes: { clients: [0], duration: [15] } },
   "mqtt-fanout": { keys: ["jangada", "mosquitto", "mochi"] },
   "mqtt-qos1": { seconds: 60, keys: ["jangada", "mosquitto"] },
   deployed: { seconds: 6 },

@@ -17,9 +17,6 @@ const FIGURES = {
   p99: [formatMs, -1],
   p999: [formatMs, -1],
   worstP99: [formatMs, -1],
-  streamP50: [formatMs, 0],
-  streamP99: [formatMs, 0],
-  wakeUps: [unit(""), -1],
   cpuEach: [(value: number): string => `${value < 10 ? value.toFixed(2) : formatNumber(value)} µs`, -1],
   core: [(share: number): string => `${(share * 100).toFixed(2)}%`, -1],
   memory: [unit(" MiB"), -1],
@@ -39,12 +36,9 @@ export type Columns = Partial<Record<Figure, string>>;
 export const LATENCY: Columns = { p50: "p50", p99: "p99", p999: "p99.9" };
 export const CPU: Columns = { serverCpu: "server CPU", loadCpu: "load CPU" };
 
-export type Point = Record<"core" | "memory", number>;
-
 export interface Sample extends Partial<Record<Figure, number>> {
   /** "ok", or the fault. */
   readonly proof: string;
-  readonly series?: readonly Point[];
 }
 
 export interface Row {
@@ -77,11 +71,11 @@ function spreadOf(row: Row, figure: Figure): number {
   return row.samples.length < 2 ? Number.NaN : spread(valuesOf(row, figure));
 }
 
-export function formatFigure(figure: Figure, value: number): string {
+function formatFigure(figure: Figure, value: number): string {
   return Number.isFinite(value) ? FIGURES[figure][0](value) : "-";
 }
 
-export function formatRatio(ratio: number): string {
+function formatRatio(ratio: number): string {
   return Number.isFinite(ratio) ? `${ratio.toFixed(ratio < 10 ? 2 : 1)}x` : "-";
 }
 

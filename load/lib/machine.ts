@@ -64,12 +64,6 @@ export function threadMeter(pid: number): () => { core: number } {
   };
 }
 
-/** How often a process's main thread has gone to sleep, and so how often it has woken up. */
-export function wakeUps(pid: number): number {
-  const status = readFileSync(`/proc/${pid}/task/${pid}/status`, "utf8");
-  return Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(status)?.[1]);
-}
-
 /** The standard output of a program, whatever its exit code; "" when it cannot run. */
 export function output(command: string, args: readonly string[], cwd = repositoryRoot()): string {
   const options = { cwd, encoding: "utf8", timeout: 10_000 } as const;

@@ -1,5 +1,5 @@
 /** The figures of a stretch of load: rate, latency, and processor time on both sides. */
-import { cpuSeconds } from "../../lib/machine.js";
+import { cpuSeconds, threadMeter } from "../../lib/machine.js";
 import type { LatencyHistogram } from "../../lib/statistics.js";
 import { delay } from "../../lib/support.js";
 
@@ -23,6 +23,12 @@ export function cpuMeter(pids: readonly number[]): () => number {
   const total = (): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
   const before = total();
   return () => total() - before;
+}
+
+/** Returns a function that gives the share of a core that these processes have used since. */
+export function coreMeter(pids: readonly number[]): () => number {
+  const meters = pids.map(threadMeter);
+  return () => meters.reduce((sum, read) => sum + read().core, 0);
 }
 
 /** Watches a load that runs in this process; `done` counts its finished messages. */

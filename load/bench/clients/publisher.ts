@@ -5,7 +5,7 @@
 import type { Socket } from "node:net";
 import type { Account } from "../../lib/accounts.js";
 import { drainSocket } from "../../lib/drain-socket.js";
-import { PUBACK, publishPacket } from "../../lib/mqtt-packets.js";
+import { PUBACK, PUBLISH, publishPacket } from "../../lib/mqtt-packets.js";
 import { connectMqtt } from "../../lib/mqtt-socket.js";
 import type { Address } from "../../lib/server.js";
 import { numberedPayload, SEQUENCE_AT, SEQUENCE_DIGITS, WARM_UP_BASE, writeSequence } from "./sequence.js";
@@ -19,9 +19,6 @@ export interface Target extends Address {
   readonly payloadBytes: number;
 }
 
-/** As many as MQTT has packet identifiers. */
-export const SLOTS = 65_535;
-
 export interface ConnectionEvents {
   onAck(slot: number): void;
   /** Follows the acknowledgements that one read has brought. */
@@ -30,7 +27,7 @@ export interface ConnectionEvents {
   onFailure(reason: string): void;
 }
 
-/** Sends one publish for each slot, numbered on from `firstSequence`. A slot is below `SLOTS` and not in use. */
+/** Sends one publish for each slot, numbered on from `firstSequence`. A slot is below `PACKET_IDS` and not in use. */
 export type Send = (slots: readonly number[], firstSequence: number) => void;
 
 /** The frame has a numbered payload. `writeSlot` gets the place where the payload of a copy begins. */
@@ -52,7 +49,15 @@ function sender(
   };
 }
 
-/** MQTT 3.1.1 at QoS 1, where a slot is the packet identifier less one. */
+/** MQTT 3.1.1, where a slot is the packet identifier less one. */
+export function mqttSender(socket: Socket, topic: string, payloadBytes: number, qos: 1 | 2): Send {
+  const packet = publishPacket(topic, Buffer.from(numberedPayload(WARM_UP_BASE, payloadBytes)), 1);
+  packet[0] = (PUBLISH << 4) | (qos << 1);
+  return sender(socket, packet, packet.length - payloadBytes, (bytes, payloadAt, slot) =>
+    bytes.writeUInt16BE(slot + 1, payloadAt - 2),
+  );
+}
+
 async function openMqtt(args: Target, topic: string, events: ConnectionEvents): Promise<Send> {
   const { socket } = await connectMqtt({
     ...args,
@@ -63,10 +68,7 @@ async function openMqtt(args: Target, topic: string, events: ConnectionEvents): 
     onBytes: events.onRead,
     onClose: () => events.onFailure("the connection closed"),
   });
-  const packet = publishPacket(topic, Buffer.from(numberedPayload(WARM_UP_BASE, args.payloadBytes)), 1);
-  return sender(socket, packet, packet.length - args.payloadBytes, (bytes, payloadAt, slot) =>
-    bytes.writeUInt16BE(slot + 1, payloadAt - 2),
-  );
+  return mqttSender(socket, topic, args.payloadBytes, 1);
 }
 
 /** Returns a function that takes what a NATS server sends. An acknowledgement is one line of JSON, whose subject ends with the slot. */

@@ -8,7 +8,7 @@ import { Loader } from "../../lib/loader.js";
 import { cpuSeconds, describeMachine, peakResidentMib, residentMib } from "../../lib/machine.js";
 import { openBatchPublisher } from "../../lib/mqtt-socket.js";
 import { Options } from "../../lib/options.js";
-import type { Address, Server } from "../../lib/server.js";
+import { type Address, edgeFlags, type Server } from "../../lib/server.js";
 import { sum } from "../../lib/statistics.js";
 import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
 import { formatNumber, renderText } from "../../lib/table.js";
@@ -205,7 +205,7 @@ async function judgeClients(stage: Stage): Promise<void> {
 
 async function startEdges(group: Group, members: readonly Server[]): Promise<Server[]> {
   await leaderOf(members);
-  const flags = ["--edge-of", members.map(({ http }) => `http://${http.host}:${http.port}`).join(",")];
+  const flags = edgeFlags(members.map(({ http }) => http));
   const edges: Server[] = [];
   for (let at = 0; at < edgeCount; at++) edges.push(await group.serve({ flags }, members.length + at));
   return edges;

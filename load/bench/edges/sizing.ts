@@ -34,7 +34,7 @@ export function ceilings(
   return { member: MICROSECONDS / (log + feed * edges), edge: MICROSECONDS / (apply + serve / edges) };
 }
 
-export function rateWith(costs: Costs, edges: number): number {
+function rateWith(costs: Costs, edges: number): number {
   const { member, edge } = ceilings(costs, edges);
   return Math.min(member, edge);
 }

@@ -1,33 +1,28 @@
 /**
- * `npm run bench workers -- [--only pairs,costs,tls] [--workers 4] [--pairs 9000] [--rate 5000] [--seconds 6] [--handshakes 5000]`:
+ * `npm run bench workers -- [--workers 4] [--pairs 9000] [--rate 5000] [--seconds 6]`:
  * where the work is in a node with workers, beside a node without. Fails if a message is lost or doubled.
  */
 
 import { readFileSync } from "node:fs";
-import { Loader } from "../../lib/loader.js";
 import { describeMachine, peakResidentMib } from "../../lib/machine.js";
 import { Options } from "../../lib/options.js";
-import type { Address, Server } from "../../lib/server.js";
+import { type Address, edgeFlags, type Server } from "../../lib/server.js";
 import { sum } from "../../lib/statistics.js";
 import { runMain } from "../../lib/support.js";
 import { formatMs, formatNumber, formatPercent, renderText, type Table } from "../../lib/table.js";
-import { makeCertificate, tlsFlags, trusting } from "../../lib/tls.js";
 import { Group } from "../contestants.js";
 import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
-import type { HandshakeArgs, HandshakeReport } from "../loaders/handshakes.js";
+import { runLoader } from "../rounds.js";
 import { computedTable, costsOf, costTable, type Spread } from "./sizing.js";
 
-const options = new Options(["only", "workers", "pairs", "rate", "seconds", "handshakes"]);
-const parts = options.words("only", ["pairs", "costs", "tls"]);
+const options = new Options(["workers", "pairs", "rate", "seconds"]);
 const workers = options.number("workers", 4, 2);
 const pairs = options.number("pairs", 9_000);
 const rate = options.number("rate", 5_000);
 const measureMs = options.number("seconds", 6) * 1000;
-const handshakes = options.number("handshakes", 5_000);
 
 const COMPUTED_CORES = [4, 8, 16, 32];
 const BEHIND_MS = 100;
-const PATIENCE_MS = 300_000;
 
 interface Run extends FleetReport {
   readonly name: string;
@@ -47,11 +42,6 @@ async function inGroup<Result>(work: (group: Group) => Promise<Result>): Promise
   }
 }
 
-async function load<Report>(name: string, args: FleetArgs | HandshakeArgs): Promise<Report> {
-  const loader = await Loader.start(`load/bench/loaders/${name}.js`);
-  return loader.ask<Report>("run", args, PATIENCE_MS + measureMs).finally(() => loader.stop());
-}
-
 /** The node's own process, and then its workers. */
 function processesOf({ child: { pid } }: Server, count: number): number[] {
   const children = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").match(/\d+/g) ?? [];
@@ -64,14 +54,15 @@ const workerFlags = (count: number): string[] => (count === 0 ? [] : ["--workers
 
 async function runPairs(name: string, nodes: readonly Address[], pids: readonly number[]): Promise<Run> {
   console.log(`measuring pairs: ${name}; the processes are ${pids.join(", ")}`);
-  const report = await load<FleetReport>("fleet/main", {
+  const args: FleetArgs = {
     plan: { shape: "pairs", publishers: pairs, subscribers: pairs, rate },
     nodes,
     dialect: "jangada",
     pids,
     warmUpMs: Math.min(4_000, measureMs),
     measureMs,
-  });
+  };
+  const report = await runLoader<FleetReport>("fleet/main", args);
   return { ...report, name, memory: pids.map(peakResidentMib) };
 }
 
@@ -86,7 +77,7 @@ function pairsAtNode(count: number): Promise<Run> {
 function pairsAtEdges(busy: number): Promise<Run> {
   return inGroup(async (group) => {
     const { http } = await group.serve({});
-    const flags = ["--edge-of", `http://${http.host}:${http.port}`];
+    const flags = edgeFlags([http]);
     const edges: Address[] = [];
     for (let at = 0; at <= busy; at++) edges.push((await group.serve({ flags })).mqtt);
     return runPairs(`${busy + 1} edges, one without clients`, edges.slice(0, busy), group.pids);
@@ -119,52 +110,22 @@ function pairsTable(runs: readonly Run[]): Table {
     ]),
     notes: [
       'Percentages are of one core. "others" is the sum of the workers or edges, and memory is the peak.',
-      ...(parts.includes("pairs")
-        ? [
-            `With workers, the member takes ${ratio(({ cores }) => cores[0])} times the processor time, and p50 is ${ratio(({ p50 }) => p50)} times as long.`,
-          ]
-        : []),
+      `With workers, the member takes ${ratio(({ cores }) => cores[0])} times the processor time, and p50 is ${ratio(({ p50 }) => p50)} times as long.`,
     ],
-  };
-}
-
-async function tlsTable(): Promise<Table> {
-  const certificate = await makeCertificate();
-  const flood = (count: number): Promise<string[]> =>
-    inGroup(async (group) => {
-      const node = await group.serve({ flags: [...tlsFlags(certificate), ...workerFlags(count)] });
-      const pids = processesOf(node, count);
-      console.log(`measuring handshakes: ${nameOf(count)}; the processes are ${pids.join(", ")}`);
-      const args = { address: trusting(node.mqtts, certificate), count: handshakes, pids };
-      const { seconds, cores } = await load<HandshakeReport>("handshakes", args);
-      const each = (core: number): string => `${formatNumber((core * seconds * 1e6) / handshakes)} µs`;
-      const others = count === 0 ? "-" : each(sum(cores.slice(1)));
-      return [nameOf(count), each(cores[0] ?? 0), others, formatNumber(handshakes / seconds)];
-    });
-  return {
-    title: `Processor time for each of ${formatNumber(handshakes)} TLS handshakes`,
-    columns: ["node", "member", "workers", "handshakes a second"],
-    rows: [await flood(0), await flood(workers)],
   };
 }
 
 runMain(async () => {
   console.log(describeMachine());
-  const runs: Run[] = [];
-  const tables: Table[] = [];
-  if (parts.includes("pairs") || parts.includes("costs")) {
-    const alone = await pairsAtNode(0);
-    runs.push(alone);
-    if (parts.includes("pairs")) runs.push(await pairsAtNode(workers));
-    if (parts.includes("costs")) {
-      const [few, many] = [await pairsAtEdges(1), await pairsAtEdges(workers)];
-      runs.push(few, many);
-      const [costs, whole] = [costsOf(spreadOf(few), spreadOf(many)), spreadOf(alone).member];
-      tables.push(costTable(costs, whole), computedTable(costs, COMPUTED_CORES));
-    }
-    tables.unshift(pairsTable(runs));
-  }
-  if (parts.includes("tls")) tables.push(await tlsTable());
+  const [alone, shared] = [await pairsAtNode(0), await pairsAtNode(workers)];
+  const [few, many] = [await pairsAtEdges(1), await pairsAtEdges(workers)];
+  const runs = [alone, shared, few, many];
+  const costs = costsOf(spreadOf(few), spreadOf(many));
+  const tables = [
+    pairsTable(runs),
+    costTable(costs, spreadOf(alone).member),
+    computedTable(costs, COMPUTED_CORES),
+  ];
   for (const table of tables) console.log(`\n${renderText(table)}`);
   if (runs.some(({ p50 }) => p50 > BEHIND_MS))
     console.log(

@@ -3,7 +3,7 @@
  * bytes, and no more parsing of an answer than its status and length.
  *
  *   run {host, port, path, connections, payloadBytes, base, measureMs} -> HttpLoadReport
- *   pace PaceArgs -> PaceReport      on a schedule, over as many connections as that takes
+ *   follow ScheduleArgs -> Answers      on a schedule, over as many connections as that takes
  */
 import type { Socket } from "node:net";
 import { type Account, basic } from "../../lib/accounts.js";
@@ -89,12 +89,12 @@ async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
   };
 }
 
-export type PaceArgs = PostRoute &
+export type ScheduleArgs = PostRoute &
   Pick<HttpLoadArgs, "payloadBytes" | "base"> & { readonly schedule: Schedule };
 /** A publish that gets no answer counts as refused. */
-export type PaceReport = Pick<HttpLoadReport, "answered" | "refused">;
+export type Answers = Pick<HttpLoadReport, "answered" | "refused">;
 
-async function pace(args: PaceArgs): Promise<PaceReport> {
+async function runScheduled(args: ScheduleArgs): Promise<Answers> {
   const { schedule, base, payloadBytes } = args;
   let [answered, failed] = [0, 0];
   const pool = new Pool([args], { onAcknowledged: () => answered++, onFailure: () => failed++ });
@@ -104,4 +104,4 @@ async function pace(args: PaceArgs): Promise<PaceReport> {
   return { answered, refused: schedule.messages - answered };
 }
 
-serveCommands({ run, pace });
+serveCommands({ run, follow: runScheduled });

@@ -5,22 +5,16 @@
  *
  *   run Qos2Args -> Qos2Report
  */
-import type { Socket } from "node:net";
+
 import { serveCommands } from "../../lib/loader.js";
-import { PUBCOMP, PUBLISH, PUBREC, PUBREL, publishPacket, readPublish } from "../../lib/mqtt-packets.js";
+import { PACKET_IDS, PUBCOMP, PUBLISH, PUBREC, PUBREL, readPublish } from "../../lib/mqtt-packets.js";
 import { connectMqtt } from "../../lib/mqtt-socket.js";
 import type { Address } from "../../lib/server.js";
 import { LatencyHistogram } from "../../lib/statistics.js";
 import { waitUntil } from "../../lib/support.js";
 import { type Metered, meter, type Timing } from "../clients/meter.js";
-import {
-  numberedPayload,
-  readSequence,
-  SEQUENCE_AT,
-  SequenceTally,
-  WARM_UP_BASE,
-  writeSequence,
-} from "../clients/sequence.js";
+import { mqttSender, type Send } from "../clients/publisher.js";
+import { readSequence, SEQUENCE_AT, SequenceTally, WARM_UP_BASE } from "../clients/sequence.js";
 
 export interface Qos2Args extends Timing {
   readonly publisher: Address;
@@ -50,11 +44,9 @@ class Exchange {
   readonly latencies = new LatencyHistogram();
   readonly tally = new SequenceTally();
   readonly #args: Qos2Args;
-  readonly #packet: Buffer;
-  readonly #payloadAt: number;
   readonly #sequenceOf = new Map<number, number>();
   readonly #sentAtMs = new Map<number, number>();
-  #publisher: Socket | undefined;
+  #send: Send | undefined;
   #publishing = false;
   #acknowledged = 0;
   #last = -1;
@@ -65,13 +57,6 @@ class Exchange {
 
   constructor(args: Qos2Args) {
     this.#args = args;
-    this.#packet = publishPacket(
-      args.topic,
-      Buffer.from(numberedPayload(WARM_UP_BASE, args.payloadBytes)),
-      1,
-    );
-    this.#packet[0] = 0x34;
-    this.#payloadAt = this.#packet.length - args.payloadBytes;
     this.tally.begin(WARM_UP_BASE);
   }
 
@@ -89,7 +74,7 @@ class Exchange {
     const reader = await connectMqtt({ ...subscriber, ...sessionOf("subscriber"), onPacket: onDelivery });
     await reader.subscribe(topic, 2);
     const writer = await connectMqtt({ ...publisher, ...sessionOf("publisher"), onPacket: onAnswer });
-    this.#publisher = writer.socket;
+    this.#send = mqttSender(writer.socket, topic, this.#args.payloadBytes, 2);
   }
 
   start(): void {
@@ -108,18 +93,13 @@ class Exchange {
     const underWay = this.published - Math.min(this.delivered, this.#acknowledged);
     const count = this.#args.window - underWay;
     if (!this.#publishing || count <= 0) return;
-    const size = this.#packet.length;
-    const bytes = Buffer.allocUnsafe(size * count);
-    const nowMs = performance.now();
+    const [first, nowMs] = [WARM_UP_BASE + this.published, performance.now()];
+    const slots: number[] = [];
     for (let at = 0; at < count; at++) {
-      const sequence = WARM_UP_BASE + this.published;
-      this.#packet.copy(bytes, at * size);
-      bytes.writeUInt16BE((this.published % 65_535) + 1, at * size + this.#payloadAt - 2);
-      writeSequence(bytes, at * size + this.#payloadAt + SEQUENCE_AT, sequence);
-      this.#sentAtMs.set(sequence, nowMs);
-      this.published += 1;
+      this.#sentAtMs.set(first + at, nowMs);
+      slots.push(this.published++ % PACKET_IDS);
     }
-    this.#publisher?.write(bytes);
+    this.#send?.(slots, first);
   }
 
   #onAnswer(firstByte: number, body: Buffer, answers: Buffer[]): void {

@@ -4,12 +4,14 @@
  *
  *   run ScheduledArgs -> PublishReport
  */
+
 import { serveCommands } from "../../lib/loader.js";
+import { PACKET_IDS } from "../../lib/mqtt-packets.js";
 import type { Address } from "../../lib/server.js";
 import { LatencyHistogram } from "../../lib/statistics.js";
 import { inParallel, waitUntil } from "../../lib/support.js";
-import { meter, type Timing } from "../clients/meter.js";
-import { openPublisher, type Protocol, SLOTS } from "../clients/publisher.js";
+import { latencyOf, meter, type Timing } from "../clients/meter.js";
+import { openPublisher, type Protocol } from "../clients/publisher.js";
 import { WARM_UP_BASE } from "../clients/sequence.js";
 import { at } from "../stores/store.js";
 import type { PublishReport } from "./publish.js";
@@ -55,7 +57,7 @@ async function connect(args: ScheduledArgs, publisher: number): Promise<Publish>
     dueMsBySlot.set(slot, dueMs);
     send([slot], WARM_UP_BASE + totals.published);
     totals.published += 1;
-    slot = (slot + 1) % SLOTS;
+    slot = (slot + 1) % PACKET_IDS;
   };
 }
 
@@ -74,12 +76,7 @@ async function run(args: ScheduledArgs): Promise<PublishReport> {
   clearInterval(timer);
   await waitUntil(() => totals.acknowledged >= totals.published || totals.failure !== null, DRAIN_MS);
   // The messages that were still under way include those of a stall at the end.
-  const [p50, p99, p999] = [
-    latencies.percentile(0.5),
-    latencies.percentile(0.99),
-    latencies.percentile(0.999),
-  ];
-  return { figures: { ...figures, p50, p99, p999 }, ...totals };
+  return { figures: { ...figures, ...latencyOf(latencies) }, ...totals };
 }
 
 serveCommands({ run });

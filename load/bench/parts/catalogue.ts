@@ -7,16 +7,14 @@ import type { Settings } from "../rounds.js";
 import { grants, logins } from "./access.js";
 import { cluster } from "./cluster.js";
 import { conditional } from "./conditional.js";
-import { idleConsumers, pulling, waitingPull } from "./consumers.js";
+import { pulling } from "./consumers.js";
 import { deployed } from "./deployed.js";
-import { embeddedMqtt, embeddedStart } from "./embedded.js";
 import { broadcast, pairs, share, streams } from "./fleet.js";
 import { history } from "./history.js";
 import { http } from "./http.js";
 import { http2, http2Rates } from "./http2.js";
 import { liveApp } from "./live-app.js";
 import { fanout, qos1, qos2 } from "./mqtt.js";
-import { presence } from "./presence.js";
 import { steady } from "./steady.js";
 
 export const PARTS = {
@@ -37,13 +35,8 @@ export const PARTS = {
   "mqtt-qos2": qos2,
   pulling,
   history,
-  "idle-consumers": idleConsumers,
-  "waiting-pull": waitingPull,
-  presence,
   grants,
   logins,
-  "embedded-start": embeddedStart,
-  "embedded-mqtt": embeddedMqtt,
 };
 export type PartName = keyof typeof PARTS;
 export const PART_NAMES = Object.keys(PARTS) as PartName[];

@@ -1,10 +1,10 @@
-/** The short form of `npm run bench history`: the room that readings take, and the time to read them. */
+/** The room that readings take, and the time to read them. */
 import { metricOf } from "../../lib/http-client.js";
 import type { Server } from "../../lib/server.js";
 import { formatNumber } from "../../lib/table.js";
 import { builds, type Group } from "../contestants.js";
 import { fill } from "../history/fill.js";
-import { KEEP_ALL, Past, settle } from "../history/past.js";
+import { HistoryReader, KEEP_ALL, settle } from "../history/reader.js";
 import type { Sample } from "../report.js";
 import { contest, type Part } from "../rounds.js";
 
@@ -25,7 +25,7 @@ export const history: Part = {
   note: `Readings of about 60 bytes on one node, on all cores, with the files in the system's cache. The newest file is not [packed](../docs/packing.md) yet, which adds the more to a reading's room the smaller the store is. A history is the mean of ${HISTORIES}, and each kind of read has run once before. Proof: every history is complete, and the stream of # does not end early.`,
   run(settings) {
     const devices = settings.given.number("devices", DEVICES);
-    const past = new Past(devices, READINGS);
+    const reader = new HistoryReader(devices, READINGS);
     const contestants = builds(settings, "", async (group: Group, build) => {
       const filled = await group.serve({ ...build, flags: KEEP_ALL });
       await fill(filled.mqtt, devices, READINGS);
@@ -36,8 +36,8 @@ export const history: Part = {
     const read = async (node: Server): Promise<Sample> => ({
       bytesEach: (await metricOf(node.http, "jangada_store_bytes")) / devices / READINGS,
       ready: node.readyMs / 1000,
-      history: await past.readHistories(node, (done) => done < HISTORIES),
-      rate: 1000 * (await past.readAll(node, 1)),
+      history: await reader.readHistories(node, HISTORIES),
+      rate: await reader.readAll(node),
       proof: "ok",
     });
     const work = `${formatNumber(devices)} devices, ${formatNumber(READINGS)} readings each`;

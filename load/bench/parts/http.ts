@@ -12,7 +12,7 @@ import type { PostRoute } from "../clients/post.js";
 import { MEASURED_BASE, WARM_UP_BASE } from "../clients/sequence.js";
 import { hasWrk, runWrk } from "../clients/wrk.js";
 import { fastify, jangada, LOAD_CPU } from "../contestants.js";
-import type { HttpLoadArgs, HttpLoadReport, PaceReport } from "../loaders/http-load.js";
+import type { Answers, HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.js";
 import type { SseDrainReport } from "../loaders/sse-drain.js";
 import { LATENCY } from "../report.js";
 import {
@@ -96,7 +96,7 @@ export function judgeSamples(report: SseDrainReport, answered: number): string {
 /** Waits for the last deliveries, and judges them. */
 export async function proveStreams(
   drain: Loader,
-  { answered, refused }: PaceReport,
+  { answered, refused }: Answers,
 ): Promise<SseDrainReport & { proof: string }> {
   await waitUntil(async () => fewestReceived(await drain.ask("report")) >= answered, GRACE_MS);
   const report = await settle(drain);

@@ -15,7 +15,7 @@ import {
   startCentrifugo,
 } from "../contestants.js";
 import { DIALECTS } from "../loaders/fleet/stream-clients.js";
-import type { PaceArgs, PaceReport } from "../loaders/http-load.js";
+import type { Answers, ScheduleArgs } from "../loaders/http-load.js";
 import { CPU, LATENCY } from "../report.js";
 import {
   contest,
@@ -90,7 +90,7 @@ export const http2: Part = {
 };
 
 /** The publisher has a process of its own, so that reading the streams does not hold up its schedule. */
-export function pacing(count: number, rate: number, warmUpMs: number, measureMs: number): Measure<Site> {
+export function atFixedRate(count: number, rate: number, warmUpMs: number, measureMs: number): Measure<Site> {
   const [unmeasured = 0, measured = 0] = [warmUpMs, measureMs].map((ms) => Math.ceil((rate * ms) / 1000));
   return (site, group) =>
     withLoader("sse-drain", LOAD_CPU, (drain) =>
@@ -98,7 +98,7 @@ export function pacing(count: number, rate: number, warmUpMs: number, measureMs:
         await drain.ask("connect", { ...site.stream, count, samples: TIMED_STREAMS }, MARGIN_MS);
         const schedule: Schedule = { startMs: machineMs() + LEAD_MS, rate, messages: unmeasured + measured };
         await drain.ask("begin", { base: MEASURED_BASE, schedule, unmeasured });
-        const args: PaceArgs = {
+        const args: ScheduleArgs = {
           ...site.publish,
           payloadBytes: PAYLOAD_BYTES,
           base: MEASURED_BASE,
@@ -111,7 +111,7 @@ export function pacing(count: number, rate: number, warmUpMs: number, measureMs:
           return meters.map((read) => read().core);
         };
         const [load, [loadCpu = 0, ...cores]] = await Promise.all([
-          publisher.ask<PaceReport>("pace", args, warmUpMs + measureMs + MARGIN_MS),
+          publisher.ask<Answers>("follow", args, warmUpMs + measureMs + MARGIN_MS),
           watch(),
         ]);
         const { proof, latency } = await proveStreams(drain, load);
@@ -131,12 +131,12 @@ export const http2Rates: Part = {
     const works = given.numbers("subs", [1000]).flatMap((count) =>
       given.numbers("rates", [10, 100, 1000]).map((rate) => {
         const work = `${formatNumber(count)} event streams, ${formatNumber(rate)}/s`;
-        return [work, pacing(count, rate, 1_000, seconds * 1000)] as const;
+        return [work, atFixedRate(count, rate, 1_000, seconds * 1000)] as const;
       }),
     );
     return contest(settings, {
       contestants: contestantsOf(settings),
-      warmUp: pacing(50, 1_000, 0, warmUpMsOf(seconds)),
+      warmUp: atFixedRate(50, 1_000, 0, warmUpMsOf(seconds)),
       works,
     });
   },

@@ -1,120 +1,162 @@
 /**
  * `npm run bench stalled -- [--sse 1000] [--mqtt 1000] [--stalled 20] [--seconds 60] [--baseline 15] [--rate 10] [--bytes 16384]`: stalled
  * subscribers cost a cursor, not memory, and do not slow the others. Exit code 1 when that is not so.
+ *
+ * First all subscribers read, then more join and do not read, and then these read too. The sampled and the stalled subscribers run in
+ * this process. The others, the crowd, only count bytes in processes of their own.
  */
 import { canPin } from "../../lib/children.js";
+import { JSON_BODY } from "../../lib/consumer-api.js";
+import { HttpConnection, topicPath } from "../../lib/http-client.js";
+import { Loader } from "../../lib/loader.js";
+import { peakResidentMib } from "../../lib/machine.js";
 import { Options } from "../../lib/options.js";
-import { startServer } from "../../lib/server.js";
-import { runMain, setDeadline, temporaryDirectory } from "../../lib/support.js";
+import { type Server, startServer } from "../../lib/server.js";
+import { delay, runMain, setDeadline, temporaryDirectory, waitUntil } from "../../lib/support.js";
 import { formatMs, formatNumber, renderText } from "../../lib/table.js";
-import { keepsPace, RESIDENT_MIB_MAX, runStalled, type StalledPlan, type StalledReport } from "./run.js";
+import { MEASURED_BASE, numberedPayload } from "../clients/sequence.js";
+import { LOAD_CPU, SERVER_CPU } from "../contestants.js";
+import type { MqttDrainReport } from "../loaders/mqtt-drain.js";
+import type { SseDrainReport } from "../loaders/sse-drain.js";
+import { MARGIN_MS } from "../rounds.js";
+import {
+  isAsFast,
+  kernelHeldShare,
+  latencyOf,
+  openReceivers,
+  type PhaseLatency,
+  type Stallable,
+  TOPIC,
+} from "./receivers.js";
 
-const SERVER_CPU = 0;
-const LOAD_CPU = 1;
+const RESIDENT_MIB_MAX = 400;
+const CATCH_UP_MS_MAX = 60_000;
+const SETTLE_MS = 5_000;
 const OVERHEAD_SECONDS_MAX = 300;
-const FAULTS_SHOWN = 20;
+/** The first messages meet cold code on both sides, so they are not timed. */
+const WARM_UP_SECONDS = 2;
+const SAMPLED = { sse: 5, mqtt: 5 };
+const CROWD_AT_QOS_1 = 100;
 
-function readPlan(): StalledPlan {
-  const given = new Options(["sse", "mqtt", "stalled", "seconds", "baseline", "rate", "bytes"]);
-  const stalled = given.number("stalled", 20, 0);
-  return {
-    sse: given.number("sse", 1000, 10),
-    mqtt: given.number("mqtt", 1000, 10),
-    stalledSse: Math.floor(stalled / 2),
-    stalledMqtt: Math.ceil(stalled / 2),
-    sampledEach: 5,
-    qos1: 100,
-    payloadBytes: given.number("bytes", 16 * 1024, 40),
-    publishesPerSecond: given.number("rate", 10),
-    baselineSeconds: given.number("baseline", 15),
-    stalledSeconds: given.number("seconds", 60),
+const given = new Options(["sse", "mqtt", "stalled", "seconds", "baseline", "rate", "bytes"]);
+const all = { sse: given.number("sse", 1000, 10), mqtt: given.number("mqtt", 1000, 10) };
+const stalledCount = given.number("stalled", 20, 0);
+const stalled = { sse: Math.floor(stalledCount / 2), mqtt: Math.ceil(stalledCount / 2) };
+const payloadBytes = given.number("bytes", 16 * 1024, 40);
+const rate = given.number("rate", 10);
+const baselineSeconds = given.number("baseline", 15);
+const stalledSeconds = given.number("seconds", 60);
+const sentAtMs: number[] = [];
+
+type Check = readonly [name: string, measured: string | number, limit: string, passes: boolean];
+
+const percent = (share: number): string => `${(share * 100).toFixed(1)}%`;
+
+function settle(subscribers: readonly Stallable[], timeoutMs: number): Promise<boolean> {
+  return waitUntil(() => subscribers.every(({ receiver }) => receiver.isSettled), timeoutMs);
+}
+
+/** Resolves with a function that checks what the crowd has received, and ends it. */
+async function openCrowd({ http, mqtt }: Server): Promise<() => Promise<Check[]>> {
+  const countOf = (kind: "sse" | "mqtt"): number => Math.max(0, all[kind] - stalled[kind] - SAMPLED[kind]);
+  const streams = await Loader.start("load/bench/loaders/sse-drain.js", LOAD_CPU);
+  const clients = await Loader.start("load/bench/loaders/mqtt-drain.js", LOAD_CPU);
+  const path = `${topicPath(TOPIC)}/stream`;
+  await streams.ask("connect", { ...http, path, count: countOf("sse"), samples: 0 }, MARGIN_MS);
+  const crowd = { prefix: "crowd", filter: TOPIC, count: countOf("mqtt"), qos1: CROWD_AT_QOS_1 };
+  await clients.ask("connect", { ...mqtt, ...crowd }, MARGIN_MS);
+  return async () => {
+    const ofSse = await streams.ask<SseDrainReport>("report");
+    const ofMqtt = await clients.ask<MqttDrainReport>("report");
+    await Promise.all([streams.stop(), clients.stop()]);
+    // Headers come on top of these bytes.
+    const due = sentAtMs.length * payloadBytes * (countOf("sse") + countOf("mqtt"));
+    const [share, closed] = [(ofSse.drainedBytes + ofMqtt.bytes) / due, ofSse.closed + ofMqtt.closed];
+    return [
+      ["bytes that the crowd received, of those due", percent(share), ">= 100%", share >= 1],
+      ["connections of the crowd that were closed", closed, "0", closed === 0],
+    ];
   };
 }
 
-interface Check {
-  readonly name: string;
-  readonly value: string;
-  readonly limit: string;
-  readonly pass: boolean;
+/** Throws when a publish is not acknowledged. */
+async function publishFor({ http }: Server, seconds: number): Promise<void> {
+  const [connection, startedAt] = [new HttpConnection(http), performance.now()];
+  let lateMs = 0;
+  for (let at = 0; at < Math.round(seconds * rate); at++) {
+    const earlyMs = startedAt + (at * 1000) / rate - performance.now();
+    if (earlyMs > 0) await delay(earlyMs);
+    lateMs = Math.max(lateMs, -earlyMs);
+    const payload = numberedPayload(MEASURED_BASE + sentAtMs.length, payloadBytes);
+    sentAtMs.push(performance.now());
+    const answer = await connection.ask("POST", `${topicPath(TOPIC)}/messages`, payload, JSON_BODY);
+    if (answer.status !== 201) throw new Error(`a publish was answered ${answer.status} ${answer.body}`);
+  }
+  connection.close();
+  console.log(`published for ${seconds} s, at most ${formatMs(lateMs)} behind schedule`);
 }
 
-function checksOf(report: StalledReport, stallers: number): Check[] {
-  const latency = (of: { readonly p50Ms: number; readonly p99Ms: number }): string =>
-    `${formatMs(of.p50Ms)} / ${formatMs(of.p99Ms)}`;
-  const served = report.stalledEverything + report.stalledGap;
+/** The latencies since the last call. */
+function takeLatencies(sampled: readonly Stallable[]): Record<"sse" | "mqtt", PhaseLatency> {
+  const taken = { sse: latencyOf(sampled, "-sse-"), mqtt: latencyOf(sampled, "-mqtt-") };
+  for (const { receiver } of sampled) receiver.latencies.clear();
+  return taken;
+}
+
+function checkLatency(protocol: string, baseline: PhaseLatency, during: PhaseLatency): Check {
+  const format = ({ p50Ms, p99Ms }: PhaseLatency): string => `${formatMs(p50Ms)} / ${formatMs(p99Ms)}`;
+  const name = `${protocol} latency p50 / p99, with stalled ones`;
+  return [name, format(during), `without: ${format(baseline)}`, isAsFast(baseline, during)];
+}
+
+async function run(server: Server): Promise<Check[]> {
+  const checkCrowd = await openCrowd(server);
+  const sampled = await openReceivers(server, "sampled", SAMPLED, sentAtMs);
+  await publishFor(server, WARM_UP_SECONDS);
+  takeLatencies(sampled);
+  await publishFor(server, baselineSeconds);
+  const baseline = takeLatencies(sampled);
+  // They stall from the start. A socket that has been read for a while has megabytes of buffers in the kernel, which would take the
+  // whole run, and the server would meet no backpressure.
+  const stallers = await openReceivers(server, "stalled", stalled, sentAtMs);
+  for (const staller of stallers) staller.pause();
+  await publishFor(server, stalledSeconds);
+  await settle(sampled, SETTLE_MS);
+  const during = takeLatencies(sampled);
+  const inKernel = kernelHeldShare(stallers, stalledSeconds * rate * payloadBytes);
+  for (const staller of stallers) staller.resume();
+  await settle(stallers, CATCH_UP_MS_MAX);
+  const served = stallers.filter(({ receiver }) => receiver.fault === undefined).length;
+  console.log(`${stallers.filter(({ receiver }) => receiver.gaps > 0).length} were told of a gap`);
+  const faults = [...sampled, ...stallers].flatMap(({ receiver }) => receiver.fault ?? []);
+  for (const fault of faults) console.log(fault);
+  const peakMib = peakResidentMib(server.child.pid);
   return [
-    {
-      name: "resident memory, peak",
-      value: `${formatNumber(report.peakResidentMib)} MiB`,
-      limit: `< ${RESIDENT_MIB_MAX} MiB`,
-      pass: report.peakResidentMib < RESIDENT_MIB_MAX,
-    },
-    {
-      name: "SSE latency p50 / p99, with stalled ones",
-      value: latency(report.sseStalled),
-      limit: `without: ${latency(report.sseBaseline)}`,
-      pass: keepsPace(report.sseBaseline, report.sseStalled),
-    },
-    {
-      name: "MQTT latency p50 / p99, with stalled ones",
-      value: latency(report.mqttStalled),
-      limit: `without: ${latency(report.mqttBaseline)}`,
-      pass: keepsPace(report.mqttBaseline, report.mqttStalled),
-    },
-    {
-      name: "stalled ones that resumed: everything / explicit gap",
-      value: `${report.stalledEverything} / ${report.stalledGap}`,
-      limit: `${stallers} together`,
-      pass: served === stallers,
-    },
-    {
-      name: "of a stalled one's bytes, held by the kernel",
-      value: `${(report.kernelHeldShare * 100).toFixed(1)}%`,
-      limit: "< 90%",
-      pass: report.kernelHeldShare < 0.9,
-    },
-    {
-      name: "faults of sampled and stalled subscribers",
-      value: formatNumber(report.faults.length),
-      limit: "0",
-      pass: report.faults.length === 0,
-    },
-    {
-      name: "bytes that the crowd received, of those due",
-      value: `${(report.crowdShare * 100).toFixed(1)}%`,
-      limit: ">= 100%",
-      pass: report.crowdShare >= 1,
-    },
-    {
-      name: "connections of the crowd that were closed",
-      value: formatNumber(report.crowdClosed),
-      limit: "0",
-      pass: report.crowdClosed === 0,
-    },
+    ["peak of resident MiB", formatNumber(peakMib), `< ${RESIDENT_MIB_MAX}`, peakMib < RESIDENT_MIB_MAX],
+    checkLatency("SSE", baseline.sse, during.sse),
+    checkLatency("MQTT", baseline.mqtt, during.mqtt),
+    ["stalled ones that got everything or a gap", served, String(stalledCount), served === stalledCount],
+    ["of a stalled one's bytes, held by the kernel", percent(inKernel), "< 90%", inKernel < 0.9],
+    ["faults of sampled and stalled subscribers", faults.length, "0", faults.length === 0],
+    ...(await checkCrowd()),
   ];
 }
 
-async function main(): Promise<number> {
-  const plan = readPlan();
-  const seconds = plan.baselineSeconds + plan.stalledSeconds;
-  setDeadline((seconds * 3 + OVERHEAD_SECONDS_MAX) * 1000, "stalled subscribers");
+runMain(async () => {
+  setDeadline(((baselineSeconds + stalledSeconds) * 3 + OVERHEAD_SECONDS_MAX) * 1000, "stalled subscribers");
   if (!canPin()) console.log("No taskset or only one core: server and load share all cores.");
   const server = await startServer({ dataDir: temporaryDirectory("stalled"), cpu: SERVER_CPU });
-  const report = await runStalled(server, plan, LOAD_CPU, (line) => console.log(line));
+  const checks = await run(server);
   await server.child.stop("SIGTERM");
-
-  const checks = checksOf(report, plan.stalledSse + plan.stalledMqtt);
-  const rows = checks.map(({ name, value, limit, pass }) => [name, value, limit, pass ? "PASS" : "FAIL"]);
-  const title = `${plan.sse} SSE and ${plan.mqtt} MQTT subscribers, ${plan.stalledSse + plan.stalledMqtt} stalled, ${plan.payloadBytes} bytes at ${plan.publishesPerSecond}/s for ${plan.stalledSeconds} s`;
-  const notes = [
-    `${report.published} published, at most ${formatMs(report.publisherLateMs)} behind schedule; the others drained ${formatNumber(report.crowdMib)} MiB; the stalled ones took ${formatMs(report.catchUpMs)} to catch up.`,
-    `resident MiB each second: ${report.residentMib.map((mib) => mib.toFixed(0)).join(" ")}`,
-    ...report.faults.slice(0, FAULTS_SHOWN),
-  ];
-  console.log(`\n${renderText({ title, columns: ["", "measured", "limit", ""], rows, notes })}`);
-  const passed = checks.every(({ pass }) => pass);
+  const rows = checks.map(([name, value, limit, passes]) => [
+    name,
+    `${value}`,
+    limit,
+    passes ? "PASS" : "FAIL",
+  ]);
+  const title = `${all.sse} SSE and ${all.mqtt} MQTT subscribers, ${stalledCount} stalled, ${payloadBytes} bytes at ${rate}/s for ${stalledSeconds} s`;
+  console.log(`\n${renderText({ title, columns: ["", "measured", "limit", ""], rows })}`);
+  const passed = checks.every(([, , , passes]) => passes);
   console.log(passed ? "PASS" : "FAIL");
   return passed ? 0 : 1;
-}
-
-runMain(main);
+});

@@ -6,7 +6,7 @@ import { PAYLOAD, postOf } from "../../../load/bench/clients/post.js";
 import { fastify, Group } from "../../../load/bench/contestants.js";
 import { copyDirectory, limitFlags, watchLimit } from "../../../load/bench/full-store.js";
 import { type Kept, pageOf, settingsOf } from "../../../load/bench/page.js";
-import { pacing } from "../../../load/bench/parts/http2.js";
+import { atFixedRate } from "../../../load/bench/parts/http2.js";
 import { proofOf, tableOf } from "../../../load/bench/report.js";
 import { contest, type Settings } from "../../../load/bench/rounds.js";
 import { askOnce } from "../../../load/lib/http-client.js";
@@ -140,7 +140,7 @@ if (process.platform === "linux") {
         publish: { ...http, path: `${topic}/messages` },
         stream: { ...stream, path: `${topic}/stream` },
       };
-      const sample = await pacing(30, 100, 50, 200)(site, group);
+      const sample = await atFixedRate(30, 100, 50, 200)(site, group);
       expect(sample.proof).toBe("ok");
       expect(sample.p50).toBeGreaterThan(0);
       expect(sample.p999).toBeGreaterThanOrEqual(sample.p50!);

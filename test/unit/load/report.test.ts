@@ -1,7 +1,6 @@
 /** From samples to verdicts: proofs, rounds, tables and the chart. */
 import { expect, it } from "vitest";
 import { type Panel, svgOf } from "../../../load/bench/chart.js";
-import { PacedTally } from "../../../load/bench/clients/sequence.js";
 import { judgeQos2 } from "../../../load/bench/parts/mqtt.js";
 import { isProved, newOverOld, proofOf, type Row, tableOf } from "../../../load/bench/report.js";
 import { contest } from "../../../load/bench/rounds.js";
@@ -37,20 +36,6 @@ it("publishes must be acknowledged, and stored once on each node", async () => {
   expect(reports.map(judgeAnswers)).toEqual(["ok", "2 UNACKNOWLEDGED", "FAILED: closed"]);
   expect(await judgeStored([10, 10], async (count) => count, 10, 0)).toBe("ok");
   expect(await judgeStored([9, 10, 12], async (count) => count, 10, 0)).toBe("node 1: -1, node 3: 2");
-});
-
-it.each([
-  [2, [0, 1], "ok"],
-  [2, [0], "LOST 1"],
-  [2, [0, 0], "1 UNEXPECTED"],
-  [2, [1, 0], "2 UNEXPECTED"],
-  [1, [0, 1], "2 UNEXPECTED"],
-])("paced subscriber %i that hears %j is %s", (subscriber, heard, proof) => {
-  const tally = new PacedTally(3, 2);
-  const sent = [tally.send(0), tally.send(0)];
-  for (const payload of sent) tally.hear(0, payload);
-  for (const at of heard) tally.hear(subscriber, sent[at]!);
-  expect(tally.proof).toBe(proof);
 });
 
 it("a missing or failing peer is named, and the others go on", async () => {

@@ -1,7 +1,7 @@
-/** How the stalled-subscribers run judges: everything once in order, or an explicit gap; and when the others keep their pace. */
+/** How the stalled-subscribers run judges: everything once in order, or an explicit gap; and when the others count as slowed down. */
 
 import { describe, expect, it } from "vitest";
-import { keepsPace, Receiver } from "../../../load/bench/stalled/run.js";
+import { isAsFast, Receiver } from "../../../load/bench/stalled/receivers.js";
 
 it.each([
   [[1, 2, 3], undefined],
@@ -20,7 +20,7 @@ it.each([
   expect(receiver.latencies.percentile(0.5)).toBeGreaterThan(90);
 });
 
-describe("keeping pace", () => {
+describe("being as fast as before", () => {
   const baseline = { p50Ms: 20, p99Ms: 100 };
 
   it.each([
@@ -30,6 +30,6 @@ describe("keeping pace", () => {
     ["a longer tail", { p50Ms: 20, p99Ms: 400 }, false],
     ["nothing received", { p50Ms: Number.NaN, p99Ms: Number.NaN }, false],
   ])("%s: %o is %s", (_, stalled, expected) => {
-    expect(keepsPace(baseline, stalled)).toBe(expected);
+    expect(isAsFast(baseline, stalled)).toBe(expected);
   });
 });

@@ -10,7 +10,7 @@ import { threadMeter } from "../../../lib/machine.js";
 import type { Address } from "../../../lib/server.js";
 import { LatencyHistogram } from "../../../lib/statistics.js";
 import { delay, inParallel, waitUntil } from "../../../lib/support.js";
-import { latencyOf, type Timing } from "../../clients/meter.js";
+import { coreMeter, latencyOf, type Timing } from "../../clients/meter.js";
 import { dueMs, follow, machineMs, type Schedule } from "../../clients/schedule.js";
 import { MqttClients } from "./mqtt-clients.js";
 import { BYSTANDER_SEQUENCE, type Clients, FIRST_SEQUENCE, type FleetEvents, type Plan } from "./plan.js";
@@ -40,12 +40,6 @@ const JOINING_AT_ONCE = 400;
 const BYSTANDER_PERIOD_MS = 100;
 const ENTRY_MS_MAX = 60_000;
 const DRAIN_MS_MAX = 15_000;
-
-/** Returns a function that gives the share of a core that these processes have used since. */
-function coreMeter(pids: readonly number[]): () => number {
-  const meters = pids.map(threadMeter);
-  return () => meters.reduce((sum, read) => sum + read().core, 0);
-}
 
 /** Resolves with the seconds until all are in, and the servers' processor seconds meanwhile. */
 async function enter(clients: Clients, pids: readonly number[]): Promise<Entry> {

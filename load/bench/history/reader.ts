@@ -1,4 +1,4 @@
-/** Reading the past that `fill` has given a node. */
+/** Reads the history that `fill` has stored. */
 import { askOnce, HttpConnection, metricOf } from "../../lib/http-client.js";
 import type { Server } from "../../lib/server.js";
 import { openSse } from "../../lib/sse-stream.js";
@@ -12,7 +12,7 @@ const SETTLE_MS = 12_000;
 const SEGMENT_BYTES = 64 * 2 ** 20;
 
 /** Whether full segments wait to be packed; never for an older build, which has no such metric. */
-export async function hasFullSegments({ http }: Server): Promise<boolean> {
+async function hasFullSegments({ http }: Server): Promise<boolean> {
   const bytes = await metricOf(http, "jangada_store_bytes");
   return bytes - (await metricOf(http, "jangada_store_packed_bytes")) > SEGMENT_BYTES;
 }
@@ -26,7 +26,7 @@ export async function settle(node: Server): Promise<void> {
   }
 }
 
-export class Past {
+export class HistoryReader {
   readonly #devices: number;
   readonly #readings: number;
   #nextDevice = 0;
@@ -37,11 +37,10 @@ export class Past {
   }
 
   /** Asks for the histories of devices that are far apart, and gives the milliseconds for one. */
-  async readHistories({ http }: Server, goesOn: (done: number) => boolean): Promise<number> {
+  async readHistories({ http }: Server, count: number): Promise<number> {
     const connection = new HttpConnection(http);
     const [last, startMs] = [Math.min(1_000, this.#readings), performance.now()];
-    let done = 0;
-    for (; goesOn(done); done += 1) {
+    for (let done = 0; done < count; done += 1) {
       this.#nextDevice = (this.#nextDevice + 7_919) % this.#devices;
       const { status, body } = await connection.ask(
         "GET",
@@ -51,31 +50,28 @@ export class Past {
         throw new Error(`a history was answered ${status} without ${last} messages`);
     }
     connection.close();
-    return (performance.now() - startMs) / done;
+    return (performance.now() - startMs) / count;
   }
 
-  /** Streams of `#` begin at so many places. Gives the thousands of messages that they get in a second. */
-  async readAll({ http }: Server, places: number): Promise<number> {
+  /** Gives the messages a second of a stream of `#`, which reads a twentieth of the history. */
+  async readAll({ http }: Server): Promise<number> {
     const { body } = await askOnce(http, "GET", `/topic/messages?topic=${topicOf(0)}&last=1000`);
     const { messages } = JSON.parse(body) as { messages: { id: string }[] };
-    const each = Math.floor((this.#devices * messages.length) / 20 / places);
-    const read = (place: number): Promise<void> =>
-      new Promise((resolve, reject) => {
-        let left = each;
-        const id = messages[Math.floor((place * messages.length) / (places + 1))]?.id ?? null;
-        const stream = openSse(http, "/stream?topic=%23", id, {
-          onEvent() {
-            left -= 1;
-            if (left !== 0) return;
-            resolve();
-            void stream.then((open) => open.close());
-          },
-          onClose: () => reject(new Error("a stream ended early")),
-        });
-        stream.catch(reject);
-      });
+    const count = Math.floor((this.#devices * messages.length) / 20);
     const startMs = performance.now();
-    await Promise.all(Array.from({ length: places }, (_, place) => read(place)));
-    return (each * places) / (performance.now() - startMs);
+    await new Promise<void>((resolve, reject) => {
+      let left = count;
+      const stream = openSse(http, "/stream?topic=%23", messages[0]?.id ?? null, {
+        onEvent() {
+          left -= 1;
+          if (left !== 0) return;
+          resolve();
+          void stream.then((open) => open.close());
+        },
+        onClose: () => reject(new Error("a stream ended early")),
+      });
+      stream.catch(reject);
+    });
+    return (1000 * count) / (performance.now() - startMs);
   }
 }

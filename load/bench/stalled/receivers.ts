@@ -1,0 +1,137 @@
+/** The subscribers whose messages are checked and timed one by one. */
+import { Numbering } from "../../campaigns/harness/deliveries.js";
+import { topicPath } from "../../lib/http-client.js";
+import { bytesInKernel } from "../../lib/machine.js";
+import { openMqttDrain } from "../../lib/mqtt-socket.js";
+import type { Server } from "../../lib/server.js";
+import { openSse } from "../../lib/sse-stream.js";
+import { LatencyHistogram } from "../../lib/statistics.js";
+import { MEASURED_BASE, readSequence, SEQUENCE_AT, sequenceIn } from "../clients/sequence.js";
+
+export const TOPIC = "load/stalled";
+
+export interface PhaseLatency {
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+}
+
+/** The others do not slow down: within a half at the median and twice at p99, plus a margin for noise. */
+export function isAsFast(baseline: PhaseLatency, stalled: PhaseLatency): boolean {
+  return stalled.p50Ms <= baseline.p50Ms * 1.5 + 10 && stalled.p99Ms <= baseline.p99Ms * 2 + 50;
+}
+
+/** A sampled or stalled subscriber: its numbers are checked and timed. */
+export class Receiver extends Numbering {
+  readonly latencies = new LatencyHistogram();
+  readonly #faults: string[];
+  readonly #sentAtMs: readonly number[];
+
+  /** `sentAtMs[n]` is the time at which number n was sent. The receiver expects the next number to be sent. */
+  constructor(name: string, sentAtMs: readonly number[]) {
+    const faults: string[] = [];
+    super(name, (_, detail) => faults.push(detail), sentAtMs.length);
+    this.#faults = faults;
+    this.#sentAtMs = sentAtMs;
+  }
+
+  override take(number: number): void {
+    const sentAtMs = this.#sentAtMs[number];
+    if (sentAtMs !== undefined) this.latencies.add(performance.now() - sentAtMs);
+    super.take(number);
+  }
+
+  takeClose(): void {
+    this.#faults.push(`${this.name}: closed after number ${this.last}`);
+  }
+
+  /** True when the receiver has the last number sent, or a fault. */
+  get isSettled(): boolean {
+    return this.last + 1 >= this.#sentAtMs.length || this.#faults.length > 0;
+  }
+
+  get fault(): string | undefined {
+    return this.isSettled
+      ? this.#faults[0]
+      : `${this.name}: stopped at ${this.last + 1} of ${this.#sentAtMs.length}`;
+  }
+}
+
+export interface Stallable {
+  readonly receiver: Receiver;
+  /** Of the two, the port of the server's end and of ours. */
+  readonly serverPort: number;
+  readonly localPort: number;
+  pause(): void;
+  resume(): void;
+}
+
+async function openSseReceiver(server: Server, receiver: Receiver): Promise<Stallable> {
+  const stream = await openSse(server.http, `${topicPath(TOPIC)}/stream`, null, {
+    onEvent: (event) => {
+      if (event.event === "gap") receiver.takeGap();
+      else receiver.take(sequenceIn(event.data) - MEASURED_BASE);
+    },
+    onClose: () => receiver.takeClose(),
+  });
+  const { localPort, pause, resume } = stream;
+  return { receiver, serverPort: server.http.port, localPort, pause, resume };
+}
+
+async function openMqttReceiver(server: Server, qos: 0 | 1, receiver: Receiver): Promise<Stallable> {
+  const socket = await openMqttDrain({
+    ...server.mqtt,
+    clientId: receiver.name,
+    filter: TOPIC,
+    qos,
+    onPayload: (payload) => receiver.take(readSequence(payload, SEQUENCE_AT) - MEASURED_BASE),
+    onClose: () => receiver.takeClose(),
+  });
+  return {
+    receiver,
+    serverPort: server.mqtt.port,
+    localPort: socket.localPort ?? 0,
+    pause: () => void socket.pause(),
+    resume: () => void socket.resume(),
+  };
+}
+
+/** `sse` SSE and `mqtt` MQTT receivers, every second one of the latter at QoS 1. */
+export async function openReceivers(
+  server: Server,
+  kind: string,
+  counts: { readonly sse: number; readonly mqtt: number },
+  sentAtMs: readonly number[],
+): Promise<Stallable[]> {
+  const opened: Stallable[] = [];
+  for (let at = 0; at < counts.sse; at++) {
+    const receiver = new Receiver(`${kind}-sse-${at}`, sentAtMs);
+    opened.push(await openSseReceiver(server, receiver));
+  }
+  for (let at = 0; at < counts.mqtt; at++) {
+    const qos = at % 2 === 0 ? 0 : 1;
+    const receiver = new Receiver(`${kind}-mqtt-qos${qos}-${at}`, sentAtMs);
+    opened.push(await openMqttReceiver(server, qos, receiver));
+  }
+  return opened;
+}
+
+export function latencyOf(sampled: readonly Stallable[], kind: string): PhaseLatency {
+  const of = sampled.map(({ receiver }) => receiver).filter(({ name }) => name.includes(kind));
+  // Every sampled subscriber gets the same messages: the worst of them stands for all.
+  return {
+    p50Ms: Math.max(...of.map(({ latencies }) => latencies.percentile(0.5))),
+    p99Ms: Math.max(...of.map(({ latencies }) => latencies.percentile(0.99))),
+  };
+}
+
+/** The largest share of `due` bytes that the kernel holds for one of the stalled subscribers. */
+export function kernelHeldShare(stallers: readonly Stallable[], due: number): number {
+  const byServerPort = new Map<number, ReadonlyMap<number, number>>();
+  let most = 0;
+  for (const { serverPort, localPort } of stallers) {
+    const held = byServerPort.get(serverPort) ?? bytesInKernel(serverPort);
+    byServerPort.set(serverPort, held);
+    most = Math.max(most, held.get(localPort) ?? 0);
+  }
+  return most / due;
+}
