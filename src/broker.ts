@@ -1,48 +1,15 @@
-/**
- * The edges' interface to the node, in two parts: `Broker` serves clients, and `Management` gives operators lists and
- * figures. Edges hold sockets and decide nothing durable.
- */
+/** The protocol servers' interface to their node. They hold sockets, and decide nothing durable. */
 
 import type { Login } from "./base/access/model.js";
-import type { AccessRules } from "./base/access/rules.js";
-import type { AlarmsView } from "./state-machine/alarms/alarms.js";
+import type { MemoryWatch } from "./replica/memory-watch.js";
+import type { MessageReader } from "./replica/message-reader.js";
+import type { TopicReader } from "./replica/topic-reader.js";
 import type { Command, Retention, RetentionChange, RetentionRule } from "./state-machine/command.js";
-import type { DelayedView } from "./state-machine/delays/delay-view.js";
-import type { CommandResult, Effect, StoredMessage, TopicRef } from "./state-machine/effects.js";
-import type { Session } from "./state-machine/sessions/session-view.js";
-import type { CalendarView } from "./state-machine/stream/calendar.js";
-import type { MessageStore, PastQuery, ReadPage } from "./store/message-store.js";
-import type { FilterSet } from "./topics/filter-set.js";
+import type { CommandResult, Effect } from "./state-machine/effects.js";
+import type { Queries } from "./state-machine/features.js";
 import type { SubscribeRequest, Subscription } from "./topics/subscriber.js";
 
-/** A topic as GET /topics shows it. */
-export interface TopicView extends TopicRef {
-  readonly createdAtMs: number;
-  /** The topic's own settings; `RetentionControl.of` gives those in force. */
-  readonly retention: Retention;
-  /** Messages and payload bytes that are kept now. An edge does not know them, and says 0. */
-  readonly messages: number;
-  readonly bytes: number;
-  /** Offset that the next message gets. */
-  readonly nextOffset: number;
-  /** Position of the newest message ever appended, 0 for none. */
-  readonly newestPosition: number;
-}
-
-/** A topic in the list of all. `nextOffset` stays current. */
-export type ListedTopic = Pick<TopicView, "name" | "nextOffset">;
-
-export interface RetainedQuery {
-  readonly filters: FilterSet;
-  /** The last name of the page before. */
-  readonly after: string | null;
-  readonly limit: number;
-}
-
-export interface RetainedPage {
-  readonly messages: readonly StoredMessage[];
-  readonly hasMore: boolean;
-}
+export type { ListedTopic, NodeFigures, TopicView } from "./replica/topic-reader.js";
 
 /** A member as GET /cluster shows it. */
 export interface MembershipView {
@@ -111,18 +78,6 @@ export type Readiness =
   | { readonly ready: true }
   | { readonly ready: false; readonly reason: string; readonly canRead: boolean };
 
-/** Counts for `$SYS`. Stored messages and bytes are this node's, the rest is replicated. */
-export interface NodeFigures {
-  /** Sessions whose clients are not connected. */
-  readonly sessionsOffline: number;
-  /** Subscriptions in replicated sessions, and shared subscriptions by name and filter. */
-  readonly subscriptions: number;
-  readonly shares: number;
-  readonly retainedMessages: number;
-  readonly storedMessages: number;
-  readonly storedBytes: number;
-}
-
 /** Receives the effects of committed entries on sessions that are connected to this process. */
 export interface SessionListener {
   /** The connection of this epoch has lost its session. */
@@ -134,68 +89,33 @@ export interface SessionListener {
 /** `isTouched` is false for a login for which nothing has changed. */
 export type AccessListener = (isTouched: (login: Login) => boolean) => void;
 
-/** What publishing and delivering need. */
+/** The replicated state, as each feature's declaration lets the node read it. `behaviour` numbers the rules in force. */
+export type StateView = Queries & { readonly behaviour: number };
+
 export interface Broker {
   /**
    * Submits a command. `done` is called exactly once: when this node has applied it, or at once with `failed` and `overloaded`,
    * `disk_full`, `memory_full`, `not_ready` or `shutting_down` when it was not taken. Several `done` calls of one log entry come in one go,
-   * synchronously: an edge that answers many of them should gather its bytes until the next tick.
+   * synchronously: a server that answers many of them should gather its bytes until the next tick.
    *
-   * A publish or an act of management comes with the login whose right the edge has checked in this turn of the event loop. The command
+   * A publish or an act of management comes with the login whose right the server has checked in this turn of the event loop. The command
    * then fails if that right is revoked before it is applied.
    */
   submit(command: Command, done: (result: CommandResult) => void, login?: Login): void;
 
-  /** True while so much waits for commit that edges should stop reading from publishers. */
+  /** True while so much waits for commit that servers should stop reading from publishers. */
   readonly saturated: boolean;
   /** Most of what waits is another user's. A flood over HTTP may never let the queue drain, so this user must not wait for that. */
   isFloodedByOther?(user: string): boolean;
   /** Calls `listener` once, when the node is not saturated any more. */
   onceDrained(listener: () => void): void;
 
-  /** False while the node has no memory for another event stream, or a filter that is not replicated. */
-  readonly takesClients: boolean;
-  /** Why the node has no memory for another event stream or unreplicated filter of this user; `null` if it has. `filters` are taken and not counted yet. */
-  lackOfMemory(user: string, filters?: number): string | null;
-  /**
-   * Counts a reader's list of so many retained messages against the node's memory, until the returned function is called. `null`
-   * when there is no room for it.
-   */
-  holdList(length: number): (() => void) | null;
-
-  topic(name: string): TopicView | undefined;
-  /** Whether a publish to the topic with this idempotency key would be a repeat. */
-  knowsKey(topic: string, key: string): boolean;
-
-  /** The retained messages of filters or of one topic, oldest first; expired ones left out, unless they are asked for. */
-  retained(filters: FilterSet | string, expiredToo?: boolean): readonly StoredMessage[];
-
-  /** The unexpired retained messages that match, by the names of their topics. A page is bounded in bytes too. */
-  retainedPage(query: RetainedQuery): Promise<RetainedPage>;
-
-  /** Kept messages of a topic after a position and up to `through` (`head`), oldest first; expired ones only on request. */
-  history(
-    topic: TopicRef,
-    after: number,
-    limit: number,
-    through?: number,
-    hasExpired?: boolean,
-  ): Promise<ReadPage>;
-
-  /** See `MessageStore.scan`. */
-  scan: NonNullable<MessageStore["scan"]>;
-
-  /** As `history`, for the topics that match. */
-  messages(filters: FilterSet, after: number, limit: number, through: number): Promise<ReadPage>;
-
-  /** The position after which the messages that are asked for follow. With a `nowMs` of 0, expired ones count too. */
-  startOfPast(
-    filters: FilterSet,
-    past: Pick<PastQuery, "last" | "sinceMs" | "through" | "isWanted"> & Partial<Pick<PastQuery, "nowMs">>,
-  ): Promise<number>;
-
-  /** The kept message at a position if the filters match it, even when it has expired. */
-  matchAt(filters: FilterSet, position: number): Promise<StoredMessage | undefined>;
+  /** A snapshot replaces this object and its views, so do not keep them. */
+  readonly state: StateView;
+  readonly topics: TopicReader;
+  readonly messages: MessageReader;
+  /** The memory for what clients need of this node alone: event streams, unreplicated filters, and lists. */
+  readonly memory: Pick<MemoryWatch, "takesClients" | "lackFor" | "reserveList">;
 
   /** Position of the newest applied message. */
   readonly head: number;
@@ -206,35 +126,18 @@ export interface Broker {
 
   subscribe(request: SubscribeRequest): Subscription;
 
-  /** The rules by which the group decides, as applied here (state-machine/behaviour.ts). */
-  readonly behaviour: number;
-  /** Whether the cluster keeps `$clients/ID`. */
-  readonly announcesClients: boolean;
-  /** Another object after a snapshot was installed: do not keep it. */
-  readonly access: AccessRules;
   /** The listener hears of each change of the rules, by an entry or a snapshot, before any later message can be delivered. */
   listenToAccess(listener: AccessListener): void;
-  /** The present state of a session; valid until the next turn of the event loop. */
-  session(number: number): Session | undefined;
-  sessionOf(clientId: string): Session | undefined;
-  /** The number of a user's kept sessions that have no connection on any node. */
-  sessionsAwayOf(user: string): number;
   /** Sets the only listener; called before any client connects. */
   listenToSessions(listener: SessionListener): void;
-  /** One kept message; `null` when it is gone. Without a promise when memory has it. */
-  messageAt(topicId: number, position: number): StoredMessage | null | Promise<StoredMessage | null>;
-  /**
-   * The highest position above `after` that this node's retention removed from the matching topics; 0 if a session at
-   * `after` has lost nothing.
-   */
-  trimmedThrough(filters: FilterSet, after: number, through?: number): number;
-  /** `host:port` of the MQTT edge of another node that is up, for Server Reference; `null` when none is known. */
+  /** `host:port` of the MQTT server of another node that is up, for Server Reference; `null` when none is known. */
   otherNode(): string | null;
 
   readiness(): Readiness;
-  /** The log's time, in which all times are stored. A client gives and gets dates, so `calendar` has to convert them. */
+  status(): NodeStatus;
+  retention(): RetentionControl;
+  /** The log's time, in which all times are stored. A client gives and gets dates, so `state.calendar` has to convert them. */
   nowMs(): number;
-  readonly calendar: CalendarView;
   /** The date that a message would get now. */
   dateMs(): number;
   /** The log's time at which a request that is read now may have arrived: earlier than `nowMs` if the process has just stood still. */
@@ -332,23 +235,4 @@ export interface RetentionControl {
   previewOwn(topic: string, own: Retention): Promise<RetentionPreview["removes"]>;
   /** Of all members. With `goAhead` they remove those messages now. */
   postponed(goAhead: boolean): Promise<PostponedRemovals>;
-}
-
-/** Lists, figures and status. Changes by operators are commands, and go through `Broker.submit`. */
-export interface Management {
-  /** Topics whose name starts with `prefix`, ordered by name, after the name `after`, `limit` at most. */
-  topics(prefix: string, after: string | null, limit: number): readonly TopicView[];
-  /** All topics, ordered by name. The array never changes, and is the same one until a topic is created or deleted. */
-  topicsInOrder(): Promise<readonly ListedTopic[]>;
-  /** Sessions in the order of their numbers, after the number `after`, `limit` at most. */
-  sessions(after: number, limit: number): readonly Session[];
-  /** The delayed publishes that wait, of one topic or of all, in no particular order. They may be walked over several turns. */
-  delayed(topic: string | null): Iterable<DelayedView>;
-  /** Another object after a snapshot was installed: do not keep it. */
-  readonly alarms: AlarmsView;
-  /** Throws at an edge or a worker, which has to pass such requests on to its member. */
-  retention(): RetentionControl;
-  status(): NodeStatus;
-  /** Walks all topics. */
-  figures(): NodeFigures;
 }

@@ -227,7 +227,7 @@ export class EdgeCore implements Half {
     const { submitter, listener, clock } = this.serving;
     // The log's clock learns the time when it is read.
     clock.nowMs();
-    const { incarnation } = this.mirror.machine.lastProposalOf(this.ports.config.nodeId);
+    const { incarnation } = this.mirror.machine.origins.lastOf(this.ports.config.nodeId);
     if (incarnation !== this.#incarnation) {
       if (this.#incarnation !== 0)
         this.ports.logger.warn(

@@ -52,7 +52,7 @@ export function createFeeding(
       refuses: refuses(),
       // JSON has no infinity.
       spareBytes:
-        Math.min(space.bytesAbove("pause"), Number.MAX_SAFE_INTEGER) / (replica.machine.edgeCount + 1),
+        Math.min(space.bytesAbove("pause"), Number.MAX_SAFE_INTEGER) / (replica.machine.nodes.edgeCount + 1),
       diskRoom: serving.diskShares.room,
       beatMs: limits.feed.beatMs,
       memories: [[nodeId, serving.memory.report()], ...diskPressure.memories],

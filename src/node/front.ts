@@ -270,7 +270,7 @@ export class Front {
     // All nodes must agree on whether a ticket, a cookie or a token has expired.
     const calendar = { ...systemClock, nowMs: () => serving.clock.calendarMs() };
     const logins = createAuthenticator({
-      rules: () => broker.access,
+      rules: () => broker.state.access,
       clock: calendar,
       logger,
       metrics,
@@ -368,7 +368,7 @@ function createGate(
     startsOpen: allowAnonymous || isLoopback(host),
   });
   registerUsage(metrics, gate.usage);
-  if (!isLoopback(host) && !broker.access.isClosed && !gate.hasLoginService)
+  if (!isLoopback(host) && !broker.state.access.isClosed && !gate.hasLoginService)
     logger.warn({ host }, gate.isOpen ? OPEN_TO_ALL : NO_USER_YET);
   return gate;
 }

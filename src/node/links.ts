@@ -51,7 +51,7 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
     nodes: () => {
       // A node that joins is not yet among the members that it knows.
       const { nodeId, members } = broker.status();
-      const edges = [...replica.machine.nodesUp()].map(({ node }) => node).filter(isEdge);
+      const edges = [...replica.machine.nodes.up()].map(({ node }) => node).filter(isEdge);
       return [...new Set([nodeId, ...members.map(({ id }) => id), ...edges])];
     },
     serve: (name, answer) => {

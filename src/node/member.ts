@@ -140,7 +140,7 @@ export class Member {
   #diskRoom(): DiskRoom {
     const { spareBytes, sharedBytes } = this.#ports.storage.space.room();
     const { unstoredBytes, machine } = this.replica;
-    const processes = 1 + this.raft.diskPressure.memories.size + machine.edgeCount;
+    const processes = 1 + this.raft.diskPressure.memories.size + machine.nodes.edgeCount;
     return { spareBytes: spareBytes - unstoredBytes, sharedBytes, processes };
   }
 

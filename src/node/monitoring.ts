@@ -8,7 +8,6 @@ import type { TlsService } from "../protocols/listen/tls-service.js";
 import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
 import type { SocketBudget } from "../protocols/socket-budget.js";
 import type { RetentionReport } from "../replica/housekeeping.js";
-import { registerAlarmMetrics } from "../services/overview/alarm-metrics.js";
 import { nodeCeiling, stateCeilings } from "../services/overview/ceilings.js";
 import { ClientFinder } from "../services/overview/clients/finder.js";
 import { NodeClients } from "../services/overview/clients/node-clients.js";
@@ -98,9 +97,9 @@ export function startMonitoring(
     ...shared,
     clock,
     events: parts.clientEvents,
-    sessions: () => serving.broker.sessions(0, Number.POSITIVE_INFINITY),
-    sessionOf: (clientId) => serving.broker.sessionOf(clientId),
-    dateOf: (timeMs) => serving.broker.calendar.dateOf(timeMs),
+    sessions: () => serving.broker.state.sessions.page(0, Number.POSITIVE_INFINITY),
+    sessionOf: (clientId) => serving.broker.state.sessions.byClientId(clientId),
+    dateOf: (timeMs) => serving.broker.state.calendar.dateOf(timeMs),
   });
   const nodeClients = new NodeClients({
     ...shared,
@@ -111,7 +110,6 @@ export function startMonitoring(
   serving.brokers.onPublish = (messages) => meters.applied(messages);
   registerLagGauge(metrics, overview.lags, clock, roleOf(links) === "member");
   registerConsumerMetrics(metrics, () => machine().consumers.all(), overview.lags, clock);
-  registerAlarmMetrics(metrics, () => machine().alarms);
   return {
     meters,
     overview,

@@ -120,7 +120,7 @@ function wireMember(front: Front, core: Core, storage: FileStorage, workers: Wor
   const { member, serving } = core;
   const edgeGate = createEdgeGate(front, core);
   // Those of an earlier start have died with it.
-  for (const { node } of member.replica.machine.nodesUp())
+  for (const { node } of member.replica.machine.nodes.up())
     if (nodeOfWorker(node) === config.nodeId) member.feeds.end(node);
   const { gate, passwords } = front.wire({
     serving,
@@ -151,7 +151,7 @@ function createEdgeGate(front: Front, core: Core): EdgeGate {
   return new EdgeGate({
     secret: clusterSecretOf(front.parts.config),
     isOpen: () => front.wired.gate.isOpen,
-    hasKey: () => core.serving.broker.access.key !== "",
+    hasKey: () => core.serving.broker.state.access.key !== "",
     onProved: (purpose, socket, hasSecret) => {
       if (purpose === "feed") core.member.feeds.attach(feedSocketOf(socket, !hasSecret));
       else front.wired.http.servePassedOn(socket, hasSecret);
@@ -173,7 +173,7 @@ function workersNode(core: Core, front: Front): WorkersNode {
     isFed: (name) => feeds.has(name),
     end: (name) => feeds.end(name),
     obstacle: () => {
-      if (serving.broker.behaviour < EDGES_SINCE)
+      if (serving.broker.state.behaviour < EDGES_SINCE)
         return "not every member has yet been seen to run a release that knows workers";
       if (ports.storage.space.refuses({ kind: "tick" })) return "the disk is full";
       const readiness = ports.lifecycle.readiness();
@@ -215,7 +215,7 @@ async function listenThenStartCore(
  */
 async function firstBehaviour({ ports, serving: { broker } }: Core): Promise<void> {
   const deadlineMs = systemClock.monotonicMs() + FIRST_BEHAVIOUR_MS;
-  const isNew = (): boolean => broker.behaviour === FIRST_BEHAVIOUR && broker.head === 0;
+  const isNew = (): boolean => broker.state.behaviour === FIRST_BEHAVIOUR && broker.head === 0;
   while (isNew() && ports.lifecycle.phase === "serving" && systemClock.monotonicMs() < deadlineMs)
     await sleep(systemClock, FIRST_BEHAVIOUR_POLL_MS);
 }

@@ -227,7 +227,7 @@ function listenerOf(
 ): StateListener {
   const onForgotten = (): void => {
     // An edge can submit nothing until it is admitted again, and is told once more then.
-    if (isEdge(config.nodeId) && replica.machine.lastProposalOf(config.nodeId).incarnation === 0) return;
+    if (isEdge(config.nodeId) && replica.machine.origins.lastOf(config.nodeId).incarnation === 0) return;
     presences.holdAgain();
     consumers.pulls.askAgain();
   };
@@ -243,7 +243,7 @@ function listenerOf(
     onApplied: (applied) => submitter.applied(applied),
     watched: () => ({ owner: sessions.owner, topics: brokers.exactTopics() }),
     onRestored: (before) => {
-      const { incarnation, sequence } = replica.machine.lastProposalOf(config.nodeId);
+      const { incarnation, sequence } = replica.machine.origins.lastOf(config.nodeId);
       submitter.restored(incarnation, sequence);
       brokers.restored(topicsBefore(before, replica.machine));
       sessions.restored(before, replica.machine);

@@ -75,7 +75,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const liveness = new NodeLiveness({
     ...shared,
     nodeId: config.nodeId,
-    nodesUp: () => replica.machine.nodesUp(),
+    nodesUp: () => replica.machine.nodes.up(),
     nextDueMs: () => group.dueRoom.nextDueMs(),
     isAlive: (node) => (isEdge(node) ? group.edges.isVouchedFor(node) : isServing(raft, node)),
     hearsMajority: () => hearsMajority(raft, config.nodeId),
@@ -165,7 +165,7 @@ function createBehaviourKeeper(
       const { voters, learners } = raft.status();
       return [...voters, ...learners].filter((id) => id !== config.nodeId);
     },
-    nodesUp: () => replica.machine.nodesUp(),
+    nodesUp: () => replica.machine.nodes.up(),
     isStarting: () => edges.isStarting,
     returnMs: limits.edgeGoneAfterMs,
   });

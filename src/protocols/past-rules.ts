@@ -67,7 +67,13 @@ export function startOfPast(
   hasExpired = false,
 ): Promise<number> {
   const dateMs = timeMsOf(since, broker.dateMs());
-  const sinceMs = dateMs === 0 ? 0 : Math.max(0, broker.calendar.logTimeOf(dateMs));
+  const sinceMs = dateMs === 0 ? 0 : Math.max(0, broker.state.calendar.logTimeOf(dateMs));
   const isWanted = (): boolean => !response.destroyed;
-  return broker.startOfPast(filters, { last, sinceMs, through, isWanted, ...(hasExpired && { nowMs: 0 }) });
+  return broker.messages.startOfPast(filters, {
+    last,
+    sinceMs,
+    through,
+    isWanted,
+    ...(hasExpired && { nowMs: 0 }),
+  });
 }

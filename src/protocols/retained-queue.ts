@@ -38,7 +38,7 @@ export class RetainedQueue {
   add(filters: readonly Filter[], asOf: number): void {
     const topics = this.#matching(filters);
     if (topics.length === 0) return;
-    const release = this.#broker.holdList(topics.length);
+    const release = this.#broker.memory.reserveList(topics.length);
     if (release === null) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
     this.#waiting.push({ topics, asOf, head: this.#broker.head, release });
     const total = this.#waiting.reduce((sum, matched) => sum + matched.topics.length, 0);
@@ -76,8 +76,11 @@ export class RetainedQueue {
   #comesInItsPlace({ position, topic }: StoredMessage, { asOf, head }: Matched): boolean {
     if (position <= asOf || position > head) return position > asOf;
     return (
-      this.#broker.trimmedThrough(new FilterSet([{ filter: topic.name, qos: 0 }]), position - 1, position) <
-      position
+      this.#broker.messages.trimmedThrough(
+        new FilterSet([{ filter: topic.name, qos: 0 }]),
+        position - 1,
+        position,
+      ) < position
     );
   }
 
@@ -87,7 +90,7 @@ export class RetainedQueue {
     if (!set.filters.some(({ filter }) => isWildcard(filter))) {
       return set.filters.flatMap(({ filter }) => (this.#lookUp(filter) === undefined ? [] : [filter]));
     }
-    return this.#broker.retained(set).map((message) => message.topic.name);
+    return this.#broker.messages.retained(set).map((message) => message.topic.name);
   }
 
   #step(matched: Matched): void {
@@ -98,7 +101,7 @@ export class RetainedQueue {
   }
 
   #lookUp(topic: string): StoredMessage | undefined {
-    return this.#broker.retained(topic)[0];
+    return this.#broker.messages.retained(topic)[0];
   }
 
   #merge(asOf: number): void {
@@ -108,7 +111,7 @@ export class RetainedQueue {
     }
     this.clear();
     // The merged list is no longer than those that it replaces.
-    const release = this.#broker.holdList(topics.size) ?? (() => undefined);
+    const release = this.#broker.memory.reserveList(topics.size) ?? (() => undefined);
     this.#waiting = [{ topics: [...topics], asOf, head: this.#broker.head, release }];
   }
 }

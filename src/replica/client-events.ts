@@ -11,7 +11,7 @@ import {
   itemsBeyond,
   type SessionOwner,
 } from "../state-machine/effects.js";
-import type { Machine } from "../state-machine/machine.js";
+import type { Machine, Topic } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/sessions/session-view.js";
 
 export class AccessEvents {
@@ -73,7 +73,7 @@ export class SessionEvents {
 function skippedEffects(before: Remnant, now: Machine, owner: SessionOwner): readonly SessionEffect[] {
   return before.sessionsAt(owner).flatMap((session): SessionEffect[] => {
     const { number, epoch, clientId } = session;
-    const present = now.session(number);
+    const present = now.sessions.byNumber(number);
     if (present?.epoch !== epoch || present.owner === null) {
       const reason = reasonOf(session, now);
       return [{ kind: "session-displaced", session: number, epoch, clientId, owner, reason }];
@@ -86,7 +86,7 @@ function skippedEffects(before: Remnant, now: Machine, owner: SessionOwner): rea
 
 /** The state does not record why a connection ended. Without a takeover, a node this far behind was most likely declared down. */
 function reasonOf({ number, clientId, epoch }: Session, now: Machine): DisplacedReason {
-  const present = now.sessionOf(clientId);
+  const present = now.sessions.byClientId(clientId);
   if (present === undefined) return "node_down";
   return present.number === number && present.epoch === epoch ? "node_down" : "taken_over";
 }
@@ -102,12 +102,12 @@ export interface Watched {
  * The part of the state that a node keeps while a snapshot replaces it, to tell its own clients what has changed. It
  * answers only for what was watched.
  */
-export type Remnant = Pick<Machine, "topicByName" | "sessionsAt">;
+export type Remnant = Pick<Machine, "sessionsAt"> & { readonly topics: Pick<Machine["topics"], "byName"> };
 
 export function remnantOf(machine: Machine, watched: Watched | undefined): Remnant {
   const sessions = watched === undefined ? [] : machine.sessionsAt(watched.owner);
-  const topics = new Map<string, ReturnType<Machine["topicByName"]>>();
+  const topics = new Map<string, Topic | undefined>();
   // No closure may mention the machine, or it would stay in memory.
-  for (const name of watched?.topics ?? []) topics.set(name, machine.topicByName(name));
-  return { topicByName: (name) => topics.get(name), sessionsAt: () => sessions };
+  for (const name of watched?.topics ?? []) topics.set(name, machine.topics.byName(name));
+  return { topics: { byName: (name) => topics.get(name) }, sessionsAt: () => sessions };
 }

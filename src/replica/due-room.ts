@@ -14,7 +14,7 @@ export interface DueRoomOptions {
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Pick<
     Machine,
-    "behaviour" | "appliedIndex" | "owedBytes" | "nextDueMs" | "schedules"
+    "behaviour" | "appliedIndex" | "delays" | "sessions" | "nextDueMs" | "schedules"
   >;
   /** Whether the command would be refused for lack of room, behind commands of so many bytes. */
   readonly refuses: (command: Command, pendingBytes: number) => boolean;
@@ -62,7 +62,9 @@ export class DueRoom {
 
   #hasRoomFor(entries: number): boolean {
     const { machine, refuses } = this.#options;
-    const { behaviour, owedBytes } = machine();
+    const { behaviour, delays, sessions } = machine();
+    // No command asks for the room of these when their time comes.
+    const owedBytes = delays.bytes + sessions.willBytes;
     // A command's bytes count at least twice, for the log and the store. Here the two are the delays and the wills of an entry.
     const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, owedBytes / 2);
     return behaviour < ADMISSION_SINCE || !refuses(GROWING, pendingBytes);

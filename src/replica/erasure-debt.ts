@@ -36,7 +36,7 @@ export class ErasureDebt {
     this.#machine = machine;
     this.#sinceMs = stored?.sinceMs ?? Number.POSITIVE_INFINITY;
     this.names = new Map(stored?.names);
-    for (const topic of machine.allTopics()) this.created(topic);
+    for (const topic of machine.topics.all()) this.created(topic);
   }
 
   get stored(): StoredDebt | undefined {

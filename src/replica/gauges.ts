@@ -5,7 +5,7 @@ import type { RaftNode } from "../../cluster/node.js";
 import type { Metrics } from "../base/runtime/metrics.js";
 import type { RuleView } from "../broker.js";
 import type { LogClock } from "../commands/log-clock.js";
-import type { Machine } from "../state-machine/machine.js";
+import { FEATURES } from "../state-machine/features.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { DiskWatch } from "./disk-watch.js";
@@ -85,11 +85,8 @@ export function registerServingGauges(
     "By how much this node's wall clock is ahead of the log's time",
     () => clock.wallOffsetMs / 1000,
   );
-  metrics.gauge("topics", "Topics", () => replica.machine.topicCount);
-  metrics.gauge("retained_messages", "Retained messages", () => replica.machine.retainedCount);
-  registerDelayGauges(metrics, () => replica.machine);
+  for (const feature of FEATURES) feature.metrics?.(metrics, () => replica.machine);
   registerMemoryGauges(metrics, sources.memory);
-  registerSessionGauges(metrics, () => replica.machine);
   metrics.gauge("topic_brokers", "Topic brokers at work", () => brokers.stats().brokers);
   metrics.gauge("subscriptions", "Running subscriptions", () => brokers.stats().subscriptions);
   metrics.gauge(
@@ -131,21 +128,6 @@ function registerCatchUpGauges(metrics: Metrics, raft: RaftNode): void {
     "peer",
     left("secondsLeft"),
   );
-}
-
-function registerDelayGauges(metrics: Metrics, machine: () => Machine): void {
-  metrics.gauge("presences", "Presences, with those in their grace", () => machine().presences.size);
-  metrics.gauge("presence_holders", "Connections that hold a presence", () => machine().presences.holders);
-  metrics.gauge("delayed_messages", "Delayed messages that wait", () => machine().delayedCounts().messages);
-  metrics.gauge(
-    "delayed_bytes",
-    "Their bytes, as they count against the quota",
-    () => machine().delayedCounts().bytes,
-  );
-  metrics.totals("delayed_messages_due", "Delayed messages whose time came, by outcome", "outcome", () => {
-    const { published, unauthorized, refused, expired } = machine().delayedCounts();
-    return Object.entries({ published, unauthorized, refused, expired });
-  });
 }
 
 function registerDiskGauges(metrics: Metrics, { disk, raft, housekeeping }: GaugeSources): void {
@@ -208,55 +190,6 @@ function registerMemoryGauges(metrics: Metrics, memory: MemoryWatch): void {
     () => {
       const [{ usedBytes, limitBytes }] = memory.uses();
       return Number(usedBytes >= limitBytes);
-    },
-  );
-}
-
-/** Replicated counts, nearly equal on all nodes. `machine` is a getter because a snapshot replaces the machine. */
-export function registerSessionGauges(metrics: Metrics, machine: () => Machine): void {
-  metrics.gauges("sessions", "Sessions of the whole group, by state", "state", () => {
-    const { sessions, connected } = machine().sessionCounts();
-    return [
-      ["connected", connected],
-      ["offline", sessions - connected],
-    ];
-  });
-  metrics.gauge(
-    "session_subscriptions",
-    "Subscriptions in replicated sessions",
-    () => machine().sessionCounts().subscriptions,
-  );
-  metrics.totals("wills", "Wills whose time came, by outcome", "outcome", () => {
-    const { willsPublished, willsDropped } = machine().sessionCounts();
-    return [
-      ["published", willsPublished],
-      ["dropped", willsDropped],
-    ];
-  });
-  metrics.gauge("shares", "Shared subscriptions, by name and filter", () => machine().sharedCounts().shares);
-  metrics.gauges(
-    "shared_messages",
-    "Messages that members of shares have not acknowledged, and that wait for a member with room",
-    "state",
-    () => {
-      const { held, waiting } = machine().sharedCounts();
-      return [
-        ["held", held],
-        ["waiting", waiting],
-      ];
-    },
-  );
-  metrics.totals(
-    "shared_messages_dropped",
-    "Messages of shares that no member got: no room was left; their session or the last subscription ended; QoS 0 and no member had room",
-    "reason",
-    () => {
-      const { lost, ended, unheard } = machine().sharedCounts();
-      return [
-        ["no_room", lost],
-        ["ended", ended],
-        ["unheard", unheard],
-      ];
     },
   );
 }

@@ -243,8 +243,7 @@ export class Housekeeping {
       await needed.gather(wouldGo);
       return (topicId) => needed.above(topicId);
     };
-    const hasHolders =
-      machine.sessionCounts().sessions + machine.sharedCounts().shares + machine.consumers.size > 0;
+    const hasHolders = machine.sessions.size + machine.shares.size + machine.consumers.size > 0;
     return { needed, policy: hasHolders ? { holds, rankHeld: (table) => needed.rank(table) } : {} };
   }
 }

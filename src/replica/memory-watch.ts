@@ -32,7 +32,7 @@ export interface MemoryWatchOptions {
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Pick<
     Machine,
-    "size" | "needsOf" | "appliedIndex" | "edgeCount" | "access" | "holdings" | "memoryParts"
+    "size" | "needsOf" | "appliedIndex" | "nodes" | "access" | "holdings" | "memoryParts"
   >;
   /** See `DiskPressure.memories`. */
   readonly peers: () => ReadonlyMap<string, MemberMemory>;
@@ -117,7 +117,7 @@ export class MemoryWatch {
     return Math.min(...this.uses().map((use) => ALLOWANCES.lasting * use.limitBytes - use.usedBytes));
   }
 
-  /** See `Broker.lackOfMemory`. */
+  /** Why there is no memory for another event stream or unreplicated filter of this user, or `null`. `filters` are taken and not counted yet. */
   lackFor(user: string, filters = 0): string | null {
     if (!this.takesClients) return NO_MEMORY_FOR_CLIENTS;
     const moreBytes = clientBytesOf({ sockets: 0, tlsSockets: 0, clients: 0, filters });
@@ -134,8 +134,8 @@ export class MemoryWatch {
     return usedBytes < ALLOWANCES.connection * limitBytes || this.#hasFewClients;
   }
 
-  /** See `Broker.holdList`. */
-  holdList(length: number): (() => void) | null {
+  /** Counts a reader's list of so many retained messages, until the returned function is called. `null` when there is no room for it. */
+  reserveList(length: number): (() => void) | null {
     if (length > SHORT_LIST && !this.takesClients) return null;
     const bytes = LISTED_BYTES * length;
     this.#listBytes += bytes;
@@ -206,7 +206,7 @@ export class MemoryWatch {
       return null;
     }
     // Every member and every edge may have as much in flight as this process.
-    const processes = uses.length + this.#options.machine().edgeCount;
+    const processes = uses.length + this.#options.machine().nodes.edgeCount;
     const most = ALLOWANCES[kind] + IN_FLIGHT_SHARE;
     const roomBytes =
       Math.min(

@@ -159,7 +159,7 @@ export class Replica implements StateMachine {
       this.#dirty = true;
       await this.#checkpoint();
       // The next round of retention removes the files.
-      for (const { id } of machine.allTopics()) messageStore.forget(id);
+      for (const { id } of machine.topics.all()) messageStore.forget(id);
     }).catch((error: unknown) => onBroken(asError(error)));
   }
 
@@ -340,10 +340,10 @@ export class Replica implements StateMachine {
         machine.skip(index);
         continue;
       }
-      const before = machine.reservedBytes;
+      const before = machine.delays.reservedBytes;
       const applied = machine.apply(decodeEnvelope(data), index);
       const added =
-        addedBytes(applied, data) + CHECKPOINT_COPIES * Math.max(0, machine.reservedBytes - before);
+        addedBytes(applied, data) + CHECKPOINT_COPIES * Math.max(0, machine.delays.reservedBytes - before);
       this.#replayBytes += added;
       this.#stepBytes += added;
       this.accessEvents.notice(machine.access);
@@ -395,7 +395,7 @@ export class Replica implements StateMachine {
   /** Cut back to the mark, the store ends where the state says that the stream ends. */
   async #openMessages(): Promise<void> {
     const { messageStore } = this.#options;
-    await messageStore.open(this.#mark, (id) => this.#machine.topicById(id)?.ref);
+    await messageStore.open(this.#mark, (id) => this.#machine.topics.byId(id)?.ref);
     assertInvariant(
       messageStore.lastPosition === this.#machine.head,
       "the store ends elsewhere than the state",
@@ -463,8 +463,8 @@ export class Replica implements StateMachine {
 }
 
 /** The memory of the state if nothing were shared, which its records follow. */
-function unsharedBytesOf({ size, reservedBytes }: Machine): number {
-  return size.memoryBytes + reservedBytes;
+function unsharedBytesOf({ size, delays }: Machine): number {
+  return size.memoryBytes + delays.reservedBytes;
 }
 
 /**

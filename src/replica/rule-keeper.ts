@@ -107,7 +107,7 @@ export class RuleKeeper implements RetentionControl {
       ...this.#limits((topic) => rules.of(topic)),
       isByTopicOnly: isStart && size > 0,
       ruleNow: (id) => {
-        const topic = machine().topicById(id);
+        const topic = machine().topics.byId(id);
         return topic && machine().retention.current.of(topic);
       },
       onMeasured: (figures) => {
@@ -124,7 +124,7 @@ export class RuleKeeper implements RetentionControl {
 
   of(name: string): TopicRetention {
     const machine = this.#options.machine();
-    const own = machine.topicByName(name)?.retention ?? {};
+    const own = machine.topics.byName(name)?.retention ?? {};
     const [rule, ...overridden] = machine.retention.current.matching(name);
     const { ageMs, last } = this.#limitsOf(own, rule, this.defaults);
     const ageFrom = own.ageMs !== undefined ? "topic" : rule !== undefined ? "rule" : "node";
@@ -225,7 +225,7 @@ export class RuleKeeper implements RetentionControl {
 
   async previewOwn(name: string, own: Retention): Promise<RetentionPreview["removes"]> {
     const { machine, store, terms } = this.#options;
-    const topic = machine().topicByName(name);
+    const topic = machine().topics.byName(name);
     if (topic === undefined) throw new JangadaError("topic_not_found");
     const { current } = machine().retention;
     const limits = this.#limits((it) => current.of(it));
@@ -271,7 +271,7 @@ export class RuleKeeper implements RetentionControl {
   ): Promise<Matched & { messages: number }> {
     const { machine, clock, store } = this.#options;
     const matched = { messages: 0, ruled: 0, withOwn: 0, overridden: 0, exposed: 0, unruled: 0 };
-    for (const topic of machine().allTopics()) {
+    for (const topic of machine().topics.all()) {
       if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
       if (!filterMatches(filter, topic.name)) continue;
       const [old, next] = [before(topic), after(topic)];
@@ -295,7 +295,7 @@ export class RuleKeeper implements RetentionControl {
       bytesMax: terms.bytes,
       heldBytesMax: terms.heldBytes,
       topic: (id) => {
-        const topic = machine().topicById(id);
+        const topic = machine().topics.byId(id);
         return topic === undefined ? null : this.#limitsOf(topic.retention, ruleOf(topic), terms);
       },
     };

@@ -12,7 +12,7 @@ import type { RetainedPass, Session } from "../state-machine/sessions/session-vi
 import type { HeldTable } from "../store/message-store.js";
 import { BacklogRanks, type Need } from "./backlog-ranks.js";
 
-type HoldSource = Pick<Machine, "sessions" | "sharedHolds" | "consumers" | "topicByName" | "topicById">;
+type HoldSource = Pick<Machine, "sessions" | "shares" | "consumers" | "topics">;
 
 const SESSIONS_PER_PAGE = 256;
 
@@ -172,7 +172,7 @@ export class SessionHolds {
     const add = (filter: string, above: number): void => {
       const hold = isWildcard(filter)
         ? this.#byWildcard.get(filter)
-        : this.#byTopic.get(this.#machine().topicByName(filter)?.id ?? 0);
+        : this.#byTopic.get(this.#machine().topics.byName(filter)?.id ?? 0);
       if (hold !== undefined && hold.row !== -1 && above < this.#through)
         needs.push({ row: hold.row, above });
     };
@@ -182,14 +182,14 @@ export class SessionHolds {
   }
 
   *#otherHolds(): Iterable<BacklogHold> {
-    yield* this.#machine().sharedHolds();
+    yield* this.#machine().shares.holds();
     yield* this.#machine().consumers.holds();
   }
 
   /** Visits the sessions whose cursors are below a message that would go. */
   async #eachSession(visit: (session: Session) => unknown): Promise<void> {
     for (let after: number | undefined = 0; after !== undefined; ) {
-      const page: readonly Session[] = this.#machine().sessions(after, SESSIONS_PER_PAGE);
+      const page: readonly Session[] = this.#machine().sessions.page(after, SESSIONS_PER_PAGE);
       await this.#scheduler.each(page, (session) => lowestCursor(session) < this.#through && visit(session));
       after = page.at(-1)?.number;
     }
@@ -213,7 +213,7 @@ export class SessionHolds {
   }
 
   #addExact(session: number, name: string, above: number): void {
-    const topicId = this.#machine().topicByName(name)?.id ?? 0;
+    const topicId = this.#machine().topics.byName(name)?.id ?? 0;
     if ((this.#wouldGo.get(topicId) ?? 0) <= above) return;
     const present = this.#byTopic.get(topicId);
     if (present === undefined) this.#byTopic.set(topicId, new Hold(session, above));
@@ -223,7 +223,7 @@ export class SessionHolds {
   *#holdsOf(topicId: number): Iterable<Hold> {
     const exact = this.#byTopic.get(topicId);
     if (exact !== undefined) yield exact;
-    const topic = this.#machine().topicById(topicId);
+    const topic = this.#machine().topics.byId(topicId);
     if (topic !== undefined) yield* this.#trie.match(topic.name);
   }
 }

@@ -7,12 +7,12 @@ import type { Remnant } from "./client-events.js";
 /** `machine` is a getter because a snapshot replaces the machine. */
 export function topicsOf(machine: () => Machine): TopicDirectory {
   return {
-    byName: (name) => machine().topicByName(name)?.ref,
-    byId: (id) => machine().topicById(id)?.ref,
-    all: (): Iterable<TopicRef> => machine().allTopics(),
+    byName: (name) => machine().topics.byName(name)?.ref,
+    byId: (id) => machine().topics.byId(id)?.ref,
+    all: (): Iterable<TopicRef> => machine().topics.all(),
     endedThrough: ({ filters }) => {
       const now = machine();
-      return Math.max(now.forgottenThrough, now.pastThrough(filters.map(({ filter }) => filter)));
+      return Math.max(now.pastTopics.forgottenThrough, now.pastThrough(filters.map(({ filter }) => filter)));
     },
   };
 }
@@ -21,9 +21,9 @@ export function topicsOf(machine: () => Machine): TopicDirectory {
 export function topicsBefore(before: Remnant, now: Machine): Pick<TopicDirectory, "byName"> {
   return {
     byName(name) {
-      const topic = before.topicByName(name);
+      const topic = before.topics.byName(name);
       if (topic === undefined || topic.isNamed || topic.newestPosition === 0) return topic?.ref;
-      return Math.max(now.forgottenThrough, now.pastThrough([name])) >= topic.newestPosition
+      return Math.max(now.pastTopics.forgottenThrough, now.pastThrough([name])) >= topic.newestPosition
         ? undefined
         : topic.ref;
     },

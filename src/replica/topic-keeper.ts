@@ -14,7 +14,7 @@ export interface TopicKeeperOptions {
   readonly submit: (command: Command, done: Done) => void;
   readonly isLeader: () => boolean;
   /** A getter because a snapshot replaces the machine. */
-  readonly machine: () => Pick<Machine, "allTopics" | "mayEnd">;
+  readonly machine: () => Pick<Machine, "topics" | "mayEnd">;
   readonly store: Pick<MessageStore, "stats">;
   /** Whether a member postpones a removal. A topic that is empty here may then have its history there, which would end with it. */
   readonly isPostponed: () => Promise<boolean>;
@@ -74,7 +74,7 @@ export class TopicKeeper {
     const waiting = new Map<number, Waiting>();
     const due: EmptyTopic[] = [];
     if (this.#isLeading) {
-      for (const topic of machine().allTopics()) {
+      for (const topic of machine().topics.all()) {
         if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
         const { id, newestPosition } = topic;
         if (store.stats(id).messages > 0 || !machine().mayEnd(topic)) continue;

@@ -36,7 +36,7 @@ export interface Hold {
 }
 
 export interface PresencesOptions {
-  readonly broker: Pick<Broker, "submit" | "access" | "listenToAccess">;
+  readonly broker: Pick<Broker, "submit" | "state" | "listenToAccess">;
   readonly autoCreate: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -110,7 +110,7 @@ export class Presences {
   }
 
   #mayHold({ login, clientId, topic }: HoldRequest): boolean {
-    const { access } = this.#options.broker;
+    const { access } = this.#options.broker.state;
     return access.admits(login) && access.rightsOf(login, clientId).mayWrite(topic, clientId);
   }
 

@@ -2,8 +2,10 @@
  * The declaration of a replicated feature, which features.ts gathers. A field that every command has to decide has no default, so that a
  * forgotten one does not compile. CONTRIBUTING.md has an example.
  */
+
 import type { Login } from "../base/access/model.js";
 import type { CommandCodec } from "../base/codec/command-codec.js";
+import type { Metrics } from "../base/runtime/metrics.js";
 import type { Actor } from "./access/commands.js";
 import type { DelayCommand, Envelope } from "./command.js";
 import type { CommandResult, EffectList } from "./effects.js";
@@ -12,7 +14,7 @@ import type { RecordBatch } from "./records/record-batch.js";
 import type { Meta, StateRecord } from "./records/records.js";
 import type { State } from "./state.js";
 
-export interface Feature<Commands extends { readonly kind: string }> {
+export interface Feature<Commands extends { readonly kind: string }, Queries = object> {
   readonly commands: { readonly [Kind in Commands as Kind["kind"]]: CommandRules<Kind> };
   /** The fields of `State` that write its records, in that order. */
   readonly stored: readonly StoredName[];
@@ -21,18 +23,28 @@ export interface Feature<Commands extends { readonly kind: string }> {
   /** See footprint.ts. */
   readonly memoryBytes: (state: State) => number;
   /** The part of `memoryBytes` that lies outside the heap. */
-  readonly outsideBytes: (state: State) => number;
+  readonly outsideBytes?: (state: State) => number;
   /** The time at which the leader has to propose a tick, if no other envelope comes; 0 for none. */
-  readonly nextDueMs: (state: State) => number;
+  readonly nextDueMs?: (state: State) => number;
   /** Its `runDue` stores messages, and is left out while the disks have no room for them. */
   readonly dueNeedsRoom?: true;
   /** Begins each envelope, before any feature's `runDue` can see what has expired. */
-  readonly expire: ((state: State) => void) | null;
+  readonly expire?: (state: State) => void;
   /** Carries out what is due, before the commands of an envelope. */
-  readonly runDue: ((state: State, effects: EffectList) => void) | null;
+  readonly runDue?: (state: State, effects: EffectList) => void;
   /** Ends each envelope. */
-  readonly settle: ((state: State, effects: EffectList) => void) | null;
+  readonly settle?: (state: State, effects: EffectList) => void;
+  /** Runs for an entry without an envelope: a new leader's first one, or a change of membership. */
+  readonly leaderChanged?: (state: State) => void;
+  /** The views through which the rest of the node reads the feature. Each becomes a field of `Machine` and of `Broker.state`. */
+  queries?(state: State): Queries;
+  /** Registers what every process reports of the feature. `view` is a getter because a snapshot replaces the state. */
+  metrics?(metrics: Pick<Metrics, "gauge" | "gauges" | "totals">, view: () => Queries): void;
+  /** The overview shows a problem for each of these that is nearly reached. */
+  ceilings?(view: Queries, settings: { readonly topicsMax: number }): readonly Ceiling[];
 }
+
+export type Ceiling = readonly [subject: string, used: number, max: number, remedy: string];
 
 export interface CommandRules<Kind> {
   /**

@@ -45,6 +45,13 @@ export type Undeclared = None<
   Exclude<Command["kind"], KindsOf<Listed>> | Exclude<StoredName, Listed["stored"][number]>
 >;
 
+type QueriesOf<Table> = Table extends readonly [infer First, ...infer Rest]
+  ? (First extends { queries(state: State): infer Own } ? Own : unknown) & QueriesOf<Rest>
+  : unknown;
+
+/** The views of all features. */
+export type Queries = QueriesOf<typeof TABLE>;
+
 export const FEATURES: readonly Omit<Feature<never>, "commands">[] = TABLE;
 
 /** The steps of every envelope, without the features that have none. */
@@ -83,7 +90,7 @@ export function sizeOf(state: State): StateSize {
   let outsideBytes = 0;
   for (const feature of FEATURES) {
     memoryBytes += feature.memoryBytes(state);
-    outsideBytes += feature.outsideBytes(state);
+    outsideBytes += feature.outsideBytes?.(state) ?? 0;
   }
   return {
     memoryBytes,

@@ -51,9 +51,6 @@ export const COSTS = Object.freeze({
   lane: 100,
   presence: 380,
   holder: 180,
-  /** With its place in the trie and its empty table, and each topic in that table. */
-  alarmRule: 1_200,
-  watch: 220,
 });
 
 /** A retained payload up to this size is kept as a string, which needs no buffer of its own. */

@@ -89,8 +89,8 @@ export class State {
   formerTags: readonly FormerTag[] = [];
   /** Number that the next share, pass over retained messages, presence, retention rule, part of an alarm, consumer, revision of one, or incarnation of an edge gets. */
   nextSource = 1;
-  /** Counted by this process, and no part of the state. */
-  readonly counters = { willsPublished: 0, willsDropped: 0 };
+  /** Counted by this process, and no part of the state. A will is dropped for a limit, an invalid topic or a missing right. */
+  readonly wills = { published: 0, dropped: 0 };
 
   constructor(options: MachineOptions) {
     this.topicsMax = options.topicsMax ?? limits.topicsInStateMax;

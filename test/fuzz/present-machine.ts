@@ -63,7 +63,7 @@ export function presentMachine(): Machine {
   ];
   const { results } = machine.apply({ origin: "1", incarnation: 1, sequence: 1, timeMs: 1_000, commands }, 1);
   must(
-    results.every(({ kind }) => kind !== "failed") && machine.retainedCount === 5,
+    results.every(({ kind }) => kind !== "failed") && machine.retained.count === 5,
     "the state with presences cannot be set up",
   );
   return machine;

@@ -6,7 +6,7 @@ import type { Setting } from "./setting.js";
 
 async function messagesOf(life: MemberLife, through: number): Promise<StoredMessage[]> {
   const messages: StoredMessage[] = [];
-  for (const { id } of life.replica.machine.allTopics()) {
+  for (const { id } of life.replica.machine.topics.all()) {
     for (let after = 0; after < through; ) {
       const query = { topics: { ids: [id] }, after, through, messagesMax: 100, bytesMax: 1 << 20 };
       const page = life.store.readRecent(query) ?? (await life.store.read(query));
@@ -63,7 +63,7 @@ function checkState({ world, ledger, history }: Setting, id: string, life: Membe
     () => `node ${id} ends at position ${life.store.lastPosition}, ${ledger.head} were seen`,
   );
   const expected = ledger.retained();
-  const retained = machine.retainedMatching(["#"], life.broker.nowMs());
+  const retained = machine.retained.matching(["#"], life.broker.nowMs());
   for (const { topic, position } of retained) {
     const due = expected.get(topic.name);
     world.check(

@@ -171,7 +171,7 @@ export class MemberLife implements Life {
     const { store, replica } = this;
     const noted = <Page extends ReadPage | null>(page: Page): Page => {
       if (page === null || page.trimmedThrough === 0) return page;
-      for (const { id } of replica.machine.allTopics())
+      for (const { id } of replica.machine.topics.all())
         this.shownFloors.set(id, store.trimmedThrough({ ids: [id] }));
       return page;
     };

@@ -61,7 +61,7 @@ export class SimAdministrator {
     const { version, rules } = history.book.access;
     const submit = (changes: readonly AccessChange[]): void =>
       life.submit({ kind: "change-access", changes }, () => undefined);
-    if (version > 0 && !life.broker.access.usesLoginService) submit([{ op: "use-login-service" }]);
+    if (version > 0 && !life.broker.state.access.usesLoginService) submit([{ op: "use-login-service" }]);
     if (version === 0) submit(SETUP);
     else if (rules.blocked.size > 0 && this.#chance.of(0.3)) {
       submit([...rules.blocked].map((name) => ({ op: "set-user", name, blocked: false })));
@@ -99,7 +99,7 @@ export class SimAdministrator {
 
   /** The node has not applied the change yet, so it lets a publish pass whose right may be gone. By chance alone that is rare. */
   #publishBehindChange(life: Life, user: string): void {
-    const { access } = life.broker;
+    const { access } = life.broker.state;
     const login = simLogin(user, "", access.revision);
     if (access.rightsOf(login, "").mayWrite(PASSING)) this.#publish(life, PASSING, login);
   }

@@ -6,7 +6,7 @@ import type { Clock } from "../../src/base/runtime/clock.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../src/base/runtime/metrics.js";
 import type { Random } from "../../src/base/runtime/random.js";
-import type { Broker, Management } from "../../src/broker.js";
+import type { Broker } from "../../src/broker.js";
 import { createMqttServer, type MqttServer } from "../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
 import type { Presences } from "../../src/services/presences.js";
@@ -29,7 +29,7 @@ const SILENT_EDGE: ProtocolMetrics = {
 };
 
 export interface SimEdgeOptions {
-  readonly broker: Broker & Management;
+  readonly broker: Broker;
   /** Not needed where the node stays open. */
   readonly authenticator?: Authenticator;
   /** Not needed where no client asks for a presence. */
@@ -92,7 +92,7 @@ export function createSimAuthenticator(
     ...NO_LOGINS,
     verify(credentials): Login | Promise<Login> {
       const { user, password } = credentials.kind === "password" ? credentials : unused();
-      const login = simLogin(user, Buffer.from(password).toString(), broker.access.revision);
+      const login = simLogin(user, Buffer.from(password).toString(), broker.state.access.revision);
       return chance.of(0.7) ? login : clock.sleep(chance.around(setting.profile.whimMs)).then(() => login);
     },
   };

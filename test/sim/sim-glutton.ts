@@ -29,7 +29,8 @@ export class SimGlutton {
   /** Most calls do nothing. */
   visit(life: Life): void {
     const { world, profile } = this.#setting;
-    const { access, saturated } = life.broker;
+    const { saturated } = life.broker;
+    const { access } = life.broker.state;
     if (!profile.hasTransactions || !access.usesLoginService || !this.#chance.of(FLOOD_CHANCE)) return;
     const [name, make] = this.#chance.pick(Object.entries(this.#floods()));
     world.tell(GLUTTON, `floods n${life.id} with ${name}`);

@@ -77,7 +77,7 @@ export class SimUser {
   get lacks(): string | null {
     const { ledger, history } = this.#setting;
     // A group with an old build in it has no login service.
-    const isOld = this.#nodes().every(({ broker }) => broker.behaviour < LOGIN_SERVICES_SINCE);
+    const isOld = this.#nodes().every(({ broker }) => broker.state.behaviour < LOGIN_SERVICES_SINCE);
     if (isGuest(this.name) && isOld) return null;
     if (!this.#isReady) return "a connection";
     for (const id of this.#incoming.values()) return `PUBREL for ${id}`;
@@ -122,7 +122,7 @@ export class SimUser {
       connection.send({ cmd: "publish", topic: PASSING, payload, ...flags, properties: { contentType } });
       return;
     }
-    const { access } = connection.life.broker;
+    const { access } = connection.life.broker.state;
     const login = simLogin(this.name, this.#will, access.revision);
     if (!access.rightsOf(login, "").mayWrite(PASSING)) return;
     const message = {

@@ -179,7 +179,7 @@ class Simulation {
       ...(this.#fleet === null ? [] : [new SimSubscriber("pager", setting, serving, [`${ALARMS}#`])]),
     ];
     const admitting = (): Life[] =>
-      serving().filter(({ broker }) => broker.access.isClosed === profile.hasUsers);
+      serving().filter(({ broker }) => broker.state.access.isClosed === profile.hasUsers);
     const edges = (): Life[] => admitting().filter(({ id }) => isEdge(id));
     if (profile.hasTransactions) new SimEditor(setting, serving).start();
     if (profile.hasUsers) new SimAdministrator(setting, serving).start();

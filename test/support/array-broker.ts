@@ -95,7 +95,7 @@ export abstract class ArrayBroker extends LocalBroker {
 
   /** Carries out the effects of an applied entry, as the replica does. */
   protected carryOut(effects: readonly Effect[]): void {
-    this.#accessEvents.notice(this.access);
+    this.#accessEvents.notice(this.state.access);
     for (const effect of effects) {
       if (effect.kind === "append") this.store.append(effect.messages);
       if (effect.kind === "topic-deleted" || effect.kind === "topic-ended")

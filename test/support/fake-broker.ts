@@ -75,7 +75,7 @@ export class FakeBroker extends ArrayBroker {
 
   /** A command of another node, applied as if it came out of the log. */
   performElsewhere(node: string, command: Command): CommandResult {
-    const sequence = this.machine.lastProposalOf(node).sequence + 1;
+    const sequence = this.machine.origins.lastOf(node).sequence + 1;
     const envelope = { origin: node, incarnation: 1, sequence, timeMs: this.timeMs, commands: [command] };
     const applied = this.machine.apply(envelope, this.machine.appliedIndex + 1);
     this.carryOut(applied.effects);

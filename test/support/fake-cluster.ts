@@ -1,7 +1,7 @@
 /** The group in a test's hand: remembers what was asked of it, lags behind and refuses when told to. */
 
 import { type ErrorCode, JangadaError } from "../../src/base/errors.js";
-import type { Management, NodeStatus } from "../../src/broker.js";
+import type { Broker, NodeStatus } from "../../src/broker.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../../src/cluster-control.js";
 
 export class FakeCluster implements ClusterControl {
@@ -12,9 +12,9 @@ export class FakeCluster implements ClusterControl {
   /** Runs while somebody waits for the barrier: what arrives meanwhile. */
   onBarrier: () => void | Promise<void> = () => undefined;
   leaderId = "1";
-  readonly #broker: Pick<Management, "status">;
+  readonly #broker: Pick<Broker, "status">;
 
-  constructor(broker: Pick<Management, "status">) {
+  constructor(broker: Pick<Broker, "status">) {
     this.#broker = broker;
   }
 

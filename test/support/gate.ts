@@ -8,7 +8,7 @@ import { Gate, type GateOptions } from "../../src/services/security/gate.js";
 export function plainGate(broker: GateOptions["broker"], clock: Clock): Gate {
   const authenticator: Authenticator = {
     verify(credentials) {
-      const { access } = broker;
+      const { access } = broker.state;
       if (credentials.kind !== "password") throw new JangadaError("login_failed");
       const { user, password } = credentials;
       if (access.user(user)?.password !== Buffer.from(password).toString())

@@ -81,9 +81,9 @@ export async function startHttpHost(
     clients: () => edge.clients(),
     events: clientEvents,
     lags: overview.lags,
-    sessions: () => broker.sessions(0, Number.POSITIVE_INFINITY),
-    sessionOf: (clientId) => broker.sessionOf(clientId),
-    dateOf: (timeMs) => broker.calendar.dateOf(timeMs),
+    sessions: () => broker.state.sessions.page(0, Number.POSITIVE_INFINITY),
+    sessionOf: (clientId) => broker.state.sessions.byClientId(clientId),
+    dateOf: (timeMs) => broker.state.calendar.dateOf(timeMs),
   });
   const edge: HttpServer = createHttpServer({
     clientEvents,

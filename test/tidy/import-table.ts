@@ -239,7 +239,10 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/topics/subscriber.ts",
     ],
   },
-  { files: "src/services/presences.ts", may: [...COMMON, RUNTIME, "src/base/access/", "src/broker.ts"] },
+  {
+    files: "src/services/presences.ts",
+    may: [...COMMON, RUNTIME, "src/base/access/", "src/broker.ts"],
+  },
 
   // The calendar, which the machine must not know, and the leader's task that proposes occurrences.
   {

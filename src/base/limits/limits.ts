@@ -460,10 +460,6 @@ export const limits = Object.freeze({
   erasureNamesMax: 10_000,
   /** Decides results, so it changes only with a behaviour. */
   retentionRulesMax: 1_000,
-  /** These three decide results too. */
-  alarmRulesMax: 1_000,
-  alarmWheresMax: 8,
-  alarmMsMax: 3_660 * 24 * HOUR_MS,
 
   /** Bytes that lagging kept sessions may keep from retention, beyond `retentionBytes`. */
   sessionBacklogBytes: 1024 * MIB,

@@ -8,7 +8,7 @@ import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics, ProtocolMetrics } from "../../base/runtime/metrics.js";
-import type { Broker, DiskNotice, EdgeView, ErasureProgress, Management } from "../../broker.js";
+import type { Broker, DiskNotice, EdgeView, ErasureProgress } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
 import type { ConsumerPort } from "../../services/consumers/consumers.js";
 import type { ClientEvents } from "../../services/overview/clients/events.js";
@@ -83,7 +83,7 @@ export interface NodeServices {
   readonly node: () => NodeFacts;
   /** See `spareHeapBytesOf`. */
   readonly spareHeapBytes?: () => number;
-  readonly broker: Broker & Management;
+  readonly broker: Broker;
   readonly consumers: ConsumerPort;
   readonly presences: Pick<Presences, "hold">;
   readonly requests: Pick<Requests, "send" | "abandon">;

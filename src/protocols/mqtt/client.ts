@@ -136,7 +136,7 @@ export class Client
 
   /** A delivery that resumed after the commit would take the new subscriptions for those of an earlier connection. */
   beforeSubscribe(): void {
-    const session = this.context.broker.session(this.session.number);
+    const session = this.context.broker.state.sessions.byNumber(this.session.number);
     if (this.#resumesLater && session?.epoch === this.session.epoch) this.delivery.resume(session);
     this.#resumesLater = false;
   }
@@ -383,7 +383,7 @@ export class Client
       withWill: this.#withWill,
       expirySeconds: this.#expirySeconds,
       sentThrough,
-      ...(this.context.broker.announcesClients && { reason: departure.code }),
+      ...(this.context.broker.state.presences.announcesClients && { reason: departure.code }),
     });
   }
 

@@ -5,7 +5,7 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
 import type { Random } from "../../base/runtime/random.js";
-import type { Broker, Management } from "../../broker.js";
+import type { Broker } from "../../broker.js";
 import type { NodeLinks } from "../../services/overview/inquiry.js";
 import type { Meters } from "../../services/overview/meters.js";
 import type { Presences } from "../../services/presences.js";
@@ -24,7 +24,7 @@ import type { LostOpens, SessionCloser } from "./session-closer.js";
 import type { SysBoard } from "./sys/sys-board.js";
 
 export interface MqttServerOptions extends TransportOptions {
-  readonly broker: Broker & Pick<Management, "figures" | "status">;
+  readonly broker: Broker;
   readonly presences: Pick<Presences, "hold">;
   readonly gate: Gate;
   readonly metrics: ProtocolMetrics;

@@ -112,7 +112,7 @@ export class Handshake implements PacketHandler {
 
   /** An unknown name is left out: it may be a password in the wrong field. */
   #knownUser(): string | undefined {
-    return this.#provedUser || this.#context.broker.access.user(this.#connect?.userName ?? "")?.name;
+    return this.#provedUser || this.#context.broker.state.access.user(this.#connect?.userName ?? "")?.name;
   }
 
   /** Keeps the reason for the client's page. Port scanners and health checks get none. */
@@ -195,8 +195,8 @@ export class Handshake implements PacketHandler {
     const will = allowedWill(connect, this.#clientId, access);
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
     // Before behaviour 4 there are no users, and only the local administrator has a login.
-    const proved = login.by === "open" || context.broker.behaviour < ACCESS_SINCE ? {} : { login };
-    const arrival = context.broker.behaviour < DEADLINES_SINCE ? {} : { arrivedMs };
+    const proved = login.by === "open" || context.broker.state.behaviour < ACCESS_SINCE ? {} : { login };
+    const arrival = context.broker.state.behaviour < DEADLINES_SINCE ? {} : { arrivedMs };
     context.broker.submit(
       {
         kind: "open-session",
@@ -220,7 +220,7 @@ export class Handshake implements PacketHandler {
     const connection = this.#connection;
     const context = this.#context;
     const { broker, closer } = context;
-    const session = broker.session(opened.session);
+    const session = broker.state.sessions.byNumber(opened.session);
     const isPresent = session !== undefined && session.epoch === opened.epoch && session.owner !== null;
     if (isPresent && connection.isOpen) {
       const clientId = this.#clientId;
@@ -300,7 +300,7 @@ function connackOf(
   // In 3.1 the byte with Session Present is reserved.
   const answer = { sessionPresent: opened.present && !connect.isMqtt31, reason: Reason.Success };
   if (connect.level !== LEVEL_5) return answer;
-  const lost = opened.present ? lostMessages(context.broker, session) : 0;
+  const lost = opened.present ? lostMessages(context.broker.messages, session) : 0;
   const userProperties: [string, string][] = lost === 0 ? [] : [[LOST_PROPERTY, String(lost)]];
   // An older node ignores conditions without a sign.
   if (wantsVersions(connect)) userProperties.push(["jangada-applied", "versions"]);

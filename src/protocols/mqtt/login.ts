@@ -67,7 +67,7 @@ function credentialsOf(
   if (needsNoName(password)) return given;
   const isNameless = user === "" && !(gate.hasLoginService && password.length > 0);
   if (channel.certificate === null) return isNameless ? null : given;
-  return password.length > 0 && broker.access.user(user)?.password ? given : channel.certificate;
+  return password.length > 0 && broker.state.access.user(user)?.password ? given : channel.certificate;
 }
 
 /** Why a login has failed, for the operator alone: the client must not learn which users exist. */
@@ -78,12 +78,12 @@ export function causeOfFailedLogin(
   provedUser: string,
 ): string | undefined {
   const { broker, gate } = context;
-  if (provedUser !== "") return broker.access.user(provedUser)?.blocked ? "user_blocked" : undefined;
+  if (provedUser !== "") return broker.state.access.user(provedUser)?.blocked ? "user_blocked" : undefined;
   const given = credentialsOf(context, connect, connection);
   if (given?.kind !== "password" || needsNoName(given.password)) return undefined;
-  const user = broker.access.user(given.user);
+  const user = broker.state.access.user(given.user);
   if (gate.hasLoginService && !user?.password) return "refused_by_service";
-  if (user === undefined) return broker.access.usesLoginService ? "no_login_service" : "unknown_user";
+  if (user === undefined) return broker.state.access.usesLoginService ? "no_login_service" : "unknown_user";
   return user.password === "" ? "user_without_password" : "wrong_password";
 }
 
@@ -119,14 +119,14 @@ export function withRoom(
 /** A device that comes back takes the place of its own dead connection, which may be at another worker. */
 function replacesOwn({ broker, gate, clients }: LoginContext, clientId: string, { user }: Login): boolean {
   if (clients.get(clientId)?.user === user) return true;
-  const session = gate.usage.sharing === null ? undefined : broker.sessionOf(clientId);
+  const session = gate.usage.sharing === null ? undefined : broker.state.sessions.byClientId(clientId);
   if (!session?.owner || session.login.user !== user) return false;
   const [here, there] = [broker.status().nodeId, session.owner.node];
   return here !== there && (nodeOfWorker(here) ?? here) === (nodeOfWorker(there) ?? there);
 }
 
 function keptSubscriptions(broker: Broker, clientId: string): number {
-  const all = broker.sessionOf(clientId)?.subscriptions ?? [];
+  const all = broker.state.sessions.byClientId(clientId)?.subscriptions ?? [];
   return all.filter(({ until }) => until === Number.POSITIVE_INFINITY).length;
 }
 
@@ -158,8 +158,8 @@ export function admit(
 /** A kept session holds a client id and a backlog while its client is away, so a new one counts those as connections. */
 function assertRoomToKeep(broker: Broker, account: Account, clientId: string): void {
   const { user, limits } = account;
-  if (limits.connections === 0 || broker.sessionOf(clientId)?.login.user === user) return;
-  const away = broker.sessionsAwayOf(user);
+  if (limits.connections === 0 || broker.state.sessions.byClientId(clientId)?.login.user === user) return;
+  const away = broker.state.sessions.awayOf(user);
   if (account.hasRoom("connections", away + 1)) return;
   throw new PacketRefused(
     "quota_exceeded",

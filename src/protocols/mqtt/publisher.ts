@@ -386,7 +386,7 @@ export class Publisher {
 
   get #committedReceipts(): Session["incoming"] | undefined {
     const { session, context } = this.#client;
-    return session.isKept ? context.broker.session(session.number)?.incoming : undefined;
+    return session.isKept ? context.broker.state.sessions.byNumber(session.number)?.incoming : undefined;
   }
 }
 

@@ -5,7 +5,7 @@
 
 import type { ErrorCode } from "../../base/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Broker, Management } from "../../broker.js";
+import type { Broker } from "../../broker.js";
 import type { CloseSessionCommand } from "../../state-machine/command.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
@@ -86,7 +86,7 @@ export class SessionCloser {
 const TICK_RETRY_MS = 1_000;
 
 export interface LostOpensOptions {
-  readonly broker: Broker & Pick<Management, "status">;
+  readonly broker: Broker;
   readonly clock: Clock;
   /** Finds the client that holds this connection of a session. */
   readonly clients: { of(session: number, epoch: number): object | undefined };
@@ -132,7 +132,7 @@ export class LostOpens {
     const { broker, clients, closer } = this.#options;
     const { nodeId } = broker.status();
     for (const clientId of clientIds) {
-      const session = broker.sessionOf(clientId);
+      const session = broker.state.sessions.byClientId(clientId);
       if (session?.owner?.node !== nodeId) continue;
       if (clients.of(session.number, session.epoch) === undefined) closer.closeUnused(session);
     }

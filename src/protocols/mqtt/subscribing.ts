@@ -144,7 +144,7 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
     if (failure) return refused(client, past, failure.code, nameOf(options), failure.message);
     const isLocal = !client.session.isKept && share === "";
     const existed = isLocal && client.subscriptions.has(filter);
-    const noMemory = isLocal ? client.context.broker.lackOfMemory(client.access.login.user, at) : null;
+    const noMemory = isLocal ? client.context.broker.memory.lackFor(client.access.login.user, at) : null;
     const lack = existed ? null : noMemory === null ? quota.take(options) : "memory_full";
     if (lack !== null) return refused(client, past, lack, nameOf(options), noMemory ?? NO_ROOM[lack]);
     if (isLocal) {
@@ -216,7 +216,7 @@ class Quota {
     this.#account = access.account;
     this.#narrowedBytes = access.rights.isAdmin ? 0 : narrowedBytes(subscriptions.local());
     const max = context.subscriptionsMax ?? limits.subscriptionsMax;
-    const records = context.broker.session(session.number)?.subscriptions ?? [];
+    const records = context.broker.state.sessions.byNumber(session.number)?.subscriptions ?? [];
     this.#left = max - subscriptions.localCount - subscriptions.filtersAsked - records.length;
     if (this.#left >= filters && access.rights.limits.subscriptions === 0) return;
     const standing = records.filter(({ until }) => until === Number.POSITIVE_INFINITY);

@@ -209,7 +209,7 @@ export class Subscriptions {
 
   #replicated(): readonly SubscriptionOptions[] {
     const { context, session } = this.#client;
-    const all = context.broker.session(session.number)?.subscriptions ?? [];
+    const all = context.broker.state.sessions.byNumber(session.number)?.subscriptions ?? [];
     return all.filter(({ until }) => until === Number.POSITIVE_INFINITY);
   }
 }

@@ -70,7 +70,7 @@ export class Feeds {
   /** Ends the connections that an edge or a worker still has in the state, without waiting for the leader to miss it. */
   end(name: string): void {
     const { replica, submit } = this.#options;
-    const { incarnation } = replica.machine.lastProposalOf(name);
+    const { incarnation } = replica.machine.origins.lastOf(name);
     if (incarnation !== 0) submit({ kind: "node-down", node: name, incarnation }, () => undefined);
   }
 
@@ -163,7 +163,7 @@ export class Feeds {
     const moved: number[] = [];
     const one = { ids: [0] };
     let trimmed = 0;
-    for (const { id } of replica.machine.allTopics()) {
+    for (const { id } of replica.machine.topics.all()) {
       one.ids[0] = id;
       // Without the holes, because an edge hides all messages below a floor.
       const floor = store.trimmedThrough(one, 0, 0);
@@ -174,7 +174,7 @@ export class Feeds {
       moved.push(id, floor);
     }
     if (floors.size > trimmed)
-      for (const id of floors.keys()) if (replica.machine.topicById(id) === undefined) floors.delete(id);
+      for (const id of floors.keys()) if (replica.machine.topics.byId(id) === undefined) floors.delete(id);
     return moved;
   }
 }

@@ -87,7 +87,7 @@ export class MirrorStore {
     }
     // A fleet that comes back has old cursors, and mostly topics in which nothing has happened.
     const machine = this.#options.machine();
-    if (!("ids" in topics) || topics.ids.some((id) => (machine.topicById(id)?.newestPosition ?? 0) > after))
+    if (!("ids" in topics) || topics.ids.some((id) => (machine.topics.byId(id)?.newestPosition ?? 0) > after))
       return null;
     return {
       messages: [],
@@ -132,7 +132,7 @@ export class MirrorStore {
   }
 
   readonly #resolve = (topicId: number): TopicRef | undefined =>
-    this.#options.machine().topicById(topicId)?.ref;
+    this.#options.machine().topics.byId(topicId)?.ref;
 
   #emptyAt(head: number): InMemory {
     const recent = new RecentMessages(this.#options.recentBytesMax, head);

@@ -24,8 +24,8 @@ export function contentsOf(machine: Machine): Contents {
   return {
     eventId: new EventIds(GROUP, machine).format(machine.head),
     timeMs: machine.calendar.dateOf(machine.timeMs),
-    topics: machine.topicCount,
-    sessions: machine.sessionCounts().sessions,
+    topics: machine.topics.size,
+    sessions: machine.sessions.size,
   };
 }
 

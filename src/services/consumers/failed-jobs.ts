@@ -10,10 +10,7 @@ import { FilterSet } from "../../topics/filter-set.js";
 import { type Original, originalOf } from "./dead-letter.js";
 
 export interface Search {
-  readonly broker: Pick<
-    Broker,
-    "topic" | "history" | "messageAt" | "eventId" | "positionOf" | "startOfPast" | "calendar"
-  >;
+  readonly broker: Pick<Broker, "topics" | "messages" | "eventId" | "positionOf" | "state">;
   /** A getter, because the state changes between reads. Throws when the consumer is gone. */
   readonly consumer: () => Consumer;
   /** Awaited between reads, so that other work goes on. Rejects when nobody waits for the result any more. */
@@ -48,13 +45,13 @@ function ofLetter({ broker }: Search, letter: StoredMessage): FailedJob {
   // The node's properties come last, so a publisher's own of the same name cannot pass for them.
   const origin = new Map(readMessageProperties(letter.properties).userProperties);
   const [attempts, reason] = [Number(origin.get("jangada-attempts")), origin.get("jangada-reason") ?? ""];
-  return { ...originalOf(letter, broker.calendar), job: null, letter, attempts, reason };
+  return { ...originalOf(letter, broker.state.calendar), job: null, letter, attempts, reason };
 }
 
 function ofJob({ broker }: Search, job: Job, message: StoredMessage): FailedJob {
   const { attempt: attempts, reason } = job;
   return job.isRedriven
-    ? { ...originalOf(message, broker.calendar), job, letter: message, attempts, reason }
+    ? { ...originalOf(message, broker.state.calendar), job, letter: message, attempts, reason }
     : { message, id: broker.eventId(message.position), job, letter: null, attempts, reason };
 }
 
@@ -78,7 +75,7 @@ export async function failingPage<Row>(
   const jobs = await failingJobs(search, limit + 1, ({ number }) => number > after);
   const rows: Row[] = [];
   for (const { number, topicId, position } of jobs.slice(0, limit)) {
-    const message = await search.broker.messageAt(topicId, position);
+    const message = await search.broker.messages.at(topicId, position);
     const job = search.consumer().job(number);
     if (message !== null && job !== undefined) rows.push(rowOf(ofJob(search, job, message)));
     await search.nextTurn();
@@ -92,11 +89,11 @@ async function* lettersAfter(
   after: number,
   atOnce: number,
 ): AsyncGenerator<{ readonly letters: readonly StoredMessage[]; readonly next: number | null }> {
-  const topic = broker.topic(deadTopicOf(consumer().name));
+  const topic = broker.topics.get(deadTopicOf(consumer().name));
   if (topic === undefined) return;
   const through = topic.newestPosition;
   for (let at = after, count = atOnce; at < through; count = Math.min(2 * count, LETTERS_AT_ONCE)) {
-    const { messages, next } = await broker.history(topic, at, count, through);
+    const { messages, next } = await broker.messages.history(topic, at, count, through);
     yield { letters: messages, next: next < through ? next : null };
     at = next;
     await nextTurn();
@@ -155,13 +152,14 @@ export async function findJob(search: Search, id: string): Promise<FailedJob> {
   // After a restore, the id of a message that was lost names the position of another one.
   const isExact = broker.eventId(position) === id;
   const job = isExact ? await jobAt(search, position) : undefined;
-  const message = job === undefined ? null : await broker.messageAt(job.topicId, position);
+  const message = job === undefined ? null : await broker.messages.at(job.topicId, position);
   if (job !== undefined && message !== null) return ofJob(search, job, message);
 
   // A letter is written after its message, so this finds it by either id.
   const text = Buffer.from(id);
   const isOfId = (letter: StoredMessage): boolean =>
-    Buffer.from(letter.properties).includes(text) && originalOf(letter, search.broker.calendar).id === id;
+    Buffer.from(letter.properties).includes(text) &&
+    originalOf(letter, search.broker.state.calendar).id === id;
   for await (const { letters } of lettersAfter(search, Math.max(0, position - 1), 1))
     for (const letter of letters) {
       const isOwn = isExact && letter.position === position;
@@ -177,12 +175,12 @@ export async function targetOf({ broker }: Search, found: FailedJob): Promise<St
   if (found.job !== null) return found.job.number;
   const { position, topic } = found.letter;
   const through = position - 1;
-  const start = await broker.startOfPast(new FilterSet([{ filter: topic.name, qos: 0 }]), {
+  const start = await broker.messages.startOfPast(new FilterSet([{ filter: topic.name, qos: 0 }]), {
     last: 1,
     sinceMs: 0,
     through,
   });
-  const [before] = start < through ? (await broker.history(topic, start, 1, through)).messages : [];
-  const lane = (broker.topic(found.message.topic.name) ?? topic).id;
+  const [before] = start < through ? (await broker.messages.history(topic, start, 1, through)).messages : [];
+  const lane = (broker.topics.get(found.message.topic.name) ?? topic).id;
   return { position, topicId: topic.id, lane, bytes: bodyBytes(found.letter), after: before?.position ?? 0 };
 }

@@ -45,7 +45,7 @@ export async function readFill(
     isRedrive,
     after: range.after,
     through: Math.min(next, range.through),
-    trimmedThrough: parts.broker.trimmedThrough(filters, range.after, next),
+    trimmedThrough: parts.broker.messages.trimmedThrough(filters, range.after, next),
     jobs: messages.flatMap((message) => jobOf(parts, consumer, message, isRedrive) ?? []),
     ...(skips && { asOf: nextNumber }),
   };
@@ -97,9 +97,11 @@ export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promi
 
 /** A topic ends only when retention has removed all its messages. */
 function isTrimmed({ machine, broker }: ConsumerParts, { bookmark, through }: Reading): boolean {
-  const topic = machine().topicById(bookmark.topicId);
+  const topic = machine().topics.byId(bookmark.topicId);
   const after = bookmark.position - 1;
-  return topic === undefined || broker.trimmedThrough(filtersOf([topic.name]), after, through) > after;
+  return (
+    topic === undefined || broker.messages.trimmedThrough(filtersOf([topic.name]), after, through) > after
+  );
 }
 
 function filtersOf(filters: readonly string[]): FilterSet {
@@ -119,10 +121,10 @@ function jobOf(
   isRedrive: boolean,
 ): JobSource | null {
   const { position, topic } = message;
-  const original = isRedrive ? originalOf(message, parts.broker.calendar).message : message;
+  const original = isRedrive ? originalOf(message, parts.broker.state.calendar).message : message;
   const { name } = original.topic;
   if (hasExpired(parts, original) || !consumer.reads(name)) return null;
   if (message.publisher === publisherOf(consumer)) return null;
-  const lane = isRedrive ? (parts.machine().topicByName(name) ?? topic).id : topic.id;
+  const lane = isRedrive ? (parts.machine().topics.byName(name) ?? topic).id : topic.id;
   return { position, topicId: topic.id, lane, bytes: bodyBytes(message) };
 }

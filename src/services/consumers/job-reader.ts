@@ -49,7 +49,7 @@ export async function readJobs(
 
 export function originalAt({ broker }: ConsumerParts, job: Place, message: StoredMessage): Original {
   return job.isRedriven
-    ? originalOf(message, broker.calendar)
+    ? originalOf(message, broker.state.calendar)
     : { message, id: broker.eventId(message.position) };
 }
 

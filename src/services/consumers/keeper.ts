@@ -112,7 +112,7 @@ export class Keeper {
         const letter =
           message === undefined
             ? null
-            : letterOf(originalAt(this.#parts, job, message), job, this.#parts.broker.calendar);
+            : letterOf(originalAt(this.#parts, job, message), job, this.#parts.broker.state.calendar);
         return this.#submit({ kind: "bury", consumer: number, job: job.number, letter });
       }),
     );

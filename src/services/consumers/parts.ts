@@ -11,10 +11,9 @@ import type { MessageStore, TopicSelection } from "../../store/message-store.js"
 import type { FilterSet } from "../../topics/filter-set.js";
 
 export interface ConsumerParts {
-  readonly broker: Pick<
-    Broker,
-    "submit" | "eventId" | "trimmedThrough" | "head" | "saturated" | "onceDrained" | "calendar"
-  >;
+  readonly broker: Pick<Broker, "submit" | "eventId" | "head" | "saturated" | "onceDrained" | "state"> & {
+    readonly messages: Pick<Broker["messages"], "trimmedThrough">;
+  };
   /** For what a bridge brings in. */
   readonly config: { readonly autoCreate: boolean; readonly payloadBytesMax: number };
   /** A getter, because a snapshot replaces the machine. */

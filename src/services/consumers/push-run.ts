@@ -233,7 +233,7 @@ export class PushRun {
         cancel();
         resolve("skip");
       };
-      const cancel = sender.send({ ...push, dates: parts.broker.calendar, onConnected }, (outcome) =>
+      const cancel = sender.send({ ...push, dates: parts.broker.state.calendar, onConnected }, (outcome) =>
         resolve(this.#verdictOn(consumer, outcome)),
       );
       this.#busy.set(lease.number, () => {

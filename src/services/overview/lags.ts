@@ -94,7 +94,7 @@ export class Lags {
     this.ofConnections = rationed(clock, () => this.#countConnections());
     this.ofAllConsumers = rationed(clock, () => this.ofConsumers([...machine().consumers.all()]));
     this.ofAllSessions = rationed(clock, () =>
-      this.ofSessions(machine().sessions(0, Number.POSITIVE_INFINITY)),
+      this.ofSessions(machine().sessions.page(0, Number.POSITIVE_INFINITY)),
     );
   }
 
@@ -120,7 +120,7 @@ export class Lags {
   }
 
   ofOfflineSessions(): Promise<LagTable> {
-    const sessions = this.#sources.machine().sessions(0, Number.POSITIVE_INFINITY);
+    const sessions = this.#sources.machine().sessions.page(0, Number.POSITIVE_INFINITY);
     return this.ofSessions(sessions.filter(({ owner }) => owner === null));
   }
 
@@ -150,7 +150,7 @@ export class Lags {
   /** By `$share/name/filter`: the messages that wait for a member with room. */
   ofShares(): LagTable {
     const lags = new Map<string, Lag>();
-    for (const { share, filter, backlog } of this.#sources.machine().shares.values()) {
+    for (const { share, filter, backlog } of this.#sources.machine().shares.byNumber.values()) {
       if (backlog.size === 0) continue;
       const name = `$share/${share}/${filter}`;
       lags.set(name, { lag: backlog.size, lagExact: true, lagTrend: this.#trend(`\n${name}`, backlog.size) });
@@ -175,7 +175,7 @@ export class Lags {
       const backlog = client.backlog();
       if (backlog === null) return;
       const cursors = cursorsOf(backlog.subscriptions, backlog.cursor);
-      const waiting = client.edge === "mqtt" ? this.#waitingFor(machine().sessionOf(client.id)) : 0;
+      const waiting = client.edge === "mqtt" ? this.#waitingFor(machine().sessions.byClientId(client.id)) : 0;
       const outflow = waiting > 0 || cursors.size === 0 ? null : meters.rates(client.meter).messagesOut;
       readers.push({ key: clientKey(client), cursors, more: backlog.unacknowledged + waiting, outflow });
     });
@@ -200,7 +200,10 @@ export class Lags {
   #waitingFor(session: Session | undefined): number {
     const { shares } = this.#sources.machine();
     const subscriptions = session?.subscriptions ?? [];
-    return subscriptions.reduce((sum, { source }) => sum + (shares.get(source)?.backlog.size ?? 0), 0);
+    return subscriptions.reduce(
+      (sum, { source }) => sum + (shares.byNumber.get(source)?.backlog.size ?? 0),
+      0,
+    );
   }
 
   async #count(readers: readonly Reader[], lags: Map<string, Lag>): Promise<LagTable> {
@@ -265,7 +268,7 @@ function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer)
     const starts = new Map<string, number>();
     for (const { topicId, position } of consumer.bookmarks.values()) {
       if (starts.size === BOOKMARKS_MAX) break;
-      const topic = machine.topicById(topicId);
+      const topic = machine.topics.byId(topicId);
       if (topic !== undefined) starts.set(topic.name, position - 1);
     }
     terms.push({ name, sign: 1, cursors: starts });

@@ -76,7 +76,7 @@ export class Overview {
   ): Promise<OverviewReport> {
     const { clock, disks, machine, memories, reportAt, rules } = this.#sources;
     const status = this.#sources.status();
-    const fed = [...machine().nodesUp()].map(({ node }) => node).filter(isEdge);
+    const fed = [...machine().nodes.up()].map(({ node }) => node).filter(isEdge);
     const edges = fed.filter((name) => nodeOfWorker(name) === null);
     const ask = async (process: string) => [process, await reportAt(process)] as const;
     const [given, now] = await Promise.all([
@@ -172,7 +172,7 @@ export class Overview {
   measureTopics(figure: TopicFigure, visit: (name: string, value: number) => void): Promise<void> {
     const { machine, meters, store } = this.#sources;
     const isKept = figure === "messages" || figure === "bytes";
-    return systemScheduler.each(machine().allTopics(), ({ id, name }) =>
+    return systemScheduler.each(machine().topics.all(), ({ id, name }) =>
       visit(name, isKept ? store.stats(id)[figure] : (meters.topics.get(id)?.[figure] ?? 0)),
     );
   }
@@ -182,7 +182,7 @@ export class Overview {
     type Row = { id: number; name: string; count: number };
     const leaders = new Leaders<Row>(ROWS, (one, other) => other.count - one.count);
     await systemScheduler.each(meters.topics, ([id, { messagesIn: count }]) => {
-      const name = machine().topicById(id)?.name;
+      const name = machine().topics.byId(id)?.name;
       if (name !== undefined && mayRead(name)) leaders.offer({ id, name, count });
     });
     return leaders.sorted().map(({ id, name }) => ({ name, rates: meters.topicRates(id) }));

@@ -30,7 +30,7 @@ interface Search {
 }
 
 const reasonOf = (machine: Machine, waiting: DelayedView): StopReason | null =>
-  waiting.stopReason(machine.access, machine.topicByName(waiting.topic) !== undefined);
+  waiting.stopReason(machine.access, machine.topics.byName(waiting.topic) !== undefined);
 
 async function search(machine: Machine): Promise<readonly DelayedView[]> {
   const found: DelayedView[] = [];

@@ -125,14 +125,14 @@ export class UnreadCounter {
       const selected =
         wideCount < WIDE_FILTERS_MAX ? this.#sources.selection(new FilterSet([{ filter, qos: 0 }])) : null;
       const ids = selected !== null && "ids" in selected ? selected.ids : null;
-      const topics = ids?.map((id) => machine.topicById(id)).filter((topic) => topic !== undefined) ?? [];
+      const topics = ids?.map((id) => machine.topics.byId(id)).filter((topic) => topic !== undefined) ?? [];
       found.set(filter, topics);
       if (ids !== null) return;
       wide.add(filter, topics);
       wideCount += 1;
     };
     await systemScheduler.each(cohorts, search);
-    await systemScheduler.each(wideCount === 0 ? [] : machine.allTopics(), (topic) => {
+    await systemScheduler.each(wideCount === 0 ? [] : machine.topics.all(), (topic) => {
       if (topic.newestPosition > lowest) for (const topics of wide.match(topic.name)) topics.push(topic);
     });
     return found;

@@ -203,7 +203,7 @@ export class SelfRepair implements DamageControl {
     return {
       messages: holes.reduce((sum, { messages }) => sum + messages, 0),
       holes: holes.slice(0, HOLES_NAMED_MAX).map(({ topicId, after, through, messages }) => ({
-        topic: machine.topicById(topicId)?.name ?? null,
+        topic: machine.topics.byId(topicId)?.name ?? null,
         messages,
         firstId: ids.format(after + 1),
         lastId: ids.format(through),

@@ -32,7 +32,7 @@ export interface Caller {
   done(outcome: RequestOutcome): void;
 }
 
-type RequestBroker = Pick<Broker, "behaviour" | "submit" | "subscribe" | "topic" | "messageAt" | "nowMs">;
+type RequestBroker = Pick<Broker, "state" | "submit" | "subscribe" | "topics" | "messages" | "nowMs">;
 
 interface Waiting {
   readonly caller: Caller;
@@ -101,7 +101,7 @@ export class Requests {
     };
     this.#waiting.add(waiting);
     // The device would carry the command out, and its reply would be refused.
-    if (this.#broker.behaviour < REQUESTS_SINCE)
+    if (this.#broker.state.behaviour < REQUESTS_SINCE)
       this.#end(waiting, { kind: "failed", code: "upgrade_pending" });
     else
       this.#broker.submit(
@@ -144,8 +144,8 @@ export class Requests {
   }
 
   #read({ topic, firstPosition }: Published, then: (stored: StoredMessage | null) => void): void {
-    const id = this.#broker.topic(topic)?.id;
-    const stored = id === undefined ? null : this.#broker.messageAt(id, firstPosition);
+    const id = this.#broker.topics.get(topic)?.id;
+    const stored = id === undefined ? null : this.#broker.messages.at(id, firstPosition);
     if (stored instanceof Promise) void stored.then(then, () => then(null));
     else then(stored);
   }

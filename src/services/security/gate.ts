@@ -7,7 +7,7 @@ import type { Authenticator, Credentials } from "./credentials.js";
 import { Usage } from "./usage.js";
 
 export interface GateOptions {
-  readonly broker: Pick<Broker, "access" | "listenToAccess">;
+  readonly broker: Pick<Broker, "state" | "listenToAccess">;
   readonly authenticator: Authenticator;
   /** `nowMs` gives the date by which logins expire. */
   readonly clock: Clock;
@@ -29,15 +29,15 @@ export class Gate {
     this.#options = options;
     this.authenticator = options.authenticator;
     this.usage = new Usage(options.clock);
-    this.usage.revision = options.broker.access.revision;
+    this.usage.revision = options.broker.state.access.revision;
     this.onChange(() => {
       this.#withoutClientId = new WeakMap();
-      this.usage.revision = options.broker.access.revision;
+      this.usage.revision = options.broker.state.access.revision;
     });
   }
 
   get isOpen(): boolean {
-    return this.#options.startsOpen && !this.#options.broker.access.isClosed && !this.hasLoginService;
+    return this.#options.startsOpen && !this.#options.broker.state.access.isClosed && !this.hasLoginService;
   }
 
   get hasLoginService(): boolean {
@@ -57,7 +57,7 @@ export class Gate {
 
   admits(login: Login): boolean {
     if (this.#isExpired(login) || this.authenticator.withdrawals?.isWithdrawn(login)) return false;
-    return this.#options.broker.access.admits(login);
+    return this.#options.broker.state.access.admits(login);
   }
 
   /** None for a login that is not admitted. */
@@ -65,7 +65,7 @@ export class Gate {
     if (this.#isExpired(login)) return NO_RIGHTS;
     const known = clientId === "" ? this.#withoutClientId.get(login) : undefined;
     if (known !== undefined) return known;
-    const { access } = this.#options.broker;
+    const { access } = this.#options.broker.state;
     const rights = this.admits(login) ? access.rightsOf(login, clientId) : NO_RIGHTS;
     if (clientId === "") this.#withoutClientId.set(login, rights);
     return rights;

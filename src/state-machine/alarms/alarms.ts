@@ -2,10 +2,10 @@
  * The alarm rules, and the state of each topic under each. They see every message as it is applied, so all nodes raise and clear the
  * same alarms at the same entry. Since behaviour 8.
  */
+
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { StoredMessage } from "../effects.js";
-import { COSTS } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, numberOf, openRecord, recordKey, type StateRecord } from "../records/records.js";
@@ -14,7 +14,7 @@ import { alarmTopicOf, type Change, payloadOf } from "./alarm-message.js";
 import * as records from "./alarm-records.js";
 import { AlarmRule, inQueue, Watch } from "./alarm-rule.js";
 import type { AlarmSettings, LastReading, Reading } from "./commands.js";
-import { raisedCost, ruleCost, unsentCost, watchCost } from "./costs.js";
+import { raisedCost, ruleCost, unsentCost, WATCH_BYTES, watchCost } from "./costs.js";
 import { Criteria, isSameKind, keptValue, NO_READING } from "./criteria.js";
 import { GRACE_MS, Hearing } from "./hearing.js";
 
@@ -283,7 +283,7 @@ export class Alarms {
       this.#hearing.read(reader);
     }
     reader.end();
-    waits(COSTS.watch + value.length);
+    waits(WATCH_BYTES + value.length);
     return true;
   }
 

@@ -80,3 +80,6 @@ export type AlarmCommand =
   | RemoveAlarmCommand
   | MuteAlarmCommand
   | ForgetTopicCommand;
+
+/** These decide results, so they change only with a behaviour. */
+export const ALARM_LIMITS = { rulesMax: 1_000, wheresMax: 8, msMax: 3_660 * 24 * 3_600_000 } as const;

@@ -4,17 +4,21 @@ import { SHOWN_TOPIC_CHARACTERS_MAX } from "./alarm-message.js";
 import type { AlarmSettings } from "./commands.js";
 import { VALUE_CHARACTERS_MAX } from "./criteria.js";
 
+/** A rule with its place in the trie and its empty table, and each topic in that table. */
+const RULE_BYTES = 1_200;
+export const WATCH_BYTES = 220;
+
 /** A condition is kept as text, and as a path with up to one step for two characters. */
 export function ruleCost(name: string, { filter, where, when, until }: AlarmSettings): number {
   const conditions = [...where, when, until].reduce((bytes, text) => bytes + 8 * textCost(text), 0);
-  return COSTS.alarmRule + textCost(name) + 2 * textCost(filter) + conditions;
+  return RULE_BYTES + textCost(name) + 2 * textCost(filter) + conditions;
 }
 
 /** One name under one rule. It counts from when the name is known, since nothing can refuse the message that makes the watch. */
 export function watchCost(rule: string, topic: string): number {
   // Removing a rule makes a message for each of its raised alarms at once.
-  const unsent = COSTS.watch + payloadBytes(rule, topic);
-  return COSTS.watch + textCost(topic) + VALUE_CHARACTERS_MAX + unsent + raisedCost(rule, topic);
+  const unsent = WATCH_BYTES + payloadBytes(rule, topic);
+  return WATCH_BYTES + textCost(topic) + VALUE_CHARACTERS_MAX + unsent + raisedCost(rule, topic);
 }
 
 /** The part of `watchCost` that is set aside for the topic and the retained message of the alarm. A large body counts twice. */
@@ -24,7 +28,7 @@ export function raisedCost(rule: string, topic: string): number {
 }
 
 export function unsentCost(payload: string): number {
-  return COSTS.watch + textCost(payload);
+  return WATCH_BYTES + textCost(payload);
 }
 
 function payloadBytes(rule: string, topic: string): number {

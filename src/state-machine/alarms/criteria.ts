@@ -1,10 +1,11 @@
 /** The conditions of an alarm rule, and what they make of a message. The scanner thus decides replicated results. */
+
 import { compared, holds, textAt } from "../../base/fields/scanner.js";
 import { CONDITION_RULE, type Condition, parseCondition } from "../../base/fields/syntax.js";
-import { limits } from "../../base/limits/limits.js";
 import { CLIENTS_PREFIX, isConsumerName, isTopicFilter } from "../../base/topic-names/topic-name.js";
 import type { StoredMessage } from "../effects.js";
 import type { AlarmSettings, Reading } from "./commands.js";
+import { ALARM_LIMITS } from "./commands.js";
 
 export const NO_READING: Reading = Object.freeze({ verdict: "none", value: "" });
 
@@ -104,8 +105,8 @@ export function problemOfAlarm(name: string, settings: AlarmSettings): string | 
     return "filter: '#' stands only as the last level and '+' only as a whole level, in 1 to 1024 bytes";
   if (filter.startsWith("$") && !WATCHED_PREFIXES.some((prefix) => filter.startsWith(prefix)))
     return `filter: of the names under '$', a rule watches only ${WATCHED_PREFIXES.join(" and ")}, so that no alarm can set off another`;
-  if (where.length > limits.alarmWheresMax) return `where: at most ${limits.alarmWheresMax} conditions`;
-  if (forMs > limits.alarmMsMax) return "a rule waits for ten years at most";
+  if (where.length > ALARM_LIMITS.wheresMax) return `where: at most ${ALARM_LIMITS.wheresMax} conditions`;
+  if (forMs > ALARM_LIMITS.msMax) return "a rule waits for ten years at most";
   if (when === "" && until !== "") return "until goes with when; a silence ends with the next message";
   if (when === "" && forMs < 1_000) return "silent: at least 1s";
   try {

@@ -1,4 +1,5 @@
 /** A consumer as the rest of the node may read it, and the rules about it that edges and the machine share. */
+
 import { ADMINS, type Login } from "../../base/access/model.js";
 import type { Rights } from "../../base/access/rights.js";
 import type { AccessRules } from "../../base/access/rules.js";
@@ -11,6 +12,7 @@ import {
   isTopicFilter,
 } from "../../base/topic-names/topic-name.js";
 import type { SessionOwner } from "../effects.js";
+import type { BacklogHold } from "../holdings.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
 /**
@@ -247,4 +249,14 @@ export function problemOfSettings(settings: ConsumerSettings): string | null {
   if (backoffMs.length > limits.consumerBackoffsMax)
     return `backoffSeconds has at most ${limits.consumerBackoffsMax} entries`;
   return filters.map(problemOfFilter).find((problem) => problem !== null) ?? null;
+}
+
+export interface ConsumersView {
+  readonly size: number;
+  byName(name: string): Consumer | undefined;
+  byNumber(number: number): Consumer | undefined;
+  /** Oldest first. */
+  all(): Iterable<Consumer>;
+  /** The messages that retention must keep for them. */
+  holds(): Iterable<BacklogHold>;
 }

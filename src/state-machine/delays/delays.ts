@@ -150,7 +150,10 @@ class OfTopic extends Map<string, Waiting> {
 }
 
 export class Delays {
-  /** Messages whose time came, counted by this process and no part of the state. */
+  /**
+   * Counted by this process as messages become due. `unauthorized`: the publisher had lost its right. `refused`: the topic could not
+   * be made, or retained messages were at their ceiling. `expired`: an occurrence was later than its expiry.
+   */
   readonly tally = { published: 0, unauthorized: 0, refused: 0, expired: 0 };
   readonly quota: DelayQuota;
   /** By number. */

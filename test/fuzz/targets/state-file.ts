@@ -2,12 +2,14 @@
  * The small state of a snapshot (state.bin) and the records in it. Only `snapshot_corrupt`, `store_corrupt` and `store_version` are thrown; a state that
  * loads can be hashed, gone on with, and asked.
  */
+
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
 import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
 import { FatalError } from "../../../src/base/errors.js";
 import { readStateFile, STATE_FILE } from "../../../src/replica/state-file.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
+import { sessionCounts, sharedCounts } from "../../support/counts.js";
 import { ACCESS_WORDS, closedRecords, REVOCATION, recordsIn } from "../closed-machine.js";
 import { goldenCases } from "../golden.js";
 import { presentMachine } from "../present-machine.js";
@@ -59,21 +61,21 @@ function use(machine: Machine): void {
   const before = machine.stateHash();
   must(machine.stateHash() === before, "a hash changes by being asked for");
   if (appliedIndex >= Number.MAX_SAFE_INTEGER - 2) return;
-  const { incarnation, sequence } = machine.lastProposalOf("fuzz");
+  const { incarnation, sequence } = machine.origins.lastOf("fuzz");
   const timeMs = machine.timeMs;
   machine.apply(
     { origin: "fuzz", incarnation, sequence: sequence + 1, timeMs, commands: [{ kind: "tick" }, REVOCATION] },
     appliedIndex + 1,
   );
   // Leases end and delayed publishes are due before these commands.
-  if (machine.consumers.size + machine.delayedCounts().messages > 0) {
+  if (machine.consumers.size + machine.delays.messages > 0) {
     const later = { origin: "fuzz", incarnation, sequence: sequence + 2, timeMs: machine.nextDueMs() };
     machine.apply({ ...later, commands: WORK_COMMANDS }, appliedIndex + 2);
   }
-  machine.listTopics("", null, 10);
-  machine.sessions(0, 10);
-  machine.sessionCounts();
-  machine.sharedCounts();
+  machine.topics.page("", null, 10);
+  machine.sessions.page(0, 10);
+  sessionCounts(machine);
+  sharedCounts(machine);
   machine.takeChanges();
 }
 

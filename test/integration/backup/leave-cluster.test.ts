@@ -18,7 +18,7 @@ it("a message of QoS 2 is stored although its packet identifier was open in the 
   const driver = new Driver();
   const publish = (): string => {
     driver.apply(open("device"));
-    const { number, epoch } = driver.machine.sessionOf("device")!;
+    const { number, epoch } = driver.machine.sessions.byClientId("device")!;
     return driver.result({ ...publishCommand("x"), publisher: number, receipt: { epoch, packetId: 1 } }).kind;
   };
   expect([publish(), publish()]).toEqual(["published", "done"]);

@@ -28,5 +28,5 @@ it.each<[string, string | Uint8Array]>([
   ["two values", '{"name":"one"}{"name":"two"}'],
 ])("%s is 400", async (_name, body) => {
   await expectProblem(await post(body), 400, "invalid_request");
-  expect(host.broker.topics("", null, 10)).toEqual([]);
+  expect(host.broker.topics.page("", null, 10)).toEqual([]);
 });

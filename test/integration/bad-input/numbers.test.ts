@@ -113,7 +113,7 @@ describe("numbers in queries", () => {
         const body = method === "POST" ? { body: "x" } : {};
         await expectProblem(await fetch(url, { method, ...body }), 400, "invalid_request");
       }
-      expect(host.broker.topic("a")?.messages).toBe(1);
+      expect(host.broker.topics.get("a")?.messages).toBe(1);
     },
   );
 });

@@ -139,7 +139,7 @@ it("import tells each line that differs, with commands that work, and a dry run 
   const host = await closedHost();
   const env = { JANGADA_URL: host.url, JANGADA_USER: "root", JANGADA_PASSWORD: PASSWORD };
   const acl = saved("user -o'k\ntopic read home/#\ntopic deny home/safe/#\nuser a/b\npattern write d/%u\n");
-  const filters = (to: string): string[] => host.broker.access.grantsTo(to).map(({ filter }) => filter);
+  const filters = (to: string): string[] => host.broker.state.access.grantsTo(to).map(({ filter }) => filter);
   const dry = await run(["access", "import", "--acl", acl, "--dry-run"], { env });
   expect([String(dry.stdout), filters("a/b")]).toEqual(["would import 0 users and 2 grants\n", []]);
 

@@ -14,7 +14,7 @@ async function tried(line: string, headers: Headers = {}, body?: unknown) {
   onTestFinished(() => host.close());
   await ask(host.url, PUBLISH, {}, "1");
   const answer = await ask(host.url, line, headers, body);
-  return { ...answer, isChanged: host.broker.topic("heat")?.nextOffset !== 1 };
+  return { ...answer, isChanged: host.broker.topics.get("heat")?.nextOffset !== 1 };
 }
 
 it.each<[line: string, cause: string, headers?: Headers, body?: unknown]>([

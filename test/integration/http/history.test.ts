@@ -86,7 +86,7 @@ describe("history", () => {
     const first = await publish("trimmed", "a");
     await publish("trimmed", "b");
     await publish("trimmed", "c");
-    const topic = host.broker.topic("trimmed");
+    const topic = host.broker.topics.get("trimmed");
     const resumedAt = host.broker.head - 1;
     host.broker.store.trim(topic!.id, resumedAt);
     const gap = { after: first, resumedAt: host.broker.eventId(resumedAt) };

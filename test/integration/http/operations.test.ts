@@ -140,10 +140,10 @@ describe("pages of other origins", () => {
     for (const origin of ["https://b.example", "null", "http://127.0.0.1:1"]) {
       await expectProblem(await post(origin), 403, "forbidden");
     }
-    expect(broker.topic("csrf")).toBeUndefined();
+    expect(broker.topics.get("csrf")).toBeUndefined();
     expect((await post("https://a.example")).status).toBe(201);
     expect((await post(url)).status).toBe(201);
-    expect(broker.topic("csrf")?.nextOffset).toBe(2);
+    expect(broker.topics.get("csrf")?.nextOffset).toBe(2);
   });
 
   it.each([
@@ -192,15 +192,11 @@ describe("pages of other origins", () => {
 });
 
 it("a fault of our own is 500, tells nothing, and is in the log", async () => {
-  class Broken extends HttpTestBroker {
-    override topics(): never {
-      throw new Error("/etc/secret");
-    }
-    override submit(): never {
-      throw new Error("/etc/secret");
-    }
-  }
-  const { url, errors } = await host({}, new Broken());
+  const broken = new HttpTestBroker();
+  broken.submit = broken.topics.page = () => {
+    throw new Error("/etc/secret");
+  };
+  const { url, errors } = await host({}, broken);
   const answers = [
     await fetch(`${url}/topics`),
     await fetch(`${url}/topics/a/messages`, { method: "POST", body: "x" }),

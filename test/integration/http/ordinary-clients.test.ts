@@ -120,6 +120,6 @@ describe("an address with a slash too many", () => {
     await post("/topics/a/messages", "x");
     await expectProblem(await fetch(`${host.url}/topics/a/`, { method: "DELETE" }), 404, "not_found");
     await expectProblem(await post("/topics/a/messages/", "x"), 404, "not_found");
-    expect(host.broker.topic("a")).toBeDefined();
+    expect(host.broker.topics.get("a")).toBeDefined();
   });
 });

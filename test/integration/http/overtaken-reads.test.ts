@@ -16,7 +16,7 @@ const publish = async (body: string): Promise<string> =>
 async function overtaken(path: (id: string) => string) {
   const { broker } = host;
   const oldId = await publish("1");
-  const topicId = broker.topic("car/7")!.id;
+  const topicId = broker.topics.get("car/7")!.id;
   broker.store.trim(topicId, broker.head - 1);
   let replaced: Promise<string> | undefined;
   const replace = async () => {
@@ -24,9 +24,9 @@ async function overtaken(path: (id: string) => string) {
     broker.store.trim(topicId, broker.head - 1);
     return id;
   };
-  for (const name of ["history", "messages", "startOfPast"] as const) {
-    const real = broker[name].bind(broker) as (...given: unknown[]) => Promise<never>;
-    const spy = vi.spyOn(broker, name).mockImplementation(async (...given: unknown[]) => {
+  for (const name of ["history", "matching", "startOfPast"] as const) {
+    const real = broker.messages[name].bind(broker.messages) as (...given: unknown[]) => Promise<never>;
+    const spy = vi.spyOn(broker.messages, name).mockImplementation(async (...given: unknown[]) => {
       replaced ??= replace();
       await replaced;
       return real(...given);

@@ -129,7 +129,7 @@ describe.each(["/topics/p%2Fa/messages?", "/topic/messages?topic=p/a&", "/messag
 describe("the last messages", () => {
   it("are not the expired or the trimmed ones, and come in one page", async () => {
     for (const body of ["trimmed", "k1", "k2"]) await publish("brief", body);
-    host.broker.store.trim(host.broker.topic("brief")!.id, host.broker.head - 2);
+    host.broker.store.trim(host.broker.topics.get("brief")!.id, host.broker.head - 2);
     for (let i = 0; i < 3; i += 1) await publish("brief", "expired", "&expires=1");
     await publish("brief", "k3");
     host.broker.timeMs += 1_000;
@@ -178,7 +178,7 @@ describe("before", () => {
     const between = (after: number, before: number): string =>
       `/messages?topic=range&after=${broker.eventId(head + after)}&before=${broker.eventId(head + before)}`;
     expect([await pages(`${between(1, 4)}&limit=1`), await pages(between(3, 2))]).toEqual([["2", "3"], [""]]);
-    broker.store.trim(broker.topic("range")!.id, head + 4);
+    broker.store.trim(broker.topics.get("range")!.id, head + 4);
     expect(await jsonOf(await get(between(1, 3)))).toMatchObject({
       gap: { resumedAt: broker.eventId(head + 2) },
     });
@@ -201,7 +201,7 @@ describe("the messages of filters", () => {
     await publish("cut/a", "1");
     const after = host.broker.eventId(host.broker.head);
     await publish("cut/a", "2");
-    host.broker.store.trim(host.broker.topic("cut/a")!.id, host.broker.head);
+    host.broker.store.trim(host.broker.topics.get("cut/a")!.id, host.broker.head);
     const gap = { after, resumedAt: host.broker.eventId(host.broker.head) };
     expect(await jsonOf(await get(`/messages?topic=cut/+&after=${after}`))).toEqual({
       messages: [],
@@ -253,7 +253,7 @@ describe("the retained messages of filters", () => {
     await publish("fleet/0", "x", "&retain=true");
     const model = host.broker.publishes.at(-1)!;
     for (let i = 1; i < 3_000; i += 1) host.broker.performElsewhere("2", { ...model, topic: `fleet/${i}` });
-    const looks = vi.spyOn(host.broker.machine, "retained");
+    const looks = vi.spyOn(host.broker.machine, "retainedOf");
     expect((await pages("/retained?topic=fleet/+&limit=500")).map(({ length }) => length)).toEqual(
       Array(6).fill(999),
     );
@@ -278,7 +278,7 @@ it.each([
 });
 
 describe.each([
-  ["/messages?last=2&topic=", "messages"],
+  ["/messages?last=2&topic=", "matching"],
   ["/retained?limit=2&topic=", "retainedPage"],
 ] as const)("%s under grants", (route, method) => {
   async function closed() {
@@ -289,8 +289,10 @@ describe.each([
       return outcome === 200 ? [json.messages.map(({ topic }: RecordAnswer) => topic), json.next] : outcome;
     };
     const revokeDuringRead = (...filters: string[]): void => {
-      const original = host.broker[method].bind(host.broker) as (...parts: unknown[]) => never;
-      vi.spyOn(host.broker, method).mockImplementationOnce((...parts: unknown[]) => {
+      const original = host.broker.messages[method].bind(host.broker.messages) as (
+        ...parts: unknown[]
+      ) => never;
+      vi.spyOn(host.broker.messages, method).mockImplementationOnce((...parts: unknown[]) => {
         host.change(...filters.map((filter) => revoke("ann", "read", filter)));
         return original(...parts);
       });

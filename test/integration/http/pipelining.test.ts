@@ -4,8 +4,6 @@
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import type { TopicRef } from "../../../src/state-machine/effects.js";
-import type { ReadPage } from "../../../src/store/message-store.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { RawConnection } from "../../support/raw-http.js";
 
@@ -15,10 +13,14 @@ class WatchedBroker extends HttpTestBroker {
   /** What the next pages wait for. */
   gate: Promise<void> = Promise.resolve();
 
-  override async history(topic: TopicRef, after: number, limit: number): Promise<ReadPage> {
-    this.histories += 1;
-    await this.gate;
-    return super.history(topic, after, limit);
+  constructor() {
+    super();
+    const history = this.messages.history.bind(this.messages);
+    this.messages.history = async (topic, after, limit) => {
+      this.histories += 1;
+      await this.gate;
+      return history(topic, after, limit);
+    };
   }
 }
 

@@ -145,7 +145,7 @@ it("counts expired messages, and includes them on request", async () => {
 it("says where its data begins when retention has cut the range", async () => {
   await report("cut", [0, 1], [60, 2], [120, 3]);
   expect(await client.series("cut", { since: "1d" })).not.toHaveProperty("keptSince");
-  host.broker.store.trim(host.broker.topic("cut")!.id, 1);
+  host.broker.store.trim(host.broker.topics.get("cut")!.id, 1);
   expect(await client.series("cut", { since: "1d" })).toMatchObject({
     keptSince: START_MS + HOUR_MS,
     warnings: [expect.stringContaining("retention has removed")],
@@ -158,7 +158,7 @@ it("reads only the ends of its range when a chart refreshes", async () => {
     host.broker.timeMs += MINUTE_MS;
     await client.publishBatch("busy", Array(1_000).fill("1"));
   }
-  const reads = vi.spyOn(host.broker, "history");
+  const reads = vi.spyOn(host.broker.messages, "history");
   const first = await client.series("busy", { since: "1h", step: "5m" });
   expect(reads.mock.calls.length).toBeGreaterThanOrEqual(20);
   reads.mockClear();

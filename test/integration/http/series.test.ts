@@ -96,7 +96,7 @@ it("equals the same sums over the history", async () => {
         await publish("sums/other", payloads);
       }
       bounds.sort((a, b) => a - b);
-      broker.store.trim(broker.topic(topic)!.id, begin + trimmed);
+      broker.store.trim(broker.topics.get(topic)!.id, begin + trimmed);
       const history = await wholeHistory(topic);
       for (const { stepMs, from, span, last } of asks) {
         const [since, before] = [bounds[from ?? -1], span === undefined ? span : bounds[(from ?? 0) + span]];
@@ -279,8 +279,8 @@ it("stops at the first point too many when the range has no beginning", async ()
 
 /** Runs `deed` after the first page has been read. */
 function duringRead({ broker }: Pick<HttpHost, "broker">, deed: () => unknown) {
-  const history = broker.history.bind(broker);
-  return vi.spyOn(broker, "history").mockImplementationOnce(async (...query) => {
+  const history = broker.messages.history.bind(broker);
+  return vi.spyOn(broker.messages, "history").mockImplementationOnce(async (...query) => {
     const page = await history(...query);
     await deed();
     return page;

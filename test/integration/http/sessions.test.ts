@@ -59,7 +59,7 @@ async function opened(clientId: string, change: Partial<OpenSessionCommand> = {}
 /** Applies a command that came in on another node. */
 function onNode2(command: SessionCommand): CommandResult {
   const { machine } = host.broker;
-  const sequence = machine.lastProposalOf("2").sequence + 1;
+  const sequence = machine.origins.lastOf("2").sequence + 1;
   const timeMs = host.broker.timeMs;
   const envelope = { origin: "2", incarnation: 1, sequence, timeMs, commands: [command] };
   return machine.apply(envelope, machine.appliedIndex + 1).results[0]!;

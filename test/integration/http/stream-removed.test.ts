@@ -42,9 +42,9 @@ it.each(["a member", "an edge"])("%s reports the gap, also after the topic has e
     expect(lines).toEqual([{ gap: { ...gap, nothingLeft: true } }]);
   };
   await cluster.pass(3_600);
-  expect(broker.topic("answer")).toBeDefined();
+  expect(broker.topics.get("answer")).toBeDefined();
   await reportsAll();
-  await cluster.until(() => broker.topic("answer") === undefined);
+  await cluster.until(() => broker.topics.get("answer") === undefined);
   await reportsAll();
 
   await publish("answer", "second");
@@ -53,7 +53,7 @@ it.each(["a member", "an edge"])("%s reports the gap, also after the topic has e
   expect(await dataOf("topic=answer")).toEqual(["second"]);
 
   // The node has forgotten the names of ended topics, so a new one might have been among them.
-  vi.spyOn(life.replica.machine, "forgottenThrough", "get").mockReturnValue(1);
+  vi.spyOn(life.replica.machine.pastTopics, "forgottenThrough", "get").mockReturnValue(1);
   await publish("new", "second");
   expect(await dataOf("topic=new&until=end")).toEqual(["second"]);
 });
@@ -64,8 +64,8 @@ it("the gap comes also when the topic's name is forgotten, and not for a new top
   const { broker } = host;
   const names = Array.from({ length: PAST_TOPICS_MAX + 1 }, (_, nth) => `answers/${nth}`);
   for (const name of names) broker.performElsewhere("2", publishOf(name, "x"));
-  broker.performElsewhere("2", { kind: "end-topics", topics: [...broker.machine.allTopics()] });
-  expect(broker.machine.forgottenThrough).toBe(1);
+  broker.performElsewhere("2", { kind: "end-topics", topics: [...broker.machine.topics.all()] });
+  expect(broker.machine.pastTopics.forgottenThrough).toBe(1);
   const firstEventOf = async (query: string, then = (): unknown => null) => {
     const stream = await StreamClient.open(`${host.url}/stream?until=end&format=raw&${query}`);
     onTestFinished(() => stream.close());

@@ -181,7 +181,7 @@ it("the value is the newest message, or the retained one when that is trimmed or
   await host.broker.advance(6_000);
   expect(await first()).toMatchObject({ retained: true, value: { text: "on" } });
   await publish(host, "lamp", "dim");
-  host.broker.store.trim(host.broker.topic("lamp")!.id, host.broker.head);
+  host.broker.store.trim(host.broker.topics.get("lamp")!.id, host.broker.head);
   expect(await first()).toMatchObject({ retained: true, value: { text: "on" } });
   await publish(host, "lamp", "", "&retain=true");
   expect(await first()).toMatchObject({ retained: false, value: { bytes: 0 } });

@@ -3,10 +3,7 @@ import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import type { TopicView } from "../../../src/broker.js";
 import { AnswerBudget } from "../../../src/protocols/http/answer-budget.js";
-import type { TopicRef } from "../../../src/state-machine/effects.js";
-import type { ReadPage } from "../../../src/store/message-store.js";
 import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
@@ -168,17 +165,20 @@ class RoomyBroker extends HttpTestBroker {
   /** What every topic is said to hold. */
   topicBytes: number | null = null;
 
-  override topic(name: string): TopicView | undefined {
-    this.lookUps += 1;
-    const topic = super.topic(name);
-    return topic === undefined || this.topicBytes === null ? topic : { ...topic, bytes: this.topicBytes };
-  }
-
-  override async history(topic: TopicRef, after: number, limit: number): Promise<ReadPage> {
-    await this.gate;
-    const query = { topics: { ids: [topic.id] }, after, through: this.head };
-    const page = this.store.readRecent({ ...query, messagesMax: limit, bytesMax: limits.historyBytesMax });
-    return page ?? { messages: [], next: after, trimmedThrough: 0 };
+  constructor() {
+    super();
+    const get = this.topics.get.bind(this.topics);
+    this.topics.get = (name) => {
+      this.lookUps += 1;
+      const topic = get(name);
+      return topic === undefined || this.topicBytes === null ? topic : { ...topic, bytes: this.topicBytes };
+    };
+    this.messages.history = async (topic, after, limit) => {
+      await this.gate;
+      const query = { topics: { ids: [topic.id] }, after, through: this.head };
+      const page = this.store.readRecent({ ...query, messagesMax: limit, bytesMax: limits.historyBytesMax });
+      return page ?? { messages: [], next: after, trimmedThrough: 0 };
+    };
   }
 
   /** Holds pages back until the function given back is called. */

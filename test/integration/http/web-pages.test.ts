@@ -36,7 +36,7 @@ it.each<[string, Record<string, string>]>([
   for (const path of ["/topics/missing/stream", "/stream?topic=%23&topic=missing"]) {
     expect((await opened(path, headers)).status).toBe(200);
   }
-  expect(host.broker.topic("missing")).toBeUndefined();
+  expect(host.broker.topics.get("missing")).toBeUndefined();
 });
 
 it("a stream of a topic that is there is opened for any page: its browser keeps the answer from it", async () => {

@@ -149,7 +149,7 @@ it("the subscriptions of a session count when it is resumed", async () => {
 it("kept sessions that are away count as connections for a new one, not for their own clients or a clean one", async () => {
   await set(user("a"), limit("a", { connections: 2 }));
   for (const id of ["one", "two"]) await (await connected(server.port, id, RESUMED)).leave();
-  await until(() => server.broker.sessionsAwayOf("a") === 2);
+  await until(() => server.broker.state.sessions.awayOf("a") === 2);
   await answered("three", RESUMED, "20 03 00 97 00");
   await connected(server.port, "three", CLEAN);
   await answered("one", RESUMED, connack(1));

@@ -45,7 +45,7 @@ describe("taken over (MQTT-3.1.4-3)", () => {
     server.broker.performElsewhere("2", OPEN_ELSEWHERE);
     const client = await resumed();
     await client.expectNothing();
-    expect(server.broker.sessionOf("me")?.owner).toEqual({ node: "1", incarnation: 1 });
+    expect(server.broker.state.sessions.byClientId("me")?.owner).toEqual({ node: "1", incarnation: 1 });
   });
 
   it("what the first connection still has to say counts no more", async () => {
@@ -57,7 +57,7 @@ describe("taken over (MQTT-3.1.4-3)", () => {
     commit();
     await first.expect("e0 01 8e");
     await first.expectClosed();
-    expect(server.broker.sessionOf("me")?.subscriptions).toEqual([]);
+    expect(server.broker.state.sessions.byClientId("me")?.subscriptions).toEqual([]);
   });
 });
 
@@ -67,7 +67,7 @@ describe("ended by others", () => {
     await server.broker.perform({ kind: "displace-session", clientId: "me", forget });
     await client.expect("e0 01 98");
     await client.expectClosed();
-    expect(server.broker.sessionOf("me") === undefined).toBe(forget);
+    expect(server.broker.state.sessions.byClientId("me") === undefined).toBe(forget);
     expect(server.metrics.of("refused kicked")).toBe(1);
   });
 
@@ -85,7 +85,7 @@ describe("ended by others", () => {
     expect(server.edge.kick("me")).toBe(true);
     await client.expect("e0 01 98");
     await client.expectClosed();
-    await until(() => server.broker.sessionOf("me")?.owner === null);
+    await until(() => server.broker.state.sessions.byClientId("me")?.owner === null);
   });
 
   it("a snapshot in place of the state, in which the session is another's: the others stay", async () => {
@@ -110,7 +110,7 @@ describe("the edge stops", () => {
     await client.expect(disconnect);
     await client.expectClosed();
     // The group was told before the edge was done.
-    expect(leaving.broker.sessionOf("me")?.owner).toBeNull();
+    expect(leaving.broker.state.sessions.byClientId("me")?.owner).toBeNull();
   });
 
   it("lets a client in that waits for its session, to tell it", async () => {
@@ -124,6 +124,6 @@ describe("the edge stops", () => {
     await client.expect(connack(0));
     await client.expect("e0 01 8b");
     await stopped;
-    expect(leaving.broker.sessionOf("late")).toBeUndefined();
+    expect(leaving.broker.state.sessions.byClientId("late")).toBeUndefined();
   });
 });

@@ -17,9 +17,9 @@ afterEach(() => server.close());
 
 /** As the leader does it when no message is kept any more. */
 async function end(name: string): Promise<void> {
-  const topic = server.broker.topic(name)!;
+  const topic = server.broker.topics.get(name)!;
   await server.broker.perform({ kind: "end-topics", topics: [topic] });
-  expect(server.broker.topic(name)).toBeUndefined();
+  expect(server.broker.topics.get(name)).toBeUndefined();
 }
 
 it("a session that is there, kept or not", async () => {

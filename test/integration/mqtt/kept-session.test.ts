@@ -245,9 +245,9 @@ it("what retention took before the client came back is told in CONNACK, at most 
   const first = await connected(server.port, "me", KEPT);
   await subscribe(first, "a", 1);
   first.drop();
-  await until(() => server.broker.sessionOf("me")?.owner === null);
+  await until(() => server.broker.state.sessions.byClientId("me")?.owner === null);
   for (const payload of ["1", "2", "3"]) await publish(publisher, "a", payload);
-  server.broker.store.trim(server.broker.topic("a")?.id ?? 0, 2);
+  server.broker.store.trim(server.broker.topics.get("a")?.id ?? 0, 2);
   const second = await RawClient.open(server.port);
   second.send(connectPacket("me", KEPT));
   await second.expect(connack(1, { last: "26 00 0c 'jangada-lost' 00 01 '2'" }));

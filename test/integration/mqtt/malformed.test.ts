@@ -191,7 +191,7 @@ describe("what looks bad and is not", () => {
     client.send(Buffer.concat([publishPacket("$SYS/x", "b", 1), bytes("34 09 00 04 '$SYS' 00 02 'b'")]));
     await client.expect("40 02 00 01 50 02 00 02");
     expect(server.metrics.of("dropped invalid_topic")).toBe(2);
-    expect(server.broker.topics("$", null, 1)).toEqual([]);
+    expect(server.broker.topics.page("$", null, 1)).toEqual([]);
   });
 
   it.each([
@@ -209,7 +209,7 @@ describe("what looks bad and is not", () => {
       client.send(publishPacket(topic, "b", index + 1));
       await client.expect(Buffer.from([0x40, 2, 0, index + 1]));
     }
-    expect(server.broker.topics("\ufeff", null, 1).map(({ name }) => name)).toEqual(["\ufeffa"]);
+    expect(server.broker.topics.page("\ufeff", null, 1).map(({ name }) => name)).toEqual(["\ufeffa"]);
   });
 
   it("a connection without a byte does not hold others up", async () => {

@@ -64,7 +64,7 @@ describe("while the session is not committed", () => {
     client.drop();
     commit();
     await watcher.expect("30 0c 00 05 'wills' 00 'gone'");
-    await until(() => server.broker.sessionOf("brief")?.owner === null);
+    await until(() => server.broker.state.sessions.byClientId("brief")?.owner === null);
   });
 
   it.each([
@@ -146,7 +146,7 @@ describe("the group says no", () => {
   it("and CONNACK would be longer than the client takes: the session is closed again (MQTT-3.1.2-24)", async () => {
     const client = await asked("a", { properties: "27 00 00 00 0f" });
     await client.expectClosed();
-    await until(() => server.broker.sessionOf("a") === undefined);
+    await until(() => server.broker.state.sessions.byClientId("a") === undefined);
     expect(opens()).toBe(1);
   });
 });
@@ -157,7 +157,7 @@ describe("the group says nothing in time", () => {
     const client = await asked("lost", KEPT);
     await client.expect("20 03 00 88 00");
     await client.expectClosed();
-    await until(() => server.broker.sessionOf("lost")?.owner === null);
+    await until(() => server.broker.state.sessions.byClientId("lost")?.owner === null);
   });
 
   it("not one that another connection has by then", async () => {
@@ -168,7 +168,7 @@ describe("the group says nothing in time", () => {
     await second.expect(connack(1));
     await server.broker.perform({ kind: "tick" });
     await second.expectNothing();
-    expect(server.broker.sessionOf("lost")?.owner).not.toBeNull();
+    expect(server.broker.state.sessions.byClientId("lost")?.owner).not.toBeNull();
   });
 
   it("is asked again until it says something", async () => {
@@ -178,6 +178,6 @@ describe("the group says nothing in time", () => {
     server.broker.refusal = "no_leader";
     await client.expectClosed();
     server.broker.refusal = null;
-    await until(() => server.broker.sessionOf("lost")?.owner === null);
+    await until(() => server.broker.state.sessions.byClientId("lost")?.owner === null);
   });
 });

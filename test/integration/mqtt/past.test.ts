@@ -40,7 +40,7 @@ async function publish(topics: string, more: Partial<OutgoingMessage> = {}): Pro
 }
 
 const trim = (topic: string, through: number): void =>
-  server.broker.store.trim(server.broker.topic(topic)!.id, through);
+  server.broker.store.trim(server.broker.topics.get(topic)!.id, through);
 const positions = (packets: readonly IPublishPacket[]): number[] =>
   packets.map(({ payload }) => Number(payload));
 type Filters = string | ISubscription[];
@@ -131,7 +131,7 @@ class Reader {
 
   async leave(): Promise<void> {
     this.send({ cmd: "disconnect" });
-    await until(() => !server.broker.sessionOf("c")?.owner);
+    await until(() => !server.broker.state.sessions.byClientId("c")?.owner);
   }
 }
 
@@ -285,7 +285,7 @@ describe.each([
     await reader.unsubscribe("c");
     await reader.subscribe("a", last(1));
     expect(positions(await reader.rest("b"))).toEqual([1, 2, 4, 5]);
-    await until(() => server.broker.sessionOf("c")!.passes.length === 0);
+    await until(() => server.broker.state.sessions.byClientId("c")!.passes.length === 0);
   });
 
   it("gets the past of each of many SUBSCRIBEs, between ordinary ones", async () => {

@@ -140,7 +140,7 @@ describe("a session that is kept goes on", () => {
     second.send("62 02 00 01 62 02 00 02");
     await second.expect("70 02 00 01 70 02 00 02");
     expect(published()).toEqual(["x", "y"]);
-    await until(() => server.broker.sessionOf("publisher")?.incoming.size === 0);
+    await until(() => server.broker.state.sessions.byClientId("publisher")?.incoming.size === 0);
   });
 
   it("PUBREL whose PUBCOMP was lost is repeated, and that is no error (3.7.2.1)", async () => {

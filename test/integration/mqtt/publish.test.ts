@@ -176,6 +176,6 @@ it("a topic is not made when the node makes none by itself", async () => {
   await until(() => strict.metrics.of("dropped topic_not_found") === 1);
   other.send(publishPacket("missing", "x", 1));
   await other.expect("40 02 00 01");
-  expect(strict.broker.topic("missing")).toBeUndefined();
+  expect(strict.broker.topics.get("missing")).toBeUndefined();
   await strict.close();
 });

@@ -81,7 +81,7 @@ it("are not touched by a message without RETAIN (MQTT-3.3.1-12)", async () => {
 describe("looking for them", () => {
   it("is done once for all SUBSCRIBEs of a chunk, however many there are", async () => {
     await retain("a", "1");
-    const looked = vi.spyOn(server.broker, "retained");
+    const looked = vi.spyOn(server.broker.messages, "retained");
     const rounds = 5_000;
     client.send(
       Buffer.concat([...Array.from({ length: rounds }, () => subscribePacket(1, 0, "#")), bytes("c0 00")]),
@@ -104,8 +104,8 @@ describe("looking for them", () => {
     const clock = new ManualClock();
     const slow = await startMqtt({ clock, broker: server.broker });
     const clients = await Promise.all(["x", "y"].map((id) => RawClient.connected(slow.port, id)));
-    const look = server.broker.retained.bind(server.broker);
-    vi.spyOn(server.broker, "retained").mockImplementation((filters) => {
+    const look = server.broker.messages.retained.bind(server.broker);
+    vi.spyOn(server.broker.messages, "retained").mockImplementation((filters) => {
       clock.spend(50);
       return look(filters);
     });

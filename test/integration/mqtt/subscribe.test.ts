@@ -230,7 +230,7 @@ describe("topics", () => {
   it("are not made by a subscription, which gets what the first publish brings", async () => {
     await subscribe(1, 0, "made/later", "not/+", "$SYS/x");
     await client.expectNothing();
-    expect(server.broker.topics("", null, 10)).toEqual([]);
+    expect(server.broker.topics.page("", null, 10)).toEqual([]);
     await publish("made/later", "x");
     await client.expect("30 0d 00 0a 'made/later' 'x'");
   });

@@ -275,8 +275,8 @@ describe("a connection that the server ends", () => {
     client.send(Buffer.concat([publishPacket("t/1", "x"), bytes("c1 00"), publishPacket("t/2", "x")]));
     await client.expect("e0 01 81");
     await client.expectClosed();
-    await until(() => server.broker.topics("t/", null, 9).length > 0);
-    expect(server.broker.topics("t/", null, 9).map(({ name }) => name)).toEqual(["t/1"]);
+    await until(() => server.broker.topics.page("t/", null, 9).length > 0);
+    expect(server.broker.topics.page("t/", null, 9).map(({ name }) => name)).toEqual(["t/1"]);
   });
 });
 
@@ -307,7 +307,7 @@ describe("DISCONNECT of the client (3.14)", () => {
     await second.expect(connack(0));
     second.send("e0 07 00 05 11 ff ff ff ff");
     await second.expectClosed();
-    await until(() => server.broker.sessionOf("a")?.expirySeconds === 0xffff_ffff);
+    await until(() => server.broker.state.sessions.byClientId("a")?.expirySeconds === 0xffff_ffff);
   });
 
   it("with a reason that clients do not have is closed without a word (MQTT-3.14.2-1)", async () => {

@@ -24,7 +24,7 @@ async function resumed(id = "sleeper"): Promise<RawClient> {
 /** The connection breaks, and the group knows. */
 async function lose(client: RawClient): Promise<void> {
   client.drop();
-  await until(() => server.broker.sessionOf("sleeper")?.owner === null);
+  await until(() => server.broker.state.sessions.byClientId("sleeper")?.owner === null);
 }
 
 describe("a client that comes back", () => {
@@ -83,7 +83,7 @@ describe("a client that comes back", () => {
     await again.expect("50 02 00 09");
     again.send("62 02 00 09");
     await again.expect("70 02 00 09");
-    expect(server.broker.topic("b")?.nextOffset).toBe(1);
+    expect(server.broker.topics.get("b")?.nextOffset).toBe(1);
     // Repeated by who may not have heard the answer on an earlier connection: no error (3.7.2.1).
     again.send("62 02 00 09");
     await again.expect("70 02 00 09");
@@ -147,7 +147,7 @@ describe("a client that comes back", () => {
         again.send("70 02 00 02");
       }
       again.send("40 02 00 03");
-      await until(() => broker.sessionOf("sleeper")?.live.through === 3);
+      await until(() => broker.state.sessions.byClientId("sleeper")?.live.through === 3);
     },
   );
 

@@ -21,7 +21,7 @@ const GONE = publishPacket("wills/m", "gone");
 /** The connection breaks, and the group knows. */
 async function lose(client: RawClient): Promise<void> {
   client.drop();
-  await until(() => server.broker.sessionOf("mortal")?.owner === null);
+  await until(() => server.broker.state.sessions.byClientId("mortal")?.owner === null);
 }
 
 /** Time goes on, and some command brings it to the machine. */

@@ -63,7 +63,7 @@ it("not published after DISCONNECT (MQTT-3.14.4-3)", async () => {
   mortal.send("e0 00");
   await mortal.expectClosed();
   await watcher.expectNothing();
-  await until(() => server.broker.sessionOf("mortal") === undefined);
+  await until(() => server.broker.state.sessions.byClientId("mortal") === undefined);
   expect(server.broker.store.messages).toEqual([]);
 });
 
@@ -75,7 +75,7 @@ it.each(["ends", "breaks"])(
     mortal.send(Buffer.concat([...burst, Buffer.from([0xe0, 0])]));
     if (how === "ends") await mortal.leave();
     else mortal.dropWhenSent();
-    await until(() => server.broker.sessionOf("mortal") === undefined);
+    await until(() => server.broker.state.sessions.byClientId("mortal") === undefined);
     expect(server.broker.store.messages.map(({ topic }) => topic.name)).toEqual(burst.map(() => "burst"));
     await watcher.expectNothing();
   },
@@ -86,7 +86,7 @@ it("at a topic of the broker's own is taken, and goes nowhere", async () => {
   bridge.send(connectWithWill("bridge", "$SYS/broker/uptime", "0"));
   await bridge.expect("20 02 00 00");
   bridge.drop();
-  await until(() => server.broker.sessionOf("bridge") === undefined);
+  await until(() => server.broker.state.sessions.byClientId("bridge") === undefined);
   expect(server.broker.store.messages).toEqual([]);
 });
 

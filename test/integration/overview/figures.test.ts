@@ -143,5 +143,5 @@ it("deleting by prefix refuses a doubtful request, tells of a failure, and takes
   expect(await remove("?prefix=a/")).toMatchObject({ detail: expect.stringContaining("at least 0 of 600") });
   broker.refusal = null;
   expect(await remove("?prefix=a/")).toMatchObject({ topics: 600 });
-  expect(broker.machine.topicCount).toBe(1);
+  expect(broker.machine.topics.size).toBe(1);
 });

@@ -78,9 +78,9 @@ it("a CONNECT that was given up does not wipe the session of a client that has c
   cluster.dial(follower, fresh).connection.abandon();
   await cluster.pass(2_000);
   (await cluster.connect(leader, fresh)).leave();
-  const { number } = leader.broker.sessionOf("door")!;
+  const { number } = leader.broker.state.sessions.byClientId("door")!;
   await heal();
-  expect(leader.broker.sessionOf("door")?.number).toBe(number);
+  expect(leader.broker.state.sessions.byClientId("door")?.number).toBe(number);
 });
 
 it("a flood over a slow link is paused before it can miss its deadlines", async () => {

@@ -28,7 +28,7 @@ async function visit(life: Life, seconds: number): Promise<() => void> {
 }
 
 function endsOfVisit(): boolean[] {
-  const session = cluster.leader.life!.broker.sessionOf("door");
+  const session = cluster.leader.life!.broker.state.sessions.byClientId("door");
   return [
     session === undefined,
     cluster.payloadsOf("will").length > 0,
@@ -70,7 +70,7 @@ it.each(["member", "edge"])("nothing ends early at a quiet %s whose clock is beh
   cluster.send(life, delayed("alarm", 3_000));
   await cluster.request(life, retained("offer", "today", life.broker.nowMs() + 3_100));
   const { replica, broker } = cluster.leader.life!;
-  const hasExpired = (): boolean => replica.machine.retained("offer", broker.nowMs()) === undefined;
+  const hasExpired = (): boolean => replica.machine.retainedOf("offer", broker.nowMs()) === undefined;
   await expectEnds(
     () => [...endsOfVisit(), cluster.payloadsOf("alarm").length > 0, hasExpired()],
     dueMs,

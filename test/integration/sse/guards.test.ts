@@ -57,7 +57,7 @@ it("a retained message that has left the history comes first, although it is new
   await publish("r/b", "kept");
   const id = await publish("r/c&retain=true", "state");
   await publish("r/d&retain=true", "in its place");
-  host.broker.store.trim(host.broker.topic("r/c")!.id, host.broker.positionOf(id));
+  host.broker.store.trim(host.broker.topics.get("r/c")!.id, host.broker.positionOf(id));
   const reader = await stream("topic=r/%23&format=raw&retained=true&last=10");
   await reader.until(({ data }) => data.includes("in its place"));
   expect(reader.data.filter((text) => !text.startsWith("{"))).toEqual(["state", "kept", "in its place"]);

@@ -17,7 +17,7 @@ afterAll(() => Promise.all([host.close(), node.close()]));
 const real = siteAt(() => node.url);
 const { publish, stream, status } = siteAt(() => host.url);
 const trim = (topic: string, id: string): void =>
-  host.broker.store.trim(host.broker.topic(topic)!.id, host.broker.positionOf(id));
+  host.broker.store.trim(host.broker.topics.get(topic)!.id, host.broker.positionOf(id));
 
 describe("a stream from the past", () => {
   it("has the last messages of all its filters, oldest first, and goes on live", async () => {
@@ -124,7 +124,10 @@ describe("a stream's presence", () => {
     const site = siteAt(() => closed.url);
     const holder = await site.stream("presence=on/1", as("ann"));
     expect(await closed.outcome("GET /stream?presence=on/2", as("ann"))).toBe("quota_exceeded");
-    expect(["on/1", "on/2"].map((name) => closed.broker.topic(name) !== undefined)).toEqual([true, false]);
+    expect(["on/1", "on/2"].map((name) => closed.broker.topics.get(name) !== undefined)).toEqual([
+      true,
+      false,
+    ]);
     closed.change(revoke("ann", "write", "on/#"));
     await holder.ended();
     expect(await closed.outcome("GET /stream?presence=on/1", as("ann"))).toBe("not_authorized");

@@ -33,7 +33,7 @@ async function start() {
   const presentAfter = async (ms: number): Promise<string[]> => {
     broker.timeMs += ms;
     await commit({ kind: "tick" });
-    return broker.retained(new FilterSet([{ filter: "#", qos: 0 }])).map(({ topic }) => topic.name);
+    return broker.messages.retained(new FilterSet([{ filter: "#", qos: 0 }])).map(({ topic }) => topic.name);
   };
   return { ...host, commit, passMinute, presentAfter, ids: () => edge.clients().map(({ id }) => id) };
 }

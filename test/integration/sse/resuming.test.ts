@@ -128,7 +128,7 @@ describe("a stream begins", () => {
 describe("trimmed history", () => {
   it("is told as a gap to one who comes with an id, and not to one who asks for the earliest", async () => {
     const ids = await publish("s/trim", ["0", "1", "2"]);
-    const topic = host.broker.topic("s/trim");
+    const topic = host.broker.topics.get("s/trim");
     host.broker.store.trim(topic!.id, host.broker.positionOf(ids[1]!));
     const resumed = await stream("/topics/s%2Ftrim/stream", { "last-event-id": ids[0]! });
     await resumed.count(2);
@@ -284,7 +284,7 @@ describe("filters", () => {
 
   it("make no topic, and get what the first publish brings", async () => {
     const client = await stream("/stream?topic=made/later&topic=not/%23");
-    expect(host.broker.topic("made/later")).toBeUndefined();
+    expect(host.broker.topics.get("made/later")).toBeUndefined();
     await publish("made/later", ["first"]);
     await client.until(({ data }) => data.length === 1);
     expect(client.data.map((data) => JSON.parse(data).payload)).toEqual(["first"]);

@@ -114,7 +114,7 @@ export class AlarmBook {
     }
     if (lacksRoom) return;
     for (const [alarm, owed] of this.#owed) this.#check(owed.length === 0, () => `${alarm} lacks ${owed}`);
-    const retained = this.#machine.retainedMatching([`${ALARMS}#`], 0).map(({ topic }) => topic.name);
+    const retained = this.#machine.retained.matching([`${ALARMS}#`], 0).map(({ topic }) => topic.name);
     this.#check(
       String(retained.sort()) === String(this.raised),
       () => `[${retained}] are retained where [${this.raised}] are raised`,
@@ -122,7 +122,7 @@ export class AlarmBook {
   }
 
   #noteLostNodes(): void {
-    const processes = this.#machine.nodesUp().map(({ node, incarnation }) => `${node}/${incarnation}`);
+    const processes = this.#machine.nodes.up().map(({ node, incarnation }) => `${node}/${incarnation}`);
     if (this.#processes.some((process) => !processes.includes(process))) {
       this.#lostMs = Math.max(this.#lostMs, this.#proposedMs);
       this.troubledMs = this.#world.nowMs;

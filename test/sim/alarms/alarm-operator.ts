@@ -64,7 +64,7 @@ export class AlarmOperator {
 
   async #act(life: Life, name: string): Promise<void> {
     const chance = this.#chance;
-    const rule = life.broker.alarms.get(name);
+    const rule = life.broker.state.alarms.get(name);
     const [what, topic] = [chance.unit(), chance.pick(TOPICS)];
     const forMs = chance.pick([0, 500, 3_000, 60_000]);
     if (rule?.isComplete !== true) await this.#set(life, name, rule?.settings);
@@ -79,12 +79,12 @@ export class AlarmOperator {
   async #set(life: Life, name: string, settings = this.#settings(name)): Promise<void> {
     const { broker, scope } = life;
     if (!(await this.#submit(life, { kind: "set-alarm", name, settings }))) return;
-    const rule = broker.alarms.get(name);
+    const rule = broker.state.alarms.get(name);
     if (rule === undefined) return;
     const { revision } = rule;
     const clock = new SimClock(this.#setting.world, scope, () => 0);
     const { readings } = await survey({ broker, clock } as unknown as HttpContext, rule.settings);
-    const page = { kind: "watch-topics", name, revision, troubleMs: broker.alarms.troubleMs } as const;
+    const page = { kind: "watch-topics", name, revision, troubleMs: broker.state.alarms.troubleMs } as const;
     if (await this.#submit(life, { ...page, readings: readings.slice(0, 2), isLast: false }))
       await this.#submit(life, { ...page, readings: readings.slice(2), isLast: true });
   }

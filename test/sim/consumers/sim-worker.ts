@@ -100,7 +100,8 @@ export class SimWorker {
   }
 
   /** The HTTP edge checks the right before it pulls. */
-  #loginFor({ broker: { access } }: Life, { settings }: Consumer): Login | undefined {
+  #loginFor({ broker }: Life, { settings }: Consumer): Login | undefined {
+    const { access } = broker.state;
     if (this.isCalm || !access.isClosed || this.#chance.of(0.5)) return undefined;
     const login = { ...NO_LOGIN, by: "password", user: USER, revision: access.revision } as const;
     return mayPull(access, login, settings) ? login : undefined;

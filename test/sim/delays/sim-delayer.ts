@@ -104,7 +104,8 @@ export class SimDelayer {
   }
 
   /** An edge checks the right before it submits. */
-  #loginFor({ broker: { access } }: Life, topic: string): Login | undefined {
+  #loginFor({ broker }: Life, topic: string): Login | undefined {
+    const { access } = broker.state;
     const login = { ...NO_LOGIN, by: "password", user: USER, revision: access.revision } as const;
     return access.isClosed && access.rightsOf(login, "").mayWrite(topic) ? login : undefined;
   }

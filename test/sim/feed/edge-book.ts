@@ -47,7 +47,7 @@ export class EdgeBook {
 
   #admit(name: string): void {
     if (this.admitted.has(name)) return;
-    const { incarnation } = this.#machine.lastProposalOf(name);
+    const { incarnation } = this.#machine.origins.lastOf(name);
     this.#world.tell("group", `${name} is admitted as ${incarnation}`);
     this.#world.counts[this.#forgotten.delete(name) ? "edges admitted anew" : "edges admitted"] += 1;
     this.#world.check(
@@ -68,12 +68,12 @@ export class EdgeBook {
 
   #compare(): void {
     const machine = this.#machine;
-    const up = machine.nodesUp().flatMap(({ node }) => (isEdge(node) ? [node] : []));
+    const up = machine.nodes.up().flatMap(({ node }) => (isEdge(node) ? [node] : []));
     const due = [...this.admitted.keys()].sort();
     this.#world.check(String(up.sort()) === String(due), () => `[${up}] are up where [${due}] are admitted`);
     for (const name of this.#forgotten)
       this.#world.check(
-        machine.lastProposalOf(name).incarnation === 0,
+        machine.origins.lastOf(name).incarnation === 0,
         () => `the state keeps the name of ${name}, which is forgotten`,
       );
   }

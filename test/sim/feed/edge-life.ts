@@ -120,7 +120,7 @@ export class EdgeLife implements Life {
 
   /** As the edge itself knows it; 0 while it is not admitted. */
   get incarnation(): number {
-    return this.replica.machine.lastProposalOf(this.id).incarnation;
+    return this.replica.machine.origins.lastOf(this.id).incarnation;
   }
 
   get isFed(): boolean {

@@ -64,7 +64,7 @@ export class Edges {
     this.#startLater(edge.node);
     // A node sees its worker's process end, and does not wait for the leader to miss it.
     const { id, node } = edge;
-    const incarnation = node?.replica.machine.lastProposalOf(id).incarnation ?? 0;
+    const incarnation = node?.replica.machine.origins.lastOf(id).incarnation ?? 0;
     if (node?.scope.alive === true && incarnation !== 0)
       this.#setting.world.after(
         0,

@@ -181,7 +181,7 @@ export class Lulls {
     const { history, profile } = this.#setting;
     const isReady = ({ broker, replica }: Life): boolean =>
       broker.readiness().ready &&
-      broker.access.isClosed === profile.hasUsers &&
+      broker.state.access.isClosed === profile.hasUsers &&
       replica.machine.appliedIndex === history.lastIndex;
     await this.#until(
       "every process serves",

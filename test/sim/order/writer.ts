@@ -65,12 +65,12 @@ export class Writer {
     const id = `${this.name}-${this.#number}`;
     this.#open = { id, life };
     world.tell(this.name, `writes ${id} at n${life.id}`);
-    history.order.sends(this.name, id, life.broker.behaviour >= DEADLINES_SINCE);
+    history.order.sends(this.name, id, life.broker.state.behaviour >= DEADLINES_SINCE);
     const done = (result: CommandResult): void =>
       this.#ends(id, result.kind === "failed" ? result.code : result.kind);
     const read = (): void => {
       cancelWait();
-      life.submit(publishOf("keep/b", id), done, life.broker.access.isClosed ? NO_LOGIN : OPEN_LOGIN);
+      life.submit(publishOf("keep/b", id), done, life.broker.state.access.isClosed ? NO_LOGIN : OPEN_LOGIN);
     };
     const cancelWait = world.after(SILENCE_MS, () => this.#ends(id, "outcome_unknown"));
     world.after(0, read, life.scope);

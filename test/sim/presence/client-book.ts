@@ -66,8 +66,8 @@ export class ClientBook {
   }
 
   #compareRetained(): void {
-    const retained = this.#machine
-      .retainedMatching([`${CLIENTS}#`], this.#machine.timeMs)
+    const retained = this.#machine.retained
+      .matching([`${CLIENTS}#`], this.#machine.timeMs)
       .map(announcementOf);
     const said = retained
       .filter(({ connected }) => connected || !this.#isOn)

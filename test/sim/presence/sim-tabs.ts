@@ -89,9 +89,12 @@ export class SimTabs {
       this.#close(tab);
       if (chance.of(0.3)) this.#openAt(life, tab.topic, graceMs);
     }
-    if (profile.hasUsers && life.broker.access.isClosed && chance.of(0.4)) this.#changeRight(life);
-    if (profile.announcesClients && chance.of(life.broker.announcesClients ? 0.03 : 0.5))
-      life.submit({ kind: "announce-clients", isOn: !life.broker.announcesClients }, () => undefined);
+    if (profile.hasUsers && life.broker.state.access.isClosed && chance.of(0.4)) this.#changeRight(life);
+    if (profile.announcesClients && chance.of(life.broker.state.presences.announcesClients ? 0.03 : 0.5))
+      life.submit(
+        { kind: "announce-clients", isOn: !life.broker.state.presences.announcesClients },
+        () => undefined,
+      );
     const hasTabs = [...this.#open.values()].some((open) => open.life === life && open.stays);
     if (hasTabs && chance.of(0.2)) this.#cutOff(life);
   }
@@ -136,7 +139,8 @@ export class SimTabs {
   }
 
   /** An edge checks the right before it holds. A visitor may write everything. */
-  #loginFor({ broker: { access } }: Life, topic: string): Login {
+  #loginFor({ broker }: Life, topic: string): Login {
+    const { access } = broker.state;
     const user = this.#chance.pick(USERS);
     const login = { ...NO_LOGIN, by: "password", user, revision: access.revision } as const;
     const mayHold = access.isClosed && access.admits(login) && access.rightsOf(login, "").mayWrite(topic);

@@ -98,7 +98,7 @@ export class Caller {
     this.#open.add(attempt);
     world.tell(this.name, `asks ${request.id} at n${life.id}, for ${timeoutMs} ms`);
     life.requests.send(this.#commandOf(request), {
-      login: life.broker.access.isClosed ? NO_LOGIN : OPEN_LOGIN,
+      login: life.broker.state.access.isClosed ? NO_LOGIN : OPEN_LOGIN,
       timeoutMs,
       field: null,
       published(result) {

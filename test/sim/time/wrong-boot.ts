@@ -82,7 +82,7 @@ export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
 
   await datesFollow(0);
   for (const { id, broker } of serving()) {
-    const { calendar } = broker;
+    const { calendar } = broker.state;
     const movedMs = calendar.dateOf(beforeMs) - dateMs;
     world.check(Math.abs(movedMs) < SLACK_MS, () => `time: at ${id}, the past has moved by ${movedMs} ms`);
     world.check(

@@ -107,7 +107,7 @@ export class SimEditor {
   }
 
   #asRead({ broker }: Life, topic: string): Condition {
-    const [present] = broker.retained(new FilterSet([{ filter: topic, qos: 0 }]));
+    const [present] = broker.messages.retained(new FilterSet([{ filter: topic, qos: 0 }]));
     if (present === undefined) return { topic, versions: null, isNegated: true };
     const version = versionOf(broker.eventId(present.position), "an event id");
     return {

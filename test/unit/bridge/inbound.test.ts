@@ -79,7 +79,7 @@ it("stops reading while more messages wait for their commit than its Receive Max
 });
 
 describe("a retained message on a connection that subscribes anew", () => {
-  const retainedAt = (node: BridgeNode) => text(node.driver.machine.retained("jobs/a", 0)!);
+  const retainedAt = (node: BridgeNode) => text(node.driver.machine.retainedOf("jobs/a", 0)!);
 
   async function withUnsent(replay: LinkTerms["replay"]): Promise<BridgeNode> {
     const node = await dialing();

@@ -164,5 +164,5 @@ it("keeps the bytes of its record, and after a restart still knows what it broug
     link: { protocol: "5.0", sinceMs: START_MS },
     counts: { received: 2, refused: 1 },
   });
-  expect(driver.machine.retained("jobs/a", 0)?.publisher).toBe(publisherOf(view()));
+  expect(driver.machine.retainedOf("jobs/a", 0)?.publisher).toBe(publisherOf(view()));
 });

@@ -141,7 +141,7 @@ it("lets no old copy replace a retained message that waits with its topic", asyn
   await node.accept({ replay: "first" });
   node.link.bring("old", { retain: true });
   await node.run();
-  expect(text(node.driver.machine.retained("jobs/a", 0)!)).toBe("new");
+  expect(text(node.driver.machine.retainedOf("jobs/a", 0)!)).toBe("new");
 });
 
 describe.each([
@@ -176,7 +176,7 @@ describe.each([
     await node.accept({ replay: "flagged" });
     for (const topic of ["site/jobs/a", "site/jobs/b"]) node.link.bring("theirs", { topic, retain: true });
     await node.run();
-    const retained = ["jobs/a", "jobs/b"].map((topic) => text(node.driver.machine.retained(topic, 0)!));
+    const retained = ["jobs/a", "jobs/b"].map((topic) => text(node.driver.machine.retainedOf(topic, 0)!));
     expect(retained).toEqual(["ours", "theirs"]);
   });
 });

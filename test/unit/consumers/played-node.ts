@@ -39,7 +39,7 @@ export class Node {
     const { driver, store } = this;
     const isSaturated = () => this.isSaturated;
     const broker = {
-      calendar: driver.machine.calendar,
+      state: driver.machine,
       submit: (command: Command, done: (result: CommandResult) => void) =>
         command.kind === this.refuses
           ? done({ kind: "failed", code: this.refusal })
@@ -52,7 +52,9 @@ export class Node {
       },
       onceDrained: (listener: () => void) => void this.drained.push(listener),
       eventId: (position: number) => `id-${position}`,
-      trimmedThrough: (_: unknown, after: number) => store.trimmedThrough({ accepts: () => true }, after),
+      messages: {
+        trimmedThrough: (_: unknown, after: number) => store.trimmedThrough({ accepts: () => true }, after),
+      },
     };
     this.service = new ConsumerService(
       {
@@ -60,7 +62,7 @@ export class Node {
         config: { autoCreate: true, payloadBytesMax: 1_024 },
         store,
         machine: () => driver.machine,
-        selection: (filters) => ({ accepts: (id) => filters.matches(driver.machine.topicById(id)!.name) }),
+        selection: (filters) => ({ accepts: (id) => filters.matches(driver.machine.topics.byId(id)!.name) }),
         spareBytes: () => this.spareBytes,
         hasMessages: () => this.hasMessages,
         self: () => ({ node: "1", incarnation: 1 }),

@@ -33,7 +33,7 @@ describe("a pull", () => {
       publish("jobs/a", { expiresAtMs: START_MS + 1 }),
       ...jobs("deleted", "trimmed", "b/c", "a"),
     );
-    node.store.trim(node.driver.machine.topicByName("jobs/trimmed")!.id, 3);
+    node.store.trim(node.driver.machine.topics.byName("jobs/trimmed")!.id, 3);
     await node.run({ kind: "delete-topic", topic: "jobs/deleted" });
     await node.put({ filters: ["jobs/+"] });
     await node.pass(1);

@@ -232,5 +232,5 @@ it("deleting the dead letters spares those that were redriven, and the topic goe
   expectStoredWhole(node);
   await node.ack(...receiptsOf(await node.pull(), "done"));
   expect(node.consumer).toMatchObject({ size: 0, counts: { done: 2, dead: 0, lost: 0 } });
-  expect(node.driver.machine.topicByName("$dead/c")).toBeUndefined();
+  expect(node.driver.machine.topics.byName("$dead/c")).toBeUndefined();
 });

@@ -1,15 +1,17 @@
 /** A batch as bytes in each format, its chunk framing, and the writer under it. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
 import { BatchBuffer, chunkOf, NO_BYTES } from "../../../src/protocols/http/stream/chunked.js";
 import { createStreamFormats } from "../../../src/protocols/http/stream/stream-formats.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
-import { Calendar } from "../../../src/state-machine/stream/calendar.js";
+import { Machine } from "../../../src/state-machine/machine.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { anyText } from "../../support/any-text.js";
 
-const calendar = new Calendar();
+const state = new Machine();
+const { calendar } = state;
 const TOPIC = { id: 1, name: 'a/"b"' };
 const EVERYTHING = new FilterSet([{ filter: "#", qos: 0 }]);
 
@@ -34,7 +36,7 @@ function stored(
   };
 }
 
-const styles = createStreamFormats({ calendar, eventId: (position) => `e${position}`, nowMs: () => 5_000 });
+const styles = createStreamFormats({ state, eventId: (position) => `e${position}`, nowMs: () => 5_000 });
 const formats = {
   raw: styles.of({ body: "raw", naming: "none", untilEnd: false }),
   records: styles.of({ body: "json", naming: "none", untilEnd: false }),

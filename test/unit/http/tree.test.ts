@@ -96,7 +96,7 @@ it("a search over many topics lets other work go on", async () => {
     turns += 1;
     ticker = setImmediate(tick);
   });
-  const { topics } = await new Selections({ topicsInOrder: async () => all }, new ManualClock()).of(
+  const { topics } = await new Selections({ inOrder: async () => all }, new ManualClock()).of(
     ALL_RIGHTS,
     "29999",
     false,
@@ -109,7 +109,7 @@ it("a search over many topics lets other work go on", async () => {
 it("reuses a large selection for a short time, only where that is allowed, and never for other rights", async () => {
   const clock = new ManualClock();
   let all = fleet(20_000);
-  const selections = new Selections({ topicsInOrder: async () => all }, clock);
+  const selections = new Selections({ inOrder: async () => all }, clock);
   const count = async (rights: Rights, mayBeStale: boolean): Promise<number> =>
     (await selections.of(rights, "fleet", mayBeStale)).topics.length;
   expect(await count(ALL_RIGHTS, true)).toBe(20_000);

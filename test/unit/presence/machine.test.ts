@@ -50,7 +50,7 @@ describe("a presence", () => {
     expect([step(0, "1", releaseOf(1)), step(60_000, "2", releaseOf(1), releaseOf(1))]).toEqual([[], []]);
     expect(driver.machine.nextDueMs()).toBe(driver.timeMs + 10_000);
     expect([step(9_999, "1", TICK), step(1, "1", TICK), step(60_000, "1", TICK)]).toEqual([[], [""], []]);
-    expect([driver.machine.retainedCount, driver.machine.presences.size]).toEqual([0, 0]);
+    expect([driver.machine.retained.count, driver.machine.presences.size]).toEqual([0, 0]);
   });
 
   it("has no event for a holder that is back within the grace", () => {
@@ -95,7 +95,7 @@ describe("a presence", () => {
     step(0, "1", holdOf("p", 1), publish("p", { retain: true, payload: new Uint8Array(0) }));
     expect(step(0, "1", holdOf("p", 2))).toHaveLength(1);
     step(0, "1", { kind: "delete-topic", topic: "p" }, releaseOf(1), releaseOf(2));
-    expect([step(0, "1", TICK), driver.machine.topicCount, driver.machine.presences.size]).toEqual([
+    expect([step(0, "1", TICK), driver.machine.topics.size, driver.machine.presences.size]).toEqual([
       [],
       0,
       0,
@@ -154,7 +154,7 @@ describe("the announcement of a client", () => {
       ...CLOSE,
       session: 2,
     });
-    const left = driver.machine.retainedMatching(["$clients/#"], START_MS + limits.goneClientMs);
+    const left = driver.machine.retained.matching(["$clients/#"], START_MS + limits.goneClientMs);
     expect(left.map(({ topic }) => topic.name)).toEqual(["$clients/device-0"]);
   });
 });

@@ -1,23 +1,24 @@
 /** A node's holds, against a log whose answers the test gives. */
+
 import { expect, it, vi } from "vitest";
 import { OPEN_LOGIN } from "../../../src/base/access/model.js";
-import { AccessRules } from "../../../src/base/access/rules.js";
 import type { ErrorCode } from "../../../src/base/errors.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import type { AccessListener } from "../../../src/broker.js";
 import type { Done } from "../../../src/replica/submitter.js";
 import { Presences } from "../../../src/services/presences.js";
+import { Machine } from "../../../src/state-machine/machine.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { user } from "../access/changes.js";
 
 /** With `refusal`, the node takes no command. */
 function setUp(refusal?: ErrorCode) {
-  const [clock, access, ended] = [new ManualClock(), new AccessRules(), vi.fn()];
+  const [clock, state, ended] = [new ManualClock(), new Machine(), vi.fn()];
   const pending: [string, Done][] = [];
   const listeners: AccessListener[] = [];
   const presences = new Presences({
     broker: {
-      access,
+      state,
       submit: ({ kind }, done) =>
         refusal ? done({ kind: "failed", code: refusal }) : void pending.push([kind, done]),
       listenToAccess: (it) => void listeners.push(it),
@@ -33,7 +34,7 @@ function setUp(refusal?: ErrorCode) {
       done(code === undefined ? { kind: "done" } : { kind: "failed", code });
       return kind;
     });
-  return { presences, hold, answer, clock, access, listeners, ended };
+  return { presences, hold, answer, clock, access: state.access, listeners, ended };
 }
 
 it("repeats a hold and its release until each is committed", async () => {

@@ -108,7 +108,7 @@ describe("a user with 250 grants", () => {
     const envelope = envelopeOf({ kind: "adopt-behaviour", behaviour: 7 }, RULES, ...transactions);
     replica.apply([{ index: 1, term: 1, data: encodeEnvelope({ ...envelope, sequence: 1 }) }]);
     await replica.rest();
-    expect([replica.machine.delayedCounts().messages, replica.durableIndex]).toEqual([5_000, 1]);
+    expect([replica.machine.delays.messages, replica.durableIndex]).toEqual([5_000, 1]);
   });
 
   it("has delays from an earlier release, which start in less memory than their records take", () => {
@@ -118,7 +118,7 @@ describe("a user with 250 grants", () => {
     driver.checkpoint();
     const given = { heapBytes: 80 * MIB, totalBytes: 64 * MIB };
     const loaded = Machine.load(driver.records(), {}, given);
-    expect(loaded.delayedCounts().bytes).toBeGreaterThan(20 * MIB);
+    expect(loaded.delays.bytes).toBeGreaterThan(20 * MIB);
     expect([canHold(given, driver.machine.size), loaded.stateHash()]).toEqual([
       true,
       driver.machine.stateHash(),

@@ -171,7 +171,7 @@ describe("held messages", () => {
     const names = Object.keys(bytes);
     driver.apply(...readers.map(([user, filter], n) => consumerOf(`c${n}`, { user, filters: [filter] })));
     driver.apply(...[...names, ...names].map((name) => publish(name)));
-    const topicIds = names.map((name) => driver.machine.topicByName(name)!.id);
+    const topicIds = names.map((name) => driver.machine.topics.byName(name)!.id);
     const holds = new SessionHolds(() => driver.machine, systemScheduler);
     await holds.gather(new Map(topicIds.map((id) => [id, driver.machine.head])));
     const ends = [names.length, 2 * names.length];

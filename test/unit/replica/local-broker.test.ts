@@ -84,7 +84,7 @@ class Home {
   }
 
   id(topic: string): number {
-    return this.driver.machine.topicByName(topic)!.id;
+    return this.driver.machine.topics.byName(topic)!.id;
   }
 
   /** Takes everything of a topic that is older than the present. */
@@ -102,7 +102,7 @@ afterEach(async () => {
 
 async function homeWith(recentBytesMax: number): Promise<Home> {
   const home = new Home(recentBytesMax);
-  await home.store.open(EMPTY_MARK, (id) => home.driver.machine.topicById(id)?.ref);
+  await home.store.open(EMPTY_MARK, (id) => home.driver.machine.topics.byId(id)?.ref);
   homes.push(home);
   return home;
 }
@@ -115,7 +115,7 @@ describe.each([
     const home = await homeWith(recentBytesMax);
     const messages = await home.publish("a", "b", "a", "a", "b");
     for (const message of messages) {
-      const found = await home.broker.messageAt(message.topic.id, message.position);
+      const found = await home.broker.messages.at(message.topic.id, message.position);
       expect(show(found!)).toBe(show(message));
     }
   });
@@ -123,26 +123,29 @@ describe.each([
   it("is nothing where there is another topic's, where none is yet, once it is trimmed, and once its topic is gone", async () => {
     const home = await homeWith(recentBytesMax);
     await home.publish("a", "b", "a");
-    expect(await home.broker.messageAt(home.id("a"), 2)).toBeNull();
-    expect(await home.broker.messageAt(home.id("a"), 4)).toBeNull();
+    expect(await home.broker.messages.at(home.id("a"), 2)).toBeNull();
+    expect(await home.broker.messages.at(home.id("a"), 4)).toBeNull();
     await home.trim("a");
-    expect(await home.broker.messageAt(home.id("a"), 1)).toBeNull();
-    expect(await home.broker.messageAt(home.id("b"), 2)).not.toBeNull();
+    expect(await home.broker.messages.at(home.id("a"), 1)).toBeNull();
+    expect(await home.broker.messages.at(home.id("b"), 2)).not.toBeNull();
     home.store.forget(home.id("b"));
-    expect(await home.broker.messageAt(home.id("b"), 2)).toBeNull();
+    expect(await home.broker.messages.at(home.id("b"), 2)).toBeNull();
   });
 });
 
 it("of what is in memory it is given at once", async () => {
   const home = await homeWith(1e6);
   await home.publish("a");
-  expect(home.broker.messageAt(home.id("a"), 1)).toMatchObject({ position: 1 });
+  expect(home.broker.messages.at(home.id("a"), 1)).toMatchObject({ position: 1 });
 });
 
 it("says up to where something was trimmed that the filters match", async () => {
   const home = await homeWith(0);
   const trimmed = (...filters: string[]): number =>
-    home.broker.trimmedThrough(new FilterSet(filters.map((filter) => ({ filter, qos: 1 as const }))), 0);
+    home.broker.messages.trimmedThrough(
+      new FilterSet(filters.map((filter) => ({ filter, qos: 1 as const }))),
+      0,
+    );
   await home.publish("a/1", "a/2", "b/1", "a/1", "b/1");
   expect(trimmed("#")).toBe(0);
   await home.trim("a/1");
@@ -153,7 +156,7 @@ it("says up to where something was trimmed that the filters match", async () => 
   expect(trimmed("a/2", "+")).toBe(0);
   expect(trimmed("a/2", ...Array.from({ length: 20 }, (_, i) => `b/${i}/#`))).toBe(5);
   expect(trimmed()).toBe(0);
-  expect(home.broker.trimmedThrough(new FilterSet([{ filter: "a/+", qos: 1 }]), 4)).toBe(0);
+  expect(home.broker.messages.trimmedThrough(new FilterSet([{ filter: "a/+", qos: 1 }]), 4)).toBe(0);
 });
 
 it.each([

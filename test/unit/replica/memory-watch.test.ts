@@ -159,9 +159,9 @@ describe("a node", () => {
   it("counts the lists of its readers, and refuses a long one without room", () => {
     const { watch, fillTo } = watched();
     fillTo(1.19);
-    const release = watch.holdList(10_000);
-    expect([watch.takesClients, watch.holdList(10_000)]).toEqual([false, null]);
-    expect(watch.holdList(10)).not.toBeNull();
+    const release = watch.reserveList(10_000);
+    expect([watch.takesClients, watch.reserveList(10_000)]).toEqual([false, null]);
+    expect(watch.reserveList(10)).not.toBeNull();
     release?.();
     expect(watch.takesClients).toBe(true);
   });

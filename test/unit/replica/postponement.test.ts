@@ -28,7 +28,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
   const [driver, clock, calendar] = [new Driver(), new ManualClock(), new Calendar()];
   clock.soon = (task) => systemClock.soon(task);
   const { machine } = driver;
-  const resolve = (id: number) => machine.topicById(id)?.ref;
+  const resolve = (id: number) => machine.topics.byId(id)?.ref;
   const store = await opened(new SimulatedDisk(), EMPTY_MARK, { segmentBytes: 2_000, resolve });
   let life: { postponement: Postponement; housekeeping: Housekeeping };
   const home = {
@@ -41,7 +41,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
       return life.postponement.notice;
     },
     get kept() {
-      return store.stats(machine.topicByName("heat")!.id).messages;
+      return store.stats(machine.topics.byName("heat")!.id).messages;
     },
     async apply(...commands: Command[]): Promise<void> {
       calendar.advance(driver.timeMs, Math.max(driver.timeMs + 1, clock.nowMs()));

@@ -59,7 +59,7 @@ class Day {
   size(): { topics: number; bytes: number } {
     this.driver.checkpoint();
     const bytes = this.driver.records().reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-    return { topics: this.driver.machine.topicCount, bytes };
+    return { topics: this.driver.machine.topics.size, bytes };
   }
 
   async #turn(): Promise<void> {

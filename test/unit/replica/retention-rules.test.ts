@@ -29,7 +29,7 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
   const [driver, clock] = [new Driver(), new ManualClock()];
   clock.soon = (task) => systemClock.soon(task);
   const { machine } = driver;
-  const resolve = (id: number) => machine.topicById(id)?.ref;
+  const resolve = (id: number) => machine.topics.byId(id)?.ref;
   const store = await opened(new SimulatedDisk(), EMPTY_MARK, { segmentBytes, resolve });
   const apply = (...commands: readonly Command[]): void => {
     driver.timeMs = clock.nowMs();
@@ -63,7 +63,7 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
   });
   apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, ...changes);
   const offsets = async (topic: string): Promise<number[]> =>
-    (await readAll(store, { topics: { ids: [machine.topicByName(topic)!.id] } })).messages.map(
+    (await readAll(store, { topics: { ids: [machine.topics.byName(topic)!.id] } })).messages.map(
       ({ offset }) => offset,
     );
   return {

@@ -20,7 +20,7 @@ class Told {
       displaced: ({ clientId, epoch, reason }) =>
         this.words.push(`${clientId} of epoch ${epoch} is displaced: ${reason}`),
       assigned: ({ session, items }) => {
-        const { clientId } = script.driver.machine.session(session) ?? { clientId: "?" };
+        const { clientId } = script.driver.machine.sessions.byNumber(session) ?? { clientId: "?" };
         this.words.push(`${clientId} is given ${items.map((it) => `${it.position}q${it.qos}`).join(" ")}`);
       },
     });

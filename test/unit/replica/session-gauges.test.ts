@@ -1,14 +1,15 @@
 /** What GET /metrics says of sessions and shares. */
+
 import { expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import { registerSessionGauges } from "../../../src/replica/gauges.js";
+import { FEATURES } from "../../../src/state-machine/features.js";
 import { open, willOf } from "../state-machine/session-script.js";
 import { ShareScript } from "../state-machine/share-script.js";
 
 it("says what is there, and counts what was dropped", async () => {
   const script = new ShareScript({ sharedOutstandingMax: 1, sharedBacklogMax: 1 });
   const metrics = createMetrics();
-  registerSessionGauges(metrics, () => script.driver.machine);
+  for (const feature of FEATURES) feature.metrics?.(metrics, () => script.driver.machine);
   const lines = async (): Promise<string[]> => {
     const { text } = await metrics.expose();
     return text.split("\n").filter((line) => /^jangada_(sessions|session_sub|wil|sha)/.test(line));

@@ -57,7 +57,7 @@ class Story {
   }
 
   #id(name: string): number {
-    return this.driver.machine.topicByName(name)!.id;
+    return this.driver.machine.topics.byName(name)!.id;
   }
 }
 
@@ -200,5 +200,5 @@ it("goes through many sessions in turns, with the present machine after each", a
   );
   await holds.gather(story.byId({ "t/499/9": 1 }));
   expect(story.yields).toBeGreaterThanOrEqual(2);
-  expect(holds.above(story.driver.machine.topicByName("t/499/9")!.id)).toBe(0);
+  expect(holds.above(story.driver.machine.topics.byName("t/499/9")!.id)).toBe(0);
 });

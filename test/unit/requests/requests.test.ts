@@ -110,7 +110,7 @@ describe("over a broker that the test controls", () => {
       const keyed = { headers: { "idempotency-key": "once" } };
       const first = said(call(host, "now", "timeout=60", keyed));
       await until(() => broker.head === 1);
-      const reading = vi.spyOn(broker, "messageAt").mockReturnValue(new Promise(() => undefined));
+      const reading = vi.spyOn(broker.messages, "at").mockReturnValue(new Promise(() => undefined));
       if (how === "is not committed") broker.holdCommits();
       const repeat = said(call(host, "now", "timeout=1", keyed));
       await until(() => requests.size === 2 && (how === "is not committed" || reading.mock.calls.length > 0));

@@ -245,7 +245,7 @@ describe("after an outage", () => {
     );
     outage(90);
     clock.advance(40_000);
-    expect([told("valve"), driver.machine.delayedCounts().expired]).toEqual([["close 80", "open"], 1]);
+    expect([told("valve"), driver.machine.delays.tally.expired]).toEqual([["close 80", "open"], 1]);
   });
 
   it("one that becomes due just after a full disk has room does not overtake those that waited", () => {

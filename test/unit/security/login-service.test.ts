@@ -1,8 +1,8 @@
 /** What stands between clients and a login service: the check of answers, the time-out, the cache, the throttle and the bounds. */
+
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { placeholderWarnings } from "../../../src/base/access/filters.js";
-import { AccessRules } from "../../../src/base/access/rules.js";
 import { loginLimits } from "../../../src/base/limits/limits.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { loginServiceProblems } from "../../../src/services/overview/problems.js";
@@ -12,6 +12,7 @@ import {
   type LoginServiceOptions,
 } from "../../../src/services/security/service/login-service.js";
 import { ServiceLogins } from "../../../src/services/security/service/service-logins.js";
+import { Machine } from "../../../src/state-machine/machine.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const QUESTION: LoginQuestion = {
@@ -302,13 +303,14 @@ describe("guessing", () => {
 
 it("a cluster with an old member asks no service, says why, and begins by itself after the upgrade", async () => {
   const { service, clock, asked } = staged(byPassword);
-  const access = new AccessRules();
+  const state = new Machine();
+  const { access } = state;
   let isOld = true;
   const submit: ConstructorParameters<typeof ServiceLogins>[1]["submit"] = (command, done) => {
     if (!isOld && command.kind === "change-access") access.advance(command.changes);
     done(isOld ? { kind: "failed", code: "upgrade_pending" } : { kind: "done" });
   };
-  const logins = new ServiceLogins(service, { access, submit }, clock, silentLogger);
+  const logins = new ServiceLogins(service, { state, submit }, clock, silentLogger);
   await expect(logins.logIn(QUESTION)).rejects.toMatchObject({
     code: "not_ready",
     message: /finish the upgrade/,

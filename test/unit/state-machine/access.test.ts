@@ -1,8 +1,10 @@
 /** Changes of access in the state machine: their effect on sessions, their ceilings and their records. */
+
 import { expect, it } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { sessionCounts, sharedCounts } from "../../support/counts.js";
 import { change, EVERY_KIND, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";
@@ -16,7 +18,7 @@ function driverWith(...changes: AccessChange[]): Driver {
 }
 const login = loginOf("a");
 const stretches = ({ machine }: Driver) =>
-  machine.session(1)?.subscriptions.map(({ since, until, within }) => [since, until, within]);
+  machine.sessions.byNumber(1)?.subscriptions.map(({ since, until, within }) => [since, until, within]);
 
 it("a command is taken whole or not at all, and not before behaviour 4", () => {
   expect(new Driver().result(change(user("a")))).toMatchObject({ code: "upgrade_pending" });
@@ -49,16 +51,16 @@ it("a session that is away is out of a share while it may not read it, and its d
     subscribe(1, 1, { filter: "x", share: "s" }),
     close(1, 1, { withWill: true }),
   );
-  expect(driver.machine.sharedCounts().shares).toBe(1);
+  expect(driver.machine.shares.size).toBe(1);
   driver.apply(change(user("a")));
   driver.timeMs += 2_000;
   driver.apply({ kind: "tick" });
-  expect(driver.machine.sharedCounts().shares).toBe(0);
-  expect(driver.machine.sessionCounts()).toMatchObject({ willsDropped: 1, willsPublished: 0 });
+  expect(driver.machine.shares.size).toBe(0);
+  expect(sessionCounts(driver.machine)).toMatchObject({ willsDropped: 1, willsPublished: 0 });
   driver.checkpoint();
   driver.restart();
   driver.apply(change(user("a", "@g")), publishOf("x", "m"));
-  expect(driver.machine.sharedCounts()).toMatchObject({ shares: 1, waiting: 1 });
+  expect(sharedCounts(driver.machine)).toMatchObject({ shares: 1, waiting: 1 });
 });
 
 it("a message of a share goes to another member, also when the revoked one comes back in the same entry", () => {
@@ -67,7 +69,7 @@ it("a message of a share goes to another member, also when the revoked one comes
   driver.apply(open("c", { login }), subscribe(1, 1, share), publishOf("x", "m"));
   driver.apply(open("d", { login: loginOf("b") }), subscribe(2, 1, share));
   driver.apply(change(revoke("a", "read", "x")), open("c", { login }));
-  expect(driver.machine.sessions(0, 2).map(({ shared }) => shared.length)).toEqual([0, 1]);
+  expect(driver.machine.sessions.page(0, 2).map(({ shared }) => shared.length)).toEqual([0, 1]);
 });
 
 it("a new password ends the connection and a login under way, and keeps the session; removing the user ends that too", () => {
@@ -79,7 +81,7 @@ it("a new password ends the connection and a login under way, and keeps the sess
   expect(driver.result(open("c", { login }))).toMatchObject({ code: "login_failed" });
   expect(stretches(driver)).toEqual([[0, Infinity, undefined]]);
   driver.apply(change({ op: "remove-user", name: "a" }));
-  expect(driver.machine.session(1)).toBeUndefined();
+  expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
 });
 
 it("wildcards that each stand for many grants have a ceiling", () => {
@@ -105,7 +107,7 @@ it("the records are what they were, and give the state that they were written fr
   expect(driver.records().map(({ key, value }) => ({ key, value: Buffer.from(value) }))).toEqual(golden);
   const loaded = Machine.load(golden.reverse());
   expect(loaded.stateHash()).toBe(driver.machine.stateHash());
-  expect(loaded.session(1)).toMatchObject({
+  expect(loaded.sessions.byNumber(1)).toMatchObject({
     login: TOKEN,
     passes: [{ subscriptions: [{ within: ["d/t/#"] }] }],
   });

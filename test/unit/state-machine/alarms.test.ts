@@ -1,7 +1,8 @@
 /** Alarms in the machine. A name in brackets is that of a public report about the same trouble in another system. */
+
 import { describe, expect, it } from "vitest";
-import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { ALARM_LIMITS } from "../../../src/state-machine/alarms/commands.js";
 import { ALARMS_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { AlarmSettings, Command, LastReading } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
@@ -98,7 +99,7 @@ class Cluster extends Driver {
   }
 
   get retained(): string[] {
-    return this.machine.retainedMatching(["$alarms/#"], this.timeMs).map(({ topic }) => topic.name);
+    return this.machine.retained.matching(["$alarms/#"], this.timeMs).map(({ topic }) => topic.name);
   }
 }
 
@@ -145,12 +146,12 @@ describe("a silence", () => {
 
   it("outlasts a topic that retention has ended, but not one that is forgotten or deleted", () => {
     const cluster = new Cluster(QUIET, reports(1), reports(1, "d/2"), reports(1, "d/3"));
-    const { id, newestPosition } = cluster.machine.topicByName("d/1")!;
+    const { id, newestPosition } = cluster.machine.topics.byName("d/1")!;
     cluster.apply(
       { kind: "end-topics", topics: [{ id, newestPosition }] },
       { kind: "delete-topic", topic: "d/2" },
     );
-    expect(cluster.machine.topicByName("d/1")).toBeUndefined();
+    expect(cluster.machine.topics.byName("d/1")).toBeUndefined();
     expect(cluster.pass(3 * HOUR).news()).toEqual(["raised d/1", "raised d/3"]);
     expect(cluster.news({ kind: "forget-topic", name: "quiet", topic: "d/3" })).toEqual(["cleared d/3"]);
     expect(cluster.pass(9 * HOUR).news()).toEqual([]);
@@ -402,7 +403,7 @@ describe("a rule", () => {
     expect([...cluster.machine.holdings.all()]).toMatchObject([{ user: "plain", topics: 3, retained: 1 }]);
     expect(cluster.machine.holdings.of("plain").topicMemory).toBeGreaterThan(9_000);
     cluster.apply({ kind: "remove-alarm", name: "hot" }, { kind: "remove-alarm", name: "quiet" });
-    for (const { name: topic } of [...cluster.machine.allTopics()])
+    for (const { name: topic } of [...cluster.machine.topics.all()])
       cluster.apply({ kind: "delete-topic", topic });
     expect([...cluster.machine.holdings.all()]).toEqual([]);
   });
@@ -422,7 +423,7 @@ describe("a rule", () => {
 
   it("may be replaced at the limit of rules, and not added", () => {
     const cluster = new Cluster(
-      ...Array.from({ length: limits.alarmRulesMax }, (_, n) => set(`r${n}`, { when: "> 1" })),
+      ...Array.from({ length: ALARM_LIMITS.rulesMax }, (_, n) => set(`r${n}`, { when: "> 1" })),
     );
     expect(cluster.apply(HOT, set("r0", { when: "> 2" })).results).toMatchObject([
       { code: "too_many_alarms" },
@@ -451,7 +452,7 @@ it.each(Array.from({ length: sample(10, 300) }, (_, n) => n + 1))(
       ...Array(12).fill(() => reports(chance.pick([1, 4, 9, "é\ud800"]), topic())),
       () => set(name(), settings()),
       () => {
-        const [rule, last] = [running.machine.alarms.get(name()), running.machine.topicByName(topic())];
+        const [rule, last] = [running.machine.alarms.get(name()), running.machine.topics.byName(topic())];
         const sinceMs = running.timeMs - chance.pick([0, 300, 2_500, 9_000]);
         const reading = {
           topic: last?.name ?? "d/1",

@@ -48,7 +48,7 @@ const speaker = fc.record({ clientId, age: fc.constantFrom(0, 0, 0, 0, 1) });
 type Speaker = { readonly clientId: string; readonly age: number };
 
 function who(machine: Machine, { clientId: id, age }: Speaker): { session: number; epoch: number } {
-  const session = machine.sessionOf(id);
+  const session = machine.sessions.byClientId(id);
   return { session: session?.number ?? 99, epoch: Math.max(0, (session?.epoch ?? 1) - age) };
 }
 
@@ -119,7 +119,7 @@ const acknowledging = late(
     received: fc.array(part, { maxLength: 2 }),
   }),
   (machine, it) => {
-    const session = machine.sessionOf(it.speaker.clientId);
+    const session = machine.sessions.byClientId(it.speaker.clientId);
     const pass = it.ofPass ? session?.passes[0] : undefined;
     const from = pass?.through ?? session?.live.through ?? 0;
     const to = pass?.asOf ?? machine.head;
@@ -141,7 +141,7 @@ const operating: fc.Arbitrary<Late> = fc.oneof(
   late(fc.record({ node: fc.constantFrom("1", "2"), age: fc.constantFrom(0, 0, 1) }), (machine, it) => ({
     kind: "node-down",
     node: it.node,
-    incarnation: Math.max(0, machine.lastProposalOf(it.node).incarnation - it.age),
+    incarnation: Math.max(0, machine.origins.lastOf(it.node).incarnation - it.age),
   })),
   late(fc.constantFrom("", "host:1883"), (_, mqtt) => ({ kind: "node-up", mqtt })),
   late(topic, (_, it) => ({ kind: "delete-topic", topic: it })),

@@ -1,9 +1,11 @@
 /** Delayed publishes in the state machine, since behaviour 6. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type AccessChange, type Login, NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
 import type { Command, DelayCommand } from "../../../src/state-machine/command.js";
 import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
+import { delayedCounts } from "../../support/counts.js";
 import { recordsOf } from "../../support/kept-records.js";
 import { change, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -41,7 +43,7 @@ it("gets its position when it is due, once, with all that it was given", () => {
   const result = driver.result(delayOf("t", "k", { expirySeconds: 60, publisher: 9 }, message));
   const dueMs = START_MS + 1_000;
   expect(result).toEqual({ kind: "delayed", topic: "t", key: "k", dueMs, count: 1, replayed: false });
-  expect([driver.machine.nextDueMs(), driver.machine.topicCount]).toEqual([dueMs, 0]);
+  expect([driver.machine.nextDueMs(), driver.machine.topics.size]).toEqual([dueMs, 0]);
   driver.apply(publishOf("other", "first"));
   driver.checkpoint();
   driver.restart();
@@ -57,7 +59,7 @@ it("gets its position when it is due, once, with all that it was given", () => {
       expiresAtMs: timestampMs + 60_000,
     },
   ]);
-  expect(driver.machine.retained("t", timestampMs)?.position).toBe(2);
+  expect(driver.machine.retainedOf("t", timestampMs)?.position).toBe(2);
   expect([tickAt(driver, 6_000), driver.machine.nextDueMs()]).toEqual([[], 0]);
 });
 
@@ -186,7 +188,7 @@ describe("refusals", () => {
     const driver = started({ topicsMax: 1 });
     driver.apply(delayOf("a", "1"), delayOf("b", "2"), delayOf("a", "3"));
     expect(payloadsAt(driver, 1_000)).toEqual(["1", "3"]);
-    expect(driver.machine.delayedCounts()).toEqual({
+    expect(delayedCounts(driver.machine)).toEqual({
       messages: 0,
       bytes: 0,
       topics: 0,
@@ -231,7 +233,7 @@ describe("rights", () => {
     driver.restart();
     driver.apply(command);
     expect(payloadsAt(driver, 1_000)).toEqual(isPublished ? ["k"] : []);
-    expect(driver.machine.delayedCounts()).toMatchObject({ messages: 0, unauthorized: Number(!isPublished) });
+    expect(delayedCounts(driver.machine)).toMatchObject({ messages: 0, unauthorized: Number(!isPublished) });
   });
 
   it("are judged with the client id both times, without a session", () => {

@@ -19,7 +19,7 @@ const topicsOf = (applied: Applied): string[] => appended(applied).map(({ topic 
 
 /** From a node of its own, so that the driver's sequences go on. */
 function onFullDisk(driver: Driver, ...commands: Command[]): Applied {
-  const sequence = driver.machine.lastProposalOf("9").sequence + 1;
+  const sequence = driver.machine.origins.lastOf("9").sequence + 1;
   return driver.applyEnvelope({
     origin: "9",
     incarnation: 1,
@@ -56,7 +56,7 @@ describe("without room", () => {
       ["done", "done", "done"],
     ]);
     // Sessions end all the same, because their backlog may be what fills the disk.
-    expect([driver.machine.sessionCounts().sessions, driver.machine.nextDueMs(false)]).toEqual([0, 0]);
+    expect([driver.machine.sessions.size, driver.machine.nextDueMs(false)]).toEqual([0, 0]);
     const hash = driver.machine.stateHash();
     driver.checkpoint();
     driver.restart();
@@ -64,8 +64,8 @@ describe("without room", () => {
     driver.timeMs += 120_000;
     expect(topicsOf(onFullDisk(driver, TICK))).toEqual([]);
     expect(topicsOf(driver.apply(TICK))).toEqual(["first", "second", "late-will", "will", "here"]);
-    expect(driver.machine.retained("will", driver.timeMs)?.expiresAtMs).toBe(driver.timeMs + 60_000);
-    expect([driver.machine.sessionCounts().willsPublished, driver.machine.nextDueMs()]).toEqual([2, 0]);
+    expect(driver.machine.retainedOf("will", driver.timeMs)?.expiresAtMs).toBe(driver.timeMs + 60_000);
+    expect([driver.machine.wills.published, driver.machine.nextDueMs()]).toEqual([2, 0]);
   });
 
   it("a will still comes before its client's next connection", () => {
@@ -75,8 +75,8 @@ describe("without room", () => {
     onFullDisk(driver, close(1, 1, { withWill: true }));
     onFullDisk(driver, connect, publishOf("plug/state", "online", {}, { retain: true }));
     expect(topicsOf(driver.apply(TICK))).toEqual([]);
-    expect(String(driver.machine.retained("plug/state", 0)?.payload)).toBe("online");
-    expect(driver.machine.sessionCounts().willsPublished).toBe(1);
+    expect(String(driver.machine.retainedOf("plug/state", 0)?.payload)).toBe("online");
+    expect(driver.machine.wills.published).toBe(1);
   });
 });
 

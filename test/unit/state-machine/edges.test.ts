@@ -9,7 +9,7 @@ import { open, willOf } from "./session-script.js";
 const EDGE = "edge-a";
 const admit = (name = EDGE): Command => ({ kind: "admit-edge", name });
 const down = (incarnation: number): Command => ({ kind: "node-down", node: EDGE, incarnation });
-const incarnationOf = ({ machine }: Driver, name = EDGE): number => machine.lastProposalOf(name).incarnation;
+const incarnationOf = ({ machine }: Driver, name = EDGE): number => machine.origins.lastOf(name).incarnation;
 const edgeKeys = (driver: Driver): string[] =>
   driver.records().flatMap(({ key }) => (key.includes(EDGE) ? [key] : []));
 
@@ -28,7 +28,7 @@ describe("admitting an edge", () => {
   it("lists it as up, without an address for other nodes' clients", () => {
     const { driver, incarnation } = withEdge();
     expect(incarnation).toBeGreaterThan(0);
-    expect(driver.machine.nodesUp()).toEqual([{ node: EDGE, incarnation, mqtt: "", sessions: 0 }]);
+    expect(driver.machine.nodes.up()).toEqual([{ node: EDGE, incarnation, mqtt: "", sessions: 0 }]);
   });
 
   it("changes nothing the second time, also after a restart", () => {
@@ -37,8 +37,8 @@ describe("admitting an edge", () => {
     driver.checkpoint();
     driver.restart();
     expect(driver.apply(admit())).toMatchObject({ results: [{ kind: "done" }], effects: [] });
-    expect(driver.machine.lastProposalOf(EDGE)).toEqual({ incarnation, sequence: 1 });
-    expect(driver.machine.sessionOf("a")?.owner).toEqual({ node: EDGE, incarnation });
+    expect(driver.machine.origins.lastOf(EDGE)).toEqual({ incarnation, sequence: 1 });
+    expect(driver.machine.sessions.byClientId("a")?.owner).toEqual({ node: EDGE, incarnation });
   });
 
   it("takes a worker too, and gives each its own incarnation", () => {
@@ -50,7 +50,7 @@ describe("admitting an edge", () => {
   it.each(["", "2", "edge-", "edge-a/b", `edge-${"a".repeat(101)}`])("is refused for the name %j", (name) => {
     const driver = new Driver();
     expect(driver.result(admit(name))).toMatchObject({ kind: "failed", code: "invalid_request" });
-    expect(driver.machine.nodesUp()).toEqual([]);
+    expect(driver.machine.nodes.up()).toEqual([]);
   });
 
   it("must come before its first batch", () => {
@@ -70,8 +70,8 @@ describe("an edge that is declared down", () => {
     expect(story(driver.apply(down(incarnation)))).toBe("");
     driver.checkpoint();
     expect(edgeKeys(driver)).toEqual([]);
-    expect(driver.machine.nodesUp()).toEqual([]);
-    expect(driver.machine.sessionOf("a")).toMatchObject({ owner: null });
+    expect(driver.machine.nodes.up()).toEqual([]);
+    expect(driver.machine.sessions.byClientId("a")).toMatchObject({ owner: null });
   });
 
   it("has no batch applied any more, before or after it is admitted anew", () => {

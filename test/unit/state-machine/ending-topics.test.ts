@@ -17,11 +17,11 @@ beforeEach(() => {
 
 /** What the leader proposes when no message of these is kept any more. */
 function end(...names: string[]): string {
-  const topics = names.flatMap((name) => driver.machine.topicByName(name) ?? []);
+  const topics = names.flatMap((name) => driver.machine.topics.byName(name) ?? []);
   return story(driver.apply({ kind: "end-topics", topics }));
 }
 
-const names = (): string[] => driver.machine.listTopics("", null, 100).map(({ name }) => name);
+const names = (): string[] => driver.machine.topics.page("", null, 100).map(({ name }) => name);
 const create = (topic: string): Command => ({
   kind: "create-topic",
   topic,
@@ -46,7 +46,7 @@ describe("a topic ends", () => {
 
   it("not when something was published since the leader looked", () => {
     driver.apply(publishOf("a", "x"));
-    const before = driver.machine.topicByName("a")!;
+    const before = driver.machine.topics.byName("a")!;
     const topics = [{ id: before.id, newestPosition: before.newestPosition }];
     driver.apply(publishOf("a", "y"));
     expect(story(driver.apply({ kind: "end-topics", topics }))).toBe("");
@@ -85,7 +85,7 @@ describe("a topic ends", () => {
     expect(end("a")).toBe("");
     driver.timeMs += limits.idempotencyAgeMs;
     expect(end("a")).toBe("~a");
-    expect(driver.machine.retainedCount).toBe(0);
+    expect(driver.machine.retained.count).toBe(0);
   });
 });
 
@@ -122,7 +122,7 @@ it("of very many that ended the latest are remembered by name, of the others the
     return topics;
   };
   end(...publish(0, PAST_TOPICS_MAX - 1));
-  expect(driver.machine.forgottenThrough).toBe(0);
+  expect(driver.machine.pastTopics.forgottenThrough).toBe(0);
   end(...publish(PAST_TOPICS_MAX, 5));
   const hash = driver.machine.stateHash();
   driver.checkpoint();
@@ -130,7 +130,7 @@ it("of very many that ended the latest are remembered by name, of the others the
   const { machine } = driver;
   expect(machine.stateHash()).toBe(hash);
   // "first" and four of the replies are forgotten.
-  expect(machine.forgottenThrough).toBe(7);
+  expect(machine.pastTopics.forgottenThrough).toBe(7);
   expect([machine.pastThrough(["first"]), machine.pastThrough(["reply/3"])]).toEqual([0, 0]);
   expect(machine.pastThrough(["reply/4"])).toBe(8);
   expect(appended(driver.apply(publishOf("new", "x")))).toMatchObject([{ offset: 3 }]);
@@ -147,7 +147,7 @@ it("since behaviour 7 a forgotten name is still told from a new one", () => {
   driver.restart();
   const { machine } = driver;
   expect([machine.stateHash(), machine.size.outsideBytes]).toEqual(before);
-  expect(machine.forgottenThrough).toBe(PAST_TOPICS_MAX);
+  expect(machine.pastTopics.forgottenThrough).toBe(PAST_TOPICS_MAX);
   expect(topics.filter((topic, nth) => machine.pastThrough([topic]) !== nth + 1)).toEqual([]);
   expect(topics.filter((topic) => machine.pastThrough([`${topic}0000x`]) !== 0)).toEqual([]);
 });

@@ -1,4 +1,5 @@
 /** What the machine counts to each user, and which user loses at its limits. */
+
 import { readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -6,6 +7,7 @@ import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { sharedCounts } from "../../support/counts.js";
 import { delayOf } from "./delay-script.js";
 import type { Driver } from "./driver.js";
 import { publish } from "./fleet-commands.js";
@@ -31,7 +33,7 @@ describe("a full table of idempotency keys", () => {
     ]);
     driver.timeMs += 1_000;
     driver.apply({ kind: "tick" });
-    expect(driver.machine.idempotencyKeyCount).toBe(0);
+    expect(driver.machine.idempotency.size).toBe(0);
   });
 
   it("forgets the oldest of all while an older member may be in the cluster", () => {
@@ -59,8 +61,8 @@ describe("the shares of all users", () => {
       ...times(30, () => publish("ana")),
       ...times(10, () => publish("greedy")),
     );
-    expect([...driver.machine.shares.values()].at(-1)?.backlog.size).toBe(30);
-    const { waiting, lost } = driver.machine.sharedCounts();
+    expect([...driver.machine.shares.byNumber.values()].at(-1)?.backlog.size).toBe(30);
+    const { waiting, lost } = sharedCounts(driver.machine);
     expect(waiting).toBeLessThanOrEqual(100);
     expect(waiting + lost).toBe(430);
   });
@@ -69,7 +71,7 @@ describe("the shares of all users", () => {
     const driver = withUsers({ sharedHeldMax: 20 });
     join(driver);
     driver.apply(publish("greedy"), publish("ana"));
-    expect(driver.machine.session(2)?.shared).toHaveLength(1);
+    expect(driver.machine.sessions.byNumber(2)?.shared).toHaveLength(1);
   });
 });
 
@@ -99,7 +101,7 @@ it("counts wills, delayed messages, presences and announcements to the user that
     sessions: 0,
   });
   driver.apply(
-    ...[...driver.machine.allTopics()].map(({ name }): Command => ({ kind: "delete-topic", topic: name })),
+    ...[...driver.machine.topics.all()].map(({ name }): Command => ({ kind: "delete-topic", topic: name })),
   );
   expect([...driver.machine.holdings.all()]).toEqual([]);
 });
@@ -116,7 +118,7 @@ it("decides the same after a restart at any point, and its sums stay those of th
     (user, n) => consumerOf(`t${n}`, { workers: [user] }),
     (user, n) => open(user, { login: loginOf(user), cleanStart: n === 0, will: willOf(`t${n}`) }),
     (user, n, machine) => {
-      const { number = 0, epoch = 0 } = machine.sessionOf(user) ?? {};
+      const { number = 0, epoch = 0 } = machine.sessions.byClientId(user) ?? {};
       return n === 0
         ? close(number, epoch)
         : subscribe(number, epoch, { filter: "#" }, { filter: "#", share: `g${n}` });
@@ -156,7 +158,7 @@ it("decides the same after a restart at any point, and its sums stay those of th
       for (const { machine } of [running, restarted]) {
         const total = (of: "topics" | "delayMemory") =>
           [...machine.holdings.all()].reduce((sum, it) => sum + it[of], 0);
-        expect(total("topics")).toBe(machine.topicCount + machine.expectedTopicCount);
+        expect(total("topics")).toBe(machine.topics.size + machine.topics.expectedCount);
         expect(total("delayMemory")).toBe(machine.memoryParts.delayMemory);
       }
     }),

@@ -114,7 +114,7 @@ function filled(load: (n: number) => Command[]): { machine: Machine; stores: unk
   const { machine } = driver;
   while (machine.nextDueMs() === 1) driver.apply({ kind: "tick" });
   machine.takeChanges();
-  const table = new TopicTable((id) => machine.topicById(id)?.ref, 0);
+  const table = new TopicTable((id) => machine.topics.byId(id)?.ref, 0);
   const index = new GrowingIndex();
   const block = {
     offset: 0,
@@ -125,7 +125,7 @@ function filled(load: (n: number) => Command[]): { machine: Machine; stores: unk
     lastPosition: 1,
     newestTimestampMs: START_MS,
   };
-  for (const { id } of machine.allTopics()) {
+  for (const { id } of machine.topics.all()) {
     table.countBlock(table.found(id)!, block, START_MS);
     index.addBlock({ ...block, topicId: id });
   }
@@ -152,7 +152,7 @@ describe.each(Object.entries(LOADS))("the memory of %s", (title, load) => {
     const { memoryBytes, outsideBytes } = driver.machine.size;
     driver.checkpoint();
     expect(Machine.load(driver.records()).size).toMatchObject({ memoryBytes, outsideBytes });
-    for (const { clientId } of driver.machine.sessions(0, 50))
+    for (const { clientId } of driver.machine.sessions.page(0, 50))
       driver.apply({ kind: "displace-session", clientId, forget: true });
     for (const { topic, key } of driver.machine.delayed()) driver.apply({ kind: "cancel-delay", topic, key });
     for (const { number: consumer } of [...driver.machine.consumers.all()])
@@ -163,7 +163,7 @@ describe.each(Object.entries(LOADS))("the memory of %s", (title, load) => {
     // Displaced connections are remembered for a while, for their last words. A transaction's key belongs to no topic, and goes by age.
     driver.timeMs += title === "keys of transactions" ? 25 * 3_600_000 : 60_000;
     driver.apply({ kind: "tick" });
-    for (const { name: topic } of [...driver.machine.allTopics()])
+    for (const { name: topic } of [...driver.machine.topics.all()])
       driver.apply({ kind: "delete-topic", topic });
     expect(driver.machine.size).toMatchObject({ memoryBytes: 0, outsideBytes: 0 });
   });

@@ -82,7 +82,7 @@ export function upkeptDriver(): Driver {
   driver.apply({ kind: "genesis", streamTag: "k3x9" }, { kind: "adopt-behaviour", behaviour: 2 });
   driver.apply({ kind: "create-topic", topic: "made", retention: { bytes: 1024 }, ifMissing: false });
   driver.apply(publishOf("reply/1", "x"), publishOf("reply/2", "y"), publishOf("reply/2", "z"));
-  const topics = driver.machine.listTopics("reply/", null, 9);
+  const topics = driver.machine.topics.page("reply/", null, 9);
   driver.apply({ kind: "end-topics", topics });
   driver.apply(publishOf("reply/2", "again"));
   return driver;

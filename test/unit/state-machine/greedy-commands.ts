@@ -163,7 +163,7 @@ export class Greedy {
       name: "quiet",
       revision: this.#machine.alarms.get("quiet")?.revision ?? 0,
       troubleMs: 0,
-      readings: Array.from(this.#machine.allTopics(), ({ name: topic }) => ({
+      readings: Array.from(this.#machine.topics.all(), ({ name: topic }) => ({
         topic,
         position: 0,
         sinceMs: this.#machine.timeMs,
@@ -219,7 +219,7 @@ export class Greedy {
   }
 
   #connection(): [session: number, epoch: number] {
-    const session = this.#machine.sessionOf(`c${this.#chance.whole(0, 5)}`);
+    const session = this.#machine.sessions.byClientId(`c${this.#chance.whole(0, 5)}`);
     return [session?.number ?? 0, session?.epoch ?? 0];
   }
 

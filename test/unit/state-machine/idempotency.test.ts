@@ -65,13 +65,13 @@ describe("an idempotency key", () => {
     expect(driver.result(keyed("a", "k"))).toMatchObject({ replayed: true });
     driver.timeMs += 1;
     expect(driver.result(keyed("a", "k", "other"))).toEqual(isNew);
-    expect(driver.machine.idempotencyKeyCount).toBe(1);
+    expect(driver.machine.idempotency.size).toBe(1);
   });
 
   it("is forgotten with its topic", () => {
     const driver = new Driver();
     driver.apply(keyed("a", "k"), keyed("b", "k"), { kind: "delete-topic", topic: "a" });
-    expect(driver.machine.idempotencyKeyCount).toBe(1);
+    expect(driver.machine.idempotency.size).toBe(1);
     expect(driver.result(keyed("a", "k", "other"))).toEqual(isNew);
     expect(driver.result(keyed("b", "k"))).toMatchObject({ replayed: true });
   });
@@ -81,7 +81,7 @@ describe("the table of keys", () => {
   it("forgets the oldest past its ceiling", () => {
     const driver = new Driver({ idempotencyKeysMax: 2 });
     driver.apply(keyed("a", "1"), keyed("b", "2"), keyed("a", "3"));
-    expect(driver.machine.idempotencyKeyCount).toBe(2);
+    expect(driver.machine.idempotency.size).toBe(2);
     expect(driver.result(keyed("b", "2"))).toMatchObject({ replayed: true });
     expect(driver.result(keyed("a", "3"))).toMatchObject({ replayed: true });
     expect(driver.result(keyed("a", "1"))).toEqual(isNew);
@@ -91,7 +91,7 @@ describe("the table of keys", () => {
     const driver = new Driver({ idempotencyKeysMax: 2 });
     driver.apply(keyed("gone", "1"), keyed("a", "2"), { kind: "delete-topic", topic: "gone" });
     driver.apply(keyed("a", "3"), keyed("a", "4"));
-    expect(driver.machine.idempotencyKeyCount).toBe(2);
+    expect(driver.machine.idempotency.size).toBe(2);
     expect(driver.result(keyed("a", "3"))).toMatchObject({ replayed: true });
     expect(driver.result(keyed("a", "2"))).toEqual(isNew);
   });
@@ -103,10 +103,10 @@ describe("the table of keys", () => {
     driver.timeMs += AGE_MS;
     const last = driver.result(keyed("a", "k1199", "other"));
     expect(last).toEqual(isNew);
-    expect(driver.machine.idempotencyKeyCount).toBeGreaterThan(1);
+    expect(driver.machine.idempotency.size).toBeGreaterThan(1);
     driver.apply();
     driver.apply();
-    expect(driver.machine.idempotencyKeyCount).toBe(1);
+    expect(driver.machine.idempotency.size).toBe(1);
     expect(driver.result(keyed("a", "k1199", "other"))).toMatchObject({ replayed: true });
   });
 
@@ -124,7 +124,7 @@ describe("the table of keys", () => {
     expect(driver.checkpoint()).toContain("-i/00000002");
     driver.timeMs += AGE_MS;
     driver.apply();
-    expect(driver.machine.idempotencyKeyCount).toBe(0);
+    expect(driver.machine.idempotency.size).toBe(0);
     driver.checkpoint();
     expect(driver.records().filter(({ key }) => key.startsWith("i/"))).toEqual([]);
   });

@@ -14,7 +14,7 @@ beforeEach(() => {
 
 function step(origin: string, command: Command, header: Partial<Envelope> = {}): string {
   const { machine, timeMs } = driver;
-  const sequence = machine.lastProposalOf(origin).sequence + 1;
+  const sequence = machine.origins.lastOf(origin).sequence + 1;
   const result = driver.applyEnvelope({
     origin,
     incarnation: 1,

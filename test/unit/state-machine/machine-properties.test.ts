@@ -111,9 +111,9 @@ describe("any history", () => {
           expect(machine.timeMs).toBe(naive.timeMs);
         });
         expect(messages.map(plain)).toEqual(naive.messages);
-        expect(machine.retainedMatching(["#"], 0).map(plain)).toEqual(naive.retained);
-        const topics = machine
-          .listTopics("", null, 100)
+        expect(machine.retained.matching(["#"], 0).map(plain)).toEqual(naive.retained);
+        const topics = machine.topics
+          .page("", null, 100)
           .map(({ id, name, nextOffset }) => ({ id, name, nextOffset }));
         expect(topics).toEqual(naive.topics.sort((a, b) => (a.name < b.name ? -1 : 1)));
       }),
@@ -150,7 +150,7 @@ describe("any history", () => {
             if (fate === "checkpoint" || fate === "restart") keepChanges(moved, records);
             if (fate === "restart") moved = Machine.load(stored(records), CEILINGS);
             expect(moved.stateHash()).toBe(steady.stateHash());
-            expect(moved.retainedMatching(["#"], 0)).toEqual(steady.retainedMatching(["#"], 0));
+            expect(moved.retained.matching(["#"], 0)).toEqual(steady.retained.matching(["#"], 0));
             expect(moved.appliedIndex).toBe(at + 1);
           });
           keepChanges(moved, records);

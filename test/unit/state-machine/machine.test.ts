@@ -37,7 +37,7 @@ describe("publish", () => {
       replayed: false,
     });
     expect(driver.machine.head).toBe(3);
-    expect(driver.machine.topicByName("a")).toMatchObject({ id: 1, nextOffset: 2, newestPosition: 3 });
+    expect(driver.machine.topics.byName("a")).toMatchObject({ id: 1, nextOffset: 2, newestPosition: 3 });
   });
 
   it("keeps everything of a message", () => {
@@ -73,7 +73,7 @@ describe("publish", () => {
   it.each(["", "a/+", "#", "$SYS/x", "a\0b", "\ud800", "x".repeat(1025)])("refuses the topic %j", (topic) => {
     const driver = new Driver();
     expect(driver.result(publishOf(topic, "1"))).toEqual(failed("invalid_topic"));
-    expect(driver.machine.topicCount).toBe(0);
+    expect(driver.machine.topics.size).toBe(0);
   });
 
   it("makes a missing topic only when it may, and within the ceiling", () => {
@@ -129,7 +129,7 @@ describe("effects", () => {
     const driver = new Driver();
     const [first, second] = appended(driver.apply(publishOf("a", "1"), publishOf("a", "2")));
     expect(first?.topic).toBe(second?.topic);
-    expect(first?.topic).toBe(driver.machine.topicById(1)?.ref);
+    expect(first?.topic).toBe(driver.machine.topics.byId(1)?.ref);
     expect(Object.isFrozen(first?.topic)).toBe(true);
   });
 });
@@ -141,7 +141,7 @@ describe("topics", () => {
     expect(driver.result(create("a", { retention: { ageMs: 10, bytes: 20 } }))).toEqual(DONE);
     expect(driver.result(create("a"))).toEqual(failed("topic_exists"));
     expect(driver.result(create("a", { ifMissing: true, retention: { ageMs: 99 } }))).toEqual(DONE);
-    expect(driver.machine.topicByName("a")).toMatchObject({
+    expect(driver.machine.topics.byName("a")).toMatchObject({
       createdAtMs: START_MS + 5,
       retention: { ageMs: 10, bytes: 20 },
       nextOffset: 0,
@@ -159,7 +159,7 @@ describe("topics", () => {
     const driver = new Driver({ topicsMax: 1 });
     driver.apply(create("a"));
     expect(driver.result(command)).toEqual(failed(code));
-    expect(driver.machine.topicCount).toBe(1);
+    expect(driver.machine.topics.size).toBe(1);
   });
 
   it.each([
@@ -172,7 +172,7 @@ describe("topics", () => {
     const driver = new Driver();
     driver.apply(create("a", { retention: { ageMs: 10, bytes: 20 } }));
     expect(driver.result({ kind: "update-topic", topic: "a", retention })).toEqual(DONE);
-    expect(driver.machine.topicByName("a")?.retention).toEqual(after);
+    expect(driver.machine.topics.byName("a")?.retention).toEqual(after);
   });
 
   it("are neither changed nor deleted when they are not there", () => {
@@ -193,12 +193,12 @@ describe("topics", () => {
     driver.apply(keyed);
     driver.apply(remove("a"));
     const { machine } = driver;
-    expect(machine.topicByName("a")).toBeUndefined();
-    expect(machine.topicById(1)).toBeUndefined();
-    expect(machine.retained("a", 0)).toBeUndefined();
-    expect([machine.retainedCount, machine.retainedBytes, machine.idempotencyKeyCount]).toEqual([0, 0, 0]);
+    expect(machine.topics.byName("a")).toBeUndefined();
+    expect(machine.topics.byId(1)).toBeUndefined();
+    expect(machine.retainedOf("a", 0)).toBeUndefined();
+    expect([machine.retained.count, machine.retained.bytes, machine.idempotency.size]).toEqual([0, 0, 0]);
     expect(driver.result(keyed)).toMatchObject({ firstPosition: 2, firstOffset: 0, replayed: false });
-    expect(machine.topicByName("a")?.id).toBe(2);
+    expect(machine.topics.byName("a")?.id).toBe(2);
   });
 });
 

@@ -19,11 +19,11 @@ function twoNodes(): Driver {
 }
 
 const owners = (driver: Driver): (string | undefined)[] =>
-  driver.machine.sessions(0, 9).map(({ owner }) => owner?.node);
+  driver.machine.sessions.page(0, 9).map(({ owner }) => owner?.node);
 
 describe("a node that starts", () => {
   it("is listed with its connections", () => {
-    expect(twoNodes().machine.nodesUp()).toEqual([
+    expect(twoNodes().machine.nodes.up()).toEqual([
       { node: "1", incarnation: 1, mqtt: "here:1883", sessions: 1 },
       { node: "2", incarnation: 1, mqtt: "", sessions: 2 },
     ]);
@@ -34,7 +34,7 @@ describe("a node that starts", () => {
     driver.startAgain("2");
     expect(story(driver.applyFrom("2", UP))).toBe("+gone [gone@1 gone@2]");
     expect(owners(driver)).toEqual([undefined, "1"]);
-    expect(driver.machine.nodesUp()[1]).toEqual({
+    expect(driver.machine.nodes.up()[1]).toEqual({
       node: "2",
       incarnation: 2,
       mqtt: "here:1883",
@@ -46,7 +46,7 @@ describe("a node that starts", () => {
     const driver = twoNodes();
     driver.applyFrom("2", UP);
     expect(owners(driver)).toEqual(["2", "1", "2"]);
-    expect(driver.machine.nodesUp()[1]).toMatchObject({ mqtt: "here:1883", sessions: 2 });
+    expect(driver.machine.nodes.up()[1]).toMatchObject({ mqtt: "here:1883", sessions: 2 });
   });
 
   it("may let a client in before it says that it started", () => {
@@ -55,7 +55,7 @@ describe("a node that starts", () => {
     driver.applyFrom("2", open("d"));
     expect(owners(driver)).toEqual([undefined, "1", "2"]);
     driver.applyFrom("3", open("e"));
-    expect(driver.machine.nodesUp().map(({ node, sessions }) => `${node}:${sessions}`)).toEqual([
+    expect(driver.machine.nodes.up().map(({ node, sessions }) => `${node}:${sessions}`)).toEqual([
       "1:1",
       "2:1",
       "3:1",
@@ -85,7 +85,7 @@ describe("a node that is given up", () => {
       reason: "node_down",
     });
     expect(owners(driver)).toEqual([undefined, "1"]);
-    expect(driver.machine.nodesUp().map(({ node }) => node)).toEqual(["1"]);
+    expect(driver.machine.nodes.up().map(({ node }) => node)).toEqual(["1"]);
   });
 
   it.each([
@@ -103,9 +103,9 @@ describe("a node that is given up", () => {
     driver.apply(down("2", 1));
     driver.checkpoint();
     driver.restart();
-    expect(driver.machine.nodesUp().map(({ node }) => node)).toEqual(["1"]);
+    expect(driver.machine.nodes.up().map(({ node }) => node)).toEqual(["1"]);
     driver.applyFrom("2", publishOf("t", "x"));
-    expect(driver.machine.nodesUp()).toContainEqual({ node: "2", incarnation: 1, mqtt: "", sessions: 0 });
+    expect(driver.machine.nodes.up()).toContainEqual({ node: "2", incarnation: 1, mqtt: "", sessions: 0 });
     expect(owners(driver)).toEqual([undefined, "1"]);
   });
 

@@ -33,8 +33,8 @@ function connected(behaviour = PAST_SINCE): Driver {
 }
 
 function passes(driver: Driver): string[] {
-  return driver.machine
-    .session(1)!
+  return driver.machine.sessions
+    .byNumber(1)!
     .passes.map(
       ({ subscriptions, pastAfter, asOf }) =>
         `${subscriptions.map(({ filter }) => filter)} (${pastAfter}, ${asOf}]`,
@@ -83,5 +83,5 @@ it("reads and writes the golden bytes", () => {
   expect(Buffer.from(driver.records().find(({ key }) => key.startsWith("p/"))!.value)).toEqual(
     golden.get("progress"),
   );
-  expect(decodeProgress(golden.get("progress")!).passes).toEqual(driver.machine.session(1)!.passes);
+  expect(decodeProgress(golden.get("progress")!).passes).toEqual(driver.machine.sessions.byNumber(1)!.passes);
 });

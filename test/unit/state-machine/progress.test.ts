@@ -39,27 +39,27 @@ describe("progress in the live stream", () => {
   ])("%s", (_, news, expected) => {
     const driver = withTen();
     for (const it of news) driver.apply(progress(1, 1, it));
-    expect(driver.machine.session(1)?.live).toMatchObject(expected);
+    expect(driver.machine.sessions.byNumber(1)?.live).toMatchObject(expected);
     driver.checkpoint();
     driver.restart();
-    expect(driver.machine.session(1)?.live).toMatchObject(expected);
+    expect(driver.machine.sessions.byNumber(1)?.live).toMatchObject(expected);
   });
 
   it("says how far was sent", () => {
     const driver = withTen();
     driver.apply(progress(1, 1, { sentThrough: 6 }));
     driver.apply(progress(1, 1, { sentThrough: 4 }));
-    expect(driver.machine.session(1)?.sentThrough).toBe(6);
+    expect(driver.machine.sessions.byNumber(1)?.sentThrough).toBe(6);
     driver.apply(progress(1, 1, { sentThrough: 99 }));
-    expect(driver.machine.session(1)?.sentThrough).toBe(10);
+    expect(driver.machine.sessions.byNumber(1)?.sentThrough).toBe(10);
   });
 
   it("counts after the connection has ended, but not of one before", () => {
     const driver = withTen();
     driver.apply(close(1, 1), progress(1, 1, { through: 4 }));
-    expect(driver.machine.session(1)?.live.through).toBe(4);
+    expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(4);
     driver.apply(open("a"), progress(1, 1, { through: 6 }));
-    expect(driver.machine.session(1)?.live.through).toBe(4);
+    expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(4);
   });
 
   it("is of several sessions in one command; what is of none is passed over", () => {
@@ -71,14 +71,17 @@ describe("progress in the live stream", () => {
     });
     const command = { kind: "progress", entries: [entry(1, 3), entry(9, 4), entry(2, 11)] } as const;
     expect(driver.result(command)).toEqual({ kind: "done" });
-    expect(driver.machine.sessions(0, 9).map(({ live }) => live.through)).toEqual([3, 11]);
+    expect(driver.machine.sessions.page(0, 9).map(({ live }) => live.through)).toEqual([3, 11]);
   });
 
   it("is not kept for a session that is not", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 0 }), publishOf("t", "x"));
     driver.apply(progress(1, 1, { through: 1, done: [1], sentThrough: 1 }));
-    expect(driver.machine.session(1)).toMatchObject({ sentThrough: 0, live: { through: 0, done: [] } });
+    expect(driver.machine.sessions.byNumber(1)).toMatchObject({
+      sentThrough: 0,
+      live: { through: 0, done: [] },
+    });
   });
 
   it("writes itself and not the subscriptions", () => {
@@ -97,12 +100,13 @@ describe("progress in a pass over retained messages", () => {
     driver.apply(open("a"), subscribe(1, 1, { filter: "t" }), subscribe(1, 1, { filter: "+" }));
     return driver;
   }
-  const sources = (driver: Driver): number[] => driver.machine.session(1)!.passes.map(({ source }) => source);
+  const sources = (driver: Driver): number[] =>
+    driver.machine.sessions.byNumber(1)!.passes.map(({ source }) => source);
 
   it("is apart from the live stream and from other passes", () => {
     const driver = withPasses();
     driver.apply(progress(1, 1, { source: 2, through: 1, received: [2], sentThrough: 2 }));
-    expect(driver.machine.session(1)).toMatchObject({
+    expect(driver.machine.sessions.byNumber(1)).toMatchObject({
       sentThrough: 0,
       live: { through: 2, received: [] },
       passes: [
@@ -126,9 +130,9 @@ describe("progress in a pass over retained messages", () => {
 
   it("of a source that is none is passed over", () => {
     const driver = withPasses();
-    const before = driver.machine.session(1);
+    const before = driver.machine.sessions.byNumber(1);
     expect(driver.result(progress(1, 1, { source: 7, through: 9, done: [9] }))).toEqual({ kind: "done" });
-    expect(driver.machine.session(1)).toEqual(before);
+    expect(driver.machine.sessions.byNumber(1)).toEqual(before);
     expect(sources(driver)).toEqual([1, 2]);
   });
 });
@@ -167,8 +171,8 @@ describe("QoS 2 publishes of a kept session (MQTT 5.0, 4.3.3, method B)", () => 
     );
     expect(driver.machine.head).toBe(3);
     driver.apply(release(7));
-    expect([...driver.machine.session(1)!.incoming]).toEqual([65_535]);
-    expect([...driver.machine.session(2)!.incoming]).toEqual([7]);
+    expect([...driver.machine.sessions.byNumber(1)!.incoming]).toEqual([65_535]);
+    expect([...driver.machine.sessions.byNumber(2)!.incoming]).toEqual([7]);
     expect(driver.result(release(8))).toEqual({ kind: "done" });
   });
 
@@ -176,7 +180,7 @@ describe("QoS 2 publishes of a kept session (MQTT 5.0, 4.3.3, method B)", () => 
     const driver = new Driver({ topicsMax: 1 });
     driver.apply(open("a"), publishOf("other", "x"));
     expect(driver.result(qos2(7))).toMatchObject({ code: "too_many_topics" });
-    expect(driver.machine.session(1)?.incoming.size).toBe(0);
+    expect(driver.machine.sessions.byNumber(1)?.incoming.size).toBe(0);
     driver.apply({ kind: "delete-topic", topic: "other" });
     expect(driver.result(qos2(7))).toMatchObject({ kind: "published" });
   });
@@ -191,6 +195,6 @@ describe("QoS 2 publishes of a kept session (MQTT 5.0, 4.3.3, method B)", () => 
   it("are gone with the session", () => {
     const driver = new Driver();
     driver.apply(open("a"), qos2(7), open("a", { cleanStart: true }));
-    expect(driver.machine.sessionOf("a")?.incoming.size).toBe(0);
+    expect(driver.machine.sessions.byClientId("a")?.incoming.size).toBe(0);
   });
 });

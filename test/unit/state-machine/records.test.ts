@@ -1,4 +1,5 @@
 /** The state as records: the bytes of version 1 stay as they are, each change is given once, and damage stops the node. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
@@ -9,6 +10,7 @@ import {
   RECORD_VERSION_LATE,
   RECORD_VERSION_NAMED,
 } from "../../../src/state-machine/records/records.js";
+import { sessionCounts } from "../../support/counts.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";
@@ -37,10 +39,10 @@ describe("records of version 1", () => {
     const loaded = Machine.load(goldenRecords("state-v1.txt"));
     expect(loaded.stateHash()).toBe(written.stateHash());
     expect(loaded).toMatchObject({ appliedIndex: 6, timeMs: START_MS, streamTag: "k3x9", head: 2 });
-    expect(loaded.listTopics("", null, 9)).toEqual(
-      written.listTopics("", null, 9).map((topic) => ({ ...topic, changed: false })),
+    expect(loaded.topics.page("", null, 9)).toEqual(
+      written.topics.page("", null, 9).map((topic) => ({ ...topic, changed: false })),
     );
-    expect(loaded.retained("praça/1", START_MS)).toEqual(written.retained("praça/1", START_MS));
+    expect(loaded.retainedOf("praça/1", START_MS)).toEqual(written.retainedOf("praça/1", START_MS));
   });
 });
 
@@ -58,16 +60,16 @@ describe("records of version 2", () => {
     const loaded = Machine.load(goldenRecords());
     expect(loaded.stateHash()).toBe(written.stateHash());
     expect(loaded.stateHash()).toBe("f65b83c9e34deca4");
-    expect(loaded.sessions(0, 9)).toEqual(written.sessions(0, 9));
-    expect(loaded.nodesUp()).toEqual(written.nodesUp());
-    expect(loaded.sessionCounts()).toEqual(written.sessionCounts());
+    expect(loaded.sessions.page(0, 9)).toEqual(written.sessions.page(0, 9));
+    expect(loaded.nodes.up()).toEqual(written.nodes.up());
+    expect(sessionCounts(loaded)).toEqual(sessionCounts(written));
     expect(loaded.nextDueMs()).toBe(written.nextDueMs());
   });
 
   it("of builds that knew no clients: who published a retained message was its session, and stays that", () => {
     const loaded = Machine.load(recordsIn("state-v2.txt"));
     expect(loaded.stateHash()).toBe("a9a94f7da696495f");
-    expect(loaded.retained("set", START_MS)).toMatchObject({ publisher: 1, position: 3 });
+    expect(loaded.retainedOf("set", START_MS)).toMatchObject({ publisher: 1, position: 3 });
   });
 
   it("load in any order", () => {
@@ -98,7 +100,7 @@ describe("records of version 2", () => {
     expect(keys.map((key) => key[0])).toEqual(["m", "t", "r", "i", "o"]);
     expect(Math.max(...keys.map((key) => key.length))).toBeLessThan(511);
     driver.restart();
-    expect(driver.machine.topicById(1)?.name).toBe("ç".repeat(512));
+    expect(driver.machine.topics.byId(1)?.name).toBe("ç".repeat(512));
   });
 });
 
@@ -107,8 +109,8 @@ it("records with an in-flight table are what they were, and give the state that 
   driver.checkpoint();
   expect(hex(driver.records())).toEqual(hex(goldenRecords("state-v4-listed.txt")));
   const loaded = Machine.load(goldenRecords("state-v4-listed.txt"));
-  expect(loaded.sessions(0, 9)).toEqual(driver.machine.sessions(0, 9));
-  expect(loaded.session(1)).toMatchObject({
+  expect(loaded.sessions.page(0, 9)).toEqual(driver.machine.sessions.page(0, 9));
+  expect(loaded.sessions.byNumber(1)).toMatchObject({
     live: { through: 4, inflightThrough: 6 },
     passes: [{ inflightThrough: 0 }, { through: 1, inflightThrough: 2, gone: [3] }],
     inflight: [{ packetId: 65_535 }, { packetId: 9 }],
@@ -122,7 +124,7 @@ describe("records of version 3", () => {
     expect(hex(driver.records())).toEqual(hex(goldenRecords("state-v3.txt")));
     const loaded = Machine.load(goldenRecords("state-v3.txt"));
     expect(loaded.stateHash()).toBe(driver.machine.stateHash());
-    expect(loaded.session(1)?.passes.map(({ gone }) => gone)).toEqual([[], [2, 3]]);
+    expect(loaded.sessions.byNumber(1)?.passes.map(({ gone }) => gone)).toEqual([[], [2, 3]]);
   });
 
   it("are only those of passes of which something is gone", () => {

@@ -11,14 +11,14 @@ const retain = (topic: string, body: string, message: Partial<OutgoingMessage> =
 const body = (message: StoredMessage | undefined): string | undefined =>
   message === undefined ? undefined : Buffer.from(message.payload).toString();
 const all = (driver: Driver, nowMs = START_MS): string[] =>
-  driver.machine.retainedMatching(["#"], nowMs).map((message) => `${message.topic.name}=${body(message)}`);
+  driver.machine.retained.matching(["#"], nowMs).map((message) => `${message.topic.name}=${body(message)}`);
 
 describe("retained messages", () => {
   it("are the last of their topic; others leave them alone", () => {
     const driver = new Driver();
     driver.apply(retain("a", "1"), retain("a", "2"), publishOf("a", "3"), retain("b", "4"));
-    expect(body(driver.machine.retained("a", START_MS))).toBe("2");
-    expect(driver.machine.retained("a", START_MS)).toMatchObject({ position: 2, offset: 1, retain: true });
+    expect(body(driver.machine.retainedOf("a", START_MS))).toBe("2");
+    expect(driver.machine.retainedOf("a", START_MS)).toMatchObject({ position: 2, offset: 1, retain: true });
     expect(all(driver)).toEqual(["a=2", "b=4"]);
   });
 
@@ -37,7 +37,7 @@ describe("retained messages", () => {
     const applied = driver.apply(retain("a", ""));
     expect(appended(applied)).toMatchObject([{ position: 2, retain: true, payload: Buffer.alloc(0) }]);
     expect(all(driver)).toEqual([]);
-    expect(driver.machine.retainedBytes).toBe(0);
+    expect(driver.machine.retained.bytes).toBe(0);
     expect(driver.result(retain("never", ""))).toMatchObject({ kind: "published" });
   });
 
@@ -45,7 +45,7 @@ describe("retained messages", () => {
     const driver = new Driver();
     driver.apply(retain("c", "1"), retain("a", "2"), retain("b", "3"), retain("c", "4"));
     expect(all(driver)).toEqual(["a=2", "b=3", "c=4"]);
-    const matches = driver.machine.retainedMatching(["a", "c"], START_MS);
+    const matches = driver.machine.retained.matching(["a", "c"], START_MS);
     expect(matches.map(body)).toEqual(["2", "4"]);
   });
 
@@ -54,8 +54,8 @@ describe("retained messages", () => {
     driver.apply(retain("a", "1", { expiresAtMs: START_MS + 10 }), retain("b", "2"));
     expect(all(driver, START_MS + 9)).toEqual(["a=1", "b=2"]);
     expect(all(driver, START_MS + 10)).toEqual(["b=2"]);
-    expect(driver.machine.retained("a", START_MS + 10)).toBeUndefined();
-    expect(driver.machine.retainedCount).toBe(2);
+    expect(driver.machine.retainedOf("a", START_MS + 10)).toBeUndefined();
+    expect(driver.machine.retained.count).toBe(2);
   });
 
   it("say which client published them, whichever session it had", () => {
@@ -64,8 +64,8 @@ describe("retained messages", () => {
     driver.apply(guest, publishOf("a", "1", { publisher: 1 }, { retain: true }));
     driver.apply(guest, publishOf("b", "1", { publisher: 2 }, { retain: true }));
     driver.apply(publishOf("late", "1", { publisher: 1 }, { retain: true }), retain("nobody", "1"));
-    const publishers = driver.machine
-      .retainedMatching(["#"], START_MS)
+    const publishers = driver.machine.retained
+      .matching(["#"], START_MS)
       .map(({ topic, publisher }) => [topic.name, publisher]);
     const sensor = clientNumberOf("sensor");
     expect(publishers).toEqual([
@@ -92,14 +92,14 @@ describe("retained messages", () => {
     driver.apply(retain("a", "", { payload }));
     driver.checkpoint();
     driver.restart();
-    expect([...driver.machine.retained("a", START_MS)!.payload]).toEqual([...payload]);
+    expect([...driver.machine.retainedOf("a", START_MS)!.payload]).toEqual([...payload]);
   });
 
   it("hold no more memory than their payload and their properties", () => {
     const driver = new Driver();
     const entry = Buffer.alloc(100_000, "x");
     driver.apply(retain("a", "", { payload: entry.subarray(0, 600), properties: entry.subarray(0, 3) }));
-    const { payload, properties } = driver.machine.retained("a", START_MS)!;
+    const { payload, properties } = driver.machine.retainedOf("a", START_MS)!;
     expect([payload.buffer.byteLength, properties.buffer.byteLength]).toEqual([600, 3]);
     entry.fill("y");
     expect(Buffer.from(payload).toString()).toBe("x".repeat(600));
@@ -115,7 +115,7 @@ describe("the ceilings of retained messages", () => {
     driver.apply(retain("a", "1"), publishOf("b", "2"));
     expect(driver.result(retain("b", "3"))).toEqual(full);
     expect(driver.result(retain("c", "3"))).toEqual(full);
-    expect(driver.machine.topicByName("c"), "nothing of a refused publish is done").toBeUndefined();
+    expect(driver.machine.topics.byName("c"), "nothing of a refused publish is done").toBeUndefined();
     expect(driver.machine.head).toBe(2);
     expect(driver.result(retain("a", "4"))).toMatchObject({ kind: "published" });
     driver.apply(retain("a", ""));
@@ -125,13 +125,13 @@ describe("the ceilings of retained messages", () => {
   it("on their bytes", () => {
     const driver = new Driver({ retainedBytesMax: 10 });
     driver.apply(retain("a", "123456"), retain("b", "1234"));
-    expect(driver.machine.retainedBytes).toBe(10);
+    expect(driver.machine.retained.bytes).toBe(10);
     expect(driver.result(retain("b", "12345"))).toEqual(full);
     expect(driver.result(retain("c", "1"))).toEqual(full);
     expect(driver.result(retain("b", "4321"))).toMatchObject({ kind: "published" });
     expect(driver.result(retain("c", ""))).toMatchObject({ kind: "published" });
     expect(driver.result(retain("a", "1"))).toMatchObject({ kind: "published" });
-    expect(driver.machine.retainedBytes).toBe(5);
+    expect(driver.machine.retained.bytes).toBe(5);
   });
 
   it("on the bytes of their properties as well", () => {
@@ -139,12 +139,12 @@ describe("the ceilings of retained messages", () => {
     const properties = Buffer.of(1, 1);
     expect(driver.result(retain("a", "123456789", { properties }))).toEqual(full);
     driver.apply(retain("a", "12345678", { properties }));
-    expect(driver.machine.retainedBytes).toBe(10);
+    expect(driver.machine.retained.bytes).toBe(10);
     driver.checkpoint();
     driver.restart();
     expect(driver.result(retain("b", "1"))).toEqual(full);
     driver.apply(retain("a", ""));
-    expect(driver.machine.retainedBytes).toBe(0);
+    expect(driver.machine.retained.bytes).toBe(0);
   });
 
   it("let a smaller one take its topic's place even when they were lowered below what is there", () => {
@@ -154,7 +154,7 @@ describe("the ceilings of retained messages", () => {
     driver.restart({ retainedBytesMax: 5, retainedMessagesMax: 1 });
     expect(driver.result(retain("a", "1234567"))).toEqual(full);
     expect(driver.result(retain("a", "12345"))).toMatchObject({ kind: "published" });
-    expect(driver.machine.retainedBytes).toBe(11);
+    expect(driver.machine.retained.bytes).toBe(11);
   });
 });
 
@@ -182,7 +182,7 @@ describe("retained messages that have expired", () => {
     driver.timeMs += 2;
     expect(driver.result(retain("b", "123456"))).toMatchObject({ kind: "published" });
     expect(all(driver, 0)).toEqual(["c=1234", "b=123456"]);
-    expect(driver.machine.retainedBytes).toBe(10);
+    expect(driver.machine.retained.bytes).toBe(10);
   });
 
   it("are no longer what a topic had when it got another, nor when it lost it", () => {
@@ -212,6 +212,6 @@ describe("retained messages that have expired", () => {
     driver.apply(subscribe(1, 1, { filter: "r", qos: 2 }));
     driver.timeMs += 10;
     driver.apply(retain("s", "y"));
-    expect(driver.machine.session(1)?.passes.map(({ gone }) => gone)).toEqual([[1]]);
+    expect(driver.machine.sessions.byNumber(1)?.passes.map(({ gone }) => gone)).toEqual([[1]]);
   });
 });

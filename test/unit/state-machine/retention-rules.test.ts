@@ -83,7 +83,7 @@ it("the most specific rule holds, in whatever order the rules were set, and # le
 
 it("a rule makes no topic permanent", () => {
   const { machine } = setUp(AUDIT, FILL).driver;
-  expect(machine.mayEnd(machine.topicByName("audit/a")!)).toBe(true);
+  expect(machine.mayEnd(machine.topics.byName("audit/a")!)).toBe(true);
 });
 
 describe("a full budget", () => {
@@ -92,7 +92,7 @@ describe("a full budget", () => {
     expect(
       outcomes(FILL, publishOf("audit/b", ""), delayOf("audit/a", "k"), publishOf("audit/debug", "")),
     ).toBe("published retention_full retention_full published");
-    expect(driver.machine.topicByName("audit/b")).toBeUndefined();
+    expect(driver.machine.topics.byName("audit/b")).toBeUndefined();
     driver.checkpoint();
     driver.restart();
     expect(driver.machine.refusalOf(driver.machine.needsOf(FILL)) !== null).toBe(true);

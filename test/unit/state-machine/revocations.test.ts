@@ -1,4 +1,5 @@
 /** Since behaviour 6: commands whose right is gone, logouts, and the client ids that other users hold. */
+
 import { expect, it } from "vitest";
 import { type AccessChange, type Login, NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -6,6 +7,7 @@ import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { sessionCounts } from "../../support/counts.js";
 import { change, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";
@@ -95,7 +97,7 @@ it.each([
     driver.apply(change({ op: "set-user", name: "a", password: "new" }));
     driver.timeMs += 2_000;
     driver.apply({ kind: "tick" });
-    expect(driver.machine.sessionCounts()).toMatchObject({ willsPublished: left, willsDropped: 1 - left });
+    expect(sessionCounts(driver.machine)).toMatchObject({ willsPublished: left, willsDropped: 1 - left });
   }
 });
 
@@ -152,7 +154,7 @@ it("a user takes the client id that is its name, inherits nothing, and keeps it"
   expect(outcome(occupied(5), open("dev", device))).toBe("not_authorized");
   const driver = occupied(6);
   expect(driver.result(open("dev", device))).toMatchObject({ session: 3, present: false });
-  expect(driver.machine.session(1)).toBeUndefined();
+  expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
   expect(outcome(driver, open("dev", { login }))).toBe("not_authorized");
   expect(outcome(driver, open("other", device))).toBe("not_authorized");
 });
@@ -167,7 +169,7 @@ it("a block frees the user's client ids, and a session that was not taken is the
 
 it("the sessions without a connection are counted for each user, also after a restart", () => {
   const driver = occupied(6);
-  const away = () => ["", "a", "dev"].map((name) => driver.machine.sessionsAwayOf(name));
+  const away = () => ["", "a", "dev"].map((name) => driver.machine.sessions.awayOf(name));
   expect(away()).toEqual([0, 1, 0]);
   driver.apply(close(1, 1));
   driver.checkpoint();
@@ -180,7 +182,9 @@ it("the sessions without a connection are counted for each user, also after a re
 it("the records of behaviour 6 stay as they are: a logout, and a share's member with its window", () => {
   const driver = driverWith(6, user("a"), grant("a", "read", "x"));
   driver.apply(logOut("k"), open("c", { login }), subscribe(1, 1, { filter: "x", share: "s" }));
-  driver.apply(progress(1, 1, { source: driver.machine.session(1)!.subscriptions[0]!.source, window: 20 }));
+  driver.apply(
+    progress(1, 1, { source: driver.machine.sessions.byNumber(1)!.subscriptions[0]!.source, window: 20 }),
+  );
   driver.apply(publishOf("x", "m"));
   driver.checkpoint();
   const golden = [...readGolden("state-v6.txt")].map(([key, value]) => ({ key, value }));

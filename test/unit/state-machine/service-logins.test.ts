@@ -1,9 +1,11 @@
 /** The logins of a login service in the state machine: their own grants count wherever a login is judged again. */
+
 import { expect, it } from "vitest";
 import type { Login } from "../../../src/base/access/model.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { sessionCounts } from "../../support/counts.js";
 import { change, grant, loginOf, user } from "../access/changes.js";
 import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";
@@ -88,11 +90,11 @@ it("a kept session has its grants across a restart and other changes, and those 
   driver.apply(change(grant("@users", "write", "other")));
   driver.timeMs += 2_000;
   driver.apply({ kind: "tick" });
-  expect(driver.machine.sessionCounts()).toMatchObject({ willsDropped: 0, willsPublished: 1 });
-  expect(driver.machine.sharedCounts().shares).toBe(1);
+  expect(sessionCounts(driver.machine)).toMatchObject({ willsDropped: 0, willsPublished: 1 });
+  expect(driver.machine.shares.size).toBe(1);
   driver.apply(open("c", { login: answered(["else"]) }));
-  expect(driver.machine.sharedCounts().shares).toBe(0);
-  const wide = driver.machine.session(1)?.subscriptions.filter(({ filter }) => filter === "#");
+  expect(driver.machine.shares.size).toBe(0);
+  const wide = driver.machine.sessions.byNumber(1)?.subscriptions.filter(({ filter }) => filter === "#");
   expect(wide?.at(-1)?.within).toEqual(["else"]);
   expect(story(driver.apply(BLOCK))).toBe("session-displaced 1");
 });
@@ -121,6 +123,6 @@ it("the bytes of commands and records are what they were", () => {
   }
   const loaded = Machine.load(driver.records());
   expect(loaded.stateHash()).toBe(driver.machine.stateHash());
-  expect(loaded.session(1)?.login).toEqual(ANA);
+  expect(loaded.sessions.byNumber(1)?.login).toEqual(ANA);
   expect(loaded.access).toMatchObject({ isClosed: true, usesLoginService: true });
 });

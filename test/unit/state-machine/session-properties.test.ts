@@ -2,6 +2,7 @@
  * What holds of every history of clients: cursors over the stream give what a queue for each session would have given, on every
  * node alike, and across restarts at any point.
  */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -9,6 +10,7 @@ import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { CommandResult, Effect, StoredMessage } from "../../../src/state-machine/effects.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import type { Session } from "../../../src/state-machine/sessions/session-view.js";
+import { sessionCounts } from "../../support/counts.js";
 import { keepChanges, recordsOf } from "../../support/kept-records.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
 import { clusterHistory } from "./arbitrary-session.js";
@@ -106,16 +108,16 @@ describe("any history of clients", () => {
           expect(applied.results.map(summary)).toEqual(expected);
           expect(displacedIn(applied.effects)).toEqual(naive.sessions.takeDisplaced());
           expect(machine.head).toBe(naive.head);
-          const sessions = machine.sessions(0, 9).map((session) => plain(session, messages));
+          const sessions = machine.sessions.page(0, 9).map((session) => plain(session, messages));
           expect(sessions).toEqual(naive.sessions.all.map((session) => plainNaive(naive.sessions, session)));
           const up = naive.sessions.nodes.filter(({ isUp }) => isUp);
-          expect(machine.nodesUp()).toEqual(
+          expect(machine.nodes.up()).toEqual(
             up.map(({ node, incarnation: start, mqtt }) => ({
               ...{ node, incarnation: start, mqtt },
               sessions: naive.sessions.all.filter(({ owner }) => owner?.node === node).length,
             })),
           );
-          expect(machine.sessionCounts()).toMatchObject({
+          expect(sessionCounts(machine)).toMatchObject({
             sessions: naive.sessions.all.length,
             connected: naive.sessions.all.filter(({ owner }) => owner !== null).length,
             subscriptions: naive.sessions.all.reduce((sum, it) => sum + it.subscriptions.length, 0),
@@ -142,7 +144,7 @@ describe("any history of clients", () => {
           if (fate === "restart") moved = Machine.load(reversed(records), CEILINGS);
           expect(moved.stateHash()).toBe(steady.stateHash());
           expect(moved.nextDueMs()).toBe(steady.nextDueMs());
-          expect(moved.sessionCounts()).toMatchObject(countsOf(steady));
+          expect(sessionCounts(moved)).toMatchObject(countsOf(steady));
         });
         keepChanges(moved, records);
         const whole = new Map<string, Uint8Array>();
@@ -156,7 +158,7 @@ describe("any history of clients", () => {
 
 /** Without the counters of the process. */
 function countsOf(machine: Machine): object {
-  const { sessions, connected, subscriptions } = machine.sessionCounts();
+  const { sessions, connected, subscriptions } = sessionCounts(machine);
   return { sessions, connected, subscriptions };
 }
 

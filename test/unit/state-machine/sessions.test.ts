@@ -1,7 +1,9 @@
 /** Sessions and their connections, by clause of the standard: what a CONNECT finds, what an end leaves. */
+
 import { describe, expect, it } from "vitest";
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
+import { sessionCounts } from "../../support/counts.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver, START_MS } from "./driver.js";
 import { close, open, progress, subscribe, TICK, unsubscribe, willOf } from "./session-script.js";
@@ -51,7 +53,7 @@ describe("Session Present and Clean Start (MQTT 5.0, 3.1.2.4 and 3.2.2.1.1)", ()
     const driver = new Driver();
     for (const command of before) driver.apply(command);
     expect(driver.result(open("a", changes))).toEqual(expected);
-    expect(driver.machine.sessionOf("a")).toMatchObject({
+    expect(driver.machine.sessions.byClientId("a")).toMatchObject({
       owner: { node: "1", incarnation: 1 },
       endsAtMs: 0,
       sinceMs: START_MS,
@@ -62,18 +64,22 @@ describe("Session Present and Clean Start (MQTT 5.0, 3.1.2.4 and 3.2.2.1.1)", ()
     const driver = new Driver();
     driver.apply(open("a"), subscribe(1, 1, { filter: "t" }), close(1, 1));
     driver.apply(open("a"));
-    expect(driver.machine.session(1)?.subscriptions).toHaveLength(1);
+    expect(driver.machine.sessions.byNumber(1)?.subscriptions).toHaveLength(1);
     driver.apply(open("a", { cleanStart: true }));
-    expect(driver.machine.session(1)).toBeUndefined();
-    expect(driver.machine.session(2)?.subscriptions).toHaveLength(0);
+    expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
+    expect(driver.machine.sessions.byNumber(2)?.subscriptions).toHaveLength(0);
   });
 
   it("a session is kept when it may outlive its first connection", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 1 }), open("b", { expirySeconds: 0 }));
-    expect(driver.machine.sessions(0, 9).map(({ isKept }) => isKept)).toEqual([true, false]);
+    expect(driver.machine.sessions.page(0, 9).map(({ isKept }) => isKept)).toEqual([true, false]);
     driver.apply(open("a", { expirySeconds: 0 }));
-    expect(driver.machine.sessionOf("a")).toMatchObject({ number: 1, isKept: true, expirySeconds: 0 });
+    expect(driver.machine.sessions.byClientId("a")).toMatchObject({
+      number: 1,
+      isKept: true,
+      expirySeconds: 0,
+    });
   });
 });
 
@@ -135,9 +141,9 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
     driver.apply(open("a", { expirySeconds: 60 }));
     driver.timeMs += 3_600_000;
     driver.apply(TICK);
-    expect(driver.machine.sessionOf("a")?.endsAtMs).toBe(0);
+    expect(driver.machine.sessions.byClientId("a")?.endsAtMs).toBe(0);
     driver.apply(close(1, 1));
-    expect(driver.machine.sessionOf("a")?.endsAtMs).toBe(driver.timeMs + 60_000);
+    expect(driver.machine.sessions.byClientId("a")?.endsAtMs).toBe(driver.timeMs + 60_000);
     expect(driver.machine.nextDueMs()).toBe(driver.timeMs + 60_000);
   });
 
@@ -156,8 +162,8 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
     driver.apply(open("a", { expirySeconds: 60 }), close(1, 1));
     driver.timeMs += 60_000;
     driver.apply(publishOf("t", "x"));
-    expect(driver.machine.session(1)).toBeUndefined();
-    expect([driver.machine.nextDueMs(), driver.machine.sessionCounts().sessions]).toEqual([0, 0]);
+    expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
+    expect([driver.machine.nextDueMs(), driver.machine.sessions.size]).toEqual([0, 0]);
   });
 
   it("never comes for 0xFFFFFFFF", () => {
@@ -165,7 +171,7 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
     driver.apply(open("a", { expirySeconds: SESSION_NEVER_EXPIRES }), close(1, 1));
     driver.timeMs += 0xffff_ffff * 1000 + 1;
     driver.apply(TICK);
-    expect(driver.machine.session(1)).toMatchObject({ endsAtMs: 0 });
+    expect(driver.machine.sessions.byNumber(1)).toMatchObject({ endsAtMs: 0 });
     expect(driver.machine.nextDueMs()).toBe(0);
   });
 
@@ -177,15 +183,15 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds }), close(1, 1, { expirySeconds: changed }));
     const endsAtMs = expectedMs === 0 ? 0 : START_MS + expectedMs;
-    expect(driver.machine.session(1)).toMatchObject({ endsAtMs });
+    expect(driver.machine.sessions.byNumber(1)).toMatchObject({ endsAtMs });
   });
 
   it("of 0 stays 0 (MQTT-3.14.2-2)", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 0 }), close(1, 1, { expirySeconds: 60 }));
-    expect(driver.machine.session(1)).toBeUndefined();
+    expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
     driver.apply(open("b"), close(2, 1), open("b", { expirySeconds: 0 }), close(2, 2, { expirySeconds: 9 }));
-    expect(driver.machine.session(2)).toBeUndefined();
+    expect(driver.machine.sessions.byNumber(2)).toBeUndefined();
   });
 
   it("of very many is spread over envelopes, and a client that comes before its turn finds nothing", () => {
@@ -194,10 +200,10 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
     for (let i = 0; i < count; i += 1) driver.apply(open(`c${i}`, { expirySeconds: 1 }), close(i + 1, 1));
     driver.timeMs += 1000;
     expect(driver.result(open(`c${count - 1}`))).toEqual(opened(count + 1, 1, false));
-    expect(driver.machine.sessionCounts().sessions).toBe(count - 4_096);
+    expect(driver.machine.sessions.size).toBe(count - 4_096);
     expect(driver.machine.nextDueMs()).toBe(driver.timeMs);
     driver.apply(TICK);
-    expect(driver.machine.sessionCounts().sessions).toBe(1);
+    expect(driver.machine.sessions.size).toBe(1);
     expect(driver.machine.nextDueMs()).toBe(0);
   });
 });
@@ -214,18 +220,18 @@ describe("an operator", () => {
     const applied = driver.apply(displace(forget));
     expect(displaced(applied)).toEqual(expected);
     expect(applied.results).toEqual([DONE]);
-    expect(driver.machine.session(1) === undefined).toBe(forget);
-    expect(driver.machine.topicByName("gone")?.nextOffset).toBe(1);
+    expect(driver.machine.sessions.byNumber(1) === undefined).toBe(forget);
+    expect(driver.machine.topics.byName("gone")?.nextOffset).toBe(1);
   });
 
   it("forgets one that is not connected, and leaves it alone else", () => {
     const driver = new Driver();
     driver.apply(open("a"), close(1, 1));
-    const before = driver.machine.session(1);
+    const before = driver.machine.sessions.byNumber(1);
     expect(driver.apply(displace(false))).toMatchObject({ results: [DONE], effects: [] });
-    expect(driver.machine.session(1)).toEqual(before);
+    expect(driver.machine.sessions.byNumber(1)).toEqual(before);
     expect(driver.apply(displace(true))).toMatchObject({ results: [DONE], effects: [] });
-    expect(driver.machine.session(1)).toBeUndefined();
+    expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
     expect(driver.result(displace(true))).toEqual({ kind: "failed", code: "session_not_found" });
   });
 });
@@ -266,14 +272,14 @@ describe("the list of sessions", () => {
       if (i % 3 !== 0) driver.apply({ kind: "displace-session", clientId: `c${i}`, forget: true });
     }
     const listed: number[] = [];
-    for (let after = 0, page = driver.machine.sessions(0, 7); page.length > 0; ) {
+    for (let after = 0, page = driver.machine.sessions.page(0, 7); page.length > 0; ) {
       listed.push(...page.map(({ number }) => number));
       after = listed.at(-1)!;
-      page = driver.machine.sessions(after, 7);
+      page = driver.machine.sessions.page(after, 7);
     }
     expect(listed).toEqual(Array.from({ length: 166 }, (_, i) => 3 * (i + 1)));
-    expect(driver.machine.sessionOf("c3")?.number).toBe(3);
-    expect(driver.machine.sessionCounts()).toMatchObject({ sessions: 166, connected: 166 });
+    expect(driver.machine.sessions.byClientId("c3")?.number).toBe(3);
+    expect(sessionCounts(driver.machine)).toMatchObject({ sessions: 166, connected: 166 });
   });
 });
 
@@ -281,14 +287,14 @@ describe("what a connection leaves behind", () => {
   it("after an orderly end: where the stream was, and what was sent", () => {
     const driver = new Driver();
     driver.apply(publishOf("t", "1"), open("a"), subscribe(1, 1, { filter: "t" }));
-    expect(driver.machine.session(1)).toMatchObject({ openedAt: 1, closedAt: 0, sentThrough: 0 });
+    expect(driver.machine.sessions.byNumber(1)).toMatchObject({ openedAt: 1, closedAt: 0, sentThrough: 0 });
     driver.apply(publishOf("t", "2"), publishOf("t", "3"), publishOf("t", "4"));
     driver.apply(close(1, 1, { sentThrough: 3 }));
-    expect(driver.machine.session(1)).toMatchObject({ closedAt: 4, sentThrough: 3, owner: null });
+    expect(driver.machine.sessions.byNumber(1)).toMatchObject({ closedAt: 4, sentThrough: 3, owner: null });
     driver.apply(publishOf("t", "5"), open("a"));
-    expect(driver.machine.session(1)).toMatchObject({ openedAt: 5, closedAt: 4, sentThrough: 3 });
+    expect(driver.machine.sessions.byNumber(1)).toMatchObject({ openedAt: 5, closedAt: 4, sentThrough: 3 });
     driver.apply(close(1, 2));
-    expect(driver.machine.session(1)).toMatchObject({ closedAt: 5, sentThrough: 3 });
+    expect(driver.machine.sessions.byNumber(1)).toMatchObject({ closedAt: 5, sentThrough: 3 });
   });
 
   it.each([
@@ -299,6 +305,6 @@ describe("what a connection leaves behind", () => {
     const driver = new Driver();
     driver.apply(open("a"), subscribe(1, 1, { filter: "t" }), publishOf("t", "1"), publishOf("t", "2"));
     driver.apply(command);
-    expect(driver.machine.session(1)).toMatchObject({ closedAt: 2, sentThrough: 2 });
+    expect(driver.machine.sessions.byNumber(1)).toMatchObject({ closedAt: 2, sentThrough: 2 });
   });
 });

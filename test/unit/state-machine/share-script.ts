@@ -76,13 +76,13 @@ export class ShareScript {
 
   /** Number of the share that the client is subscribed to. */
   source(client: string): number {
-    const { subscriptions } = this.driver.machine.session(this.of(client).session)!;
+    const { subscriptions } = this.driver.machine.sessions.byNumber(this.of(client).session)!;
     return subscriptions.find(({ share }) => share !== "")!.source;
   }
 
   /** What the client holds, as `told` writes it. */
   held(client: string): string {
-    const { shared } = this.driver.machine.session(this.of(client).session)!;
+    const { shared } = this.driver.machine.sessions.byNumber(this.of(client).session)!;
     return shared.map(itemText).join(" ");
   }
 

@@ -2,9 +2,11 @@
  * All shares together hold as many messages as they may: who is given what next follows from the state alone, so that a node that was
  * restarted does the same as one that goes on.
  */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.js";
+import { sharedCounts } from "../../support/counts.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
 import { close, open, progress, subscribe, TICK } from "./session-script.js";
@@ -86,7 +88,7 @@ function commandsOf(op: Op, { machine }: Driver): readonly Command[] {
   if (op.op === "publish") return [publishOf(op.topic, "x", {}, { qos: op.qos })];
   const clientId = CLIENTS[op.client]!;
   if (op.op === "open") return [open(clientId, { expirySeconds: op.kept ? 60 : 0 })];
-  const session = machine.sessionOf(clientId);
+  const session = machine.sessions.byClientId(clientId);
   if (session === undefined || session.owner === null) return [];
   const { number, epoch, shared } = session;
   if (op.op === "close") return [close(number, epoch)];
@@ -116,7 +118,7 @@ describe("a node that is restarted now and then", () => {
           }
           expect(restarted.machine.stateHash()).toBe(running.machine.stateHash());
           for (const clientId of CLIENTS) apply(open(clientId));
-          const counts = () => running.machine.sharedCounts();
+          const counts = () => sharedCounts(running.machine);
           for (let left = counts().held + counts().waiting; left > 0; left -= 1) {
             for (const index of CLIENTS.keys()) apply(...commandsOf({ op: "done", client: index }, running));
           }

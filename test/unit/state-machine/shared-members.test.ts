@@ -1,5 +1,7 @@
 /** Members of shared subscriptions that leave, with messages in flight (MQTT 5.0, 4.8.2): what they keep and what others get. */
+
 import { describe, expect, it } from "vitest";
+import { sharedCounts } from "../../support/counts.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { ShareScript, scriptOf } from "./share-script.js";
 
@@ -65,7 +67,7 @@ describe("a member whose connection ends", () => {
     script.publish(2, 2);
     expect(script.held("a")).toBe("2q1 4q2");
     expect(script.close("a", 0)).toBe("b 2q1");
-    expect(script.driver.machine.sharedCounts()).toMatchObject({ held: 3, waiting: 0, ended: 1 });
+    expect(sharedCounts(script.driver.machine)).toMatchObject({ held: 3, waiting: 0, ended: 1 });
   });
 
   it("a session that is not kept ends with its connection", () => {
@@ -82,7 +84,7 @@ describe("a member whose connection ends", () => {
     script.close("a");
     script.driver.timeMs += 60_000;
     script.driver.apply({ kind: "tick" });
-    expect(script.driver.machine.sharedCounts()).toMatchObject({ held: 1, ended: 1 });
+    expect(sharedCounts(script.driver.machine)).toMatchObject({ held: 1, ended: 1 });
   });
 
   it("a client that takes over its session keeps what it had, with DUP (MQTT-4.4.0-1)", () => {
@@ -144,7 +146,7 @@ describe("a member that unsubscribes", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a");
     script.publish(1, 3);
     script.unsubscribe("a");
-    expect(script.driver.machine.sharedCounts()).toMatchObject({ held: 1, waiting: 0, ended: 2 });
+    expect(sharedCounts(script.driver.machine)).toMatchObject({ held: 1, waiting: 0, ended: 2 });
     script.close("a");
     script.open("a");
     expect(script.held("a")).toBe("1q1!");

@@ -2,11 +2,13 @@
  * Shared subscriptions under whatever clients do: each message is with one member at a time, a sent message of QoS 2 with one for ever, none
  * is forgotten, and a machine that is restarted now and then does the same as one that goes on.
  */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { SHARE_WINDOWS_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { Applied, SharedItem } from "../../../src/state-machine/effects.js";
+import { sharedCounts } from "../../support/counts.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
 import { close, open, progress, subscribe } from "./session-script.js";
@@ -121,7 +123,7 @@ class World {
       for (const index of CLIENTS.keys())
         this.run({ op: "done", client: index, picks: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9] });
     }
-    expect(this.steady.machine.sharedCounts()).toMatchObject({ held: 0, waiting: 0 });
+    expect(sharedCounts(this.steady.machine)).toMatchObject({ held: 0, waiting: 0 });
   }
 
   check(): void {
@@ -129,7 +131,7 @@ class World {
     expect(this.restarted.machine.stateHash()).toBe(machine.stateHash());
     const holders = new Map<string, number>();
     let held = 0;
-    for (const session of machine.sessions(0, 100)) {
+    for (const session of machine.sessions.page(0, 100)) {
       const positions = new Map<number, number>();
       for (const item of session.shared) {
         held += 1;
@@ -143,7 +145,7 @@ class World {
       for (const count of positions.values())
         expect(count).toBeLessThanOrEqual(CEILINGS.sharedOutstandingMax);
     }
-    const counts = machine.sharedCounts();
+    const counts = sharedCounts(machine);
     expect(counts.held).toBe(held);
     expect(counts.waiting).toBeLessThanOrEqual(CEILINGS.sharedWaitingMax + CEILINGS.sharedHeldMax);
     const { waiting, lost, ended, unheard } = counts;
@@ -179,7 +181,7 @@ class World {
   /** In a return the picked messages were sent. The others are promised no longer, unless an earlier connection had them. */
   #ofMember(op: Extract<Op, { op: "window" | "return" }>): Command[] | null {
     const { machine } = this.steady;
-    const session = machine.sessionOf(CLIENTS[op.client]!);
+    const session = machine.sessions.byClientId(CLIENTS[op.client]!);
     const sources = session?.memberships.map(({ source }) => source) ?? [];
     const source = sources[op.share % sources.length];
     if (session === undefined || source === undefined) return null;
@@ -194,7 +196,7 @@ class World {
   }
 
   #ofSession(op: Extract<Op, { op: "close" | "join" | "leave" | "done" | "received" }>): Command[] | null {
-    const session = this.steady.machine.sessionOf(CLIENTS[op.client]!);
+    const session = this.steady.machine.sessions.byClientId(CLIENTS[op.client]!);
     if (session === undefined || session.owner === null) return null;
     const { number, epoch } = session;
     if (op.op === "close") return [close(number, epoch)];
@@ -220,7 +222,7 @@ class World {
 
   #offer(topic: string): void {
     const subscribed = new Set<number>();
-    for (const { subscriptions } of this.steady.machine.sessions(0, 100)) {
+    for (const { subscriptions } of this.steady.machine.sessions.page(0, 100)) {
       for (const { source, filter } of subscriptions) {
         const matches =
           filter === "t/1" ? topic === "t/1" : filter === "t/#" ? topic !== "u" : /^t\/[^/]*$/.test(topic);

@@ -1,10 +1,12 @@
 /** Shares as records: the bytes of version 2 stay as they are, damage stops the node; and the backlog, whose chunks are records of their own. */
+
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import { RecordBatch } from "../../../src/state-machine/records/record-batch.js";
 import { SharedBacklog, type Waiting } from "../../../src/state-machine/shares/shared-backlog.js";
 import { decodeWaiting } from "../../../src/state-machine/shares/shared-records.js";
+import { sharedCounts } from "../../support/counts.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 import { readGolden } from "../golden/read-golden.js";
 import { ShareScript } from "./share-script.js";
@@ -56,10 +58,10 @@ describe("records of shares, version 2", () => {
     const { machine } = goldenScript().driver;
     const loaded = Machine.load(goldenRecords().reverse());
     expect(loaded.stateHash()).toBe(machine.stateHash());
-    expect(loaded.sharedCounts()).toMatchObject({ shares: 2, held: 3, waiting: 11 });
-    expect([...loaded.sharedHolds()]).toEqual([...machine.sharedHolds()]);
-    expect(loaded.sessions(0, 9).map(({ shared }) => shared)).toEqual(
-      machine.sessions(0, 9).map(({ shared }) => shared),
+    expect(sharedCounts(loaded)).toMatchObject({ shares: 2, held: 3, waiting: 11 });
+    expect([...loaded.shares.holds()]).toEqual([...machine.shares.holds()]);
+    expect(loaded.sessions.page(0, 9).map(({ shared }) => shared)).toEqual(
+      machine.sessions.page(0, 9).map(({ shared }) => shared),
     );
   });
 });

@@ -1,5 +1,7 @@
 /** Shared subscriptions (MQTT 5.0, 4.8.2), clause by clause. "a 1q2" says that client a was given the message at position 1 with QoS 2. */
+
 import { describe, expect, it } from "vitest";
+import { sharedCounts } from "../../support/counts.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { subscribe } from "./session-script.js";
 import { SHARE, ShareScript, scriptOf } from "./share-script.js";
@@ -74,7 +76,9 @@ describe("who is given a message", () => {
     script.publish(1, 3);
     script.done("a", 1);
     const { session } = script.of("a");
-    expect(script.driver.machine.session(session)!.shared).toMatchObject([{ position: 2, asOf: 3 }]);
+    expect(script.driver.machine.sessions.byNumber(session)!.shared).toMatchObject([
+      { position: 2, asOf: 3 },
+    ]);
   });
 });
 
@@ -114,7 +118,7 @@ describe("members that have no room", () => {
     script.join("a");
     script.publish(1);
     expect(script.publish(0)).toBe("");
-    expect(script.driver.machine.sharedCounts()).toMatchObject({ waiting: 0, unheard: 1 });
+    expect(sharedCounts(script.driver.machine)).toMatchObject({ waiting: 0, unheard: 1 });
     script.join("b", { qos: 0 });
     expect(script.publish(1, 2)).toBe("b 3q0 4q0");
   });
@@ -122,7 +126,7 @@ describe("members that have no room", () => {
   it("past the ceiling the oldest that waits is lost and counted", () => {
     const script = scriptOf({ sharedOutstandingMax: 1, sharedBacklogMax: 2 }, "a");
     script.publish(1, 5);
-    expect(script.driver.machine.sharedCounts()).toMatchObject({ held: 1, waiting: 2, lost: 2 });
+    expect(sharedCounts(script.driver.machine)).toMatchObject({ held: 1, waiting: 2, lost: 2 });
     expect(script.done("a", 1)).toBe("a 4q1");
   });
 
@@ -130,7 +134,7 @@ describe("members that have no room", () => {
     const script = scriptOf({ sharedOutstandingMax: 1, sharedWaitingMax: 2 }, "a");
     script.join("b", { share: "h" });
     script.publish(1, 4);
-    expect(script.driver.machine.sharedCounts()).toMatchObject({ held: 2, waiting: 2, lost: 4 });
+    expect(sharedCounts(script.driver.machine)).toMatchObject({ held: 2, waiting: 2, lost: 4 });
   });
 
   it("when all shares together hold as many as they may, what waits goes on as soon as they hold less", () => {
@@ -181,7 +185,7 @@ describe("acknowledgements", () => {
 describe("what has to be kept for shares", () => {
   it("everything from the lowest position on that a member holds or that waits", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a", "b");
-    const holds = (): unknown[] => [...script.driver.machine.sharedHolds()];
+    const holds = (): unknown[] => [...script.driver.machine.shares.holds()];
     expect(holds()).toEqual([]);
     script.publish(1, 4);
     script.done("a", 1);
@@ -199,7 +203,7 @@ describe("a subscription of a share", () => {
     script.subscribe("a", { qos: 2 });
     script.publish(2);
     expect(script.held("a")).toBe("1q1 2q2");
-    expect(script.driver.machine.session(script.of("a").session)!.subscriptions).toMatchObject([
+    expect(script.driver.machine.sessions.byNumber(script.of("a").session)!.subscriptions).toMatchObject([
       { ...SHARE, qos: 2 },
     ]);
   });
@@ -209,7 +213,7 @@ describe("a subscription of a share", () => {
     const { session, epoch } = script.of("a");
     script.driver.apply(subscribe(session, epoch, { filter: SHARE.filter }));
     script.unsubscribe("a");
-    const { subscriptions } = script.driver.machine.session(session)!;
+    const { subscriptions } = script.driver.machine.sessions.byNumber(session)!;
     expect(subscriptions).toMatchObject([{ filter: SHARE.filter, share: "", source: 0 }]);
   });
 });

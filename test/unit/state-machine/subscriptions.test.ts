@@ -22,8 +22,8 @@ function connected(changes = {}): Driver {
 
 /** "filter qos (since, until]", one a subscription. */
 function ranges(driver: Driver, session = 1): string[] {
-  return driver.machine
-    .session(session)!
+  return driver.machine.sessions
+    .byNumber(session)!
     .subscriptions.map(({ filter, qos, since, until }) => `${filter} ${qos} (${since}, ${until}]`);
 }
 
@@ -55,7 +55,7 @@ describe("a subscription", () => {
     driver.checkpoint();
     for (const restart of [false, true]) {
       if (restart) driver.restart();
-      const { subscriptions } = driver.machine.session(1)!;
+      const { subscriptions } = driver.machine.sessions.byNumber(1)!;
       for (const [at, options] of all.entries()) {
         expect(subscriptions[at]).toMatchObject({ ...options, source: 0, since: 0, until: Infinity });
       }
@@ -74,8 +74,8 @@ describe("a subscription", () => {
     driver.apply(subscribe(1, 1, { filter: "t" }), message(), message());
     expect(driver.result(subscribe(1, 1, { filter: "t", ...changes }))).toEqual(subscribed(taken(true)));
     expect(ranges(driver)).toEqual(expected);
-    expect(driver.machine.sessionCounts().subscriptions).toBe(1);
-    expect(driver.machine.session(1)?.subscriptions.at(-1)).toMatchObject(changes);
+    expect(driver.machine.sessions.subscriptions).toBe(1);
+    expect(driver.machine.sessions.byNumber(1)?.subscriptions.at(-1)).toMatchObject(changes);
   });
 
   it("that was replaced before anything came leaves nothing", () => {
@@ -93,7 +93,7 @@ describe("unsubscribing (MQTT-3.10.4-1 to 3.10.4-5)", () => {
     const result = driver.result(unsubscribe(1, 1, "t", "t", "u"));
     expect(result).toEqual({ kind: "unsubscribed", existed: [true, false, false] });
     expect(ranges(driver)).toEqual(["t 1 (0, 1]"]);
-    expect(driver.machine.sessionCounts().subscriptions).toBe(0);
+    expect(driver.machine.sessions.subscriptions).toBe(0);
   });
 
   it("forgets it when nothing is left to be delivered, now or later", () => {
@@ -120,11 +120,11 @@ describe("unsubscribing (MQTT-3.10.4-1 to 3.10.4-5)", () => {
   it("the session's first one begins at the head, not where the session did", () => {
     const driver = connected();
     for (let i = 0; i < 9; i += 1) driver.apply(message());
-    expect(driver.machine.session(1)?.live.through).toBe(0);
+    expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(0);
     driver.apply(subscribe(1, 1, { filter: "t" }));
-    expect(driver.machine.session(1)?.live.through).toBe(9);
+    expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(9);
     driver.apply(message(), subscribe(1, 1, { filter: "u" }));
-    expect(driver.machine.session(1)?.live.through).toBe(9);
+    expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(9);
   });
 
   it("but behind a PUBREL that is still to be answered", () => {
@@ -133,7 +133,7 @@ describe("unsubscribing (MQTT-3.10.4-1 to 3.10.4-5)", () => {
     driver.apply(progress(1, 1, { received: [2] }), progress(1, 1, { through: 1 }));
     driver.apply(unsubscribe(1, 1, "t"), message());
     driver.apply(subscribe(1, 1, { filter: "u" }));
-    expect(driver.machine.session(1)?.live).toMatchObject({ through: 1, received: [2] });
+    expect(driver.machine.sessions.byNumber(1)?.live).toMatchObject({ through: 1, received: [2] });
   });
 });
 
@@ -153,7 +153,7 @@ describe("what is refused", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 0 }));
     expect(driver.result(subscribe(1, 1, { filter: "t" }))).toEqual(subscribed(refused("invalid_request")));
-    expect(driver.machine.session(1)).toMatchObject({ subscriptions: [], passes: [] });
+    expect(driver.machine.sessions.byNumber(1)).toMatchObject({ subscriptions: [], passes: [] });
   });
 
   it("more than a session may have; what replaces another is none more", () => {
@@ -205,8 +205,8 @@ describe("what is refused", () => {
 describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
   /** Which filters a pass is about, one text a pass. */
   const passes = (driver: Driver): string[] =>
-    driver.machine
-      .session(1)!
+    driver.machine.sessions
+      .byNumber(1)!
       .passes.map(({ asOf, subscriptions }) => `${subscriptions.map(({ filter }) => filter)} as of ${asOf}`);
 
   /** "t" has a retained message at position 1. */
@@ -235,13 +235,15 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
       subscribe(1, 1, { filter: "u" }, { filter: "t" }, { filter: "x/+" }, { filter: "none" }),
     );
     expect(passes(driver)).toEqual(["t,x/+ as of 2"]);
-    expect(driver.machine.session(1)?.passes[0]).toMatchObject({ source: 1, through: 0 });
+    expect(driver.machine.sessions.byNumber(1)?.passes[0]).toMatchObject({ source: 1, through: 0 });
   });
 
   it("a filter twice in one command counts as it is said last", () => {
     const driver = withRetained();
     driver.apply(subscribe(1, 1, { filter: "t", qos: 0 }, { filter: "t", qos: 2 }));
-    expect(driver.machine.session(1)?.passes).toMatchObject([{ subscriptions: [{ filter: "t", qos: 2 }] }]);
+    expect(driver.machine.sessions.byNumber(1)?.passes).toMatchObject([
+      { subscriptions: [{ filter: "t", qos: 2 }] },
+    ]);
   });
 
   it("no pass when there is none, or it is expired", () => {
@@ -258,7 +260,10 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     const driver = withRetained();
     driver.apply(open("b", { expirySeconds: 0 }));
     driver.apply(subscribe(1, 1, { filter: "t", share: "s" }), subscribe(2, 1, { filter: "t", share: "s" }));
-    expect([driver.machine.session(1)?.passes, driver.machine.session(2)?.passes]).toEqual([[], []]);
+    expect([
+      driver.machine.sessions.byNumber(1)?.passes,
+      driver.machine.sessions.byNumber(2)?.passes,
+    ]).toEqual([[], []]);
   });
 
   describe("what is gone of a pass", () => {
@@ -271,7 +276,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     }
     const AT_TWO = { retain: true, qos: 2 } as const;
     const gone = (driver: Driver): readonly number[] | undefined =>
-      driver.machine.session(1)!.passes[0]?.gone;
+      driver.machine.sessions.byNumber(1)!.passes[0]?.gone;
     const ofPass = { source: 1 };
 
     it.each<[string, Command, number[]]>([
@@ -314,7 +319,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
       driver.apply(publishOf("own", "x", { publisher: 1 }, AT_TWO), publishOf("low", "x", {}, AT_TWO));
       driver.apply(subscribe(1, 1, { filter: "own", qos: 2, noLocal: true }, { filter: "low", qos: 1 }));
       driver.apply(publishOf("own", "", {}, AT_TWO), publishOf("low", "", {}, AT_TWO));
-      expect(driver.machine.session(1)?.passes.map((pass) => pass.gone)).toEqual([[], []]);
+      expect(driver.machine.sessions.byNumber(1)?.passes.map((pass) => pass.gone)).toEqual([[], []]);
     });
 
     it("is not, with No Local, what an earlier session of the client id published (MQTT-3.8.3-3)", () => {
@@ -322,7 +327,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
       driver.apply(publishOf("own", "x", { publisher: 1 }, AT_TWO), open("a", { cleanStart: true }));
       driver.apply(subscribe(2, 1, { filter: "own", qos: 2, noLocal: true }));
       driver.apply(publishOf("own", "", {}, AT_TWO));
-      expect(driver.machine.session(2)?.passes.map((pass) => pass.gone)).toEqual([[]]);
+      expect(driver.machine.sessions.byNumber(2)?.passes.map((pass) => pass.gone)).toEqual([[]]);
     });
 
     it("is kept track of up to a bound: of the first pass before the second, the lowest first", () => {
@@ -332,8 +337,8 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
       driver.apply(subscribe(1, 1, { filter: "#", qos: 2 }));
       driver.apply(subscribe(1, 1, { filter: "r/+", qos: 2 }));
       const ends = (): string[] =>
-        driver.machine
-          .session(1)!
+        driver.machine.sessions
+          .byNumber(1)!
           .passes.map((pass) => `${pass.gone.length} from ${pass.gone[0]} to ${pass.gone.at(-1)}`);
       const remove = (topic: string): void => void driver.apply(publishOf(topic, "", {}, AT_TWO));
       const half = limits.unsettledMax / 2;

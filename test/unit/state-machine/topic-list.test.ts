@@ -14,7 +14,7 @@ const create = (topic: string): Command => ({
 const remove = (topic: string): Command => ({ kind: "delete-topic", topic });
 
 function names(driver: Driver, prefix: string, after: string | null, limit = 100): string[] {
-  return driver.machine.listTopics(prefix, after, limit).map(({ name }) => name);
+  return driver.machine.topics.page(prefix, after, limit).map(({ name }) => name);
 }
 
 describe("listing topics", () => {

@@ -1,6 +1,8 @@
 /** Wills, by clause (MQTT 5.0, 3.1.2.5 and 3.1.3.2; MQTT 3.1.1, 3.1.2.5): when they are published, and when not. */
+
 import { describe, expect, it } from "vitest";
 import type { Command, Will } from "../../../src/state-machine/command.js";
+import { sessionCounts } from "../../support/counts.js";
 import { appended, Driver, START_MS, story } from "./driver.js";
 import { close, open, TICK, willOf } from "./session-script.js";
 
@@ -72,7 +74,7 @@ describe("with a Will Delay Interval of 2 s it is published (3.1.3.2.2)", () => 
     expect(driver.machine.nextDueMs()).toBe(0);
     driver.checkpoint();
     driver.restart();
-    expect(driver.machine.session(1)?.will).toBeNull();
+    expect(driver.machine.sessions.byNumber(1)?.will).toBeNull();
   });
 });
 
@@ -94,14 +96,14 @@ describe("what is published", () => {
       expiresAtMs: driver.timeMs + 30_000,
       publisher: 2,
     });
-    expect(driver.machine.retained("gone", driver.timeMs)?.payload).toEqual(Buffer.from("will"));
+    expect(driver.machine.retainedOf("gone", driver.timeMs)?.payload).toEqual(Buffer.from("will"));
   });
 
   it("holds no view of the entry that it came with", () => {
     const driver = new Driver();
     const entry = Buffer.from("....will....");
     driver.apply(open("a", { will: willOf("gone", { payload: entry.subarray(4, 8) }) }));
-    const kept = driver.machine.session(1)?.will?.payload;
+    const kept = driver.machine.sessions.byNumber(1)?.will?.payload;
     expect([kept?.byteLength, kept?.buffer.byteLength]).toEqual([4, 4]);
     entry.fill(0);
     expect(Buffer.from(kept!).toString()).toBe("will");
@@ -134,11 +136,11 @@ describe("a will that cannot be published", () => {
     const applied = driver.apply(LOST, close(2, 1));
     expect(applied.results).toEqual([{ kind: "done" }, { kind: "done" }]);
     expect(appended(applied)).toEqual([]);
-    expect(driver.machine.sessionCounts()).toMatchObject({
+    expect(sessionCounts(driver.machine)).toMatchObject({
       willsPublished: 0,
       willsDropped: 1,
       connected: 0,
     });
-    expect(driver.machine.session(1)?.will).toBeNull();
+    expect(driver.machine.sessions.byNumber(1)?.will).toBeNull();
   });
 });

@@ -9,6 +9,7 @@ import {
   type Write,
 } from "../../../src/state-machine/command.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
+import { delayedCounts } from "../../support/counts.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";
 import { appended, Driver, START_MS, story } from "../state-machine/driver.js";
@@ -119,8 +120,8 @@ it("does all or nothing at every ceiling", () => {
       const ceilings = { topicsMax: 4, retainedMessagesMax: 3, retainedBytesMax: 10, delayedMessagesMax: 3 };
       const [whole, single] = [setUp(ceilings), setUp()];
       const view = ({ machine, timeMs }: Driver) => [
-        [machine.head, machine.topicCount, machine.delayedCounts()],
-        machine.retainedMatching(["#"], timeMs).map(({ position }) => position),
+        [machine.head, machine.topics.size, delayedCounts(machine)],
+        machine.retained.matching(["#"], timeMs).map(({ position }) => position),
       ];
       for (const writes of transactions) {
         for (const { driver } of [whole, single]) driver.timeMs += 300;

@@ -48,7 +48,7 @@ export class Guard {
 
   constructor(context: GuardOptions) {
     this.#context = context;
-    this.tickets = new Tickets(() => context.broker.access, { nowMs: () => context.gate.nowMs() });
+    this.tickets = new Tickets(() => context.broker.state.access, { nowMs: () => context.gate.nowMs() });
   }
 
   /** The login of a request where nothing has to be verified. It may have ended since; then it has no rights. */
@@ -130,12 +130,12 @@ export class Guard {
   /** Repeats a refused attempt if this node was behind: a user or a grant that another node has just acknowledged counts here too. */
   async #withFreshRules<Result>(attempt: () => Result | Promise<Result>): Promise<Result> {
     const { broker } = this.#context;
-    const { revision } = broker.access;
+    const { revision } = broker.state.access;
     try {
       return await attempt();
     } catch (error) {
       if (isRefusal(error)) await this.catchUp();
-      if (!isRefusal(error) || broker.access.revision === revision) throw error;
+      if (!isRefusal(error) || broker.state.access.revision === revision) throw error;
       return attempt();
     }
   }
@@ -197,7 +197,7 @@ export class Guard {
   /** The browser sends a stale cookie unasked, so it counts as none and public topics stay readable. */
   async #logInByCookie(header: string, address: string): Promise<Login> {
     const { broker } = this.#context;
-    const value = cookieValue(header, cookieName(broker.access.key));
+    const value = cookieValue(header, cookieName(broker.state.access.key));
     if (value === undefined) return NO_LOGIN;
     try {
       return await this.#withFreshRules(() => this.verify({ kind: "cookie", value }, address));

@@ -104,7 +104,7 @@ export const alarmSchema = settingsSchema
   })
   .meta({ id: "Alarm" });
 
-type Clocks = Pick<Broker, "calendar" | "nowMs">;
+type Clocks = Pick<Broker, "state" | "nowMs">;
 
 export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<typeof alarmSchema> {
   const { name, settings, criteria, counts, mutedUntilMs, watches } = rule;
@@ -126,13 +126,13 @@ export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<
   list(waiting, ({ phase }) => phase === "waiting");
   return {
     ...settingsJson(name, settings),
-    mutedUntil: mutedUntilMs > broker.nowMs() ? broker.calendar.dateOf(mutedUntilMs) : null,
+    mutedUntil: mutedUntilMs > broker.nowMs() ? broker.state.calendar.dateOf(mutedUntilMs) : null,
     complete: rule.isComplete,
     ...{ watched: watches.size, raised, waiting, unreadable },
     topics: Array.from(listed, ({ topic, phase, sinceMs, value, isUnreadable }) => ({
       topic,
       state: phase,
-      since: phase === "normal" ? null : broker.calendar.dateOf(sinceMs),
+      since: phase === "normal" ? null : broker.state.calendar.dateOf(sinceMs),
       value: jsonValueOf(value),
       unreadable: isUnreadable,
     })),

@@ -77,7 +77,7 @@ function isOverdue(
 }
 
 function isInGrace({ broker }: RouteContext, { forMs }: AlarmSettings): boolean {
-  return broker.alarms.troubleMs + Math.min(forMs, GRACE_MS) > broker.nowMs();
+  return broker.state.alarms.troubleMs + Math.min(forMs, GRACE_MS) > broker.nowMs();
 }
 
 function predicted(
@@ -134,7 +134,7 @@ async function set(
   // Another request may have changed the rule again.
   const { revision, settings: current } = ruleOf(context, name);
   const found = await survey(context, current);
-  const { troubleMs } = context.broker.alarms;
+  const { troubleMs } = context.broker.state.alarms;
   for (let from = 0, isLast = false; !isLast; from += PAGE_TOPICS) {
     const readings = found.readings.slice(from, from + PAGE_TOPICS);
     isLast = readings.length < PAGE_TOPICS;
@@ -144,7 +144,7 @@ async function set(
 }
 
 function ruleOf({ broker }: RouteContext, name: string): AlarmRule {
-  const rule = broker.alarms.get(name);
+  const rule = broker.state.alarms.get(name);
   if (rule === undefined) throw new JangadaError("alarm_not_found");
   return rule;
 }
@@ -167,7 +167,7 @@ export const alarmRoutes: readonly Route[] = [
       const { broker, clock } = context;
       await awaitConsistency(context, query);
       const alarms: Json<typeof alarmSchema>[] = [];
-      for (const rule of [...broker.alarms.all()].sort((a, b) => (a.name < b.name ? -1 : 1))) {
+      for (const rule of [...broker.state.alarms.all()].sort((a, b) => (a.name < b.name ? -1 : 1))) {
         alarms.push(alarmJson(rule, query.limit, broker));
         if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
       }
@@ -207,7 +207,7 @@ export const alarmRoutes: readonly Route[] = [
       const rule = settingsJson(name, settings);
       context.audit.note(request, [`${dryRun ? "dry run: " : ""}set alarm ${JSON.stringify(rule)}`]);
       await context.cluster.readBarrier();
-      const present = context.broker.alarms.get(name);
+      const present = context.broker.state.alarms.get(name);
       const previous = present ? settingsJson(name, present.settings) : null;
       // Setting a rule again changes nothing, and so does not bring back the topics that were forgotten.
       const isSet = present?.isComplete === true && isSameSettings(present.settings, settings);

@@ -19,11 +19,11 @@ export async function survey({ broker, clock }: HttpContext, settings: AlarmSett
   const criteria = new Criteria(settings);
   const readings: LastReading[] = [];
   let passedOver = 0;
-  const names = isWildcard(filter) ? await broker.topicsInOrder() : [{ name: filter }];
+  const names = isWildcard(filter) ? await broker.topics.inOrder() : [{ name: filter }];
   for (const { name } of names) {
     if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
     if (!filterMatches(filter, name)) continue;
-    const topic = broker.topic(name);
+    const topic = broker.topics.get(name);
     const position = topic?.newestPosition ?? 0;
     const message = topic && (await lastMessage(broker, topic));
     const reading = message === undefined ? (where.length > 0 ? null : NO_READING) : criteria.read(message);
@@ -33,7 +33,7 @@ export async function survey({ broker, clock }: HttpContext, settings: AlarmSett
     }
     const { verdict, value } = reading ?? NO_READING;
     const sinceMs = (reading && message?.timestampMs) ?? broker.nowMs();
-    const countedFromMs = sinceMs + broker.calendar.downtimeSince(sinceMs);
+    const countedFromMs = sinceMs + broker.state.calendar.downtimeSince(sinceMs);
     readings.push({ topic: name, position, verdict, value: keptValue(value), sinceMs, countedFromMs });
   }
   return { readings: readings.sort((a, b) => b.countedFromMs - a.countedFromMs), passedOver };
@@ -44,7 +44,7 @@ async function lastMessage(
   broker: HttpContext["broker"],
   { id, name, newestPosition }: TopicView,
 ): Promise<StoredMessage | undefined> {
-  const [retained] = broker.retained(name);
+  const [retained] = broker.messages.retained(name);
   if (newestPosition === 0 || retained?.position === newestPosition) return retained;
-  return (await broker.messageAt(id, newestPosition)) ?? undefined;
+  return (await broker.messages.at(id, newestPosition)) ?? undefined;
 }

@@ -24,7 +24,7 @@ const WORKERS =
 
 /** Unlike `mayPull`, this knows of expired logins and withdrawn keys. */
 export function isWorker({ broker, gate }: Context, login: Login, { settings }: Consumer): boolean {
-  return gate.admits(login) && mayPull(broker.access, login, settings);
+  return gate.admits(login) && mayPull(broker.state.access, login, settings);
 }
 
 export function mayMonitor(gate: Gate, login: Login): boolean {

@@ -101,7 +101,7 @@ export function consumerJson(
   const { lag, lagExact } = lags.get(name) ?? NO_LAG;
   // The path of an address may be a secret too, and an error may quote the address or a message.
   const maySeeError = rights.isAdmin || (isOwn && pushed === null);
-  const { calendar } = context.broker;
+  const { calendar } = context.broker.state;
   return {
     name,
     filters: settings.filters.filter((filter) => isOwn || mayName(rights, filter)),

@@ -49,7 +49,7 @@ function stateOf({ job }: FailedJob): JobJson["state"] {
   return job.state === "held" ? "held" : "waiting";
 }
 
-export function jobJson(broker: Pick<Broker, "eventId" | "calendar">, found: FailedJob): JobJson {
+export function jobJson(broker: Pick<Broker, "eventId" | "state">, found: FailedJob): JobJson {
   const { id, message, job, letter, attempts, reason } = found;
   return {
     id,
@@ -58,8 +58,8 @@ export function jobJson(broker: Pick<Broker, "eventId" | "calendar">, found: Fai
     state: stateOf(found),
     attempts,
     reason,
-    nextAttemptAt: job?.state === "resting" ? broker.calendar.dateOf(job.dueMs) : null,
-    diedAt: found.job === null ? broker.calendar.dateOf(found.letter.timestampMs) : null,
+    nextAttemptAt: job?.state === "resting" ? broker.state.calendar.dateOf(job.dueMs) : null,
+    diedAt: found.job === null ? broker.state.calendar.dateOf(found.letter.timestampMs) : null,
     bytes: message.payload.length,
     preview: previewOf(message.payload),
   };

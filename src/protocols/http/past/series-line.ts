@@ -80,20 +80,20 @@ export async function readLine(
   const lineSource: LineSource = {
     topicId: topic.id,
     page: (from, upTo, use) => {
-      const read = () => broker.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
+      const read = () => broker.messages.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
       return inTurn(() => answers.make(response, source.pageBytes, read));
     },
     // It takes no turn, because it hardly uses this thread.
     scan(after, upTo, plan) {
       assertWanted(response);
-      return broker.scan(
+      return broker.messages.scan(
         { topicId: topic.id, after, through: upTo },
-        { ...plan, dates: broker.calendar.placed },
+        { ...plan, dates: broker.state.calendar.placed },
       );
     },
     startOfLast: (count, upTo) =>
       inTurn(() => startOfPast(context, response, filters, { last: count, since: ALL_TIME }, upTo, true)),
-    hasLost: (from, upTo) => broker.trimmedThrough(filters, from, upTo) > 0,
+    hasLost: (from, upTo) => broker.messages.trimmedThrough(filters, from, upTo) > 0,
   };
   const beforeMs = end?.beforeMs ?? Number.POSITIVE_INFINITY;
   const isStored = selection.time === "stored";
@@ -108,17 +108,17 @@ export async function readLine(
   };
   const around = {
     local: asked.local,
-    dates: broker.calendar,
+    dates: broker.state.calendar,
     nowMs: broker.nowMs(),
     scheduler: systemScheduler,
     lane: { user },
   };
   const found = await new LineReader(lineSource, plan, around, context.seriesCache).read();
   let keptSince: number | undefined;
-  if (broker.trimmedThrough(filters, 0, 0) > 0) {
-    const [oldest] = (await inTurn(() => broker.history(topic, 0, 1, source.head, true))).messages;
+  if (broker.messages.trimmedThrough(filters, 0, 0) > 0) {
+    const [oldest] = (await inTurn(() => broker.messages.history(topic, 0, 1, source.head, true))).messages;
     if (oldest === undefined) keptSince = nowMs;
-    else if (oldest.position > after) keptSince = broker.calendar.dateOf(oldest.timestampMs);
+    else if (oldest.position > after) keptSince = broker.state.calendar.dateOf(oldest.timestampMs);
   }
   return { stepMs: found.stepMs, through, line: await described(broker, topic, selection, found, keptSince) };
 }
@@ -131,7 +131,7 @@ async function described(
   keptSince: number | undefined,
 ): Promise<SeriesLine> {
   const newest = (cause: keyof Tally) =>
-    tally[cause] === undefined ? null : broker.messageAt(topic.id, tally[cause].position);
+    tally[cause] === undefined ? null : broker.messages.at(topic.id, tally[cause].position);
   const [skippedOne, untimed] = [await newest("skipped"), await newest("badTimes")];
   const [skipped = 0, expired, unselected, badTimes] = [
     tally.skipped,

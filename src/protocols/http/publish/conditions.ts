@@ -85,7 +85,7 @@ export function warnOfLostExpiry(
   if (!message?.retain || message.payload.length === 0 || message.expiresAtMs !== 0) return;
   if (!conditions.some((it) => "topic" in it && it.topic === topic && !it.isNegated)) return;
   if (!gate.rightsOf(login).mayRead(topic)) return;
-  const [present] = broker.retained(topic);
+  const [present] = broker.messages.retained(topic);
   if (present?.expiresAtMs)
     warn(
       "this write has no expiry, unlike the message that it is to replace: to renew a lock, give expires again",

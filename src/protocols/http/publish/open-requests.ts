@@ -85,11 +85,15 @@ export class OpenRequests {
       () => this.#takePlace(asked),
     );
     const { client } = target;
-    if (client === null || broker.sessionOf(client)?.owner) return;
+    if (client === null || broker.state.sessions.byClientId(client)?.owner) return;
     // The client may have just connected to a node that is ahead of this one.
     await cluster.readBarrier();
     // The first attempt of a repeat may be what made the device restart.
-    if (broker.sessionOf(client)?.owner || (key !== undefined && broker.knowsKey(topic, key))) return;
+    if (
+      broker.state.sessions.byClientId(client)?.owner ||
+      (key !== undefined && broker.state.knowsKey(topic, key))
+    )
+      return;
     throw new JangadaError("client_not_connected");
   }
 
@@ -157,7 +161,7 @@ export class OpenRequests {
         "overloaded",
         "too many requests wait for their replies at this node: try again later, or shorten their ?timeout=",
       );
-    const lack = broker.lackOfMemory(user);
+    const lack = broker.memory.lackFor(user);
     if (lack !== null) throw new JangadaError("memory_full", lack);
     const count = (sign: 1 | -1): void => {
       account.connections += sign;

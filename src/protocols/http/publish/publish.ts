@@ -184,10 +184,10 @@ function answerText(
     return JSON.stringify({
       topic: target.name,
       key: result.key,
-      due: broker.calendar.dateOf(result.dueMs),
+      due: broker.state.calendar.dateOf(result.dueMs),
       ...scheduleJson(target.delay?.schedule),
     });
-  const timestamp = broker.calendar.dateOf(result.timestampMs);
+  const timestamp = broker.state.calendar.dateOf(result.timestampMs);
   const first = broker.eventId(result.firstPosition);
   if (!isBatch) {
     return `{"topic":${target.json},"id":"${first}","offset":${result.firstOffset},"timestamp":${timestamp}}`;

@@ -35,7 +35,7 @@ import { count, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 /** The change that gives the cluster its key for cookies and tickets, if it has none. */
 export function missingKey({ broker }: HttpContext): readonly AccessChange[] {
-  return broker.access.key === "" ? [{ op: "set-key", key: newSigningKey() }] : [];
+  return broker.state.access.key === "" ? [{ op: "set-key", key: newSigningKey() }] : [];
 }
 
 export const closedFlag = z.boolean().describe("This request closed the cluster to clients without a login.");
@@ -53,9 +53,9 @@ export async function commit(
   if (changes.length === 0) return { closed: false };
   audit.note(request, changes.map(wordsOf));
   await systemScheduler.nextTurn();
-  const wasClosed = broker.access.isClosed;
+  const wasClosed = broker.state.access.isClosed;
   await managed(context, request, { kind: "change-access", changes: [...missingKey(context), ...changes] });
-  return { closed: !wasClosed && broker.access.isClosed };
+  return { closed: !wasClosed && broker.state.access.isClosed };
 }
 
 const warningList = z
@@ -96,7 +96,7 @@ const documentRoutes: readonly Route[] = [
       body: documentSchema,
     },
     errors: READ_ERRORS,
-    handle: (_call, { broker }) => documentOf(broker.access),
+    handle: (_call, { broker }) => documentOf(broker.state.access),
   }),
 
   route({
@@ -125,7 +125,7 @@ const documentRoutes: readonly Route[] = [
     errors: WRITE_ERRORS,
     async handle({ query: { dryRun }, body, request }, context) {
       await systemScheduler.nextTurn();
-      const changes = changesTo(context.broker.access, body);
+      const changes = changesTo(context.broker.state.access, body);
       if (dryRun) assertValid(changes);
       const { closed } = await commit(context, request, dryRun ? [] : changes);
       return { changes: changes.map(wordsOf), closed, ...warningsOf(changes) };
@@ -171,10 +171,10 @@ const documentRoutes: readonly Route[] = [
       const { broker } = context;
       const isDryRun = query.dryRun || dryRun;
       await systemScheduler.nextTurn();
-      const [[grant], [issuer]] = [broker.access.grants(), broker.access.issuers()];
+      const [[grant], [issuer]] = [broker.state.access.grants(), broker.state.access.issuers()];
       const { changes, differences, differenceCount } = importOfMosquitto(files, {
         hasGrants: (grant ?? issuer) !== undefined,
-        users: Array.from(broker.access.users(), ({ name }) => name),
+        users: Array.from(broker.state.access.users(), ({ name }) => name),
         entriesMax: documentEntriesMax(givenMemory(), context.spareHeapBytes?.()),
       });
       const countOf = (wanted: AccessChange["op"]): number =>
@@ -217,7 +217,7 @@ const grantRoutes: readonly Route[] = [
     },
     errors: READ_ERRORS,
     handle: ({ query: { to } }, { broker }) => ({
-      grants: grantRows(to === undefined ? broker.access.grants() : broker.access.grantsTo(to)),
+      grants: grantRows(to === undefined ? broker.state.access.grants() : broker.state.access.grantsTo(to)),
     }),
   }),
 
@@ -265,7 +265,7 @@ const grantRoutes: readonly Route[] = [
     answer: NO_CONTENT,
     errors: ["grant_not_found", ...WRITE_ERRORS],
     async handle({ query: { to, rights, filter }, request }, context) {
-      const held = grantRows(context.broker.access.grantsTo(to));
+      const held = grantRows(context.broker.state.access.grantsTo(to));
       const grants = held.filter((grant) => grant.filter === filter && rights.includes(grant.right));
       if (grants.length === 0) throw grantNotFound(to, held);
       await commit(
@@ -308,7 +308,7 @@ const grantRoutes: readonly Route[] = [
     errors: READ_ERRORS,
     handle({ query: { user = "", right, topic, clientId = "", groups: list = "" } }, { broker, gate }) {
       const groups = list.split(",").filter((group) => group !== "");
-      return explain(broker.access, gate, { user, right, topic, clientId, groups });
+      return explain(broker.state.access, gate, { user, right, topic, clientId, groups });
     },
   }),
 ];
@@ -338,7 +338,7 @@ const limitRoutes: readonly Route[] = [
       body: z.object({ limits: z.array(listedLimits) }).meta({ id: "LimitsList" }),
     },
     errors: READ_ERRORS,
-    handle: (_call, { broker }) => ({ limits: limitsRows(broker.access) }),
+    handle: (_call, { broker }) => ({ limits: limitsRows(broker.state.access) }),
   }),
 
   route({
@@ -353,7 +353,7 @@ const limitRoutes: readonly Route[] = [
     answer: { status: 200, description: "The limits.", body: listedLimits },
     errors: WRITE_ERRORS,
     async handle({ query: { to }, body, request }, context) {
-      const changed = withLimits(context.broker.access.limitsTo(to), body);
+      const changed = withLimits(context.broker.state.access.limitsTo(to), body);
       await commit(context, request, [{ op: "set-limits", to, limits: changed }]);
       return { to, ...changed };
     },
@@ -421,7 +421,7 @@ const issuerRoutes: readonly Route[] = [
       body: z.object({ issuers: z.array(issuerSchema) }).meta({ id: "IssuerList" }),
     },
     errors: READ_ERRORS,
-    handle: (_call, { broker }) => ({ issuers: issuerRows(broker.access) }),
+    handle: (_call, { broker }) => ({ issuers: issuerRows(broker.state.access) }),
   }),
 
   route({
@@ -446,7 +446,7 @@ const issuerRoutes: readonly Route[] = [
     },
     errors: WRITE_ERRORS,
     handle: ({ query, body, request }, context) =>
-      commit(context, request, issuerChanges(context.broker.access, query.name, body)),
+      commit(context, request, issuerChanges(context.broker.state.access, query.name, body)),
   }),
 
   route({
@@ -460,7 +460,7 @@ const issuerRoutes: readonly Route[] = [
     answer: NO_CONTENT,
     errors: ["issuer_not_found", ...WRITE_ERRORS],
     async handle({ query: { name }, request }, context) {
-      if (context.broker.access.issuer(name) === undefined) throw new JangadaError("issuer_not_found");
+      if (context.broker.state.access.issuer(name) === undefined) throw new JangadaError("issuer_not_found");
       await commit(context, request, [{ op: "remove-issuer", name }]);
     },
   }),

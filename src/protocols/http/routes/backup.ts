@@ -58,7 +58,8 @@ async function sendBackup(
     await context.backup(broker.eventId(broker.head), async (bytes) => {
       if (!reply.sent) {
         // Checked once the state is pinned: the first user may have been added meanwhile.
-        if (isStranger && broker.access.key !== "") throw new JangadaError("login_required", NO_STRANGERS);
+        if (isStranger && broker.state.access.key !== "")
+          throw new JangadaError("login_required", NO_STRANGERS);
         if (isStranger && hasExposedSecrets(context, request))
           throw new JangadaError("login_required", NO_SECRETS);
         reply.hijack().raw.writeHead(200, HEADERS);

@@ -89,7 +89,7 @@ export const clearDelayedRoute: Route = route({
     const isChosen = (waiting: DelayedView): boolean => has(waiting) && rights.mayWrite(waiting.topic);
     const found = new Sum();
     let newest = 0;
-    await systemScheduler.each(broker.delayed(topic), (waiting) => {
+    await systemScheduler.each(broker.state.delayed(topic), (waiting) => {
       if (!isChosen(waiting)) return;
       found.add(waiting);
       newest = Math.max(newest, waiting.number);
@@ -142,7 +142,7 @@ async function cancelAll(
     });
     step.length = 0;
   };
-  for (const waiting of context.broker.delayed(topic)) {
+  for (const waiting of context.broker.state.delayed(topic)) {
     if (has(waiting) && step.push(waiting) === CANCELLED_PER_STEP) await submitStep();
     else if (systemScheduler.isDue()) await systemScheduler.nextTurn();
   }

@@ -83,11 +83,11 @@ async function disconnectMqtt(
   if (mayKick && context.kick(clientId)) return true;
   // A worker of this node can be reached without a leader too.
   const { nodeClients, broker } = context;
-  const owner = broker.sessionOf(clientId)?.owner?.node ?? "";
+  const owner = broker.state.sessions.byClientId(clientId)?.owner?.node ?? "";
   if (nodeClients.processes().has(owner) && (await nodeClients.kickAt(owner, { id: clientId, edge: "mqtt" })))
     return true;
   await context.cluster.readBarrier();
-  const session = context.broker.sessionOf(clientId);
+  const session = context.broker.state.sessions.byClientId(clientId);
   if (session === undefined || session.owner === null) return false;
   await managed(context, request, { kind: "displace-session", clientId, forget: false });
   return true;

@@ -79,7 +79,7 @@ async function change<Made extends Change>(
         kind: "put-consumer",
         name,
         revision,
-        settings: storable(context.broker.behaviour, settings),
+        settings: storable(context.broker.state.behaviour, settings),
         seek,
         isPaused,
         redrives,
@@ -181,13 +181,13 @@ export const consumerRoutes: readonly Route[] = [
     ],
     async handle({ params: { name }, query, body, request, reply }, context) {
       const { audit, broker } = context;
-      assertKnown(broker.behaviour, body);
+      assertKnown(broker.state.behaviour, body);
       const made = await change(context, request, name, (before) => {
         if (before !== undefined && !query.replace) throw new JangadaError("consumer_exists");
         const { settings, secret } = replaced(name, before?.settings, body);
         audit.note(request, wordsOfChange(body, settings));
-        assertKnownToAll(broker.behaviour, settings.destination);
-        assertRights(broker.access, settings);
+        assertKnownToAll(broker.state.behaviour, settings.destination);
+        assertRights(broker.state.access, settings);
         const isNew = before === undefined;
         return {
           settings,
@@ -216,14 +216,14 @@ export const consumerRoutes: readonly Route[] = [
     errors: ["invalid_filter", "invalid_cursor", "upgrade_pending", ...CHANGE_ERRORS],
     async handle({ params: { name }, body, request }, context) {
       const { audit, broker } = context;
-      assertKnown(broker.behaviour, body);
+      assertKnown(broker.state.behaviour, body);
       const made = await change(context, request, name, (before) => {
         const { settings, secret } = patched(name, existing(before, name).settings, body);
         audit.note(request, wordsOfChange(body, settings));
-        assertKnownToAll(broker.behaviour, settings.destination);
+        assertKnownToAll(broker.state.behaviour, settings.destination);
         // A consumer whose user has lost a grant can still be paused or moved.
         if ([body.as, body.filters, body.in, body.mappings].some((field) => field !== undefined))
-          assertRights(broker.access, settings);
+          assertRights(broker.state.access, settings);
         const seek = body.seek === undefined ? null : positionOf(broker, "seek", body.seek);
         return { settings, secret, seek, isPaused: body.paused ?? null };
       });

@@ -67,7 +67,7 @@ async function firstAfter(
 ): Promise<readonly Found[]> {
   const rights = gate.rightsOf(login);
   const first = new Leaders<Found>(limit, byDueTime);
-  await systemScheduler.each(broker.delayed(selection.topic), (waiting) => {
+  await systemScheduler.each(broker.state.delayed(selection.topic), (waiting) => {
     const { number, dueMs, topic } = waiting;
     if (byDueTime(waiting, after) <= 0 || !selection.has(waiting)) return;
     if (rights.mayWrite(topic) || rights.mayRead(topic)) first.offer({ number, dueMs, waiting });
@@ -103,7 +103,7 @@ export const delayedRoutes: readonly Route[] = [
       const login = await context.guard.admit(request, (known) => known);
       const { broker } = context;
       const stopOf = (waiting: DelayedView) =>
-        waiting.stopReason(broker.access, broker.topic(waiting.topic) !== undefined);
+        waiting.stopReason(broker.state.access, broker.topics.get(waiting.topic) !== undefined);
       const { topic, has } = selectionOf(context, login, query);
       const found = await firstAfter(context, login, {
         selection: { topic, has: (waiting) => has(waiting) && (!query.stopped || stopOf(waiting) !== null) },
@@ -121,7 +121,7 @@ export const delayedRoutes: readonly Route[] = [
           return {
             topic,
             key,
-            due: context.broker.calendar.dateOf(dueMs),
+            due: context.broker.state.calendar.dateOf(dueMs),
             ...scheduleJson(schedule),
             stopped: stopOf(waiting) ?? undefined,
             count,

@@ -5,7 +5,7 @@ import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Login } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
-import type { Management, TopicView } from "../../../broker.js";
+import type { Broker, TopicView } from "../../../broker.js";
 import { assertMet } from "../access/requirement.js";
 import { type HttpContext, submitted } from "../context.js";
 import { flag } from "../request/query.js";
@@ -82,10 +82,10 @@ export const deleteTopicsRoute: Route = route({
   },
 });
 
-async function topicsWith(broker: Management, prefix: string): Promise<readonly TopicView[]> {
+async function topicsWith(broker: Broker, prefix: string): Promise<readonly TopicView[]> {
   const topics: TopicView[] = [];
   for (;;) {
-    const page = broker.topics(prefix, topics.at(-1)?.name ?? null, LISTED_PER_STEP);
+    const page = broker.topics.page(prefix, topics.at(-1)?.name ?? null, LISTED_PER_STEP);
     topics.push(...page);
     if (page.length < LISTED_PER_STEP) return topics;
     await systemScheduler.nextTurn();

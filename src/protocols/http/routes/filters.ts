@@ -68,7 +68,7 @@ async function messages(
     head: broker.head,
     newest: broker.head,
     pageBytes: pageBytes(context, asked.limit),
-    read: (...range) => broker.messages(readable, ...range),
+    read: (...range) => broker.messages.matching(readable, ...range),
     renewed: () => sourceOf(readable),
   });
   return context.pastReads.run(user, reply.raw, asked.limit, async () => {
@@ -90,7 +90,7 @@ async function retained(
   // Taken before the read, so that a stream from this position has every change that the page lacks.
   const position = positionHeader(context);
   const { messages, hasMore } = await withinRights(context, request, filters, (readable) =>
-    broker.retainedPage({ filters: readable, after, limit: query.limit }),
+    broker.messages.retainedPage({ filters: readable, after, limit: query.limit }),
   );
   const last = hasMore ? messages.at(-1) : undefined;
   const local = query.consistency === "local" ? "&consistency=local" : "";

@@ -70,7 +70,7 @@ export function pageText(
   let { next } = page;
   for (const [at, message] of messages.entries()) {
     if (!isLines && at > 0) text.add(",");
-    text.add(envelopeJson(message, broker.eventId(message.position), broker.calendar));
+    text.add(envelopeJson(message, broker.eventId(message.position), broker.state.calendar));
     if (isLines) text.add("\n");
     if (text.length < limits.historyTextBytesMax || at === messages.length - 1 || nextAfter === null)
       continue;
@@ -108,7 +108,7 @@ export function topicSource(context: HttpContext, topic: TopicView, limit: numbe
     head: broker.head,
     newest: topic.newestPosition,
     pageBytes: pageBytes(context, limit, storedBytes),
-    read: (...range) => broker.history(topic, ...range),
+    read: (...range) => broker.messages.history(topic, ...range),
     renewed: () => topicSource(context, topicNamed(broker, topic.name), limit),
   };
 }

@@ -162,7 +162,7 @@ export const jobRoutes: readonly Route[] = [
       const found = await findJob(searchOf(context, call), call.params.id);
       return {
         ...jobJson(context.broker, found),
-        message: JSON.parse(envelopeJson(found.message, found.id, context.broker.calendar)),
+        message: JSON.parse(envelopeJson(found.message, found.id, context.broker.state.calendar)),
       };
     },
   }),

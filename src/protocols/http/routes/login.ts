@@ -48,7 +48,7 @@ function loginJson(
   login: Login,
 ): Json<typeof LOGIN.body> {
   const { isAdmin, read, write } = gate.rightsOf(login);
-  const groups = broker.access
+  const groups = broker.state.access
     .subjectsOf(login)
     .filter((subject) => subject !== login.user && !isImpliedGroup(subject));
   const json = { open: gate.isOpen, user: login.user || null, groups, admin: isAdmin, read, write };
@@ -83,7 +83,7 @@ async function logIn(
 
 /** Ends the request's cookie in the whole cluster, since a copy of it may exist. */
 async function logOut(context: HttpContext, { headers }: IncomingMessage): Promise<void> {
-  const { access, behaviour } = context.broker;
+  const { access, behaviour } = context.broker.state;
   const login = readCookie(cookieValue(headers.cookie ?? "", cookieName(access.key)) ?? "", access.key);
   // A member of an older release could not read the command.
   if (login?.cookie === undefined || behaviour < REVOCATIONS_SINCE) return;
@@ -144,7 +144,7 @@ export const loginRoutes: readonly Route[] = [
       const { value, expiresAtMs } = gate.authenticator.cookieOf(login);
       reply.header(
         "Set-Cookie",
-        setCookie(request, cookieName(broker.access.key), value, expiresAtMs - gate.nowMs()),
+        setCookie(request, cookieName(broker.state.access.key), value, expiresAtMs - gate.nowMs()),
       );
       return loginJson(context, request, login);
     },
@@ -163,7 +163,10 @@ export const loginRoutes: readonly Route[] = [
     before: assertTakesCookies,
     async handle({ request, reply }, context) {
       // On the raw response, so that a refusal removes the cookie too.
-      reply.raw.setHeader("Set-Cookie", setCookie(request, cookieName(context.broker.access.key), "", 0));
+      reply.raw.setHeader(
+        "Set-Cookie",
+        setCookie(request, cookieName(context.broker.state.access.key), "", 0),
+      );
       await logOut(context, request);
     },
   }),

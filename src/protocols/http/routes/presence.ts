@@ -19,7 +19,7 @@ export const presenceRoutes: readonly Route[] = [
     errors: ["no_leader"],
     async handle({ query }, context) {
       await awaitConsistency(context, query);
-      return { enabled: context.broker.announcesClients };
+      return { enabled: context.broker.state.presences.announcesClients };
     },
   }),
 

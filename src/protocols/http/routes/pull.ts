@@ -150,7 +150,7 @@ export const pullRoutes: readonly Route[] = [
       return asWorker(context, login, params.name, async (consumer) => {
         const deliveries = await context.pulls.pull(reply.raw, consumer, login, asked);
         reply.type(JSON_ANSWER_TYPE);
-        return pulledJson(deliveries, consumer.settings.ackWaitMs, context.broker.calendar);
+        return pulledJson(deliveries, consumer.settings.ackWaitMs, context.broker.state.calendar);
       });
     },
   }),

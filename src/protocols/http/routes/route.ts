@@ -11,7 +11,7 @@
  *       requires: "monitor",
  *       query: { prefix: z.string().default("") },
  *       answer: { status: 200, description: "The number.", body: z.object({ count: z.int() }).meta({ id: "TopicCount" }) },
- *       handle: ({ query }, { broker }) => ({ count: broker.topics(query.prefix, null, Infinity).length }),
+ *       handle: ({ query }, { broker }) => ({ count: broker.topics.page(query.prefix, null, Infinity).length }),
  *     })
  *
  * A request is checked in this order: `requires`, `assertRights`, what the route does not declare, `before`, path, query, body. A new

@@ -129,7 +129,7 @@ async function lineOf(
   leastStepMs = 1,
 ): Promise<FoundLine | null> {
   const { broker } = call.context;
-  const topic = broker.topic(name);
+  const topic = broker.topics.get(name);
   if (topic === undefined) return null;
   const found = await readAgainIfOvertaken(broker, {
     source: topicSource(call.context, topic, limits.historyLimitMax),
@@ -137,9 +137,9 @@ async function lineOf(
     read: (source) => readLine(call, { topic, source, path, leastStepMs }),
     isEmpty: ({ line }) => line.points.length === 0 && line.skipped === 0,
   }).catch((error: unknown) => {
-    if (broker.topic(name)?.id === topic.id) throw error;
+    if (broker.topics.get(name)?.id === topic.id) throw error;
   });
-  return broker.topic(name)?.id === topic.id ? (found ?? null) : null;
+  return broker.topics.get(name)?.id === topic.id ? (found ?? null) : null;
 }
 
 function csvHead({ asked }: SeriesCall, names: string): string {
@@ -182,10 +182,10 @@ async function series(
 async function topicsOf({ context, user }: SeriesCall, readable: FilterSet, most: number): Promise<string[]> {
   const filters = readable.filters.map(({ filter }) => filter);
   const names = new Set(readable.asked.map(({ filter }) => filter).filter((filter) => !isWildcard(filter)));
-  for (const name of filters) if (!isWildcard(name) && context.broker.topic(name)) names.add(name);
+  for (const name of filters) if (!isWildcard(name) && context.broker.topics.get(name)) names.add(name);
   for (const stem of stemsOf(filters.filter(isWildcard), "")) {
     for (let last: string | null | undefined = null; last !== undefined && names.size <= most; ) {
-      const step = context.broker.topics(stem, last, TOPICS_PER_STEP);
+      const step = context.broker.topics.page(stem, last, TOPICS_PER_STEP);
       for (const { name } of step) if (readable.matches(name)) names.add(name);
       last = step.at(TOPICS_PER_STEP - 1)?.name;
       if (systemScheduler.isDue()) await systemScheduler.nextTurn({ user });

@@ -93,17 +93,19 @@ async function pageByLag(context: RouteContext, query: ValuesOf<typeof listQuery
   await awaitConsistency(context, query);
   const { rows, next } = await rankings.sessions.page(query, async (visit) => {
     const all = await overview.lags.ofAllSessions();
-    const sessions = broker.sessions(0, Number.POSITIVE_INFINITY);
+    const sessions = broker.state.sessions.page(0, Number.POSITIVE_INFINITY);
     await systemScheduler.each(sessions, ({ clientId }) => visit(clientId, all.get(clientId)?.lag ?? 0));
   });
-  return { rows: rows.flatMap((clientId) => broker.sessionOf(clientId) ?? []), next };
+  return { rows: rows.flatMap((clientId) => broker.state.sessions.byClientId(clientId) ?? []), next };
 }
 
 async function pageByAge(context: RouteContext, query: ValuesOf<typeof listQuery>): Promise<Page<Session>> {
   const { cursor, limit } = query;
   const after = keyOfCursor(cursor, (key) => NUMBER.test(key));
   await awaitConsistency(context, query);
-  return pageOf(context.broker.sessions(Number(after), limit + 1), limit, ({ number }) => String(number));
+  return pageOf(context.broker.state.sessions.page(Number(after), limit + 1), limit, ({ number }) =>
+    String(number),
+  );
 }
 
 export const sessionRoutes: readonly Route[] = [
@@ -125,7 +127,7 @@ export const sessionRoutes: readonly Route[] = [
       const isByLag = query.sort === "lag";
       const { rows, next } = await (isByLag ? pageByLag : pageByAge)(context, query);
       const counted = await context.overview.lags.ofSessions(rows);
-      const sessions = rows.map((session) => sessionJson(counted, session, context.broker.calendar));
+      const sessions = rows.map((session) => sessionJson(counted, session, context.broker.state.calendar));
       // A page is counted later and more exactly than the whole list.
       return { sessions: isByLag ? sessions.sort((one, other) => other.lag - one.lag) : sessions, next };
     },
@@ -151,11 +153,14 @@ export const sessionRoutes: readonly Route[] = [
     async handle({ params, query, request }, context) {
       const rights = await rightsOf(context, request);
       await awaitConsistency(context, query);
-      const session = context.broker.sessionOf(params.id);
+      const session = context.broker.state.sessions.byClientId(params.id);
       if (session === undefined) throw new JangadaError("session_not_found");
       const counted = await context.overview.lags.ofSessions([session]);
       const named = session.subscriptions.filter((one) => isStanding(one) && mayName(rights(), one.filter));
-      return { ...sessionJson(counted, session, context.broker.calendar), filters: named.map(filterJson) };
+      return {
+        ...sessionJson(counted, session, context.broker.state.calendar),
+        filters: named.map(filterJson),
+      };
     },
   }),
 

@@ -78,11 +78,11 @@ async function hasEnded(
 ): Promise<boolean> {
   if (end !== "unknown" || typeof start !== "number" || lostId !== undefined) return end === "reached";
   const message =
-    (await broker.matchAt(readable, start)) ??
+    (await broker.messages.matchAt(readable, start)) ??
     // A retained message outlives the history of its topic.
-    (broker.trimmedThrough(readable, start - 1) === 0
+    (broker.messages.trimmedThrough(readable, start - 1) === 0
       ? undefined
-      : broker.retained(readable).find(({ position }) => position === start));
+      : broker.messages.retained(readable).find(({ position }) => position === start));
   return message !== undefined && marksOf(message.properties).end;
 }
 
@@ -127,7 +127,7 @@ async function open(
     return reply.code(204).header("Cache-Control", "no-store").send();
   if (request.method === "HEAD") return reply.headers({ ...positionHeader(context), ...head }).send();
   await assertTopicsExist(context, plan.filters);
-  const lack = context.broker.lackOfMemory(user);
+  const lack = context.broker.memory.lackFor(user);
   if (lack !== null) throw new JangadaError("memory_full", lack);
   const { past } = plan;
   const found =
@@ -138,7 +138,7 @@ async function open(
 
 /** An arrival is a publish of its user. A further tab or a reconnect publishes nothing, and is free. Throws `rate_limited`. */
 function chargeArrival({ broker }: HttpContext, account: Account, { topic, info }: PresenceRequest): void {
-  if (!hasRates(account.limits) || broker.retained(topic).length > 0) return;
+  if (!hasRates(account.limits) || broker.messages.retained(topic).length > 0) return;
   if (!account.mayPublish()) {
     const detail = "presences of this user arrive faster than its rate of publishes allows";
     throw new JangadaError("rate_limited", detail, { retryAfterSeconds: Math.ceil(account.waitMs / 1_000) });

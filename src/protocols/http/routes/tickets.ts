@@ -64,8 +64,8 @@ function scopeOf({ topics, presence }: z.output<typeof requestSchema>): TicketSc
 /** A member of an older release would refuse the address, and a browser then gives up. An open cluster gets its key with its first ticket. */
 async function prepareCluster(context: HttpContext): Promise<void> {
   const { broker, guard } = context;
-  if (broker.behaviour < TICKETS_SINCE) await guard.catchUp();
-  if (broker.behaviour < TICKETS_SINCE) throw new JangadaError("upgrade_pending");
+  if (broker.state.behaviour < TICKETS_SINCE) await guard.catchUp();
+  if (broker.state.behaviour < TICKETS_SINCE) throw new JangadaError("upgrade_pending");
   const changes = missingKey(context);
   if (changes.length > 0) await submitted(context, { kind: "change-access", changes });
 }

@@ -42,7 +42,7 @@ function topicJson({ broker, meters }: HttpContext, topic: TopicView): Json<type
     bytes,
     nextOffset,
     newestId,
-    createdAt: broker.calendar.dateOf(createdAtMs),
+    createdAt: broker.state.calendar.dateOf(createdAtMs),
     retention,
     retentionInForce,
     rates,
@@ -51,7 +51,7 @@ function topicJson({ broker, meters }: HttpContext, topic: TopicView): Json<type
 
 /** A topic by name. Throws `topic_not_found`. */
 export function topicNamed(broker: Broker, name: string): TopicView {
-  const topic = broker.topic(name);
+  const topic = broker.topics.get(name);
   if (topic === undefined) throw new JangadaError("topic_not_found");
   return topic;
 }
@@ -80,7 +80,7 @@ export const topicRoutes: readonly Route[] = [
       assertWritable(name);
       context.audit.note(request, [`create topic ${name}`]);
       await managed(context, request, { kind: "create-topic", topic: name, retention, ifMissing: false });
-      const topic = context.broker.topic(name);
+      const topic = context.broker.topics.get(name);
       if (topic === undefined) throw new JangadaError("topic_not_found", "it was deleted at once");
       reply.header("Location", publicPath(request, `/topics/${encodeURIComponent(name)}`));
       return topicJson(context, topic);
@@ -118,7 +118,7 @@ export const topicRoutes: readonly Route[] = [
           (visit) => context.overview.measureTopics(sort, visit),
           shown,
         );
-        const topics = rows.filter(shown).flatMap((name) => broker.topic(name) ?? []);
+        const topics = rows.filter(shown).flatMap((name) => broker.topics.get(name) ?? []);
         return { topics: topics.map((topic) => topicJson(context, topic)), next };
       }
       const after = keyOfCursor(cursor, isStoredName);

@@ -26,7 +26,7 @@ function userJson({ name, password, groups, blocked }: User): Json<typeof userSc
 }
 
 function userNamed({ broker }: HttpContext, name: string): User {
-  const user = broker.access.user(name);
+  const user = broker.state.access.user(name);
   if (user === undefined) throw new JangadaError("user_not_found");
   return user;
 }
@@ -60,7 +60,9 @@ export const userRoutes: readonly Route[] = [
     },
     errors: ["no_leader"],
     handle({ query: { prefix = "", after = "", limit } }, { broker }) {
-      const found = [...broker.access.users()].filter(({ name }) => name.startsWith(prefix) && name > after);
+      const found = [...broker.state.access.users()].filter(
+        ({ name }) => name.startsWith(prefix) && name > after,
+      );
       const page = sortedBy(found, ({ name }) => name).slice(0, limit);
       return { users: page.map(userJson), next: found.length > limit ? (page.at(-1)?.name ?? null) : null };
     },
@@ -149,7 +151,7 @@ export const userRoutes: readonly Route[] = [
         throw new JangadaError("invalid_request", "give either password or generatePassword");
       const secret = generatePassword || password !== undefined ? await hashOf(context, password) : undefined;
       // The users of tokens have no record, and can be blocked all the same. On an open cluster a mistyped name would close it.
-      if (blocked !== true || !context.broker.access.isClosed) userNamed(context, name);
+      if (blocked !== true || !context.broker.state.access.isClosed) userNamed(context, name);
       const fields = {
         ...(secret === undefined ? {} : { password: secret.hash }),
         ...(groups === undefined ? {} : { groups: sortedGroups(groups) }),

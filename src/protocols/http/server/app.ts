@@ -343,7 +343,7 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
     ...edge,
     ...lasting,
     streamFormats: createStreamFormats(broker),
-    tree: { selections: new Selections(edge.broker, clock), values: new LastValues(edge.broker) },
+    tree: { selections: new Selections(edge.broker.topics, clock), values: new LastValues(edge.broker) },
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
     largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },

@@ -10,13 +10,15 @@ export type Removal = "none" | "some" | "all";
  * that gap also comes for a new topic, whose first message is still to be published.
  */
 export function removalOf(
-  broker: Pick<Broker, "topic" | "trimmedThrough">,
+  broker: Pick<Broker, "topics" | "messages">,
   filters: FilterSet,
   after: number,
 ): Removal {
   // Damaged messages are left out, because sound ones may lie before them.
-  const through = broker.trimmedThrough(filters, after, after);
+  const through = broker.messages.trimmedThrough(filters, after, after);
   if (through === 0) return "none";
   const { exactTopic } = filters;
-  return exactTopic !== null && (broker.topic(exactTopic)?.newestPosition ?? 0) <= through ? "all" : "some";
+  return exactTopic !== null && (broker.topics.get(exactTopic)?.newestPosition ?? 0) <= through
+    ? "all"
+    : "some";
 }

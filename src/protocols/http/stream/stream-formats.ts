@@ -267,22 +267,22 @@ const NAMINGS: Readonly<Record<StreamStyle["naming"], (message: StoredMessage) =
   topic: ({ topic: { name } }) => (isEventName(name) ? name : null),
 };
 
-function writerOf({ body, naming }: StreamStyle, broker: Pick<Broker, "calendar">): WriteOne {
+function writerOf({ body, naming }: StreamStyle, broker: Pick<Broker, "state">): WriteOne {
   const nameOf = NAMINGS[naming];
   if (body === "raw")
     return (out, message, id, setsId) =>
       writePayload(out, setsId ? id : null, message.payload, nameOf(message));
   if (body === "json")
     return (out, message, id, setsId) =>
-      writeRecord(out, setsId ? id : null, envelopeJson(message, id, broker.calendar), nameOf(message));
+      writeRecord(out, setsId ? id : null, envelopeJson(message, id, broker.state.calendar), nameOf(message));
   return (out, message, id) => {
-    out.utf8(envelopeJson(message, id, broker.calendar));
+    out.utf8(envelopeJson(message, id, broker.state.calendar));
     out.byte(LF);
   };
 }
 
 function encodingOf(
-  broker: Pick<Broker, "eventId" | "nowMs" | "calendar">,
+  broker: Pick<Broker, "eventId" | "nowMs" | "state">,
   writer: BatchBuffer,
   style: StreamStyle,
 ): Encoding {
@@ -332,7 +332,7 @@ function kept<Value>(values: Map<string, Value>, key: string, make: () => Value)
 }
 
 /** The formats of one edge; ids and the time come from its broker. */
-export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs" | "calendar">): StreamFormats {
+export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs" | "state">): StreamFormats {
   const writer = new BatchBuffer();
   const encodings = new Map<string, Encoding>();
   const formats = new Map<string, StreamFormat>();

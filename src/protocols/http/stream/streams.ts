@@ -160,7 +160,7 @@ export class EventStreams {
     const { broker } = this.#context;
     // A client that is behind would see the end too late, and a browser that is refused its next stream gives up for good.
     const mayRenew = (): boolean =>
-      stream.isCaughtUp && broker.lackOfMemory(stream.login.user) === null && broker.readiness().ready;
+      stream.isCaughtUp && broker.memory.lackFor(stream.login.user) === null && broker.readiness().ready;
     return {
       lost: () => this.#ending(stream, SILENT).destroy(),
       renew: async () => {

@@ -28,7 +28,8 @@ export const pinRoutes: readonly Route[] = [
     },
     async handle({ request }, context) {
       const { user } = await loginOf(context, request);
-      const [stored] = user === "" && !context.gate.isOpen ? [] : context.broker.retained(pinsTopicOf(user));
+      const [stored] =
+        user === "" && !context.gate.isOpen ? [] : context.broker.messages.retained(pinsTopicOf(user));
       return { pins: stored === undefined ? null : JSON.parse(Buffer.from(stored.payload).toString()) };
     },
   }),
@@ -45,7 +46,7 @@ export const pinRoutes: readonly Route[] = [
       const login = await loginOf(context, request);
       // Visitors would share their pins, and change them for each other.
       if (login.user === "" && !context.gate.isOpen) throw refusal(login, "keep pins on the node");
-      if (context.broker.behaviour < PINS_SINCE) throw new JangadaError("upgrade_pending");
+      if (context.broker.state.behaviour < PINS_SINCE) throw new JangadaError("upgrade_pending");
       const payload = Buffer.from(JSON.stringify(body.pins));
       if (payload.length > BYTES_MAX)
         throw new JangadaError("invalid_request", `all pins together have at most ${BYTES_MAX} bytes`);

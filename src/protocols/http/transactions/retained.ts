@@ -40,7 +40,7 @@ const PATCH_TYPE = "application/merge-patch+json";
 const versionHeader = { ETag: z.string().describe("The version: the message's event id, in quotes.") };
 
 function retainedOf(broker: Broker, topic: string): StoredMessage | undefined {
-  return broker.retained(topic)[0];
+  return broker.messages.retained(topic)[0];
 }
 
 /** A cache may send the ETag of anything, so a read refuses none. */
@@ -112,12 +112,12 @@ async function recordOf(
   const message =
     present?.position === firstPosition
       ? present
-      : await broker
+      : await broker.messages
           .matchAt(new FilterSet([{ filter: topic, qos: 0 }]), firstPosition)
           .catch(() => undefined);
   return message === undefined
-    ? JSON.stringify({ id, topic, offset: firstOffset, timestamp: broker.calendar.dateOf(timestampMs) })
-    : envelopeJson(message, id, broker.calendar);
+    ? JSON.stringify({ id, topic, offset: firstOffset, timestamp: broker.state.calendar.dateOf(timestampMs) })
+    : envelopeJson(message, id, broker.state.calendar);
 }
 
 async function patch(
@@ -195,7 +195,7 @@ export const retainedRoutes: readonly Route[] = [
       const message = await read(call, context);
       if (message === undefined) return;
       call.reply.type(JSON_TYPE);
-      return envelopeJson(message, broker.eventId(message.position), broker.calendar);
+      return envelopeJson(message, broker.eventId(message.position), broker.state.calendar);
     },
   }),
 

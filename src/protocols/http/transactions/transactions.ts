@@ -83,14 +83,14 @@ function refusalOf(broker: Broker, { conditions }: Parts, failed: Failed): Janga
 function answerOf(broker: Broker, { writes }: Parts, result: Published): Json<typeof committed> {
   let newest = result.firstPosition - 1;
   return {
-    timestamp: broker.calendar.dateOf(result.timestampMs),
+    timestamp: broker.state.calendar.dateOf(result.timestampMs),
     published: writes.map((write, nth) => {
       const place = result.places?.[nth] ?? 0;
       if (write.kind === "delay")
         return {
           topic: write.topic,
           key: write.key,
-          due: broker.calendar.dateOf(place),
+          due: broker.state.calendar.dateOf(place),
           ...scheduleJson(write.schedule),
         };
       if (!isReplyTopic(write.topic)) newest += 1;

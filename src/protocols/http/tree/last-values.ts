@@ -42,10 +42,7 @@ export interface LastValue {
 
 export const NO_VALUE: LastValue = { retained: false, value: null };
 
-type Reads = Pick<
-  Broker,
-  "topic" | "retained" | "history" | "startOfPast" | "eventId" | "nowMs" | "calendar"
->;
+type Reads = Pick<Broker, "topics" | "messages" | "eventId" | "nowMs" | "state">;
 
 const only = (name: string): FilterSet => new FilterSet([{ filter: name, qos: 0 }]);
 
@@ -70,9 +67,9 @@ export class LastValues {
   }
 
   async of(name: string): Promise<LastValue> {
-    const topic = this.#broker.topic(name);
+    const topic = this.#broker.topics.get(name);
     if (topic === undefined) return NO_VALUE;
-    const [retained] = this.#broker.retained(only(name));
+    const [retained] = this.#broker.messages.retained(only(name));
     const newest = retained?.position === topic.newestPosition ? null : await this.#newest(topic);
     if (retained === undefined) return { retained: false, value: newest };
     return { retained: true, value: newest ?? (await this.#previewOf(topic, retained)) };
@@ -86,7 +83,7 @@ export class LastValues {
     if (kept !== undefined)
       return kept.expiresAtMs === 0 || kept.expiresAtMs > this.#broker.nowMs() ? kept.preview : null;
     const [message] = await messagesOf(() =>
-      this.#broker.history(topic, newestPosition - 1, 1, newestPosition),
+      this.#broker.messages.history(topic, newestPosition - 1, 1, newestPosition),
     );
     if (message === undefined) return null;
     const preview = await this.#previewOf(topic, message);
@@ -97,8 +94,8 @@ export class LastValues {
 
   async #readEarlier(topic: TopicView, position: number, last: number): Promise<ReadPage> {
     const through = position - 1;
-    const after = await this.#broker.startOfPast(only(topic.name), { last, sinceMs: 0, through });
-    return this.#broker.history(topic, after, last, through);
+    const after = await this.#broker.messages.startOfPast(only(topic.name), { last, sinceMs: 0, through });
+    return this.#broker.messages.history(topic, after, last, through);
   }
 
   async #previewOf(topic: TopicView, message: StoredMessage): Promise<Preview> {
@@ -112,7 +109,7 @@ export class LastValues {
     const bytes = payload.length;
     const about = {
       id: this.#broker.eventId(message.position),
-      timestamp: this.#broker.calendar.dateOf(message.timestampMs),
+      timestamp: this.#broker.state.calendar.dateOf(message.timestampMs),
       bytes,
     };
     let end = Math.min(bytes, TEXT_BYTES_MAX);

@@ -3,7 +3,7 @@ import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Rights } from "../../../base/access/rights.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import { filterMatches, isTopicFilter, isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
-import type { ListedTopic, Management } from "../../../broker.js";
+import type { Broker, ListedTopic } from "../../../broker.js";
 import { rangeOf, Selection } from "./selection.js";
 
 const KEPT_MAX = 8;
@@ -53,14 +53,14 @@ async function select(all: readonly ListedTopic[], rights: Rights, search: strin
 }
 
 export class Selections {
-  readonly #broker: Pick<Management, "topicsInOrder">;
+  readonly #topics: Pick<Broker["topics"], "inOrder">;
   readonly #clock: Clock;
   /** The least recently used first. */
   readonly #kept = new Map<string, Kept>();
   #cancelExpiry: Cancel = () => undefined;
 
-  constructor(broker: Pick<Management, "topicsInOrder">, clock: Clock) {
-    this.#broker = broker;
+  constructor(topics: Pick<Broker["topics"], "inOrder">, clock: Clock) {
+    this.#topics = topics;
     this.#clock = clock;
   }
 
@@ -70,7 +70,7 @@ export class Selections {
     let kept = this.#kept.get(key);
     if (kept === undefined || !(mayBeStale && this.#isRecent(kept))) {
       const madeAtMs = this.#clock.monotonicMs();
-      const all = await this.#broker.topicsInOrder();
+      const all = await this.#topics.inOrder();
       if (kept?.all !== all) kept = { all, madeAtMs, selection: await select(all, rights, search) };
     }
     this.#keep(key, kept);

@@ -87,6 +87,6 @@ export interface Pump {
 
 /** The current state of the session; `undefined` once it has ended or another connection owns it. */
 export function presentSession({ context, session }: DeliveryOptions): Session | undefined {
-  const present = context.broker.session(session.number);
+  const present = context.broker.state.sessions.byNumber(session.number);
   return present?.epoch === session.epoch ? present : undefined;
 }

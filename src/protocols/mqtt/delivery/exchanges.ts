@@ -83,7 +83,7 @@ export class Exchanges {
 
   /** Persists all open exchanges, once the group's behaviour has in-flight tables. */
   startInflightTable(): void {
-    if (this.reporter.hasInflightTable || this.#options.context.broker.behaviour < INFLIGHT_TABLE_SINCE)
+    if (this.reporter.hasInflightTable || this.#options.context.broker.state.behaviour < INFLIGHT_TABLE_SINCE)
       return;
     this.reporter.hasInflightTable = true;
     for (const source of [LIVE, ...this.#table.openBySource().keys()])

@@ -281,7 +281,8 @@ export class LiveSource implements SubscriberSink {
   stretches(): readonly Stretch[] {
     const { session, context } = this.#options;
     if (session.isKept) {
-      const { subscriptions = [], sentThrough = 0 } = context.broker.session(session.number) ?? {};
+      const { subscriptions = [], sentThrough = 0 } =
+        context.broker.state.sessions.byNumber(session.number) ?? {};
       return stillOwed(subscriptions, Math.max(sentThrough, this.sentThrough));
     }
     return this.#filters.asked.map((filter) => {

@@ -12,11 +12,11 @@ export function reportGap({ context, clientId }: DeliveryOptions, after: number,
 }
 
 /** An upper bound on the lost messages of QoS 1 and 2, since positions count all topics; 0 for none. Must be called before the session is resumed. */
-export function lostMessages(broker: Pick<Broker, "trimmedThrough">, session: Session): number {
+export function lostMessages(messages: Pick<Broker["messages"], "trimmedThrough">, session: Session): number {
   let lostAbove = Number.POSITIVE_INFINITY;
   let lostThrough = 0;
   for (const [above, subscriptions] of [...byStart(session), ...begunPasts(session)]) {
-    const trimmedThrough = broker.trimmedThrough(new FilterSet(subscriptions), above);
+    const trimmedThrough = messages.trimmedThrough(new FilterSet(subscriptions), above);
     if (trimmedThrough <= above) continue;
     lostAbove = Math.min(lostAbove, above);
     lostThrough = Math.max(lostThrough, trimmedThrough);

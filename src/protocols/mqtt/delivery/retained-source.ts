@@ -115,7 +115,7 @@ export class RetainedSource {
 
   /** Adds a pass for a session that is not kept. */
   want(wanted: readonly Filter[]): void {
-    if (this.#passBytes > FEW_PASS_BYTES && !this.#options.context.broker.takesClients) {
+    if (this.#passBytes > FEW_PASS_BYTES && !this.#options.context.broker.memory.takesClients) {
       this.#options.onFailed(new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS));
       return;
     }
@@ -354,7 +354,7 @@ export class RetainedSource {
       this.#isScheduled = false;
       if (!this.#sender.outbox.isOpen) return;
       const plan = this.#planOf(pass);
-      this.#release = this.#options.context.broker.holdList(plan.size);
+      this.#release = this.#options.context.broker.memory.reserveList(plan.size);
       if (this.#release === null) {
         // Keeps `pump` from making the plan again while the connection closes.
         this.#isScheduled = true;
@@ -375,7 +375,7 @@ export class RetainedSource {
   #planOf({ progress, filters, asOf, cursor }: Pass): PassPlan {
     const names = filters.filters.map(({ filter }) => filter);
     const messages = names.some(isWildcard)
-      ? this.#options.context.broker.retained(filters, true)
+      ? this.#options.context.broker.messages.retained(filters, true)
       : names.flatMap((name) => this.#lookUp(name) ?? []);
     const isAhead = (position: number): boolean => position > cursor && position <= asOf;
     const inOrder = messages
@@ -387,7 +387,7 @@ export class RetainedSource {
 
   /** Includes expired messages. */
   #lookUp(topic: string): StoredMessage | undefined {
-    return this.#options.context.broker.retained(topic, true)[0];
+    return this.#options.context.broker.messages.retained(topic, true)[0];
   }
 
   #goOnLater(): void {

@@ -98,7 +98,7 @@ export class ShareWindows {
 
   /** False while a node of an older release is in the group. */
   get areInForce(): boolean {
-    return this.#options.context.broker.behaviour >= SHARE_WINDOWS_SINCE;
+    return this.#options.context.broker.state.behaviour >= SHARE_WINDOWS_SINCE;
   }
 
   of(source: number): ShareWindow {

@@ -255,7 +255,7 @@ export class SharedSource {
   #message(share: Share, { topicId, position }: SharedItem): StoredMessage | null | undefined {
     if (share.fetched?.position === position) return share.fetched.message;
     if (this.#isFetching) return undefined;
-    const found = this.#options.context.broker.messageAt(topicId, position);
+    const found = this.#options.context.broker.messages.at(topicId, position);
     if (!(found instanceof Promise)) return found;
     this.#isFetching = true;
     void found.then((message) => {

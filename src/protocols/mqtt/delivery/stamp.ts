@@ -18,7 +18,7 @@ export function stamped(
   const id = context.broker.eventId(message.position);
   const copy = withStamp(
     message,
-    pair("jangada-timestamp", String(context.broker.calendar.dateOf(message.timestampMs))) +
+    pair("jangada-timestamp", String(context.broker.state.calendar.dateOf(message.timestampMs))) +
       pair("jangada-id", id),
   );
   if (packetBytesMax === Number.POSITIVE_INFINITY) return copy;

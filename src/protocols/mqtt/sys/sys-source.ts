@@ -3,7 +3,7 @@
  * its own, and asks its member for what is stored.
  */
 
-import type { Management } from "../../../broker.js";
+import type { Broker } from "../../../broker.js";
 import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../../../services/overview/inquiry.js";
 import { rationed } from "../../../services/overview/rationed.js";
 import { sysQuestions as questions } from "../../../services/overview/report.js";
@@ -12,7 +12,7 @@ import type { SysBoardOptions, SysTopics } from "./sys-board.js";
 import { type Stored, SysFigures, type SysFiguresOptions } from "./sys-topics.js";
 
 export interface SysSourceOptions extends SysFiguresOptions {
-  readonly broker: Pick<Management, "figures">;
+  readonly broker: Pick<Broker, "topics">;
   readonly links: NodeLinks | undefined;
 }
 
@@ -20,7 +20,7 @@ export function sysSourceOf(options: SysSourceOptions): Pick<SysBoardOptions, "s
   const { broker, clock, links } = options;
   const figures = new SysFigures(options);
   const topicsOf = (counts = figures.own()): SysTopics => {
-    const node = broker.figures();
+    const node = broker.topics.figures();
     return figures.topics(counts, node, node);
   };
   const alone = { sample: () => figures.sample(figures.own(false)), topics: topicsOf };
@@ -28,7 +28,7 @@ export function sysSourceOf(options: SysSourceOptions): Pick<SysBoardOptions, "s
   const workers = new WorkerTally({ links, clock, name: "figures-sys", read: async () => figures.own() });
   // Callers share a question that is on its way.
   const ofNode = rationed(clock, () => workers.addTo(figures.own()), 0);
-  const storedHere = rationed(clock, async () => broker.figures());
+  const storedHere = rationed(clock, async () => broker.topics.figures());
   const nodeTopics = new Inquiry<undefined, SysTopics>(links, questions.topics, async () => {
     const [counts, node] = await Promise.all([ofNode(), storedHere()]);
     return figures.topics(counts, node, node);
@@ -45,7 +45,7 @@ export function sysSourceOf(options: SysSourceOptions): Pick<SysBoardOptions, "s
         ...alone,
         topics: async () => {
           const atMember = await stored.at(MY_MEMBER, undefined);
-          return figures.topics(figures.own(), broker.figures(), atMember);
+          return figures.topics(figures.own(), broker.topics.figures(), atMember);
         },
       };
     case "member":

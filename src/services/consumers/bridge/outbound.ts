@@ -306,7 +306,7 @@ export class Outbound {
     const { parts, topics, outageThrough } = this.#parts;
     if (position > outageThrough || !topics.dropsOutgoing(topic.name)) return false;
     if (!retain) return true;
-    const present = parts.machine().retained(topic.name, parts.clock.nowMs());
+    const present = parts.machine().retainedOf(topic.name, parts.clock.nowMs());
     return present === undefined ? payload.length > 0 : present.position !== position;
   }
 

@@ -66,9 +66,9 @@ export class Replay {
     if (!mayBeCopy && !wasQueued) return "retained";
     const isCopy = this.#kind === "flagged";
     const goesOut = consumer.reads(topic);
-    const ours = machine().retained(topic, clock.nowMs());
+    const ours = machine().retainedOf(topic, clock.nowMs());
     // Without a retained message, the topic's newest one may be the one that cleared it.
-    const local = machine().topicByName(topic);
+    const local = machine().topics.byName(topic);
     const position = ours?.position ?? local?.newestPosition ?? 0;
     const isWaiting = local !== undefined && position >= consumer.oldestOf(local.id);
     // The other side may be answering what this connection has sent.

@@ -24,7 +24,7 @@ export class Resend {
     this.#parts = parts;
     this.#places = parts
       .machine()
-      .retainedMatching(consumer.settings.filters, parts.clock.nowMs())
+      .retained.matching(consumer.settings.filters, parts.clock.nowMs())
       .filter(({ topic, position }) => position < consumer.oldestOf(topic.id))
       .map(({ topic, position, publisher }) => ({
         topic: topic.name,
@@ -44,7 +44,7 @@ export class Resend {
   peek(consumer: Consumer): StoredMessage | undefined {
     const { machine, clock } = this.#parts;
     for (let place = this.#places.at(-1); place !== undefined; place = this.#places.at(-1)) {
-      const present = machine().retained(place.topic, clock.nowMs());
+      const present = machine().retainedOf(place.topic, clock.nowMs());
       if (present?.position === place.position && consumer.reads(place.topic)) return present;
       this.shift();
     }

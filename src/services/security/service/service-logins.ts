@@ -16,12 +16,12 @@ const OLD_MEMBER =
 
 export class ServiceLogins {
   readonly #verdicts: Verdicts;
-  readonly #broker: Pick<Broker, "access" | "submit">;
+  readonly #broker: Pick<Broker, "state" | "submit">;
   readonly #log: RateLimitedLog;
   readonly #stopTrying: Cancel;
   #announcing: Promise<JangadaError | null> | null = null;
 
-  constructor(verdicts: Verdicts, broker: Pick<Broker, "access" | "submit">, clock: Clock, logger: Logger) {
+  constructor(verdicts: Verdicts, broker: Pick<Broker, "state" | "submit">, clock: Clock, logger: Logger) {
     this.#verdicts = verdicts;
     this.#broker = broker;
     this.#log = new RateLimitedLog(logger, clock);
@@ -31,7 +31,7 @@ export class ServiceLogins {
 
   /** Closes the cluster, if that is still to do. Resolves with the obstacle, or with `null`. */
   async announce(): Promise<JangadaError | null> {
-    if (this.#broker.access.usesLoginService) {
+    if (this.#broker.state.access.usesLoginService) {
       this.#stopTrying();
       return null;
     }
@@ -48,7 +48,7 @@ export class ServiceLogins {
 
   /** `null` for a refusal. Throws or rejects as `Verdicts.verdictOn` does. */
   logIn(question: LoginQuestion): Login | null | Promise<Login | null> {
-    const { revision, usesLoginService } = this.#broker.access;
+    const { revision, usesLoginService } = this.#broker.state.access;
     if (!usesLoginService)
       return this.announce().then((obstacle) => (obstacle ? Promise.reject(obstacle) : this.logIn(question)));
     const verdict = this.#verdicts.verdictOn(question);
@@ -63,7 +63,7 @@ export class ServiceLogins {
 
   #loginOf(accepted: Accepted, revision: number): Login | null {
     const { user } = accepted;
-    if (!this.#broker.access.user(user)?.password)
+    if (!this.#broker.state.access.user(user)?.password)
       return { by: "service", ...accepted, issuer: "", revision };
     const text = "the login service has named a user who has a password here, so the client was refused";
     this.#log.warn("local user", { user }, text);

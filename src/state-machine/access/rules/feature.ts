@@ -1,11 +1,17 @@
 /** Users, grants, limits, issuers and logouts. src/base/access/ says what they allow. */
+
 import { addsRule } from "../../../base/access/check.js";
+import type { AccessRules } from "../../../base/access/rules.js";
 import { REVOCATIONS_SINCE } from "../../behaviour.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { COSTS } from "../../footprint.js";
 import { CHANGE_ACCESS_CODEC, LOG_OUT_CODEC } from "../codec.js";
 import type { AccessCommand } from "../commands.js";
 import { applyChangeAccess, applyLogOut, sinceOfChanges } from "./access-commands.js";
+
+interface AccessQueries {
+  readonly access: AccessRules;
+}
 
 export const ACCESS = {
   commands: {
@@ -34,9 +40,5 @@ export const ACCESS = {
   stored: ["accessRecords"],
   loader: ({ accessRecords }) => ({ take: (record) => accessRecords.take(record), finish: () => undefined }),
   memoryBytes: ({ access }) => COSTS.accessRule * access.size,
-  outsideBytes: () => 0,
-  nextDueMs: () => 0,
-  expire: null,
-  runDue: null,
-  settle: null,
-} satisfies Feature<AccessCommand>;
+  queries: ({ access }): AccessQueries => ({ access }),
+} satisfies Feature<AccessCommand, AccessQueries>;

@@ -1,5 +1,5 @@
 /** Changing alarm rules, and publishing their alarms. */
-import { limits } from "../../../base/limits/limits.js";
+
 import { filterMatches, isStoredName } from "../../../base/topic-names/topic-name.js";
 import { ALARMS_SINCE } from "../../behaviour.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
@@ -17,6 +17,7 @@ import type {
   SetAlarmCommand,
   WatchTopicsCommand,
 } from "../commands.js";
+import { ALARM_LIMITS } from "../commands.js";
 import { isSameSettings, problemOfAlarm } from "../criteria.js";
 
 /** Bounds the pause of one envelope; the other alarms wait for the next. */
@@ -29,7 +30,7 @@ export function applySet({ behaviour, alarms }: State, { name, settings }: SetAl
   if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
   alarms.endFlapping();
   const present = alarms.get(name);
-  if (present === undefined && alarms.size >= limits.alarmRulesMax)
+  if (present === undefined && alarms.size >= ALARM_LIMITS.rulesMax)
     return { kind: "failed", code: "too_many_alarms" };
   if (present === undefined || !isSameSettings(present.settings, settings)) alarms.set(name, settings);
   return DONE;
@@ -78,7 +79,7 @@ export function applyRemove({ alarms }: State, rule: AlarmRule): CommandResult {
 }
 
 export function applyMute(state: State, rule: AlarmRule, { forMs }: MuteAlarmCommand): CommandResult {
-  rule.mutedUntilMs = forMs === 0 ? 0 : state.timeMs + state.stretched(Math.min(forMs, limits.alarmMsMax));
+  rule.mutedUntilMs = forMs === 0 ? 0 : state.timeMs + state.stretched(Math.min(forMs, ALARM_LIMITS.msMax));
   state.alarms.touch(rule);
   return DONE;
 }

@@ -1,6 +1,9 @@
 /** Alarms. */
+
 import { ALARMS_SINCE } from "../../behaviour.js";
 import { type Feature, type GrowthRules, isAdmin, NO_GROWTH } from "../../feature.js";
+import type { AlarmRule } from "../alarm-rule.js";
+import type { AlarmsView } from "../alarms.js";
 import {
   FORGET_TOPIC_CODEC,
   MUTE_ALARM_CODEC,
@@ -36,6 +39,10 @@ const MANAGED = {
   outlivesDeadline: () => false,
 } as const;
 
+interface AlarmQueries {
+  readonly alarms: AlarmsView;
+}
+
 export const ALARMS = {
   commands: {
     "set-alarm": { ...MANAGED, codec: SET_ALARM_CODEC, growth: SET_GROWTH, apply: applySet },
@@ -56,10 +63,21 @@ export const ALARMS = {
     finish: () => alarms.loaded(),
   }),
   memoryBytes: ({ alarms }) => alarms.memoryBytes,
-  outsideBytes: () => 0,
   nextDueMs: ({ alarms }) => alarms.nextDueMs,
   dueNeedsRoom: true,
   expire: ({ alarms }) => alarms.advance(),
-  runDue: null,
   settle: sendAlarms,
-} satisfies Feature<AlarmCommand>;
+  leaderChanged: ({ alarms }) => alarms.deafened(),
+  queries: ({ alarms }): AlarmQueries => ({ alarms }),
+  metrics(metrics, view) {
+    const gauge = (name: string, help: string, read: (rule: AlarmRule) => number): void =>
+      metrics.gauges(name, help, "rule", () => Array.from(view().alarms.all(), (it) => [it.name, read(it)]));
+    gauge("alarm_raised_topics", "Topics whose alarm is raised", ({ counts }) => counts.raised);
+    gauge(
+      "alarm_unreadable_topics",
+      "Topics whose last message had no value that the rule can compare",
+      ({ counts }) => counts.unreadable,
+    );
+    gauge("alarm_watched_topics", "Topics that the rule watches", ({ watches }) => watches.size);
+  },
+} satisfies Feature<AlarmCommand, AlarmQueries>;

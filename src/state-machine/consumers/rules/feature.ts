@@ -1,5 +1,7 @@
 /** Consumers with their jobs and dead letters, whether they are pulled, pushed or bridged. */
+
 import type { Login } from "../../../base/access/model.js";
+import { limits } from "../../../base/limits/limits.js";
 import { CONSUMERS_SINCE, FAIR_SHARES_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";
@@ -30,7 +32,7 @@ import type {
   ReportPushCommand,
   SteerJobCommand,
 } from "../commands.js";
-import { mayPull, mayPullByAnyGrant } from "../consumer-view.js";
+import { type ConsumersView, mayPull, mayPullByAnyGrant } from "../consumer-view.js";
 import {
   applyAck,
   applyBury,
@@ -48,6 +50,10 @@ import {
 import { BURY_GROWTH, PUT_CONSUMER_GROWTH, RECEIVE_GROWTH } from "./growth.js";
 import { consumerLoader } from "./load.js";
 import { applySteerJob } from "./steer-job.js";
+
+interface ConsumerQueries {
+  readonly consumers: ConsumersView;
+}
 
 export const CONSUMERS = {
   commands: {
@@ -144,12 +150,20 @@ export const CONSUMERS = {
   stored: ["consumers"],
   loader: consumerLoader,
   memoryBytes: ({ consumers }) => consumers.memoryBytes,
-  outsideBytes: () => 0,
   nextDueMs: ({ consumers }) => consumers.nextDueMs(),
   expire: ({ consumers, timeMs }) => consumers.expire(timeMs),
-  runDue: null,
   settle: ({ consumers, timeMs, nodes }, effects) => consumers.settle(timeMs, nodes.isUp, effects),
-} satisfies Feature<ConsumerCommand>;
+  leaderChanged: ({ consumers, timeMs }) => consumers.leaderChanged(timeMs),
+  queries: ({ consumers }): ConsumerQueries => ({ consumers }),
+  ceilings: ({ consumers }) => [
+    [
+      "consumers",
+      consumers.size,
+      limits.consumersMax,
+      "Remove unused consumers (`jangada consumer rm NAME`).",
+    ],
+  ],
+} satisfies Feature<ConsumerCommand, ConsumerQueries>;
 
 export function isWorker(
   { access, consumers, behaviour }: State,

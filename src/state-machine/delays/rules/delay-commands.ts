@@ -124,10 +124,9 @@ export function publishDue(state: State, effects: EffectList, throughMs = state.
 }
 
 export function publishOnce(state: State, waiting: Waiting, effects: EffectList): void {
-  const { delays, counters } = state;
+  const { delays, wills } = state;
   const outcome = publishWaiting(state, waiting, effects);
-  if (delays.wills.has(waiting.key))
-    counters[outcome === "published" ? "willsPublished" : "willsDropped"] += 1;
+  if (delays.wills.has(waiting.key)) wills[outcome === "published" ? "published" : "dropped"] += 1;
   else delays.tally[outcome] += waiting.count;
   delays.remove(waiting);
 }

@@ -1,12 +1,24 @@
 /** Delayed publishes, and schedules, which are those that repeat. */
+import { limits } from "../../../base/limits/limits.js";
 import { DELAYS_SINCE } from "../../behaviour.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { isOfSession } from "../../topics/rules/publish.js";
 import { CANCEL_DELAY_CODEC, DELAY_CODEC, RECUR_CODEC } from "../codec.js";
 import type { DelayingCommand } from "../commands.js";
+import type { DelayedView } from "../delay-view.js";
+import type { Delays } from "../delays.js";
 import { applyCancelDelay, applyDelay, behaviourOfDelay, publishDue } from "./delay-commands.js";
 import { DELAY_GROWTH, RECUR_GROWTH } from "./growth.js";
-import { applyRecur, behaviourOfRecur, holdsDelays } from "./recur.js";
+import { applyRecur, behaviourOfRecur, holdsDelays, type SchedulesView, schedulesOf } from "./recur.js";
+
+interface DelayQueries {
+  readonly delays: Pick<Delays, "messages" | "bytes" | "reservedBytes" | "topics" | "hasTopic" | "tally">;
+  /** The delayed publishes that wait, of one topic or of all, in no particular order. Entries may be applied during the walk. */
+  delayed(topic?: string | null): Iterable<DelayedView>;
+  readonly schedules: SchedulesView;
+}
+
+const CANCEL_DELAYED = "Cancel delayed messages (`jangada delayed clear FILTER`, or `--of USER`).";
 
 export const DELAYS = {
   commands: {
@@ -45,9 +57,23 @@ export const DELAYS = {
   outsideBytes: ({ delays }) => delays.outsideBytes,
   nextDueMs: (state) => (holdsDelays(state) ? 0 : state.delays.nextDueMs()),
   dueNeedsRoom: true,
-  expire: null,
   runDue(state, effects) {
     if (!holdsDelays(state)) publishDue(state, effects);
   },
-  settle: null,
-} satisfies Feature<DelayingCommand>;
+  queries: (state): DelayQueries => ({
+    delays: state.delays,
+    delayed: (topic = null) => (topic === null ? state.delays.all() : state.delays.ofTopic(topic)),
+    schedules: schedulesOf(state),
+  }),
+  metrics(metrics, view) {
+    metrics.gauge("delayed_messages", "Delayed messages that wait", () => view().delays.messages);
+    metrics.gauge("delayed_bytes", "Their bytes, as they count against the quota", () => view().delays.bytes);
+    metrics.totals("delayed_messages_due", "Delayed messages whose time came, by outcome", "outcome", () =>
+      Object.entries(view().delays.tally),
+    );
+  },
+  ceilings: ({ delays }) => [
+    ["delayed messages", delays.messages, limits.delayedMessagesMax, CANCEL_DELAYED],
+    ["bytes of delayed messages", delays.bytes, limits.delayedBytesMax, CANCEL_DELAYED],
+  ],
+} satisfies Feature<DelayingCommand, DelayQueries>;

@@ -1,8 +1,10 @@
 /** Presences, and the announcements of clients. */
+
 import { PRESENCE_SINCE } from "../../behaviour.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { ANNOUNCE_CLIENTS_CODEC, HOLD_PRESENCE_CODEC, RELEASE_PRESENCE_CODEC } from "../codec.js";
 import type { PresenceCommand } from "../commands.js";
+import type { Presences } from "../presences.js";
 import { ANNOUNCE_GROWTH, HOLD_GROWTH } from "./growth.js";
 import {
   applyAnnounceClients,
@@ -10,6 +12,10 @@ import {
   applyReleasePresence,
   endDuePresences,
 } from "./presence-commands.js";
+
+interface PresenceQueries {
+  readonly presences: Pick<Presences, "size" | "holders" | "announcesClients" | "byTopic" | "all">;
+}
 
 export const PRESENCE = {
   commands: {
@@ -45,10 +51,12 @@ export const PRESENCE = {
     finish: () => state.presences.loaded(state.nextSource),
   }),
   memoryBytes: ({ presences }) => presences.memoryBytes,
-  outsideBytes: () => 0,
   nextDueMs: ({ presences }) => presences.nextDueMs(),
   dueNeedsRoom: true,
-  expire: null,
   runDue: endDuePresences,
-  settle: null,
-} satisfies Feature<PresenceCommand>;
+  queries: ({ presences }): PresenceQueries => ({ presences }),
+  metrics(metrics, view) {
+    metrics.gauge("presences", "Presences, with those in their grace", () => view().presences.size);
+    metrics.gauge("presence_holders", "Connections that hold a presence", () => view().presences.holders);
+  },
+} satisfies Feature<PresenceCommand, PresenceQueries>;

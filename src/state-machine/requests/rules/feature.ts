@@ -47,9 +47,4 @@ export const REQUESTS = {
   stored: [],
   loader: null,
   memoryBytes: () => 0,
-  outsideBytes: () => 0,
-  nextDueMs: () => 0,
-  expire: null,
-  runDue: null,
-  settle: null,
 } satisfies Feature<ReplyCommand>;

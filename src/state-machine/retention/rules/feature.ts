@@ -1,10 +1,15 @@
 /** Retention rules. */
+
 import { RETENTION_RULES_SINCE } from "../../behaviour.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import { MEASURE_BUDGETS_CODEC, REMOVE_RETENTION_CODEC, SET_RETENTION_CODEC } from "../codec.js";
 import type { RetentionCommand } from "../commands.js";
-import { ruleCost } from "../retention-rules.js";
+import { type RetentionRules, ruleCost } from "../retention-rules.js";
 import { applyChange, applyMeasure, sinceOfSet } from "./rule-commands.js";
+
+interface RetentionQueries {
+  readonly retention: Pick<RetentionRules, "size" | "current" | "get" | "uses" | "isRefusing">;
+}
 
 export const RETENTION = {
   commands: {
@@ -42,9 +47,5 @@ export const RETENTION = {
   stored: ["retention"],
   loader: ({ retention }) => ({ take: (record) => retention.take(record), finish: () => undefined }),
   memoryBytes: ({ retention }) => retention.memoryBytes,
-  outsideBytes: () => 0,
-  nextDueMs: () => 0,
-  expire: null,
-  runDue: null,
-  settle: null,
-} satisfies Feature<RetentionCommand>;
+  queries: ({ retention }): RetentionQueries => ({ retention }),
+} satisfies Feature<RetentionCommand, RetentionQueries>;

@@ -1,4 +1,5 @@
 /** Sessions with their subscriptions and wills, and the nodes that serve them. */
+import { limits } from "../../../base/limits/limits.js";
 import {
   ACCESS_SINCE,
   DEADLINES_SINCE,
@@ -10,7 +11,9 @@ import {
   PRESENCE_SINCE,
   SHARE_WINDOWS_SINCE,
 } from "../../behaviour.js";
+import type { SessionOwner } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
+import type { State } from "../../state.js";
 import {
   ADMIT_EDGE_CODEC,
   CLOSE_SESSION_CODEC,
@@ -24,12 +27,33 @@ import {
   UNSUBSCRIBE_CODEC,
 } from "../codec.js";
 import type { OpenSessionCommand, ProgressCommand, SessionCommand } from "../commands.js";
+import type { Session } from "../session-view.js";
 import { OPEN_SESSION_GROWTH, SUBSCRIBE_GROWTH } from "./growth.js";
 import { SessionLoader } from "./load.js";
 import { applyAdmitEdge, applyNodeDown, applyNodeUp } from "./node-commands.js";
 import { applyClose, applyDisplace, applyOpen, applyProgress, applyRelease } from "./session-commands.js";
 import { settleDue } from "./session-lifecycle.js";
 import { applySubscribe, applyUnsubscribe } from "./subscription-commands.js";
+
+interface SessionQueries {
+  /** A session is valid until the next turn of the event loop. */
+  readonly sessions: Pick<
+    State["sessions"],
+    "size" | "connected" | "subscriptions" | "willBytes" | "awayOf"
+  > & {
+    byNumber(number: number): Session | undefined;
+    byClientId(clientId: string): Session | undefined;
+    /** At most `limit` sessions whose number comes after `after`, in the order of their numbers. */
+    page(after: number, limit: number): readonly Session[];
+  };
+  readonly wills: Readonly<State["wills"]>;
+  readonly nodes: Pick<State["nodes"], "up" | "edgeCount">;
+  readonly origins: Pick<State["origins"], "lastOf">;
+  /** The sessions that are connected to a process, in no particular order. */
+  sessionsAt(owner: SessionOwner): readonly Session[];
+}
+
+const END_SESSIONS = "End unused sessions (`jangada sessions rm CLIENT-ID`), or set `--max-session-expiry`.";
 
 export const SESSIONS = {
   commands: {
@@ -122,8 +146,35 @@ export const SESSIONS = {
   nextDueMs: ({ sessions }) => sessions.nextDueMs(),
   expire: ({ lastWords, timeMs }) => lastWords.expire(timeMs),
   runDue: settleDue,
-  settle: null,
-} satisfies Feature<SessionCommand>;
+  queries: ({ sessions, wills, nodes, origins }): SessionQueries => ({
+    sessions,
+    wills,
+    nodes,
+    origins,
+    sessionsAt({ node, incarnation }) {
+      const known = nodes.get(node);
+      return known === undefined || known.owner.incarnation !== incarnation ? [] : [...known.sessions];
+    },
+  }),
+  metrics(metrics, view) {
+    metrics.gauges("sessions", "Sessions of the whole group, by state", "state", () => {
+      const { size, connected } = view().sessions;
+      return Object.entries({ connected, offline: size - connected });
+    });
+    metrics.gauge(
+      "session_subscriptions",
+      "Subscriptions in replicated sessions",
+      () => view().sessions.subscriptions,
+    );
+    metrics.totals("wills", "Wills whose time came, by outcome", "outcome", () =>
+      Object.entries(view().wills),
+    );
+  },
+  ceilings: ({ sessions }) => [
+    ["sessions", sessions.size, limits.sessionsInStateMax, END_SESSIONS],
+    ["subscriptions in sessions", sessions.subscriptions, limits.subscriptionsInStateMax, END_SESSIONS],
+  ],
+} satisfies Feature<SessionCommand, SessionQueries>;
 
 function sinceOfOpen({ arrivedMs, withoutTopic, login }: OpenSessionCommand): number {
   if (login?.by === "service") return LOGIN_SERVICES_SINCE;

@@ -134,10 +134,10 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
     mayPublish &&
     applyPublish(state, publishOf(will, number, state.timeMs), effects).kind === "published"
   ) {
-    state.counters.willsPublished += 1;
+    state.wills.published += 1;
     effects.willBytes += bodyBytes(will);
   } else {
-    state.counters.willsDropped += 1;
+    state.wills.dropped += 1;
     return;
   }
   state.lastWords.willPublished(session, will.topic);

@@ -1,10 +1,16 @@
 /** The stream as a whole. Besides the calendar, its state is in the first record, which the machine itself writes and loads. */
+
 import { CORRECTIONS_SINCE, FIRST_BEHAVIOUR, TRANSACTIONS_SINCE } from "../../behaviour.js";
 import { DONE } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
+import type { CalendarView } from "../calendar.js";
 import { ADOPT_CODEC, CORRECT_DATES_CODEC, GENESIS_CODEC, TICK_CODEC } from "../codec.js";
 import type { StreamCommand } from "../commands.js";
 import { applyAdopt, applyCorrectDates, applyGenesis } from "./stream-commands.js";
+
+interface StreamQueries {
+  readonly calendar: CalendarView;
+}
 
 export const STREAM = {
   commands: {
@@ -45,9 +51,5 @@ export const STREAM = {
   stored: ["calendar"],
   loader: ({ calendar }) => ({ take: (record) => calendar.take(record), finish: () => undefined }),
   memoryBytes: () => 0,
-  outsideBytes: () => 0,
-  nextDueMs: () => 0,
-  expire: null,
-  runDue: null,
-  settle: null,
-} satisfies Feature<StreamCommand>;
+  queries: ({ calendar }): StreamQueries => ({ calendar }),
+} satisfies Feature<StreamCommand, StreamQueries>;

@@ -1,7 +1,10 @@
 /** Topics with their retained messages and idempotency keys, and publishing to them. */
+import { limits } from "../../../base/limits/limits.js";
 import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
 import { ENDING_TOPICS_SINCE, FAIR_SHARES_SINCE, FIRST_BEHAVIOUR } from "../../behaviour.js";
+import type { StoredMessage } from "../../effects.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
+import type { State } from "../../state.js";
 import {
   CREATE_TOPIC_CODEC,
   DELETE_TOPIC_CODEC,
@@ -10,10 +13,34 @@ import {
   UPDATE_TOPIC_CODEC,
 } from "../codec.js";
 import type { TopicCommand } from "../commands.js";
+import type { Topic, Topics } from "../topics.js";
 import { CREATE_TOPIC_GROWTH, PUBLISH_GROWTH } from "./growth.js";
 import { topicLoader } from "./load.js";
 import { applyPublish, isOfSession } from "./publish.js";
-import { applyCreate, applyDelete, applyEndTopics, applyUpdate } from "./topic-commands.js";
+import { applyCreate, applyDelete, applyEndTopics, applyUpdate, mayEnd } from "./topic-commands.js";
+
+interface TopicQueries {
+  readonly topics: Pick<Topics, "size" | "expectedCount" | "all" | "page" | "inOrder"> & {
+    byName(name: string): Topic | undefined;
+    byId(id: number): Topic | undefined;
+  };
+  /** `count` and `bytes` include expired messages. */
+  readonly retained: Pick<State["retained"], "count" | "bytes" | "matching">;
+  readonly idempotency: { readonly size: number };
+  /** No ended topic whose name is forgotten had a message above `forgottenThrough`. */
+  readonly pastTopics: { readonly forgottenThrough: number };
+  /** `undefined` when the topic has no retained message, or it is expired at `nowMs`. */
+  retainedOf(topic: string, nowMs: number): StoredMessage | undefined;
+  /** Whether a publish to the topic with this idempotency key would be a repeat. */
+  knowsKey(topic: string, key: string): boolean;
+  /** Whether a topic ends when none of its messages is kept any more. */
+  mayEnd(topic: Topic): boolean;
+  /** The highest position of an ended topic that one of the filters matches; 0 for none. A wildcard finds only the latest of them. */
+  pastThrough(filters: readonly string[]): number;
+}
+
+const DELETE_TOPICS = "Delete unused topics (`jangada topics delete --prefix PREFIX`)";
+const CLEAR_RETAINED = `${DELETE_TOPICS}, or clear their retained messages with empty ones.`;
 
 export const TOPICS = {
   commands: {
@@ -69,11 +96,41 @@ export const TOPICS = {
     retained.memoryBytes +
     idempotency.memoryBytes,
   outsideBytes: ({ forgottenNames, retained }) => forgottenNames.outsideBytes + retained.outsideBytes,
-  nextDueMs: () => 0,
   expire: ({ behaviour, retained, idempotency, timeMs }) => {
     if (behaviour >= FAIR_SHARES_SINCE) retained.expire(timeMs);
     idempotency.expire(timeMs);
   },
-  runDue: null,
-  settle: null,
-} satisfies Feature<TopicCommand>;
+  queries(state): TopicQueries {
+    const { topics, retained, idempotency, pastTopics, forgottenNames } = state;
+    return {
+      topics,
+      retained,
+      idempotency,
+      pastTopics,
+      retainedOf(name, nowMs) {
+        const topic = topics.byName(name);
+        return topic && retained.get(topic.id, nowMs);
+      },
+      knowsKey(name, key) {
+        const topic = topics.byName(name);
+        return topic !== undefined && idempotency.find(topic.id, key, state.timeMs) !== undefined;
+      },
+      mayEnd: (topic) => mayEnd(state, topic),
+      pastThrough(filters) {
+        let through = pastTopics.newestOf(filters);
+        if (pastTopics.forgottenThrough > through)
+          for (const name of filters) through = Math.max(through, forgottenNames.positionOf(name));
+        return through;
+      },
+    };
+  },
+  metrics(metrics, view) {
+    metrics.gauge("topics", "Topics", () => view().topics.size);
+    metrics.gauge("retained_messages", "Retained messages", () => view().retained.count);
+  },
+  ceilings: ({ topics, retained }, { topicsMax }) => [
+    ["topics", topics.size, topicsMax, `${DELETE_TOPICS}, or raise \`--max-topics\`.`],
+    ["retained messages", retained.count, limits.retainedMessagesMax, CLEAR_RETAINED],
+    ["bytes of retained messages", retained.bytes, limits.retainedBytesMax, CLEAR_RETAINED],
+  ],
+} satisfies Feature<TopicCommand, TopicQueries>;

@@ -28,11 +28,6 @@ export const TRANSACTIONS = {
   stored: [],
   loader: null,
   memoryBytes: () => 0,
-  outsideBytes: () => 0,
-  nextDueMs: () => 0,
-  expire: null,
-  runDue: null,
-  settle: null,
 } satisfies Feature<TransactionCommand>;
 
 /** The answer to a condition or a patch tells of the retained message, so both need the right to read. */

@@ -61,7 +61,7 @@ export async function openHost(overrides: Partial<HttpServerOptions> = {}) {
   const lines: Record<string, unknown>[] = [];
   const logger = createLogger("error", { write: (line) => void lines.push(JSON.parse(line)) });
   const authenticator = createAuthenticator({
-    rules: () => broker.access,
+    rules: () => broker.state.access,
     clock,
     logger,
     localSecret: generatePassword().password,

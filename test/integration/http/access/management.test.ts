@@ -26,15 +26,15 @@ it("the first user closes the node; users are listed, changed and removed", asyn
   for (const secret of [
     PASSWORD,
     password,
-    host.broker.access.key,
-    host.broker.access.user("root")?.password,
+    host.broker.state.access.key,
+    host.broker.state.access.user("root")?.password,
   ])
     expect(JSON.stringify(host.lines)).not.toContain(secret);
 });
 
 it("a wrong request names its fault and changes nothing", async () => {
   const host = await closedHost([grant("ann", "read", "a/#")]);
-  const { revision } = host.broker.access;
+  const { revision } = host.broker.state.access;
   const users = [{ name: "root" }];
   const cases: [string, unknown, string][] = [
     ["POST /access/users", { name: "ann" }, "user_exists"],
@@ -62,7 +62,7 @@ it("a wrong request names its fault and changes nothing", async () => {
     const { code, detail } = (await host.admin(line, body)).json;
     expect(`${code}: ${detail}`, line).toContain(fault);
   }
-  expect(host.broker.access.revision).toBe(revision);
+  expect(host.broker.state.access.revision).toBe(revision);
 });
 
 it("grants and limits are given, explained and taken", async () => {
@@ -140,7 +140,7 @@ it("a node that is behind shows the newest rules and does not obey a dismissed a
   expect((await host.admin("GET /access/grants")).json.grants).toHaveLength(1);
   host.cluster.onBarrier = () => host.change({ op: "set-user", name: "root", groups: [] });
   expect((await host.admin("POST /topics", { name: "a" })).outcome).toBe("not_authorized");
-  expect(host.broker.topic("a")).toBeUndefined();
+  expect(host.broker.topics.get("a")).toBeUndefined();
 });
 
 it("each act has an audit line at log level error; refusals have one a minute", async () => {
@@ -173,7 +173,7 @@ it("a misspelt dryRun changes nothing", async () => {
   const document = { users: [{ name: "root", groups: ["@admins"] }] };
   for (const name of ["dryrun", "dry-run", "dry_run", "preview"])
     expect((await host.admin(`PUT /access?${name}=true`, document)).json.detail).toContain("?dryRun=true");
-  expect(host.broker.access.user("ann")).toBeDefined();
+  expect(host.broker.state.access.user("ann")).toBeDefined();
 });
 
 it("a record of nested brackets is refused before it is parsed", async () => {

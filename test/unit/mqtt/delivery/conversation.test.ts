@@ -157,7 +157,7 @@ describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $i
     const properties = Buffer.from([0x01, 1, 0x09, 0, 1, 0x78]);
     node.publish("a", { properties, contentType: "text/plain", expiresAtMs: nowMs + 10_000 });
     node.publish("a", { expiresAtMs: nowMs + 1_000 });
-    node.state.clock.spend(2_500);
+    node.replicated.clock.spend(2_500);
     expect(peer.receive()).toEqual([
       'PUBLISH a m1 q1 id=1 messageExpiryInterval=8 contentType="text/plain" payloadFormatIndicator=true correlationData={"type":"Buffer","data":[120]}',
     ]);

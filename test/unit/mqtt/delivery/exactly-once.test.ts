@@ -70,7 +70,7 @@ const STEPS_WITH_PAST: typeof STEPS_BY_WEIGHT = [
       ),
   ],
   [3, (world, client) => client.unsubscribe(world.pick(PAST_FILTERS))],
-  [3, ({ state, node, below }) => state.store.trimmed.set(node.topic(TRIMMED)!.id, below(node.head))],
+  [3, ({ state, node, below }) => state.store.trimmed.set(node.topics.get(TRIMMED)!.id, below(node.head))],
   [2, (world) => world.state.adopt(PAST_SINCE)],
   [30, (world) => exchange(world)],
 ];
@@ -135,7 +135,7 @@ function calm(world: World): void {
 
 function check(world: World): void {
   for (const client of world.clients) {
-    const state = world.node.session(client.session)!;
+    const state = world.node.state.sessions.byNumber(client.session)!;
     expect(state.shared).toEqual([]);
     expect(state.passes).toEqual([]);
     expect(state.live).toMatchObject({ done: [], received: [] });

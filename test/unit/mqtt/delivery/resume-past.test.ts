@@ -6,7 +6,7 @@ it("a node that stores more of the past does not send it after a live message th
   const nodes = new Succession();
   const { node, state } = nodes;
   node.publish("a", { qos: 2 });
-  state.store.trim(node.topic("a")!.id, 1);
+  state.store.trim(node.topics.get("a")!.id, 1);
   const first = nodes.connect();
   node.perform({ kind: "subscribe", ...first.speaker, subscriptions: [options("a", 2)], pastAfter: 0 });
   first.delivery.subscriptionsChanged();

@@ -1,6 +1,8 @@
 /** A worker in shares: its sources take turns, it holds what it can take, and it returns what it was not sent. */
+
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
+import { sharedCounts } from "../../../support/counts.js";
 import { Replicated, TestNode } from "./support/node.js";
 import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
 import { options } from "./support/session.js";
@@ -141,7 +143,7 @@ describe.each(KINDS)("kept: $isKept, QoS $qos", ({ isKept, qos }) => {
     two.work(100);
     state.clock.advance(limits.progressPeriodMs);
     expect([one.payloads, two.payloads]).toEqual([range(1, 402), range(403, 450)]);
-    expect(state.machine.sharedCounts()).toMatchObject({ held: 0, waiting: 0, lost: 0, ended: 0 });
+    expect(sharedCounts(state.machine)).toMatchObject({ held: 0, waiting: 0, lost: 0, ended: 0 });
   });
 
   test("DISCONNECT returns what was not sent, and of QoS 2 nothing else", () => {

@@ -50,7 +50,7 @@ export class Line {
     let most = 0;
     for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; ) {
       this.#nowMs += STEP_MS;
-      this.#peer.node.state.clock.advance(STEP_MS);
+      this.#peer.node.replicated.clock.advance(STEP_MS);
       most = Math.max(most, this.waitingBytes);
       this.#carry();
       this.#acknowledge();

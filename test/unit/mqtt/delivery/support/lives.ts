@@ -283,7 +283,7 @@ export class Client {
   /** As of a head: what was retained since comes live. */
   #retainedNow(filter: string, head: number): readonly StoredMessage[] {
     const { machine } = this.world.state;
-    const all = machine.retainedMatching([filter], 0);
+    const all = machine.retained.matching([filter], 0);
     return all.filter(({ position }) => position <= head);
   }
 

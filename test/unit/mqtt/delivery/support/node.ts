@@ -31,7 +31,7 @@ interface Pending {
 }
 
 export class TestNode extends ArrayBroker {
-  readonly state: Replicated;
+  readonly replicated: Replicated;
   /** What was submitted and is not committed, oldest first. */
   pending: Pending[] = [];
   /** What every command is refused with. */
@@ -51,7 +51,7 @@ export class TestNode extends ArrayBroker {
 
   constructor(state: Replicated, limits: Partial<FanoutLimits> = {}) {
     super(state, { ...ROOMY, ...limits });
-    this.state = state;
+    this.replicated = state;
     state.lives += 1;
     this.#name = `n${state.lives}`;
   }
@@ -65,7 +65,7 @@ export class TestNode extends ArrayBroker {
     this.pending.push({ command, done });
     if (!this.isPrompt || this.#isCommitAsked) return;
     this.#isCommitAsked = true;
-    this.state.clock.soon(() => {
+    this.replicated.clock.soon(() => {
       this.#isCommitAsked = false;
       if (this.isPrompt) this.commit();
     });
@@ -120,11 +120,11 @@ export class TestNode extends ArrayBroker {
   }
 
   nowMs(): number {
-    return this.state.clock.nowMs();
+    return this.replicated.clock.nowMs();
   }
 
   #apply(batch: readonly Pending[]): readonly CommandResult[] {
-    const { machine, clock } = this.state;
+    const { machine, clock } = this.replicated;
     this.#sequence += 1;
     const applied = machine.apply(
       {

@@ -65,7 +65,7 @@ export class TestServer {
 
   constructor(node: TestNode, packetIds?: number) {
     this.node = node;
-    const { clock } = node.state;
+    const { clock } = node.replicated;
     this.context = createDeliveryContext({
       broker: node,
       metrics: this.metrics,
@@ -129,7 +129,7 @@ export class Peer {
   }
 
   get state(): Session {
-    const session = this.node.session(this.session.number);
+    const session = this.node.state.sessions.byNumber(this.session.number);
     if (session === undefined) throw new Error("the session is gone");
     return session;
   }
@@ -170,7 +170,7 @@ export class Peer {
 
   /** Turns of the event loop, for what was put off to go out; then what came. */
   receive(): string[] {
-    const { clock } = this.node.state;
+    const { clock } = this.node.replicated;
     for (let turn = 0; turn < 20 && clock.hasSoon; turn += 1) clock.turn();
     return this.wire.take();
   }
