@@ -6,7 +6,7 @@ import { COPIES } from "../../cluster/disk-pressure.js";
 import { type ErrorCode, JangadaError, PAUSED } from "../base/errors.js";
 import type { Cancel } from "../base/runtime/clock.js";
 import type { Random } from "../base/runtime/random.js";
-import type { NodeStatus } from "../broker.js";
+import type { NodeStatus } from "../replica/broker.js";
 import { GROUP } from "../replica/data-directory.js";
 import { Mirror } from "../replica/feed/mirror.js";
 import { MirrorStore } from "../replica/feed/mirror-store.js";

@@ -5,7 +5,7 @@ import { asError } from "../../common/errors.js";
 import { FatalError } from "../base/errors.js";
 import { sendRequest, textOf } from "../base/runtime/http-request.js";
 import type { Logger } from "../base/runtime/logger.js";
-import type { JoinTicket, NewMember } from "../cluster-control.js";
+import type { JoinTicket, NewMember } from "../replica/cluster-control.js";
 import { JOIN_PROOF_HEADER, joinProof } from "../services/security/join-proof.js";
 
 const ticketShape = z.object({

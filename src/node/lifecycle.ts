@@ -3,7 +3,7 @@
 import { type ErrorCode, PAUSED } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
-import type { Readiness } from "../broker.js";
+import type { Readiness } from "../replica/broker.js";
 import type { Command } from "../state-machine/command.js";
 
 const CUT_OFF = "this node is cut off from its cluster or far behind it: use another node";

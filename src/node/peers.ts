@@ -14,10 +14,10 @@ import { FatalError } from "../base/errors.js";
 import { systemClock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { systemRandom } from "../base/runtime/random.js";
-import type { JoinTicket, NewMember } from "../cluster-control.js";
 import type { Founder, ServeConfig } from "../config/config.js";
 import { joinPeer, peerSettings } from "../config/peer-address.js";
 import { readClusterSecret } from "../config/secret-file.js";
+import type { JoinTicket, NewMember } from "../replica/cluster-control.js";
 import type { DataDirectory } from "../replica/data-directory.js";
 import { joinCluster } from "./join.js";
 

@@ -1,8 +1,8 @@
 /** How HTTP and MQTT name a point in time, and where a reader of the past begins. */
 
 import { JangadaError } from "../base/errors.js";
-import type { Broker } from "../broker.js";
 import { readDuration, type Warn } from "../config/units.js";
+import type { Broker } from "../replica/broker.js";
 import type { FilterSet } from "../topics/filter-set.js";
 
 /** Lower numbers lie before 1973: they are seconds by mistake. */

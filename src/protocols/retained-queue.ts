@@ -6,7 +6,7 @@
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
 import { isWildcard } from "../base/topic-names/topic-name.js";
-import type { Broker } from "../broker.js";
+import type { Broker } from "../replica/broker.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import { type Filter, FilterSet } from "../topics/filter-set.js";
 

@@ -3,7 +3,6 @@
  * made them.
  */
 import type { AccessRules } from "../base/access/rules.js";
-import type { AccessListener, SessionListener } from "../broker.js";
 import {
   asGiven,
   type DisplacedReason,
@@ -13,6 +12,7 @@ import {
 } from "../state-machine/effects.js";
 import type { Machine, Topic } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/sessions/session-view.js";
+import type { AccessListener, SessionListener } from "./broker.js";
 
 export class AccessEvents {
   readonly #listeners: AccessListener[] = [];

@@ -11,8 +11,8 @@ import { writeAside } from "../../common/disk.js";
 import { asError, DAMAGE_REMEDY, isDiskFull } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { FatalError } from "../base/errors.js";
-import type { JoinTicket } from "../cluster-control.js";
 import { fileSystemWarnings } from "../store/file-system.js";
+import type { JoinTicket } from "./cluster-control.js";
 import {
   encodeIdentity,
   IDENTITY_VERSION,

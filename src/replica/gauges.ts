@@ -3,11 +3,11 @@
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { Metrics } from "../base/runtime/metrics.js";
-import type { RuleView } from "../broker.js";
 import type { LogClock } from "../commands/log-clock.js";
 import { FEATURES } from "../state-machine/features.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
+import type { RuleView } from "./broker.js";
 import type { DiskWatch } from "./disk-watch.js";
 import type { Housekeeping } from "./housekeeping.js";
 import type { MemoryWatch } from "./memory-watch.js";

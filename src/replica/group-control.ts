@@ -2,8 +2,8 @@
 import { ClusterError } from "../../cluster/base/errors.js";
 import type { RaftNode } from "../../cluster/node.js";
 import { ERROR_CODES, type ErrorCode, JangadaError, PAUSED } from "../base/errors.js";
-import type { MembershipView, NodeStatus } from "../broker.js";
-import type { ClusterControl, JoinTicket, NewMember } from "../cluster-control.js";
+import type { MembershipView, NodeStatus } from "./broker.js";
+import type { ClusterControl, JoinTicket, NewMember } from "./cluster-control.js";
 
 export class GroupControl implements ClusterControl {
   readonly #raft: RaftNode;

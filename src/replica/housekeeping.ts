@@ -4,7 +4,6 @@ import { asError } from "../../common/errors.js";
 import { asJob } from "../../common/job-notes.js";
 import { RestingTimer } from "../../common/resting-timer.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
-import type { PostponedRemoval } from "../broker.js";
 import { PACKING_SINCE, SPARSE_FILES_SINCE } from "../state-machine/behaviour.js";
 import type {
   EarlyRemoval,
@@ -17,6 +16,7 @@ import type {
   RewriteOutcome,
   RewritePolicy,
 } from "../store/message-store.js";
+import type { PostponedRemoval } from "./broker.js";
 import type { Postponement } from "./postponement.js";
 import type { Replica } from "./replica.js";
 import { asksForMore } from "./rule-advice.js";

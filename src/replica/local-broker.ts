@@ -5,15 +5,6 @@ import { assertInvariant } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
 import type { StallSensor } from "../base/runtime/stall-sensor.js";
 import { clientTopicOf } from "../base/topic-names/topic-name.js";
-import type {
-  AccessListener,
-  Broker,
-  NodeStatus,
-  Readiness,
-  RetentionControl,
-  SessionListener,
-  StateView,
-} from "../broker.js";
 import { REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
 import {
   type Command,
@@ -26,6 +17,15 @@ import type { Machine } from "../state-machine/machine.js";
 import type { Needs } from "../state-machine/needs.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
+import type {
+  AccessListener,
+  Broker,
+  NodeStatus,
+  Readiness,
+  RetentionControl,
+  SessionListener,
+  StateView,
+} from "./broker.js";
 import type { SessionEvents } from "./client-events.js";
 import type { DiskShares } from "./disk-shares.js";
 import type { EventIds } from "./event-id.js";

@@ -2,7 +2,7 @@
 import { crc32 } from "node:zlib";
 import { fieldsOf, isCount } from "../../cluster/log/snapshot-meta.js";
 import { FatalError } from "../base/errors.js";
-import type { JoinTicket } from "../cluster-control.js";
+import type { JoinTicket } from "./cluster-control.js";
 
 /** 2: tag, incarnation and ticket. */
 export const IDENTITY_VERSION = 2;

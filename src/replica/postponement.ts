@@ -6,8 +6,8 @@ import * as z from "zod";
 import { formatBytes, formatSpan } from "../../common/format.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
-import type { PostponedRemoval } from "../broker.js";
 import type { Machine } from "../state-machine/machine.js";
+import type { PostponedRemoval } from "./broker.js";
 import type { DataDirectory } from "./data-directory.js";
 import { POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
 

@@ -7,7 +7,7 @@ import type { Login } from "../base/access/model.js";
 import type { ErrorCode } from "../base/errors.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
-import type { Broker } from "../broker.js";
+import type { Broker } from "../replica/broker.js";
 
 export interface PresenceRequest {
   readonly topic: string;

@@ -1,8 +1,8 @@
 /** One life of a member, an edge or a worker, as its clients see it. Nothing that a life does after its end is observed. */
 import type { Duplex } from "node:stream";
 import type { Login } from "../../src/base/access/model.js";
-import type { ClusterControl } from "../../src/cluster-control.js";
 import type { Serving } from "../../src/node/serving.js";
+import type { ClusterControl } from "../../src/replica/cluster-control.js";
 import type { LocalBroker } from "../../src/replica/local-broker.js";
 import type { Replica } from "../../src/replica/replica.js";
 import type { Done } from "../../src/replica/submitter.js";

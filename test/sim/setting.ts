@@ -1,8 +1,8 @@
 /** What a run has once and all its nodes share, and what one life is told of its node. */
 import type { CrashPoint } from "../../cluster/ready-loop.js";
 import type { Random } from "../../src/base/runtime/random.js";
-import type { JoinTicket, NewMember } from "../../src/cluster-control.js";
 import type { CorePorts } from "../../src/node/ports.js";
+import type { JoinTicket, NewMember } from "../../src/replica/cluster-control.js";
 import type { OtherBroker } from "./bridge/other-broker.js";
 import type { SimEndpoint } from "./consumers/sim-endpoint.js";
 import type { Scope } from "./event-queue.js";

@@ -2,7 +2,7 @@
 
 import { CRASH_POINTS, type CrashPoint } from "../../cluster/ready-loop.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
-import type { ClusterControl, JoinTicket, NewMember } from "../../src/cluster-control.js";
+import type { ClusterControl, JoinTicket, NewMember } from "../../src/replica/cluster-control.js";
 import { FIRST_BEHAVIOUR, NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { Chance } from "./chance.js";

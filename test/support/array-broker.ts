@@ -2,7 +2,7 @@
 
 import { limits } from "../../src/base/limits/limits.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
-import type { Readiness } from "../../src/broker.js";
+import type { Readiness } from "../../src/replica/broker.js";
 import { AccessEvents } from "../../src/replica/client-events.js";
 import { EventIds } from "../../src/replica/event-id.js";
 import { LocalBroker } from "../../src/replica/local-broker.js";

@@ -1,8 +1,8 @@
 /** The group in a test's hand: remembers what was asked of it, lags behind and refuses when told to. */
 
 import { type ErrorCode, JangadaError } from "../../src/base/errors.js";
-import type { Broker, NodeStatus } from "../../src/broker.js";
-import type { ClusterControl, JoinTicket, NewMember } from "../../src/cluster-control.js";
+import type { Broker, NodeStatus } from "../../src/replica/broker.js";
+import type { ClusterControl, JoinTicket, NewMember } from "../../src/replica/cluster-control.js";
 
 export class FakeCluster implements ClusterControl {
   /** Every call, in order, with its arguments. */

@@ -5,7 +5,7 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
 import type { Random } from "../../base/runtime/random.js";
-import type { Broker } from "../../broker.js";
+import type { Broker } from "../../replica/broker.js";
 import type { NodeLinks } from "../../services/overview/inquiry.js";
 import type { Meters } from "../../services/overview/meters.js";
 import type { Presences } from "../../services/presences.js";

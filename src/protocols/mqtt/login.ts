@@ -4,7 +4,7 @@ import type { Rights } from "../../base/access/rights.js";
 import { ERROR_CODES, JangadaError } from "../../base/errors.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import { isTopicName } from "../../base/topic-names/topic-name.js";
-import type { Broker } from "../../broker.js";
+import type { Broker } from "../../replica/broker.js";
 import type { Hold as PresenceHold, PresenceRequest } from "../../services/presences.js";
 import { needsNoName } from "../../services/security/authenticator.js";
 import type { Credentials } from "../../services/security/credentials.js";

@@ -5,7 +5,7 @@
 
 import type { ErrorCode } from "../../base/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Broker } from "../../broker.js";
+import type { Broker } from "../../replica/broker.js";
 import type { CloseSessionCommand } from "../../state-machine/command.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";

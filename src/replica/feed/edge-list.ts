@@ -1,7 +1,7 @@
 /** The edges of the whole cluster. Only its member hears from an edge, so the members vouch for their edges to the leader. */
 import type { Calls } from "../../../cluster/calls.js";
 import type { Clock } from "../../base/runtime/clock.js";
-import type { EdgeView } from "../../broker.js";
+import type { EdgeView } from "../broker.js";
 import type { Feeds } from "./feeds.js";
 
 export interface EdgeListOptions {

@@ -1,7 +1,7 @@
 /** The edges that one member feeds, and what is the same for all of them: new entries, the member's status, and the floors. */
 import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import type { CallParams } from "../../../cluster/transport/transport.js";
-import type { EdgeView } from "../../broker.js";
+import type { EdgeView } from "../broker.js";
 import { Feed, type FeedEvents, type FeedSource } from "./feed.js";
 import type { Answer, FeedSocket } from "./link.js";
 import { entriesFrame, floorsFrame, type MemberStatus } from "./protocol.js";

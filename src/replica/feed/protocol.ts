@@ -14,10 +14,10 @@ import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import { encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
 import { ByteReader } from "../../base/codec/byte-reader.js";
 import { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { NodeStatus } from "../../broker.js";
 import type { ClockReport } from "../../commands/log-clock.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 import { decodeMessage, encodeMessage } from "../../state-machine/topics/message-codec.js";
+import type { NodeStatus } from "../broker.js";
 import type { DiskRoom } from "../disk-shares.js";
 
 /** A member serves the edges of this version and of older ones. Unknown notices and fields are passed over. */

@@ -1,7 +1,7 @@
 /** Finds a consumer's failing jobs and dead letters for an operator. The state says which they are, and the store has their messages. */
 
 import { JangadaError } from "../../base/errors.js";
-import type { Broker } from "../../broker.js";
+import type { Broker } from "../../replica/broker.js";
 import type { SteerJobCommand } from "../../state-machine/command.js";
 import { type Consumer, deadTopicOf, type Job } from "../../state-machine/consumers/consumer-view.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";

@@ -3,7 +3,7 @@ import type { Login } from "../../base/access/model.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import type { Broker } from "../../broker.js";
+import type { Broker } from "../../replica/broker.js";
 import type { Acknowledgement, Command } from "../../state-machine/command.js";
 import type { CommandResult, Lease, SessionOwner } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";

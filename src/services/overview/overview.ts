@@ -2,7 +2,7 @@
 
 import { systemScheduler } from "../../../common/scheduler.js";
 import type { MemoryUse } from "../../base/limits/limits.js";
-import type { NodeStatus } from "../../broker.js";
+import type { NodeStatus } from "../../replica/broker.js";
 import type { RuleKeeper } from "../../replica/rule-keeper.js";
 import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
 import { consumerProblems, consumerRows } from "./consumers.js";

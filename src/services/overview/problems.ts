@@ -9,7 +9,7 @@ import {
 } from "../../../common/format.js";
 import { ANONYMOUS } from "../../base/access/model.js";
 import { limits, type MemoryUse } from "../../base/limits/limits.js";
-import type { NodeStatus } from "../../broker.js";
+import type { NodeStatus } from "../../replica/broker.js";
 import type { EarlyTopic } from "../../replica/housekeeping.js";
 import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
 import type { ClientRow, Lag, NodeReport, Problem } from "./report.js";

@@ -1,6 +1,6 @@
 /** The shapes of GET /overview. They check the answers of peers, and describe the route in /openapi.json. */
 import * as z from "zod";
-import { RULE_STATES } from "../../broker.js";
+import { RULE_STATES } from "../../replica/broker.js";
 
 export const rates = z
   .object({ messagesIn: z.number(), bytesIn: z.number(), messagesOut: z.number(), bytesOut: z.number() })

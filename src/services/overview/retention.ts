@@ -1,6 +1,6 @@
 /** The retention rules in the overview: their rows and their problems. Pure. */
 import { formatBytes, formatSpan } from "../../../common/format.js";
-import { type PostponedRemoval, RULE_STATES, type RuleView } from "../../broker.js";
+import { type PostponedRemoval, RULE_STATES, type RuleView } from "../../replica/broker.js";
 import { type Overbooked, POSTPONED_REMEDY, postponedText } from "../../replica/rule-advice.js";
 import { problem } from "./problems.js";
 import type { Problem, RuleRow } from "./report.js";

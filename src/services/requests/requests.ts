@@ -6,7 +6,7 @@ import type { Login } from "../../base/access/model.js";
 import { assertInvariant } from "../../base/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { isReplyTopic } from "../../base/topic-names/topic-name.js";
-import type { Broker } from "../../broker.js";
+import type { Broker } from "../../replica/broker.js";
 import { REQUESTS_SINCE } from "../../state-machine/behaviour.js";
 import type { PublishCommand } from "../../state-machine/command.js";
 import type { CommandResult, Failed, Published, Reply, StoredMessage } from "../../state-machine/effects.js";

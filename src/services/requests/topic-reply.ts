@@ -4,7 +4,7 @@ import { packed } from "../../base/codec/owned-copy.js";
 import { fieldValueAt } from "../../base/fields/scanner.js";
 import type { FieldPath } from "../../base/fields/syntax.js";
 import type { Cancel } from "../../base/runtime/clock.js";
-import type { Broker } from "../../broker.js";
+import type { Broker } from "../../replica/broker.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import {
   BACKLOG_PROPERTY,

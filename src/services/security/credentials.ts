@@ -1,6 +1,6 @@
 /** Port: from the secrets that a client shows to its login. */
 import type { Login } from "../../base/access/model.js";
-import type { AccessListener } from "../../broker.js";
+import type { AccessListener } from "../../replica/broker.js";
 
 export interface ClientCertificate {
   readonly kind: "certificate";

@@ -2,7 +2,7 @@
 import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../base/access/model.js";
 import { NO_RIGHTS, type Rights } from "../../base/access/rights.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { AccessListener, Broker } from "../../broker.js";
+import type { AccessListener, Broker } from "../../replica/broker.js";
 import type { Authenticator, Credentials } from "./credentials.js";
 import { Usage } from "./usage.js";
 

@@ -9,7 +9,7 @@ import { loginLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
-import type { AccessListener } from "../../broker.js";
+import type { AccessListener } from "../../replica/broker.js";
 import { sourceOf } from "./guesses.js";
 import { checkIssuer, type IssuerSettings } from "./issuers.js";
 import { Jwks } from "./jwks.js";

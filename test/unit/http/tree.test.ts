@@ -2,10 +2,10 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { ALL_RIGHTS, Rights } from "../../../src/base/access/rights.js";
-import type { ListedTopic } from "../../../src/broker.js";
 import { outlineOf } from "../../../src/protocols/http/tree/outline.js";
 import { Selection } from "../../../src/protocols/http/tree/selection.js";
 import { Selections } from "../../../src/protocols/http/tree/selections.js";
+import type { ListedTopic } from "../../../src/replica/broker.js";
 import { type Topic, TopicList } from "../../../src/state-machine/topics/topics.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

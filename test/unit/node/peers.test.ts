@@ -5,9 +5,9 @@ import { afterEach, describe, expect, test } from "vitest";
 import type { Roster } from "../../../cluster/base/types.js";
 import type { Origin } from "../../../cluster/node.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
-import type { JoinTicket } from "../../../src/cluster-control.js";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { createPeerSide, type PeerGate, type PeerSide, systemNetwork } from "../../../src/node/peers.js";
+import type { JoinTicket } from "../../../src/replica/cluster-control.js";
 import type { DataDirectory } from "../../../src/replica/data-directory.js";
 
 const TICKET: JoinTicket = {

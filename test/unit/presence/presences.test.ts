@@ -4,7 +4,7 @@ import { expect, it, vi } from "vitest";
 import { OPEN_LOGIN } from "../../../src/base/access/model.js";
 import type { ErrorCode } from "../../../src/base/errors.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
-import type { AccessListener } from "../../../src/broker.js";
+import type { AccessListener } from "../../../src/replica/broker.js";
 import type { Done } from "../../../src/replica/submitter.js";
 import { Presences } from "../../../src/services/presences.js";
 import { Machine } from "../../../src/state-machine/machine.js";

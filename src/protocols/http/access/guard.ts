@@ -6,8 +6,8 @@ import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../../base/access/model.js"
 import { JangadaError } from "../../../base/errors.js";
 import { limits, loginLimits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import type { Broker } from "../../../broker.js";
-import type { ClusterControl } from "../../../cluster-control.js";
+import type { Broker } from "../../../replica/broker.js";
+import type { ClusterControl } from "../../../replica/cluster-control.js";
 import { certificateOf } from "../../../services/security/client-certificate.js";
 import type { Credentials } from "../../../services/security/credentials.js";
 import type { Gate } from "../../../services/security/gate.js";

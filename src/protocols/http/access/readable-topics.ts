@@ -1,7 +1,7 @@
 /** Lists only the topics that a client may read. Full pages and their cursors tell nothing of the others. */
 import type { Rights } from "../../../base/access/rights.js";
 import { stemsOf } from "../../../base/topic-names/topic-name.js";
-import type { Broker, TopicView } from "../../../broker.js";
+import type { Broker, TopicView } from "../../../replica/broker.js";
 
 const TOPICS_PER_STEP = 256;
 const SHARE = /^\$share\/[^/]*\//;

@@ -1,8 +1,8 @@
 /** Alarm rules as requests write them and as answers show them. */
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
-import type { Broker } from "../../../broker.js";
 import { formatDurationMs, readDuration } from "../../../config/units.js";
+import type { Broker } from "../../../replica/broker.js";
 import { jsonValueOf } from "../../../state-machine/alarms/alarm-message.js";
 import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.js";
 import { problemOfAlarm } from "../../../state-machine/alarms/criteria.js";

@@ -1,7 +1,7 @@
 /** Judges the last message of each topic by a rule that is being set. The state machine sees only the messages that come later. */
 
 import { filterMatches, isWildcard } from "../../../base/topic-names/topic-name.js";
-import type { TopicView } from "../../../broker.js";
+import type { TopicView } from "../../../replica/broker.js";
 import { Criteria, keptValue, NO_READING } from "../../../state-machine/alarms/criteria.js";
 import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";

@@ -5,7 +5,7 @@ import { overlap } from "../../../base/access/filters.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.js";
 import { SET_ASIDE_SINCE } from "../../../state-machine/behaviour.js";
 import { type ConsumerSettings, SEEK_LATEST } from "../../../state-machine/command.js";

@@ -1,6 +1,6 @@
 /** A failing job or a dead letter as the routes show it. */
 import * as z from "zod";
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import type { FailedJob } from "../../../services/consumers/failed-jobs.js";
 import { eventId, timestamp } from "../message/envelope.js";
 

@@ -1,8 +1,8 @@
 /** The parameter `before`, with which history and series end in the past. */
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
-import type { Broker } from "../../../broker.js";
 import type { Warn } from "../../../config/units.js";
+import type { Broker } from "../../../replica/broker.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { type Past, SINCE_RULE, sinceOf, startOfPast, timeMsOf } from "../../past-rules.js";
 import { isLost } from "../consistency.js";

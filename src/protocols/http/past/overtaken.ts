@@ -2,7 +2,7 @@
  * A read ends at the position at which it began. Until it is done, retention may remove all its messages to make room for newer
  * ones, most of all on an edge whose member is ahead. The reader would then be told that a topic is empty which never was.
  */
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import type { End } from "./before.js";
 import type { Source } from "./source.js";
 

@@ -6,7 +6,7 @@ import type { ServerResponse } from "node:http";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import { RequestQueue } from "../request-queue.js";
 
 /** Messages a second. Below this, readers take no turns. */

@@ -3,7 +3,7 @@ import type { ServerResponse } from "node:http";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { FieldPath } from "../../../base/fields/syntax.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { Broker, TopicView } from "../../../broker.js";
+import type { Broker, TopicView } from "../../../replica/broker.js";
 import { type Line, LineReader, type LineSource } from "../../../store/series/line.js";
 import { hintOf, shown, unreadText } from "../../../store/series/notices.js";
 import type { Point } from "../../../store/series/points.js";

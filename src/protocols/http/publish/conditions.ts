@@ -2,8 +2,8 @@
 import * as z from "zod";
 import type { Login } from "../../../base/access/model.js";
 import { ERROR_CODES, JangadaError } from "../../../base/errors.js";
-import type { Broker } from "../../../broker.js";
 import type { Warn } from "../../../config/units.js";
+import type { Broker } from "../../../replica/broker.js";
 import {
   immediateWrite,
   type PublishCommand,

@@ -5,7 +5,7 @@ import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Login } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
-import type { Broker, TopicView } from "../../../broker.js";
+import type { Broker, TopicView } from "../../../replica/broker.js";
 import { assertMet } from "../access/requirement.js";
 import { type HttpContext, submitted } from "../context.js";
 import { flag } from "../request/query.js";

@@ -1,7 +1,7 @@
 /** Routes for operators and probes: the overview, health, readiness, node facts, metrics and OpenAPI. */
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
-import type { DiskNotice } from "../../../broker.js";
+import type { DiskNotice } from "../../../replica/broker.js";
 import { shapes } from "../../../services/overview/report.js";
 import { mayName } from "../access/readable-topics.js";
 import { rightsOf } from "../context.js";

@@ -1,6 +1,6 @@
 /** Retention rules: set, list, remove, and explain what holds for a topic. */
 import * as z from "zod";
-import { RULE_STATES } from "../../../broker.js";
+import { RULE_STATES } from "../../../replica/broker.js";
 import type { RetentionChange } from "../../../state-machine/command.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { type HttpContext, managed } from "../context.js";

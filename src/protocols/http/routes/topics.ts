@@ -2,7 +2,7 @@
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { isStoredName } from "../../../base/topic-names/topic-name.js";
-import type { Broker, TopicView } from "../../../broker.js";
+import type { Broker, TopicView } from "../../../replica/broker.js";
 import { readableTopics } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { type HttpContext, managed, rightsOf } from "../context.js";

@@ -1,5 +1,5 @@
 /** What retention has removed of a stream with `until=end`, whose reader would otherwise wait for an end that is long past. */
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 
 /** "all": the stream has one topic, and no message of it is left. */

@@ -6,7 +6,7 @@ import * as z from "zod";
 import type { Login } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import type { TransactionCommand } from "../../../state-machine/command.js";
 import type { Published, StoredMessage } from "../../../state-machine/effects.js";
 import { JsonFault, readPatch } from "../../../state-machine/transactions/merge-patch.js";

@@ -6,7 +6,7 @@ import type { Login } from "../../../base/access/model.js";
 import type { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import type { HeldJob, TransactionCommand } from "../../../state-machine/command.js";
 import type { Failed, Published } from "../../../state-machine/effects.js";
 import { traceHeaderSchemas } from "../../trace.js";

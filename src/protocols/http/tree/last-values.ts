@@ -3,7 +3,7 @@ import { isUtf8 } from "node:buffer";
 import * as z from "zod";
 import { RASTER_FORMATS, rasterOf } from "../../../../common/raster.js";
 import { JangadaError } from "../../../base/errors.js";
-import type { Broker, TopicView } from "../../../broker.js";
+import type { Broker, TopicView } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { FilterSet } from "../../../topics/filter-set.js";

@@ -4,7 +4,7 @@ import * as z from "zod";
 import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
 import { fieldsOf } from "../../../../common/fields.js";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import type { TopicView } from "../../../broker.js";
+import type { TopicView } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { asBuffer } from "../message/envelope.js";
 

@@ -4,7 +4,7 @@
  */
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { firstIndex, firstIndexFrom } from "../../../../common/search.js";
-import type { ListedTopic } from "../../../broker.js";
+import type { ListedTopic } from "../../../replica/broker.js";
 
 /** Adding one number costs less than asking the scheduler. */
 const SUMS_PER_STEP = 5_000;

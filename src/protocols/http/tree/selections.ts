@@ -3,7 +3,7 @@ import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Rights } from "../../../base/access/rights.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import { filterMatches, isTopicFilter, isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
-import type { Broker, ListedTopic } from "../../../broker.js";
+import type { Broker, ListedTopic } from "../../../replica/broker.js";
 import { rangeOf, Selection } from "./selection.js";
 
 const KEPT_MAX = 8;

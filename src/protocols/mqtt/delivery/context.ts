@@ -3,7 +3,7 @@ import type { Rights } from "../../../base/access/rights.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { PACKET_IDS } from "./packet-id.js";
 import { ProgressGatherer } from "./progress-gatherer.js";

@@ -1,5 +1,5 @@
 /** Counts the messages that retention dropped before a session got them. */
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
 import type { DeliveryOptions } from "./context.js";

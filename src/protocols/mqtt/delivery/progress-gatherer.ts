@@ -6,7 +6,7 @@
 
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import type { SessionProgress } from "../../../state-machine/command.js";
 
 /** The source of one connection's reports. */

@@ -1,5 +1,5 @@
 /** The user properties that the node adds to a message: the time and id of a stored one, and the version of a retained one. */
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import { Property } from "../packets/properties.js";

@@ -3,7 +3,7 @@
  * its own, and asks its member for what is stored.
  */
 
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../../../services/overview/inquiry.js";
 import { rationed } from "../../../services/overview/rationed.js";
 import { sysQuestions as questions } from "../../../services/overview/report.js";

@@ -5,7 +5,7 @@
 
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
-import type { NodeFigures } from "../../../broker.js";
+import type { NodeFigures } from "../../../replica/broker.js";
 import type { Figures, Numbers } from "../../../services/overview/worker-tally.js";
 
 export interface SysFiguresOptions {

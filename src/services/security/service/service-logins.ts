@@ -4,7 +4,7 @@ import type { Login } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
-import type { Broker } from "../../../broker.js";
+import type { Broker } from "../../../replica/broker.js";
 import { newSigningKey } from "../cookies.js";
 import type { LoginQuestion } from "../login-question.js";
 import type { Accepted } from "./answer.js";

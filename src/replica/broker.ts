@@ -1,15 +1,15 @@
 /** The protocol servers' interface to their node. They hold sockets, and decide nothing durable. */
 
-import type { Login } from "./base/access/model.js";
-import type { MemoryWatch } from "./replica/memory-watch.js";
-import type { MessageReader } from "./replica/message-reader.js";
-import type { TopicReader } from "./replica/topic-reader.js";
-import type { Command, Retention, RetentionChange, RetentionRule } from "./state-machine/command.js";
-import type { CommandResult, Effect } from "./state-machine/effects.js";
-import type { Queries } from "./state-machine/features.js";
-import type { SubscribeRequest, Subscription } from "./topics/subscriber.js";
+import type { Login } from "../base/access/model.js";
+import type { Command, Retention, RetentionChange, RetentionRule } from "../state-machine/command.js";
+import type { CommandResult, Effect } from "../state-machine/effects.js";
+import type { Queries } from "../state-machine/features.js";
+import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
+import type { MemoryWatch } from "./memory-watch.js";
+import type { MessageReader } from "./message-reader.js";
+import type { TopicReader } from "./topic-reader.js";
 
-export type { ListedTopic, NodeFigures, TopicView } from "./replica/topic-reader.js";
+export type { ListedTopic, NodeFigures, TopicView } from "./topic-reader.js";
 
 /** A member as GET /cluster shows it. */
 export interface MembershipView {
