@@ -6,8 +6,7 @@ import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { ERROR_CODES } from "../src/base/errors.js";
-import { FAILURES } from "../src/protocols/listen/failures.js";
+import { ERROR_CODES, MQTT_ERRORS, TRANSPORT_ERRORS } from "../src/base/errors.js";
 import { DETERMINISTIC, type Exemption, outsideWorld } from "./tidy/determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./tidy/error-docs.js";
 import {
@@ -142,9 +141,9 @@ describe("docs/errors.md", () => {
   it("lists every code once, and no other", () => {
     const codes = new Set([
       ...Object.keys(ERROR_CODES),
-      ...Object.keys(FAILURES),
+      ...Object.keys(TRANSPORT_ERRORS),
       ...wordsOfUnion(find("cluster/base/errors.ts"), "ClusterErrorCode"),
-      ...wordsOfUnion(find("src/protocols/mqtt/packets/refusal.ts"), "RefusalCode"),
+      ...Object.keys(MQTT_ERRORS),
       ...wordsOfUnion(find("src/replica/feed/protocol.ts"), "LastingRefusal"),
       ...thrownCodes(core),
     ]);

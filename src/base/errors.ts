@@ -1,102 +1,499 @@
 /**
- * Every error that Jangada gives on purpose: one class, one stable code each. Edges map codes to HTTP statuses and
- * MQTT reason codes; docs/errors.md lists them (a test compares).
+ * Every error that a client can meet, with all that HTTP, MQTT and the manual say about it. A code never changes: it labels
+ * `jangada_refused_total` and appears in the log. test/unit/errors.test.ts generates the tables of docs/errors.md from these rows.
  */
 
-/** The errors that clients may see. The text gives the remedy; the code never changes. */
-export const ERROR_CODES = {
-  invalid_topic:
-    "the topic name is not valid: 1 to 1024 bytes of UTF-8 without control characters, '+' or '#', at most 128 levels, not beginning with '$'",
-  invalid_filter: "the topic filter is not valid: '#' only as the last level, '+' only as a whole level",
-  invalid_request: "the request is not valid; the detail says which part",
-  invalid_cursor: "the event id is not one of this stream; leave it out, or use ?from=earliest",
-  forbidden: "pages of this origin may not change anything here; name it in --cors-origins",
-  login_required: "this node asks for a login: give a user name and password, or a token",
-  login_failed: "the user name, password or token is not accepted; check it, or ask an administrator",
-  not_authorized: "no grant allows this; `jangada access why` explains, `jangada grant` allows it",
-  user_exists: "a user of that name exists; change it, or choose another name",
-  user_not_found: "there is no such user; `jangada user ls` lists them",
-  grant_not_found: "there is no such grant; a revocation names the filter exactly as it was granted",
-  issuer_not_found: "there is no such issuer; `jangada issuer ls` lists them",
-  access_full:
-    "the limit of users and grants is reached; remove some, or replace many grants by one for a group, with %u in its filter",
-  upgrade_pending:
-    "not every member is known to run a release that can do this, or an edge runs an older one; upgrade or start the others, then retry",
-  quota_exceeded:
-    "the user's limit of connections or subscriptions is reached; close some, or raise it with `jangada user limit`",
-  rate_limited:
-    "the user publishes or tries to log in faster than allowed; wait, or raise the rate with `jangada user limit`",
-  misdirected_request:
-    "this node does not answer to the name in Host: name it in --http-hosts, or ask for an address or localhost",
-  topic_not_found: "there is no such topic; publish to it or POST /topics to create it",
-  topic_exists: "a topic of that name exists; PATCH it to change its retention",
-  session_not_found: "there is no session of that client id; GET /sessions lists them",
-  session_displaced: "another connection has taken over the session; use that one",
-  too_many_sessions: "the limit of stored sessions is reached; let some expire or DELETE /sessions/:id",
-  consumer_not_found: "there is no consumer of that name; `jangada consumer ls` lists them",
-  consumer_exists: "a consumer of that name exists; change it, or choose another name",
-  consumer_changed: "the consumer was changed by another request at the same time; send this one again",
-  consumer_pushed: "the cluster pushes this consumer to its address; add another consumer to pull from",
-  job_not_found:
-    "the consumer has no failing job and no dead letter with that id; `jangada consumer failing` and `jangada consumer dead` list them",
-  too_many_consumers: "the limit of consumers is reached; remove some with `jangada consumer rm`",
-  alarm_not_found: "there is no alarm rule of that name; `jangada alarm ls` lists them",
-  too_many_alarms: "the limit of alarm rules is reached; remove some, or replace many by one with a wildcard",
-  rule_not_found: "no retention rule has exactly this filter; `jangada retention ls` lists them",
-  too_many_rules:
-    "the limit of retention rules is reached; remove some, or replace many by one with a wildcard",
-  retained_not_found: "the topic has no retained message",
-  retained_not_json:
-    "the retained message is not JSON, so it cannot be patched; replace it with a retained publish",
-  precondition_failed:
-    "the retained message is not as the condition asks, so nothing was changed; read it again, and decide anew",
-  lease_lost:
-    "the job is finished or its lease has ended, so nothing was changed; stop working on it, and extend leases in time",
-  delayed_not_found:
-    "no delayed message waits under that topic and key: it was published or cancelled; GET /delayed lists them",
-  no_reply:
-    "no reply came in time, and the request is not delivered any more, though it may have been; check that a responder is subscribed and answers to the Response Topic, name its own topic in ?reply=, or allow a longer ?timeout=",
-  client_not_connected:
-    "no MQTT client with that id is connected, so nothing was published; try again when it is back",
-  not_found: "there is nothing at this path; GET /openapi.json lists the routes",
-  method_not_allowed: "the path exists but not with this method",
-  upgrade_required:
-    "this path speaks MQTT over WebSocket: connect to it with a WebSocket client and the subprotocol mqtt",
-  payload_too_large: "the payload is larger than --max-payload-bytes allows",
-  batch_too_large: "a batch holds at most 10,000 messages; send several",
-  too_many_topics: "the node has reached its limit of topics; delete topics or raise --max-topics",
-  too_many_connections:
-    "the node has reached its limit of connections; close some or raise --max-connections",
-  too_many_subscriptions:
-    "the connection has reached its limit of subscriptions; unsubscribe or use a wildcard",
-  retained_full: "the limit of retained messages is reached; delete some by retaining an empty payload",
-  delayed_full:
-    "the quota of delayed messages is reached; wait until some are due, or cancel some with DELETE /delayed",
-  retention_full:
-    "the budget of the topic's retention rule is full, and the rule refuses new messages; `jangada retention why TOPIC` names it: raise its bytes, or delete some of its topics",
-  idempotency_conflict: "this Idempotency-Key was used with another request; use a new key",
-  unsupported_media_type: "this route does not take that content type",
-  not_acceptable: "this route cannot answer in the type that Accept asks for",
-  member_unknown: "there is no member of that id; GET /cluster lists them",
-  member_exists: "a member of that id exists with another address or another data directory; choose a new id",
-  member_removed: "a member of that id was removed; ids are never used again: choose a new one",
-  change_pending: "another change of membership is under way; retry when it is done",
-  quorum_at_risk: "the change would leave too few voters that are alive; start or replace members first",
-  give_up_refused: "the damaged messages were not given up; see jangada damage ls",
-  transfer_failed: "no other member took over as leader in time; the old leader stays",
-  no_leader: "the cluster has no leader now; retry after the Retry-After seconds",
-  outcome_unknown:
-    "this node does not know whether the request was committed; ask again with the same Idempotency-Key",
-  not_ready: "the node cannot serve yet; retry after the Retry-After seconds",
-  overloaded: "too many requests are waiting to be committed; retry after the Retry-After seconds",
-  disk_full: "the disk is full; writes are refused until there is room",
-  memory_full:
-    "the memory is full: new topics, retained and delayed messages, sessions and subscriptions are refused; delete some, or give the node more memory",
-  shutting_down: "the node is stopping; use another node or retry",
-  internal: "the node failed to do this; its log says why",
-} as const;
+export interface ErrorRow<ReasonName extends string = string> {
+  /** The HTTP status. 429 and 503 mean that waiting helps. */
+  readonly status?: number;
+  /** MQTT 5.0 reason codes, best first, because each packet may carry only some. */
+  readonly reasons?: readonly ReasonName[];
+  /**
+   * Why an MQTT publisher is disconnected, so that it sends its message again. Any acknowledgement is final (MQTT-4.4.0-2).
+   * - "unanswerable": neither success nor failure would be true.
+   * - "transient": a retry may succeed at once, here or on another node.
+   * - "recoverable": a retry may succeed later. This disconnects only 3.1.1, which has no negative acknowledgement.
+   */
+  readonly resend?: "unanswerable" | "transient" | "recoverable";
+  /** An MQTT 5.0 client is referred to another node, if there is one (4.11). */
+  readonly redirects?: true;
+  /** The cause and the remedy, as the client or the log gets them by default. */
+  readonly text?: string;
+  /** What docs/errors.md says after `text`, in Markdown. */
+  readonly manual?: string;
+}
 
-export type ErrorCode = keyof typeof ERROR_CODES;
+/** Refusals of a request, over any protocol. */
+export const REQUEST_ERRORS = {
+  invalid_topic: {
+    status: 400,
+    reasons: ["TopicNameInvalid"],
+    text: "the topic name is not valid: 1 to 1024 bytes of UTF-8 without control characters, '+' or '#', at most 128 levels, not beginning with '$'",
+    manual:
+      "In a path, URL-encode it. [A bridge's state](mqtt.md#bridges) may begin with `$`; `$dead/` and `$alarms/` can only be read.",
+  },
+  invalid_filter: {
+    status: 400,
+    reasons: ["TopicFilterInvalid"],
+    text: "the topic filter is not valid: '#' only as the last level, '+' only as a whole level",
+    manual:
+      "It may also be [too long or too deep](mqtt.md#limits), or a `$share/` filter that lacks its name or its filter.",
+  },
+  invalid_request: {
+    status: 400,
+    text: "the request is not valid; the detail says which part",
+    manual: "The status is 408 if the request stalled, and 431 if its headers are too large.",
+  },
+  invalid_cursor: {
+    status: 400,
+    text: "the event id is not one of this stream; leave it out, or use ?from=earliest",
+    manual: "The id is malformed, comes from another cluster, or is newer than this node's last message.",
+  },
+  forbidden: {
+    status: 403,
+    text: "pages of this origin may not change anything here; name it in --cors-origins",
+  },
+  login_required: {
+    status: 401,
+    reasons: ["NotAuthorized"],
+    text: "this node asks for a login: give a user name and password, or a token",
+    manual: "See [access](access.md). MQTT 3.1.1 gets CONNACK 5.",
+  },
+  login_failed: {
+    status: 401,
+    reasons: ["BadUserNameOrPassword", "NotAuthorized"],
+    text: "the user name, password or token is not accepted; check it, or ask an administrator",
+    manual: "The same goes for a certificate. MQTT 3.1.1 gets CONNACK 4.",
+  },
+  not_authorized: {
+    status: 403,
+    reasons: ["NotAuthorized"],
+    text: "no grant allows this; `jangada access why` explains, `jangada grant` allows it",
+    manual:
+      "A filter in `--deny-subscribe` gets this too. An MQTT client is disconnected with it if its client id belongs to another user's session, or if it loses its login or a right that it uses.",
+  },
+  user_exists: { status: 409, text: "a user of that name exists; change it, or choose another name" },
+  user_not_found: { status: 404, text: "there is no such user; `jangada user ls` lists them" },
+  grant_not_found: {
+    status: 404,
+    text: "there is no such grant; a revocation names the filter exactly as it was granted",
+  },
+  issuer_not_found: { status: 404, text: "there is no such issuer; `jangada issuer ls` lists them" },
+  access_full: {
+    status: 507,
+    text: "the limit of users and grants is reached; remove some, or replace many grants by one for a group, with %u in its filter",
+  },
+  upgrade_pending: {
+    status: 503,
+    resend: "recoverable",
+    text: "not every member is known to run a release that can do this, or an edge runs an older one; upgrade or start the others, then retry",
+    manual: "See [upgrades](upgrades.md).",
+  },
+  quota_exceeded: {
+    status: 429,
+    reasons: ["QuotaExceeded"],
+    text: "the user's limit of connections or subscriptions is reached; close some, or raise it with `jangada user limit`",
+    manual: "A waiting pull counts as a connection.",
+  },
+  rate_limited: {
+    status: 429,
+    reasons: ["MessageRateTooHigh", "ConnectionRateExceeded", "QuotaExceeded"],
+    text: "the user publishes or tries to log in faster than allowed; wait, or raise the rate with `jangada user limit`",
+    manual:
+      "Over MQTT, a publish of QoS 0 gets DISCONNECT 0x96, and a login after too many failed ones gets 0x9F.",
+  },
+  misdirected_request: {
+    status: 421,
+    text: "this node does not answer to the name in Host: name it in --http-hosts, or ask for an address or localhost",
+    manual:
+      "This guards a node on loopback against DNS rebinding; see [proxies](configuration.md#behind-a-reverse-proxy).",
+  },
+  topic_not_found: {
+    status: 404,
+    reasons: ["TopicNameInvalid"],
+    text: "there is no such topic; publish to it or POST /topics to create it",
+    manual: "With `--no-auto-create`, a publish gets this error instead of creating the topic.",
+  },
+  topic_exists: { status: 409, text: "a topic of that name exists; PATCH it to change its retention" },
+  session_not_found: { status: 404, text: "there is no session of that client id; GET /sessions lists them" },
+  session_displaced: {
+    status: 409,
+    reasons: ["SessionTakenOver"],
+    resend: "unanswerable",
+    text: "another connection has taken over the session; use that one",
+  },
+  too_many_sessions: {
+    status: 507,
+    reasons: ["QuotaExceeded"],
+    text: "the limit of stored sessions is reached; let some expire or DELETE /sessions/:id",
+  },
+  consumer_not_found: {
+    status: 404,
+    text: "there is no consumer of that name; `jangada consumer ls` lists them",
+  },
+  consumer_exists: {
+    status: 409,
+    text: "a consumer of that name exists; change it, or choose another name",
+    manual: "`PUT /consumers/NAME?replace=false` gives this.",
+  },
+  consumer_changed: {
+    status: 409,
+    text: "the consumer was changed by another request at the same time; send this one again",
+  },
+  consumer_pushed: {
+    status: 409,
+    text: "the cluster pushes this consumer to its address; add another consumer to pull from",
+  },
+  job_not_found: {
+    status: 404,
+    text: "the consumer has no failing job and no dead letter with that id; `jangada consumer failing` and `jangada consumer dead` list them",
+    manual: "The job may be done, redriven or discarded.",
+  },
+  too_many_consumers: {
+    status: 507,
+    text: "the limit of consumers is reached; remove some with `jangada consumer rm`",
+    manual: "The limit is 10,000.",
+  },
+  alarm_not_found: {
+    status: 404,
+    text: "there is no alarm rule of that name; `jangada alarm ls` lists them",
+  },
+  too_many_alarms: {
+    status: 507,
+    text: "the limit of alarm rules is reached; remove some, or replace many by one with a wildcard",
+    manual: "The limit is 1,000.",
+  },
+  rule_not_found: {
+    status: 404,
+    text: "no retention rule has exactly this filter; `jangada retention ls` lists them",
+  },
+  too_many_rules: {
+    status: 507,
+    text: "the limit of retention rules is reached; remove some, or replace many by one with a wildcard",
+    manual: "The limit is 1,000.",
+  },
+  retained_not_found: {
+    status: 404,
+    text: "the topic has no retained message",
+    manual: "Publish one with `?retain=true`.",
+  },
+  retained_not_json: {
+    status: 409,
+    text: "the retained message is not JSON, so it cannot be patched; replace it with a retained publish",
+  },
+  precondition_failed: {
+    status: 412,
+    reasons: ["ImplementationSpecificError"],
+    text: "the retained message is not as the condition asks, so nothing was changed; read it again, and decide anew",
+    manual: "See [conditions](transactions.md).",
+  },
+  lease_lost: {
+    status: 412,
+    text: "the job is finished or its lease has ended, so nothing was changed; stop working on it, and extend leases in time",
+  },
+  delayed_not_found: {
+    status: 404,
+    text: "no delayed message waits under that topic and key: it was published or cancelled; GET /delayed lists them",
+  },
+  // Not 408, which browsers repeat, nor 504, at which proxies repeat the request or take the node for dead.
+  no_reply: {
+    status: 424,
+    text: "no reply came in time, and the request is not delivered any more, though it may have been; check that a responder is subscribed and answers to the Response Topic, name its own topic in ?reply=, or allow a longer ?timeout=",
+  },
+  client_not_connected: {
+    status: 409,
+    text: "no MQTT client with that id is connected, so nothing was published; try again when it is back",
+  },
+  not_found: {
+    status: 404,
+    text: "there is nothing at this path; GET /openapi.json lists the routes",
+    manual: "Write the slashes of a topic as `%2F`, or put it in the query: `/topic/messages?topic=room/1`.",
+  },
+  method_not_allowed: {
+    status: 405,
+    text: "the path exists but not with this method",
+    manual: "See the `Allow` header.",
+  },
+  upgrade_required: {
+    status: 426,
+    text: "this path speaks MQTT over WebSocket: connect to it with a WebSocket client and the subprotocol mqtt",
+    manual: "The WebSocket version must be 13 (RFC 6455).",
+  },
+  payload_too_large: {
+    status: 413,
+    reasons: ["PacketTooLarge", "QuotaExceeded"],
+    text: "the payload is larger than --max-payload-bytes allows",
+    manual:
+      "Send less, or raise the setting. A batch above 8 MiB gets this too, as does a JSON body that is too large for its route or the node's spare heap.",
+  },
+  batch_too_large: {
+    status: 413,
+    text: "a batch holds at most 10,000 messages; send several",
+    manual:
+      "A batch is also limited to 16 MiB of properties from its headers, and an acknowledgement to 10,000 receipts.",
+  },
+  too_many_topics: {
+    status: 507,
+    reasons: ["QuotaExceeded"],
+    text: "the node has reached its limit of topics; delete topics or raise --max-topics",
+    manual: "A user also gets this at its [fair share](storage.md#fair-shares).",
+  },
+  too_many_connections: {
+    status: 503,
+    reasons: ["ServerBusy"],
+    text: "the node has reached its limit of connections; close some or raise --max-connections",
+  },
+  too_many_subscriptions: {
+    status: 400,
+    reasons: ["QuotaExceeded"],
+    text: "the connection has reached its limit of subscriptions; unsubscribe or use a wildcard",
+    manual: "For MQTT, you can raise `--max-subscriptions`.",
+  },
+  retained_full: {
+    status: 507,
+    reasons: ["QuotaExceeded"],
+    text: "the limit of retained messages is reached; delete some by retaining an empty payload",
+  },
+  delayed_full: {
+    status: 507,
+    reasons: ["QuotaExceeded"],
+    resend: "recoverable",
+    text: "the quota of delayed messages is reached; wait until some are due, or cancel some with DELETE /delayed",
+    manual: "A user also gets this at its share of [the limit](background-work.md#limits-of-delays).",
+  },
+  retention_full: {
+    status: 507,
+    reasons: ["QuotaExceeded"],
+    resend: "recoverable",
+    text: "the budget of the topic's retention rule is full, and the rule refuses new messages; `jangada retention why TOPIC` names it: raise its bytes, or delete some of its topics",
+    manual: "See [retention](retention.md#refusing-instead-of-removing).",
+  },
+  idempotency_conflict: {
+    status: 409,
+    text: "this Idempotency-Key was used with another request; use a new key",
+    manual: "Nothing was published.",
+  },
+  unsupported_media_type: {
+    status: 415,
+    text: "this route does not take that content type",
+    manual: "The same goes for `Content-Encoding`. Use one that `detail` names.",
+  },
+  not_acceptable: {
+    status: 406,
+    text: "this route cannot answer in the type that Accept asks for",
+    manual: "Leave `Accept` out.",
+  },
+  member_unknown: {
+    status: 404,
+    text: "there is no member of that id; GET /cluster lists them",
+    manual: "In a node's log, it means that a peer does not know this node yet.",
+  },
+  member_exists: {
+    status: 409,
+    text: "a member of that id exists with another address or another data directory; choose a new id",
+    manual: "If `detail` says that another member has the address, choose another address.",
+  },
+  member_removed: {
+    status: 409,
+    text: "a member of that id was removed; ids are never used again: choose a new one",
+    manual: "A removed node stops with this code. Join with a new `--node-id` and an empty `--data-dir`.",
+  },
+  change_pending: { status: 409, text: "another change of membership is under way; retry when it is done" },
+  quorum_at_risk: {
+    status: 409,
+    text: "the change would leave too few voters that are alive; start or replace members first",
+  },
+  give_up_refused: {
+    status: 409,
+    text: "the damaged messages were not given up; see jangada damage ls",
+    manual:
+      "[Giving up](damage.md#giving-messages-up) is refused if `--yes` is missing, a member that may have a copy has not answered, or the damage has changed.",
+  },
+  transfer_failed: {
+    status: 504,
+    text: "no other member took over as leader in time; the old leader stays",
+    manual: "Check the `lag` of the chosen member, then retry.",
+  },
+  no_leader: {
+    status: 503,
+    reasons: ["ServerUnavailable", "ServerBusy"],
+    resend: "transient",
+    redirects: true,
+    text: "the cluster has no leader now; retry after the Retry-After seconds",
+    manual:
+      "An election is under way, or [a majority is down](cluster.md#a-majority-is-down). If the request changed the members, check `jangada cluster status` first.",
+  },
+  outcome_unknown: {
+    status: 504,
+    reasons: ["UnspecifiedError"],
+    resend: "unanswerable",
+    text: "this node does not know whether the request was committed; ask again with the same Idempotency-Key",
+    manual:
+      "Without a key, check the history. The node waits 10 s for the commit, and the message [cannot overtake](guarantees.md#a-late-command-overtakes-nothing) a later one.",
+  },
+  not_ready: {
+    status: 503,
+    reasons: ["ServerUnavailable", "ServerBusy"],
+    resend: "transient",
+    redirects: true,
+    text: "the node cannot serve yet; retry after the Retry-After seconds",
+    manual:
+      "It may lack a leader, an answer from its [login service](logins.md#when-the-service-fails), or the repair of [damaged messages](damage.md) that were asked for.",
+  },
+  overloaded: {
+    status: 503,
+    reasons: ["ServerBusy", "QuotaExceeded"],
+    resend: "transient",
+    text: "too many requests are waiting to be committed; retry after the Retry-After seconds",
+    manual:
+      "Other causes are too many unread large answers, costly requests, or open requests on one connection. Publish in batches, and read the answers.",
+  },
+  disk_full: {
+    status: 507,
+    reasons: ["QuotaExceeded"],
+    resend: "recoverable",
+    text: "the disk is full; writes are refused until there is room",
+    manual:
+      "This node's disk or those of a majority are [nearly full](storage.md#free-space), or the user has its [fair share](storage.md#fair-shares). Free disk space, delete topics or shorten their retention. If this member is paused, do that through another one. If it has stopped, start it again.",
+  },
+  memory_full: {
+    status: 507,
+    reasons: ["QuotaExceeded"],
+    resend: "recoverable",
+    text: "the memory is full: new topics, retained and delayed messages, sessions and subscriptions are refused; delete some, or give the node more memory",
+    manual:
+      "`detail` names what takes [the memory](storage.md#memory). A user also gets this at its [fair share](storage.md#fair-shares).",
+  },
+  shutting_down: {
+    status: 503,
+    reasons: ["ServerShuttingDown", "ServerUnavailable"],
+    resend: "unanswerable",
+    redirects: true,
+    text: "the node is stopping; use another node or retry",
+  },
+  internal: {
+    status: 500,
+    reasons: ["UnspecifiedError"],
+    resend: "recoverable",
+    text: "the node failed to do this; its log says why",
+    manual: "Report it with the log line, which has a `stack`.",
+  },
+} as const satisfies Record<string, ErrorRow>;
+
+/** Refusals that only MQTT has. The code that refuses gives the text. */
+export const MQTT_ERRORS = {
+  payload_format_invalid: {
+    reasons: ["PayloadFormatInvalid"],
+    manual: "The payload is marked as UTF-8 but is not. Leave the payload format indicator out.",
+  },
+  properties_too_large: {
+    reasons: ["QuotaExceeded"],
+    manual: "The MQTT properties exceed [their limit](mqtt.md#limits). Send fewer properties.",
+  },
+  malformed_packet: {
+    reasons: ["MalformedPacket"],
+    manual:
+      "The packet cannot be decoded, or a topic has a control character (clause 4.13). Check the client; a common cause is TLS on a plain port.",
+  },
+  protocol_violation: {
+    reasons: ["ProtocolError"],
+    manual:
+      "The client sent a packet that is not allowed at this point, or that only servers may send (clause 4.13). Fix or update the client.",
+  },
+  topic_alias_invalid: {
+    reasons: ["TopicAliasInvalid"],
+    manual: "A topic alias is 0 or above Topic Alias Maximum (clause 3.3.2.3.4). Fix or update the client.",
+  },
+  keep_alive_timeout: {
+    reasons: ["KeepAliveTimeout"],
+    manual:
+      "The client sent nothing for one and a half times its keep-alive (clause 3.1.2.10). Check the network, or raise the keep-alive. An MQTT 3.1.1 client is not told of `--max-keep-alive`, so set its keep-alive no higher than that.",
+  },
+  taken_over: {
+    reasons: ["SessionTakenOver"],
+    manual: "Another client connected with the same client id (clause 3.1.4). Give every client its own id.",
+  },
+  unsupported_protocol_version: {
+    reasons: ["UnsupportedProtocolVersion"],
+    manual:
+      "CONNECT asks for a version before MQTT 3.1 (CONNACK 1) or for a version after 5.0 (CONNACK 132; clause 3.1.2.2). Connect with MQTT 3.1, 3.1.1 or 5.0.",
+  },
+  identifier_rejected: {
+    reasons: ["ClientIdentifierNotValid"],
+    manual:
+      "The client id is longer than 256 bytes, is unprintable, or is empty where that is not allowed: without a clean session, or in MQTT 3.1 (CONNACK 2; clause 3.1.3.1). Choose a valid client id.",
+  },
+  bad_authentication_method: {
+    reasons: ["BadAuthenticationMethod"],
+    manual:
+      "CONNECT names an authentication method, and the node does not support it (clause 4.12). Connect without one.",
+  },
+  connect_timeout: {
+    reasons: ["MaximumConnectTime", "UnspecifiedError"],
+    manual:
+      "No complete CONNECT arrived [in time](mqtt.md#limits) (clause 3.1.4), so the client usually gets no packet. Check which program connects.",
+  },
+  packet_too_large: {
+    reasons: ["PacketTooLarge", "QuotaExceeded"],
+    manual:
+      "A packet other than PUBLISH exceeds [its size limit](mqtt.md#limits) (clause 4.13). Send less in one packet.",
+  },
+  login_expired: {
+    reasons: ["MaximumConnectTime", "NotAuthorized"],
+    manual:
+      "The token, the client certificate or the answer of the login service has expired. Connect with a new one.",
+  },
+  kicked: {
+    reasons: ["AdministrativeAction"],
+    manual: "An operator called `DELETE /clients/{id}`. Ask the operator.",
+  },
+  node_down: {
+    reasons: ["ServerBusy"],
+    manual:
+      "The cluster lost contact with the node, and counted its clients as disconnected. Connect again, and check the network between the nodes.",
+  },
+} as const satisfies Record<string, ErrorRow>;
+
+/** Why a connection ended before it reached its protocol server. */
+export const TRANSPORT_ERRORS = {
+  tls_expected: {
+    text: "plain text on a TLS port: the client needs https://, wss:// or mqtts:// (mosquitto_pub: --cafile)",
+  },
+  tls_unexpected: {
+    text: "TLS on a plain port: use --mqtts-port or --https-port, which open with --tls-cert",
+  },
+  tls_timeout: {
+    text: "a TLS handshake was not finished in time: the client is silent, or its network is too slow",
+    manual: "It has 5 s; time spent waiting for the node does not count.",
+  },
+  tls_abandoned: {
+    text: "a client left during the TLS handshake: check that it trusts the CA and connects to a name in the certificate, or raise its connect timeout",
+  },
+  tls_certificate_rejected: {
+    text: "a client rejected this node's certificate: give it the CA, and check names, chain and dates with `jangada doctor`",
+  },
+  tls_incompatible: {
+    text: "a client shares no TLS version or cipher with this node: it needs TLS 1.2 or newer, and may need an RSA certificate (jangada certs init --rsa; certbot --key-type rsa)",
+  },
+  tls_failed: {
+    text: "a TLS handshake failed: look at the client's TLS settings",
+    manual: "OpenSSL's code is in the `cause` field of the log line.",
+  },
+  proxy_header_invalid: {
+    text: "a PROXY header is malformed or incomplete: let the balancer send version 1 or 2",
+    manual: "The header must be complete within 5 s.",
+  },
+  proxy_header_unexpected: {
+    text: "a PROXY header was not expected: name the balancer in --proxy-protocol-from, and let it send one header",
+  },
+} as const satisfies Record<string, ErrorRow>;
+
+export type ErrorCode = keyof typeof REQUEST_ERRORS;
+
+/** The default text of each code. */
+export const ERROR_CODES = Object.fromEntries(
+  Object.entries(REQUEST_ERRORS).map(([code, { text }]) => [code, text]),
+) as Readonly<Record<ErrorCode, string>>;
 
 /** An expected failure with a stable code. `detail` is for people; `retryAfterSeconds` is set where waiting helps. */
 export class JangadaError extends Error {
@@ -114,6 +511,8 @@ export class JangadaError extends Error {
     this.retryAfterSeconds = options.retryAfterSeconds;
   }
 }
+
+export const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 /** A bad flag, variable or configuration value: exit code 2 and one line. */
 export class ConfigError extends Error {
@@ -133,6 +532,6 @@ export const NO_MEMORY_FOR_CLIENTS =
 export const PAUSED =
   "this member's disk is full and it is behind the cluster: use another member, and delete topics or shorten their retention there";
 
-/** The detail of `login_failed` for a login that was right once, from an edge or from the state machine. */
+/** The detail of `login_failed` for a login that was right once, from a protocol server or from the state machine. */
 export const LOGIN_ENDED =
   "the login has ended or the user is blocked: log in again, or ask an administrator";

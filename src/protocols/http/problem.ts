@@ -1,82 +1,13 @@
 /** Errors as `application/problem+json` (RFC 9457). Each code has one status; stacks, paths and causes go only to the log. */
 import { STATUS_CODES } from "node:http";
 import * as z from "zod";
-import { ERROR_CODES, type ErrorCode, JangadaError } from "../../base/errors.js";
+import { ERROR_CODES, type ErrorCode, JangadaError, REQUEST_ERRORS } from "../../base/errors.js";
 import { ACCEPTED_CODINGS, UnknownCoding } from "./request/body.js";
 import type { WholeResponse } from "./request/request-head.js";
 
-/** The status of every code. 429 and 503 mean that waiting helps. */
-export const STATUS_BY_CODE = {
-  invalid_topic: 400,
-  invalid_filter: 400,
-  invalid_request: 400,
-  invalid_cursor: 400,
-  forbidden: 403,
-  login_required: 401,
-  login_failed: 401,
-  not_authorized: 403,
-  user_exists: 409,
-  user_not_found: 404,
-  grant_not_found: 404,
-  issuer_not_found: 404,
-  access_full: 507,
-  upgrade_pending: 503,
-  quota_exceeded: 429,
-  rate_limited: 429,
-  misdirected_request: 421,
-  topic_not_found: 404,
-  topic_exists: 409,
-  retained_not_found: 404,
-  retained_not_json: 409,
-  precondition_failed: 412,
-  lease_lost: 412,
-  delayed_not_found: 404,
-  // Not 408, which browsers repeat, nor 504, at which proxies repeat the request or take the node for dead.
-  no_reply: 424,
-  client_not_connected: 409,
-  not_found: 404,
-  method_not_allowed: 405,
-  upgrade_required: 426,
-  payload_too_large: 413,
-  batch_too_large: 413,
-  too_many_topics: 507,
-  too_many_connections: 503,
-  too_many_subscriptions: 400,
-  retained_full: 507,
-  delayed_full: 507,
-  retention_full: 507,
-  too_many_rules: 507,
-  rule_not_found: 404,
-  too_many_alarms: 507,
-  alarm_not_found: 404,
-  idempotency_conflict: 409,
-  unsupported_media_type: 415,
-  not_acceptable: 406,
-  member_unknown: 404,
-  session_not_found: 404,
-  session_displaced: 409,
-  too_many_sessions: 507,
-  consumer_not_found: 404,
-  job_not_found: 404,
-  consumer_exists: 409,
-  consumer_changed: 409,
-  consumer_pushed: 409,
-  too_many_consumers: 507,
-  member_exists: 409,
-  member_removed: 409,
-  change_pending: 409,
-  quorum_at_risk: 409,
-  transfer_failed: 504,
-  give_up_refused: 409,
-  no_leader: 503,
-  outcome_unknown: 504,
-  not_ready: 503,
-  overloaded: 503,
-  disk_full: 507,
-  memory_full: 507,
-  shutting_down: 503,
-  internal: 500,
-} as const satisfies Record<ErrorCode, number>;
+export const STATUS_BY_CODE = Object.fromEntries(
+  Object.entries(REQUEST_ERRORS).map(([code, { status }]) => [code, status]),
+) as Readonly<Record<ErrorCode, number>>;
 
 export const PROBLEM_TYPE = "application/problem+json";
 const RETRY_AFTER_SECONDS = 1;

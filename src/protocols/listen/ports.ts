@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from "node:net";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { FatalError } from "../../base/errors.js";
+import { FatalError, TRANSPORT_ERRORS } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { type Clock, systemClock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
@@ -14,7 +14,7 @@ import { inNetworks } from "../../config/networks.js";
 import type { ClientEvents } from "../../services/overview/clients/events.js";
 import type { SocketBudget } from "../socket-budget.js";
 import { Arrival, type Destination } from "./arrival.js";
-import { FAILURES, type Failure, misdirectionOf } from "./failures.js";
+import { type Failure, misdirectionOf } from "./failures.js";
 import type { Bound, PortName, PortUse, Sharing } from "./sharing.js";
 import type { TlsService } from "./tls-service.js";
 
@@ -127,7 +127,11 @@ export class Ports {
 
   /** One line a minute for each code, whatever the address: a public port is scanned from many. */
   #warn(code: Failure, address: string | undefined, cause?: string): void {
-    this.#log.warn(code, { edge: this.#options.name.toLowerCase(), code, address, cause }, FAILURES[code]);
+    this.#log.warn(
+      code,
+      { edge: this.#options.name.toLowerCase(), code, address, cause },
+      TRANSPORT_ERRORS[code].text,
+    );
     this.#note(code, address, cause);
   }
 

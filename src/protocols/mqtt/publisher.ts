@@ -26,6 +26,7 @@ import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./packets/protocol.
 import { type MessageFault, type PublishPacket, readPublish } from "./packets/publish.js";
 import { Reason } from "./packets/reason-codes.js";
 import {
+  isRecoverable,
   isTransient,
   isUnanswerable,
   PacketRefused,
@@ -57,16 +58,6 @@ const VERSIONED_ACK_BYTES_MAX = 72;
 
 /** The meaning of a topic name in a PUBLISH: a topic or that of a reply, a delayed one, or the reason why it takes no publishes. */
 type Target = string | DelayedTopic | MessageFault;
-
-/** These refusals pass in time. 3.1.1 has no negative acknowledgement, so its client is disconnected and keeps the message. */
-const PASSING: ReadonlySet<RefusalCode> = new Set([
-  "disk_full",
-  "memory_full",
-  "delayed_full",
-  "retention_full",
-  "upgrade_pending",
-  "internal",
-]);
 
 /** The part of a `Client` that its publisher uses. */
 export interface PublishingClient {
@@ -346,7 +337,7 @@ export class Publisher {
       if (this.#isCommitted(message)) return RECEIVED;
       if (!this.#shouldResend(type, fault.code)) return this.#drop(message, fault);
     }
-    if (PASSING.has(fault.code) && !isUnanswerable(fault.code)) this.#ending ??= fault;
+    if (isRecoverable(fault.code)) this.#ending ??= fault;
     else this.#client.fail(fault.code, fault.detail);
     return null;
   }
@@ -374,7 +365,7 @@ export class Publisher {
    * messages: only the client's PUBREL makes room, and reconnecting would not.
    */
   #shouldResend(type: AckType, code: RefusalCode): boolean {
-    if (this.#client.level === LEVEL_3_1_1) return isTransient(code) || PASSING.has(code);
+    if (this.#client.level === LEVEL_3_1_1) return isTransient(code) || isRecoverable(code);
     const isFull = type === PacketType.Pubrec && (this.#committedReceipts?.size ?? 0) >= limits.unreleasedMax;
     return isTransient(code) && !isFull;
   }

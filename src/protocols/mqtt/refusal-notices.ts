@@ -16,15 +16,19 @@ import type { ConnectFields, ConnectPacket } from "./packets/connect.js";
 import { encodeDisconnect } from "./packets/disconnect.js";
 import { LEVEL_5, type ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
-import { allowedReason, meaningOf, type Refusal, type RefusalCode, reasonFor } from "./packets/refusal.js";
+import {
+  allowedReason,
+  meaningOf,
+  REFUSALS,
+  type Refusal,
+  type RefusalCode,
+  reasonFor,
+} from "./packets/refusal.js";
 
 /** Prefixes the address that a node announces to its peers, if that is a TLS port. */
 export const TLS_MARK = "mqtts://";
 
 type OtherNodes = Pick<Broker, "otherNode">;
-
-/** For these refusals the client is referred to another node. */
-const BETTER_ELSEWHERE: ReadonlySet<RefusalCode> = new Set(["shutting_down", "no_leader", "not_ready"]);
 
 /** Only after CONNACK (MQTT-3.14.0-1). `null` in 3.1.1, and for a refusal without a reason code. */
 export function refusalDisconnect(
@@ -62,7 +66,7 @@ function reasonAndReference(
   { code, reason }: Refusal,
 ): { readonly reason: Reason | null; readonly serverReference?: string } {
   if (reason === null) return { reason };
-  const other = BETTER_ELSEWHERE.has(code) ? broker.otherNode() : null;
+  const other = REFUSALS[code]?.redirects ? broker.otherNode() : null;
   // A client keeps its TLS settings when it follows the reference.
   if (other?.startsWith(TLS_MARK) === channel.isEncrypted)
     return { reason: Reason.UseAnotherServer, serverReference: other.replace(TLS_MARK, "") };

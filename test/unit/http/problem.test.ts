@@ -27,10 +27,6 @@ describe("a problem (RFC 9457)", () => {
     expect("Retry-After" in headers).toBe(status === 503 || status === 429);
   });
 
-  it("has a row for every code and for nothing else", () => {
-    expect(Object.keys(STATUS_BY_CODE).sort()).toEqual([...CODES].sort());
-  });
-
   it("keeps the detail and the wait of an expected error", () => {
     const problem = problemOfError(new JangadaError("overloaded", "too much", { retryAfterSeconds: 7 }));
     expect(problem).toMatchObject({ status: 503, headers: { "Retry-After": "7" } });

@@ -1,6 +1,6 @@
 /** What a node remembers of its clients, what it forgets first, and what it makes of it. */
 import { beforeEach, describe, expect, it } from "vitest";
-import { FAILURES } from "../../../src/protocols/listen/failures.js";
+import { TRANSPORT_ERRORS } from "../../../src/base/errors.js";
 import { adviceOn, diagnose } from "../../../src/services/overview/clients/advice.js";
 import {
   ClientEvents,
@@ -135,7 +135,7 @@ describe("the diagnosis", () => {
     expect(verdict(2_000)).toBe("connected: It is connected to node 2.");
   });
 
-  it.each([...Object.keys(FAILURES), "too_many_connections", "quota_exceeded"])(
+  it.each([...Object.keys(TRANSPORT_ERRORS), "too_many_connections", "quota_exceeded"])(
     "has a reason for %s",
     (code) => {
       note("it", { kind: "connect_refused", code });
