@@ -1,11 +1,11 @@
-/** `--admission-rate`: a limit on the connections that one port lets in each second. The others wait for their turn. */
+/** `--admission-rate`: a token bucket for the connections that one port lets in each second. The others wait for their turn. */
 
 import type { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { WaitingLine } from "./waiting-line.js";
+import { AdaptiveLifo } from "./adaptive-lifo.js";
 
-/** Unused turns are saved up for this time, so that a late timer does not lower the rate. */
-const SAVED_MS = 100;
+/** Unused tokens are saved up for this time, so that a late timer does not lower the rate. */
+const BURST_MS = 100;
 /** Some clients give up after this time. */
 const LONG_WAIT_SECONDS = 10;
 const LONG_WAIT = "many MQTT clients wait to connect: raise --admission-rate, or leave it out for no limit";
@@ -28,30 +28,30 @@ export function createAdmissions(options: AdmissionOptions): Admissions {
 
 export class Admission {
   readonly #options: AdmissionOptions;
-  readonly #line: WaitingLine;
-  readonly #turnsPerMs: number;
+  readonly #queue: AdaptiveLifo;
+  readonly #tokensPerMs: number;
   #isStepping = false;
-  #turns = 0;
+  #tokens = 0;
   #earnedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: AdmissionOptions) {
     this.#options = options;
-    this.#line = new WaitingLine(options.clock);
-    this.#turnsPerMs = options.perSecond / 1_000;
+    this.#queue = new AdaptiveLifo(options.clock);
+    this.#tokensPerMs = options.perSecond / 1_000;
   }
 
-  /** True if a connection may enter at once, which uses up a turn. */
-  takeTurn(): boolean {
-    if (this.#isStepping || !this.#hasTurn()) return false;
-    this.#turns -= 1;
+  /** True if a connection may enter at once, which uses up a token. */
+  takeToken(): boolean {
+    if (this.#isStepping || !this.#hasToken()) return false;
+    this.#tokens -= 1;
     return true;
   }
 
   /** Calls `enter` in the connection's turn, which may be before this returns. */
   add(enter: () => void): Cancel {
     const { log, perSecond } = this.#options;
-    const cancel = this.#line.add(enter);
-    const waiting = this.#line.size;
+    const cancel = this.#queue.add(enter);
+    const waiting = this.#queue.size;
     if (waiting > perSecond * LONG_WAIT_SECONDS) log.warn("admission", { waiting, perSecond }, LONG_WAIT);
     if (!this.#isStepping) this.#step();
     return cancel;
@@ -59,27 +59,27 @@ export class Admission {
 
   /** Forgets the waiting connections. */
   stop(): void {
-    this.#line.clear();
+    this.#queue.clear();
   }
 
-  /** Lets at most one connection in, so that saved turns do not make a long turn of the event loop. */
+  /** Lets at most one connection in, so that saved tokens do not make a long turn of the event loop. */
   readonly #step = (): void => {
     const { clock } = this.#options;
-    const enter = this.#hasTurn() ? this.#line.take() : undefined;
-    if (enter !== undefined) this.#turns -= 1;
-    this.#isStepping = this.#line.size > 0;
+    const enter = this.#hasToken() ? this.#queue.take() : undefined;
+    if (enter !== undefined) this.#tokens -= 1;
+    this.#isStepping = this.#queue.size > 0;
     if (this.#isStepping) {
-      if (this.#turns >= 1) clock.soon(this.#step);
-      else clock.after(Math.ceil((1 - this.#turns) / this.#turnsPerMs), this.#step);
+      if (this.#tokens >= 1) clock.soon(this.#step);
+      else clock.after(Math.ceil((1 - this.#tokens) / this.#tokensPerMs), this.#step);
     }
     enter?.();
   };
 
-  #hasTurn(): boolean {
+  #hasToken(): boolean {
     const nowMs = this.#options.clock.monotonicMs();
-    const earned = (nowMs - this.#earnedAtMs) * this.#turnsPerMs;
+    const earned = (nowMs - this.#earnedAtMs) * this.#tokensPerMs;
     this.#earnedAtMs = nowMs;
-    this.#turns = Math.min(1 + SAVED_MS * this.#turnsPerMs, this.#turns + earned);
-    return this.#turns >= 1;
+    this.#tokens = Math.min(1 + BURST_MS * this.#tokensPerMs, this.#tokens + earned);
+    return this.#tokens >= 1;
   }
 }

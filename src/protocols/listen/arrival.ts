@@ -1,5 +1,5 @@
 /**
- * A connection on its way to an edge: the PROXY header, its turn, then the TLS handshake. No TLS state exists before the first record is complete
+ * A connection on its way to a protocol server: the PROXY header, its turn, then the TLS handshake. No TLS state exists before the first record is complete
  * and has had its turn, so a silent client costs a socket and a timer.
  */
 import type { Socket } from "node:net";
@@ -11,11 +11,11 @@ import { type Failure, handshakeFailure, isTlsStart, misdirectionOf } from "./fa
 import { readProxyHeader, type Source } from "./proxy-header.js";
 import type { HandshakeListener, TlsService } from "./tls-service.js";
 
-/** The same for all connections of an edge. */
+/** The same for all connections of a protocol server. */
 export interface Destination {
   readonly name: string;
   readonly clock: Clock;
-  /** Sockets that have not reached the edge yet. */
+  /** Sockets that have not reached the protocol server yet. */
   readonly arriving: Set<Socket>;
   /** The answer to plain text on the TLS port. */
   readonly plainAnswer: Uint8Array | string;
@@ -29,7 +29,7 @@ export interface Destination {
   report(failure: Failure, address: string | undefined, cause?: string): void;
 }
 
-export interface Circumstances {
+export interface ArrivalOptions {
   readonly tls: TlsService | null;
   readonly isFromProxy: boolean;
   /** The socket has waited unread for a long time. */
@@ -54,7 +54,7 @@ export class Arrival implements HandshakeListener {
   #cancel: Cancel | undefined;
   #cancelAdmission: Cancel | undefined;
 
-  constructor(socket: Socket, to: Destination, { tls, isFromProxy, mayHaveLeft }: Circumstances) {
+  constructor(socket: Socket, to: Destination, { tls, isFromProxy, mayHaveLeft }: ArrivalOptions) {
     this.#socket = socket;
     this.#to = to;
     this.#tls = tls;
@@ -155,23 +155,23 @@ export class Arrival implements HandshakeListener {
     else this.#cancelAdmission = this.#to.admissions.plain.add(() => this.#passPlain());
   }
 
-  /** The deadline rests while the client waits for this node. */
+  /** The deadline is suspended while the client waits for this node. */
   #enqueue(tls: TlsService): void {
-    const restMs = Math.max(0, Math.ceil(this.#dueMs - this.#to.clock.monotonicMs()));
+    const remainingMs = Math.max(0, Math.ceil(this.#dueMs - this.#to.clock.monotonicMs()));
     this.#step = "queue";
     this.#cancel?.();
     const admission = this.#to.admissions?.tls;
     const queue = (): void => {
-      this.#cancel = tls.queue.add(this.#to.name, () => this.#begin(tls, restMs));
+      this.#cancel = tls.queue.add(this.#to.name, () => this.#begin(tls, remainingMs));
     };
     if (admission === undefined) queue();
     else this.#cancelAdmission = admission.add(queue);
   }
 
-  #begin(tls: TlsService, restMs: number): void {
+  #begin(tls: TlsService, remainingMs: number): void {
     if (this.#socket.destroyed) return;
     this.#step = "handshake";
-    this.#cancel = this.#deadline(restMs);
+    this.#cancel = this.#deadline(remainingMs);
     const offered = this.#to.speaksHttp ? offeredProtocols(this.#bytes) : [];
     this.#stopReading();
     tls.handshake(this.#socket, this, offered);

@@ -1,4 +1,4 @@
-/** The protection of a connection, for the parts of an edge that see only its stream of bytes. */
+/** The protection of a connection, for the parts of a protocol server that see only its stream of bytes. */
 import type { Socket } from "node:net";
 import { certificateOf } from "../../services/security/client-certificate.js";
 import type { ClientCertificate } from "../../services/security/credentials.js";

@@ -1,4 +1,4 @@
-/** The plain and the TLS port of an edge. Sockets are counted as they are accepted, and reach the edge when they are ready for its protocol. */
+/** The plain and the TLS port of a protocol server. Sockets are counted as they are accepted, and reach the protocol server when they are ready for its protocol. */
 
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from "node:net";
@@ -18,7 +18,7 @@ import { type Failure, misdirectionOf } from "./failures.js";
 import type { Bound, PortName, PortUse, Sharing } from "./sharing.js";
 import type { TlsService } from "./tls-service.js";
 
-/** Settings that the edges pass through. */
+/** Settings that the protocol servers pass through. */
 export interface TransportOptions {
   /** With `allowsPlain` the plain port listens on the same address, and not only on loopback. */
   readonly tls?: {
@@ -54,7 +54,7 @@ interface Accepted {
 }
 
 /** After this time in the intake, an MQTT client may have given up and connected again. */
-const PATIENCE_MS = 1_000;
+const STALE_AFTER_MS = 1_000;
 
 export class Ports {
   readonly #options: PortsOptions;
@@ -73,7 +73,7 @@ export class Ports {
     this.#options = options;
     this.#isProxy = proxyProtocolFrom.length === 0 ? null : inNetworks(proxyProtocolFrom);
     this.#log = new RateLimitedLog(options.logger, options.clock);
-    // It follows the turns in which Node accepts, which are those of the real event loop under any clock.
+    // Always the system clock, because Node accepts connections in turns of the real event loop.
     this.#intake = new Intake(systemClock, (accepted) => this.#begin(accepted), options.isBusy);
     this.#destination = {
       ...options,
@@ -105,7 +105,7 @@ export class Ports {
     }
   }
 
-  /** Stops listening and drops the connections that have not reached the edge. Resolves when the edge has closed the others. */
+  /** Stops listening and drops the connections that have not reached the protocol server. Resolves when the protocol server has closed the others. */
   close(): Promise<unknown> {
     this.#closed ??= new Promise<void>((resolve) => {
       for (const server of this.#servers) server.close();
@@ -119,7 +119,7 @@ export class Ports {
     return this.#closed;
   }
 
-  /** Logs the remedy if a connection's first bytes are TLS or a PROXY header. The edge refuses and counts them as any other bad input. */
+  /** Logs the remedy if a connection's first bytes are TLS or a PROXY header. The protocol server refuses and counts them as any other bad input. */
   explain(socket: Socket, bytes: Buffer): void {
     const failure = misdirectionOf(bytes);
     if (failure !== null) this.#warn(failure, socket.remoteAddress);
@@ -205,10 +205,10 @@ export class Ports {
   #begin({ socket, tls, atMs }: Accepted): void {
     const { admissions, clock, name } = this.#options;
     if (socket.destroyed || socket.readableEnded) return void socket.destroy();
-    const mayHaveLeft = name === "MQTT" && clock.monotonicMs() - atMs >= PATIENCE_MS;
+    const mayHaveLeft = name === "MQTT" && clock.monotonicMs() - atMs >= STALE_AFTER_MS;
     const isFromProxy = this.#isProxy?.(socket.remoteAddress ?? "") ?? false;
     const isDirect = tls === null && !isFromProxy && !mayHaveLeft;
-    if (isDirect && (admissions?.plain.takeTurn() ?? true)) this.#acceptPlain(socket);
+    if (isDirect && (admissions?.plain.takeToken() ?? true)) this.#acceptPlain(socket);
     else new Arrival(socket.resume(), this.#destination, { tls, isFromProxy, mayHaveLeft });
   }
 
@@ -241,26 +241,26 @@ function listenError(cause: NodeJS.ErrnoException, name: string, host: string, p
   return new FatalError("listen_failed", text, { cause });
 }
 
-/** Bounds the turn in which their first packets are read. */
+/** Connections that begin together. This bounds the turn of the event loop that reads their first packets. */
 const BATCH = 32;
 /** While connections keep coming, a batch begins once in this time. */
-const REST_MS_MAX = 100;
-const BUSY_LOOK_MS = 1;
+const WAIT_MS_MAX = 100;
+const BUSY_POLL_MS = 1;
 
 /**
- * Puts the accepting of connections before the work on them. Node accepts one connection in a turn of its event loop, so a crowd is accepted
+ * Puts the accepting of connections before the work on them. Node accepts one connection in a turn of its event loop, so a burst is accepted
  * quickly only while turns are short. Otherwise the operating system's queue overflows, and clients wait for TCP's next attempt, up to a
- * minute away, or are reset. Accepted sockets therefore rest until that queue is empty, and then begin in batches, which share their commits.
+ * minute away, or are reset. Accepted sockets therefore wait until that queue is empty, and then begin in batches, which share their commits.
  */
 export class Intake<Item> {
   readonly #clock: Clock;
   readonly #begin: (item: Item) => void;
   readonly #isBusy: () => boolean;
-  readonly #resting: Item[] = [];
+  readonly #queued: Item[] = [];
   #isRunning = false;
-  /** A connection came since the last look, so the next one may be queued. */
+  /** A connection came since the last poll, so the next one may be queued. */
   #hasNew = false;
-  #restsSinceMs = 0;
+  #waitsSinceMs = 0;
 
   /** Nothing begins while `isBusy`. */
   constructor(clock: Clock, begin: (item: Item) => void, isBusy: () => boolean = () => false) {
@@ -270,32 +270,32 @@ export class Intake<Item> {
   }
 
   add(item: Item): void {
-    this.#resting.push(item);
+    this.#queued.push(item);
     this.#hasNew = true;
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#restsSinceMs = this.#clock.monotonicMs();
-    this.#clock.soon(this.#look);
+    this.#waitsSinceMs = this.#clock.monotonicMs();
+    this.#clock.soon(this.#poll);
   }
 
   /** Gives up the items that have not begun. */
   clear(): Item[] {
-    return this.#resting.splice(0);
+    return this.#queued.splice(0);
   }
 
-  readonly #look = (): void => {
+  readonly #poll = (): void => {
     const clock = this.#clock;
     const nowMs = clock.monotonicMs();
-    const isAccepting = this.#hasNew && nowMs - this.#restsSinceMs < REST_MS_MAX;
-    const isHeld = !isAccepting && this.#isBusy();
+    const isAccepting = this.#hasNew && nowMs - this.#waitsSinceMs < WAIT_MS_MAX;
+    const isBlocked = !isAccepting && this.#isBusy();
     this.#hasNew = false;
-    if (!isAccepting && !isHeld) {
-      this.#restsSinceMs = nowMs;
-      for (const item of this.#resting.splice(0, BATCH)) this.#begin(item);
+    if (!isAccepting && !isBlocked) {
+      this.#waitsSinceMs = nowMs;
+      for (const item of this.#queued.splice(0, BATCH)) this.#begin(item);
     }
-    this.#isRunning = this.#resting.length > 0;
+    this.#isRunning = this.#queued.length > 0;
     if (!this.#isRunning) return;
-    if (isHeld) clock.after(BUSY_LOOK_MS, this.#look);
-    else clock.soon(this.#look);
+    if (isBlocked) clock.after(BUSY_POLL_MS, this.#poll);
+    else clock.soon(this.#poll);
   };
 }

@@ -1,4 +1,4 @@
-/** TLS for both edges: one certificate, one set of session tickets and one queue of handshakes. */
+/** TLS for both protocol servers: one certificate, one set of session tickets and one queue of handshakes. */
 
 import { constants, randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
@@ -17,7 +17,7 @@ import type {
   ServedCertificate,
   ServedCertificateOptions,
 } from "../../services/security/served-certificate.js";
-import { WaitingLine } from "./waiting-line.js";
+import { AdaptiveLifo } from "./adaptive-lifo.js";
 
 export interface HandshakeListener {
   secured(socket: TLSSocket): void;
@@ -32,7 +32,7 @@ const TICKET_KEYS_BYTES = 48;
 export class TlsService {
   readonly certificate: ServedCertificate;
   readonly queue: HandshakeQueue;
-  readonly silent: SilentCrowd;
+  readonly silent: SilentConnections;
   /** Called when `material` has changed. */
   onRenewed: () => void = () => undefined;
   #material: ReturnType<ServedCertificate["material"]> = {};
@@ -47,7 +47,7 @@ export class TlsService {
   constructor(certificate: ServedCertificate, { clock, tlsClientCa }: ServedCertificateOptions) {
     this.certificate = certificate;
     this.queue = new HandshakeQueue(clock);
-    this.silent = new SilentCrowd(clock);
+    this.silent = new SilentConnections(clock);
     const requestCert = tlsClientCa !== null;
     // The login judges a client's certificate, because it can tell the cause and take a password instead.
     const options = { ...this.#context(), requestCert, rejectUnauthorized: false };
@@ -146,32 +146,32 @@ export class TlsService {
 /** The costly step of a TLS handshake, the answer to a ClientHello, runs on the thread that also serves clients and Raft. */
 export class HandshakeQueue {
   readonly #clock: Clock;
-  /** The lanes take turns, so that a health check over HTTPS does not wait behind thousands of MQTT devices. */
-  readonly #lanes = new Map<string, WaitingLine>();
+  /** One queue for each protocol. They take turns, so that a health check over HTTPS does not wait behind thousands of MQTT devices. */
+  readonly #queues = new Map<string, AdaptiveLifo>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** Runs `begin` in its turn. */
-  add(lane: string, begin: () => void): Cancel {
-    const line = this.#lanes.get(lane) ?? new WaitingLine(this.#clock);
-    this.#lanes.set(lane, line);
+  add(protocol: string, begin: () => void): Cancel {
+    const queue = this.#queues.get(protocol) ?? new AdaptiveLifo(this.#clock);
+    this.#queues.set(protocol, queue);
     // Node reads the ClientHello on the next tick, which the scheduler awaits after a promise.
-    void this.#clock.scheduler.nextTurn(`TLS ${lane}`).then(() => line.take()?.());
-    return line.add(begin);
+    void this.#clock.scheduler.nextTurn(`TLS ${protocol}`).then(() => queue.take()?.());
+    return queue.add(begin);
   }
 }
 
 /**
- * Closes connections that send nothing after their TLS handshake, when there are many: each holds tens of KiB. A few keep the edge's longer
+ * Closes connections that send nothing after their TLS handshake, when there are many: each holds tens of KiB. A few keep the protocol server's longer
  * deadline, because a modem may need it.
  */
-class SilentCrowd {
+class SilentConnections {
   readonly #clock: Clock;
   /** Their handshake ended within the last `tlsHandshakeMs`. */
   readonly #recent = new Set<Socket>();
-  #crowdedUntilMs = Number.NEGATIVE_INFINITY;
+  #tooManyUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -180,24 +180,24 @@ class SilentCrowd {
   watch(socket: Socket, onSilent: () => void): void {
     this.#recent.add(socket);
     const look = (): void => {
-      if (isSilent(socket) && this.#isCrowded()) onSilent();
+      if (isSilent(socket) && this.#areTooMany()) onSilent();
       this.#recent.delete(socket);
     };
     // After a long turn the client's bytes may have come without being read.
     this.#clock.after(limits.tlsHandshakeMs, () => this.#clock.soon(look));
   }
 
-  /** Stays true for the last ones of a crowd. */
-  #isCrowded(): boolean {
+  /** Stays true for one more timeout, so that the last connections of a burst are closed too. */
+  #areTooMany(): boolean {
     const nowMs = this.#clock.monotonicMs();
     let silent = 0;
     for (const socket of this.#recent) {
       if (isSilent(socket)) silent += 1;
       if (silent <= limits.tlsSilentMax) continue;
-      this.#crowdedUntilMs = nowMs + limits.tlsHandshakeMs;
+      this.#tooManyUntilMs = nowMs + limits.tlsHandshakeMs;
       break;
     }
-    return nowMs <= this.#crowdedUntilMs;
+    return nowMs <= this.#tooManyUntilMs;
   }
 }
 

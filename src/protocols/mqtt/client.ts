@@ -11,7 +11,7 @@ import type { DisplacedReason } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import { type Departure, DISCONNECTED } from "../connection-log.js";
 import type { ClientView, ConnectedClient } from "../protocol-server.js";
-import { type Connection, Hold, type PacketHandler } from "./connection.js";
+import { type Connection, type PacketHandler, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
 import { Delivery } from "./delivery/delivery.js";
@@ -59,16 +59,16 @@ const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]
   ],
 };
 
-/** These holds suspend the keep-alive. `Hold.Replies` does not, because the client causes it. */
-const SERVER_HOLDS =
-  Hold.Publishes |
-  Hold.Saturated |
-  Hold.Subscriptions |
-  Hold.Opening |
-  Hold.Resting |
-  Hold.Rate |
-  Hold.Room |
-  Hold.Search;
+/** These pauses suspend the keep-alive. `Pause.Replies` does not, because the client causes it. */
+const SERVER_PAUSES =
+  Pause.Publishes |
+  Pause.Saturated |
+  Pause.Subscriptions |
+  Pause.Opening |
+  Pause.Cooldown |
+  Pause.Rate |
+  Pause.Room |
+  Pause.Search;
 
 export class Client
   implements PacketHandler, ConnectedClient, Watched, PublishingClient, SubscribingClient, PacedClient
@@ -126,7 +126,7 @@ export class Client
     return this.#delivery;
   }
 
-  /** Once, after CONNACK. A session with nothing to go on with gets its delivery when it subscribes. */
+  /** Once, after CONNACK. If the session has no subscription and no pending message, its delivery is made only when it subscribes. */
   resume(session: Session): void {
     const { subscriptions, shared, passes, live, inflight } = session;
     const open = passes.length + live.received.length + (inflight?.length ?? 0);
@@ -285,9 +285,9 @@ export class Client
     this.#keepAlive?.heard();
   }
 
-  isHeld(): boolean {
+  isPaused(): boolean {
     // A client whose DISCONNECT waits in the pacer sends no more pings.
-    return this.connection.isHeldBy(SERVER_HOLDS) || this.hasUnhandled;
+    return this.connection.isPausedBy(SERVER_PAUSES) || this.hasUnhandled;
   }
 
   onSilent(): void {
@@ -298,7 +298,7 @@ export class Client
     this.#publisher?.acknowledge();
     if (this.#isEnded) return;
     this.#pump();
-    if (this.connection.isHeldBy(Hold.Publishes) && this.publisher.hasRoom) this.release(Hold.Publishes);
+    if (this.connection.isPausedBy(Pause.Publishes) && this.publisher.hasRoom) this.unpause(Pause.Publishes);
     if (this.isIdle) this.connection.idle();
   }
 
@@ -317,10 +317,10 @@ export class Client
     this.connection.wake();
   }
 
-  /** Releases a hold and restarts the keep-alive: the client's packets were not read meanwhile. */
-  release(hold: Hold): void {
+  /** Ends a pause and restarts the keep-alive: the client's packets were not read meanwhile. */
+  unpause(reason: Pause): void {
     this.#keepAlive?.heard();
-    this.connection.release(hold);
+    this.connection.unpause(reason);
   }
 
   /** The access rules have changed. A client that lost a topic that it reads is disconnected; a gain widens its subscriptions. */

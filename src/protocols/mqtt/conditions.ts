@@ -46,7 +46,7 @@ export function conditionalIn(
     const userProperties = values.userProperties.filter(
       ([key]) => !NAMES.some((name) => key === `jangada-${name}`),
     );
-    for (const [key] of userProperties) assertHeeded(key, conditions.length > 0);
+    for (const [key] of userProperties) assertNoUnknownCondition(key, conditions.length > 0);
     if (conditions.length === 0) return null;
     if (!retain) return NOT_CONDITIONAL;
     if (payload.length === 0 && expirySeconds !== null)
@@ -59,7 +59,7 @@ export function conditionalIn(
 }
 
 /** Throws `invalid_request` for a user property that is meant to guard the publish, and would only be passed on. */
-function assertHeeded(key: string, isConditional: boolean): void {
+function assertNoUnknownCondition(key: string, isConditional: boolean): void {
   const name = ownNameOf(key) ?? "";
   const refuse = (remedy: string): never => {
     const cause = `the user property ${JSON.stringify(key.slice(0, 40))} is unknown, so nothing was published`;

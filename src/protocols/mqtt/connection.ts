@@ -26,24 +26,24 @@ const PROGRESS_BYTES_MIN = 1_000;
 const CLOSED: Departure = { code: "connection_lost", detail: "the connection was closed without DISCONNECT" };
 
 /**
- * Reasons to pause reading, as bits that are set and released independently. A hold takes effect after the current packet, even in the middle
+ * Reasons to pause reading, as bits that are set and cleared independently. A pause takes effect after the current packet, even in the middle
  * of a chunk.
  */
-export const Hold = {
+export const Pause = {
   /** Too many of the client's publishes wait for commit. */
   Publishes: 1,
   /** Too much waits for commit on the whole node. */
   Saturated: 2,
   /** The client does not read its answers. */
   Replies: 4,
-  /** The edge is stopping. */
+  /** The MQTT server is stopping. */
   Stopping: 8,
   /** Packets behind CONNECT wait until the session is open (MQTT 5.0, 3.1.4). */
   Opening: 16,
   /** Too many of the client's SUBSCRIBEs and UNSUBSCRIBEs wait for commit. */
   Subscriptions: 32,
   /** A change of subscriptions was slow, so other clients go first. */
-  Resting: 64,
+  Cooldown: 64,
   /** The pacer's queue is full. */
   Rate: 128,
   /** The node's other processes are asked how many subscriptions the user has there, or a packet waits in `PendingFilters`. */
@@ -51,7 +51,7 @@ export const Hold = {
   /** The store is searched for the start of the past that a SUBSCRIBE asks for. */
   Search: 512,
 } as const;
-export type Hold = (typeof Hold)[keyof typeof Hold];
+export type Pause = (typeof Pause)[keyof typeof Pause];
 
 /** Handles the packets of a connection: a `Handshake` until CONNACK, then a `Client`. */
 export interface PacketHandler extends FrameHandler {
@@ -73,7 +73,7 @@ export interface PacketHandler extends FrameHandler {
   ended(departure: Departure): void;
 }
 
-/** Shared by all connections of an edge. */
+/** Shared by all connections of an MQTT server. */
 export interface ConnectionContext {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -106,7 +106,7 @@ export class Connection {
   #isGone = false;
   /** The client has closed its side. */
   #hasInputEnded = false;
-  #holds = 0;
+  #pauses = 0;
   /** Written at the end of the chunk, or by the next flush. */
   #replies: Buffer[] | null = null;
   #isReading = false;
@@ -139,7 +139,7 @@ export class Connection {
     return this.#isOpen;
   }
 
-  /** Bytes that wait to be written. Infinity for a destroyed stream, so that delivery stops while held packets are still handled. */
+  /** Bytes that wait to be written. Infinity for a destroyed stream, so that delivery stops while buffered packets are still handled. */
   get backlogBytes(): number {
     return this.#stream.destroyed ? Number.POSITIVE_INFINITY : this.#stream.writableLength;
   }
@@ -171,39 +171,39 @@ export class Connection {
     this.#context.flusher.add(this);
   }
 
-  /** Writes the replies, and resumes reading if no hold is left. */
+  /** Writes the replies, and resumes reading if no reason to pause is left. */
   flush(): void {
     this.#isFlushAsked = false;
     this.attempt(() => this.#handler.flush?.());
     if (!this.#isOpen) return;
     this.#writeReplies();
-    if (this.#holds !== 0 || !this.#framer.isHeld) return;
+    if (this.#pauses !== 0 || !this.#framer.isHeld) return;
     this.#framer.release();
     this.#handle(null);
-    if (this.#holds === 0) this.#stream.resume();
+    if (this.#pauses === 0) this.#stream.resume();
     this.closeWhenRead();
   }
 
-  /** Pauses reading until this hold and all others are released. */
-  hold(hold: Hold): void {
+  /** Pauses reading until `unpause` has cleared this reason and all others. */
+  pause(reason: Pause): void {
     // A closing connection keeps draining its input.
     if (this.#isClosing) return;
-    if (this.#holds === 0) {
+    if (this.#pauses === 0) {
       this.#framer.hold();
       this.#stream.pause();
     }
-    this.#holds |= hold;
+    this.#pauses |= reason;
   }
 
-  release(hold: Hold): void {
-    if ((this.#holds & hold) === 0) return;
-    this.#holds &= ~hold;
-    if (this.#holds === 0) this.wake();
+  unpause(reason: Pause): void {
+    if ((this.#pauses & reason) === 0) return;
+    this.#pauses &= ~reason;
+    if (this.#pauses === 0) this.wake();
   }
 
-  /** `holds` is a bit mask; true if any of them is set. */
-  isHeldBy(holds: number): boolean {
-    return (this.#holds & holds) !== 0;
+  /** `reasons` is a bit mask; true if any of them is set. */
+  isPausedBy(reasons: number): boolean {
+    return (this.#pauses & reasons) !== 0;
   }
 
   /** Ends the connection. The refusal is counted, logged and, where the protocol allows, sent to the client (MQTT 5.0, 4.13). */
@@ -224,7 +224,7 @@ export class Connection {
     this.#writeReplies();
     this.#isOpen = false;
     this.#stream.end();
-    this.#holds = 0;
+    this.#pauses = 0;
     this.#stream.resume();
     const cancel = this.#context.clock.after(limits.closeLingerMs, () => this.#stream.destroy());
     this.#stream.once("close", cancel);
@@ -234,16 +234,16 @@ export class Connection {
 
   /** Reads no more and ends as soon as nothing waits for an answer. */
   closeWhenIdle(): void {
-    this.hold(Hold.Stopping);
+    this.pause(Pause.Stopping);
     if (this.#handler.isIdle) this.stop();
   }
 
   /** The handler calls this when its last command is answered. */
   idle(): void {
-    if (this.isHeldBy(Hold.Stopping)) this.stop();
+    if (this.isPausedBy(Pause.Stopping)) this.stop();
   }
 
-  /** Ends the connection because the edge ends, which is not counted as a refusal. */
+  /** Ends the connection because the MQTT server ends, which is not counted as a refusal. */
   stop(): void {
     if (this.#isClosing) return;
     this.close(STOPPING, this.#handler.lastPacket({ ...STOPPING, reason: meaningOf(STOPPING.code) }));
@@ -258,16 +258,16 @@ export class Connection {
     }
   }
 
-  /** Held packets are still handled after the input ends: the last may be a DISCONNECT that discards the will (MQTT-3.14.4-3). */
+  /** Buffered packets are still handled after the input ends: the last may be a DISCONNECT that discards the will (MQTT-3.14.4-3). */
   #endInput(): void {
     this.#hasInputEnded = true;
     // A destroyed stream never drains.
-    if (this.#stream.destroyed) this.release(Hold.Replies);
+    if (this.#stream.destroyed) this.unpause(Pause.Replies);
     this.closeWhenRead();
     this.#leave();
   }
 
-  /** Waits for both `close` and the stream, because held packets may outlive the stream. */
+  /** Waits for both `close` and the stream, because buffered packets may outlive the stream. */
   #leave(): void {
     if (this.#isGone || !this.#isClosing || !this.#stream.closed) return;
     this.#isGone = true;
@@ -284,7 +284,7 @@ export class Connection {
     if (this.#isOpen) this.#handle(chunk);
   }
 
-  /** Handles the packets of a chunk, or with `null` the packets that a hold kept back. */
+  /** Handles the packets of a chunk, or with `null` the packets that were buffered during a pause. */
   #handle(chunk: Buffer | null): void {
     const frames = this.#framer.frames;
     const startMs = beginPiece();
@@ -317,12 +317,12 @@ export class Connection {
     if (this.#stream.destroyed) return;
     this.#context.traffic.bytesOut += bytes.length;
     if (!this.#stream.write(bytes)) this.#replyBytes += bytes.length;
-    if (this.#replyBytes > limits.replyBytesMax) this.hold(Hold.Replies);
+    if (this.#replyBytes > limits.replyBytesMax) this.pause(Pause.Replies);
   }
 
   #drained(): void {
     this.#replyBytes = 0;
-    this.release(Hold.Replies);
+    this.unpause(Pause.Replies);
     if (this.#isOpen) this.#handler.drained?.();
   }
 

@@ -1,4 +1,4 @@
-/** The options and the state that all connections of one MQTT edge share. */
+/** The options and the state that all connections of one MQTT server share. */
 
 import type { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -33,14 +33,14 @@ export interface MqttServerOptions extends TransportOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly host: string;
-  /** 0 picks a free port. With `null` the edge does not listen and serves attached streams only. */
+  /** 0 picks a free port. With `null` the MQTT server does not listen and serves attached streams only. */
   readonly port: number | null;
   readonly payloadBytesMax: number;
   /** Connected clients; a few more sockets may wait for their CONNECT. */
   readonly connectionsMax: number;
   /** Whether publishing or subscribing to a missing topic makes it. */
   readonly autoCreate: boolean;
-  /** Sockets of all edges. */
+  /** Sockets of all protocol servers. */
   readonly sockets: SocketBudget;
   /** The longest that a session outlives its connection. */
   readonly sessionExpirySecondsMax: number;

@@ -14,7 +14,7 @@ import type { Session } from "../../state-machine/sessions/session-view.js";
 import type { Departure } from "../connection-log.js";
 import { Client, type ClientContext } from "./client.js";
 import { assertUnconditionalWill, wantsVersions } from "./conditions.js";
-import { type Connection, Hold, type PacketHandler } from "./connection.js";
+import { type Connection, type PacketHandler, Pause } from "./connection.js";
 import { lostMessages } from "./delivery/lost.js";
 import {
   admit,
@@ -83,7 +83,7 @@ export class Handshake implements PacketHandler {
   }
 
   header(first: number, remainingLength: number, lengthBytes: number): number {
-    // Only the first packet comes here: CONNECT ends the connection or holds it until a `Client` takes over.
+    // Only the first packet comes here: CONNECT ends the connection or pauses it until a `Client` takes over.
     if (packetType(first) !== PacketType.Connect) {
       const detail = "the first packet is not CONNECT (MQTT-3.1.0-1)";
       throw new PacketRefused("protocol_violation", detail, null);
@@ -161,11 +161,11 @@ export class Handshake implements PacketHandler {
     this.#presence = presenceIn(connect);
     assertUnconditionalWill(connect);
     const arrivedMs = context.broker.arrivalMs();
-    // The wait for a login service has a limit of its own, and a crowd that reconnects needs more than that of CONNECT.
+    // A login service has its own timeout. That of CONNECT would be too short when many clients reconnect at once.
     if (context.gate.hasLoginService) this.#deadline.cancel();
     // The fields of CONNECT are views, which hold the whole chunk.
     const heldBytes = context.gate.hasLoginService ? bytes.length : 0;
-    const onWait = (check: Promise<unknown>): void => this.#pending.holdUntil(check, heldBytes);
+    const onWait = (check: Promise<unknown>): void => this.#pending.reserveUntil(check, heldBytes);
     logIn(context, connection, connect, onWait, (login) =>
       withRoom(context, connection, connect, this.#clientId, login, () =>
         this.#open(connect, login, arrivedMs),
@@ -190,7 +190,7 @@ export class Handshake implements PacketHandler {
       return;
     }
     this.#isOpening = true;
-    connection.hold(Hold.Opening);
+    connection.pause(Pause.Opening);
     const { cleanStart } = connect;
     const will = allowedWill(connect, this.#clientId, access);
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
@@ -283,7 +283,7 @@ function accept(accepted: Accepted): void {
   client.subscriptions.count();
   client.resume(session);
   if (session.subscriptions.some(isSysFilter)) client.subscriptions.watchSys([]);
-  connection.release(Hold.Opening);
+  connection.unpause(Pause.Opening);
   connection.idle();
 }
 
@@ -327,7 +327,7 @@ function responseTopics(clientId: string): string {
   return `${RESPONSE_PREFIX}/${encodeURIComponent(clientId)}`;
 }
 
-/** Counts the connections of an edge that have not logged in yet. */
+/** Counts the connections of an MQTT server that have not logged in yet. */
 export class PendingConnects {
   readonly clock: Clock;
   waiting = 0;
@@ -338,7 +338,7 @@ export class PendingConnects {
   }
 
   /** A CONNECT stays in memory until its login is checked, even if its client has left. Throws `overloaded`. */
-  holdUntil(check: Promise<unknown>, bytes: number): void {
+  reserveUntil(check: Promise<unknown>, bytes: number): void {
     if (bytes <= limits.shortConnectBytesMax) return;
     const fits = this.#heldBytes + bytes <= limits.waitingConnectBytesMax;
     const held = fits ? bytes : 0;

@@ -9,7 +9,7 @@ const GRACE = 1.5;
 
 export interface Watched {
   /** True while the server does not read the connection; that time does not count as silence. */
-  isHeld(): boolean;
+  isPaused(): boolean;
   onSilent(): void;
 }
 
@@ -45,7 +45,7 @@ export class KeepAlive {
   }
 
   #check(): void {
-    if (this.#client.isHeld()) this.heard();
+    if (this.#client.isPaused()) this.heard();
     const restMs = this.#heardMs + this.#allowedMs - this.#clock.monotonicMs();
     if (restMs > 0) this.#arm(Math.ceil(restMs));
     else this.#client.onSilent();

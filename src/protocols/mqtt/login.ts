@@ -12,7 +12,7 @@ import type { Gate } from "../../services/security/gate.js";
 import type { Account } from "../../services/security/usage.js";
 import type { Will } from "../../state-machine/command.js";
 import { nodeOfWorker } from "../../state-machine/effects.js";
-import { type Connection, Hold } from "./connection.js";
+import { type Connection, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
 import { DELAYED_PREFIX } from "./delayed-topic.js";
 import type { ConnectPacket } from "./packets/connect.js";
@@ -38,7 +38,7 @@ export function logIn(
     onLogin(login);
     return;
   }
-  connection.hold(Hold.Opening);
+  connection.pause(Pause.Opening);
   const resume = (step: () => void): void => {
     if (connection.isOpen) connection.attempt(step);
   };
@@ -113,7 +113,7 @@ export function withRoom(
   const waiting = gate.usage.withRoom(login.user, gate.rightsOf(login, clientId).limits, wanted, () => {
     if (connection.isOpen) connection.attempt(open);
   });
-  if (waiting instanceof Promise) connection.hold(Hold.Opening);
+  if (waiting instanceof Promise) connection.pause(Pause.Opening);
 }
 
 /** A device that comes back takes the place of its own dead connection, which may be at another worker. */
@@ -195,7 +195,7 @@ export class ClientAccess {
   readonly #gate: Gate;
   readonly #connection: Connection;
   readonly #cancelExpiry: Cancel;
-  #hold: PresenceHold | null = null;
+  #presence: PresenceHold | null = null;
   /** As counted in the account. */
   #subscriptions = 0;
 
@@ -224,11 +224,11 @@ export class ClientAccess {
   hold(presences: ServerContext["presences"], request: PresenceRequest, clientId: string): void {
     const ended = (): void =>
       this.#connection.refuse("not_authorized", "the right to write the topic of its presence has ended");
-    this.#hold = presences.hold({ ...request, login: this.login, clientId, ended });
+    this.#presence = presences.hold({ ...request, login: this.login, clientId, ended });
   }
 
   end(): void {
-    this.#hold?.release();
+    this.#presence?.release();
     this.#cancelExpiry();
     this.countSubscriptions(0);
     this.account.connections -= 1;

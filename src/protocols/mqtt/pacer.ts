@@ -4,7 +4,7 @@
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { type Connection, Hold } from "./connection.js";
+import { type Connection, Pause } from "./connection.js";
 import type { ClientAccess } from "./login.js";
 import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
 import type { Publisher } from "./publisher.js";
@@ -27,7 +27,7 @@ export interface PacedClient {
   readonly access: ClientAccess;
   readonly publisher: Publisher;
   disconnect(bytes: Buffer, start: number, end: number): void;
-  release(hold: Hold): void;
+  unpause(reason: Pause): void;
 }
 
 export class Pacer {
@@ -50,7 +50,7 @@ export class Pacer {
     this.#waiting.push({ first, body: Buffer.from(body), skipped });
     this.#bytes += body.length + OVERHEAD_BYTES;
     if (!this.isWaiting) this.#drain();
-    if (this.#bytes > limits.pacedBytesMax) this.#client.connection.hold(Hold.Rate);
+    if (this.#bytes > limits.pacedBytesMax) this.#client.connection.pause(Pause.Rate);
   }
 
   /** Ends the present wait. */
@@ -62,8 +62,8 @@ export class Pacer {
       this.#handleFirst(false);
       this.#drain();
     });
-    if (this.#bytes <= limits.pacedBytesMax && connection.isHeldBy(Hold.Rate))
-      this.#client.release(Hold.Rate);
+    if (this.#bytes <= limits.pacedBytesMax && connection.isPausedBy(Pause.Rate))
+      this.#client.unpause(Pause.Rate);
     connection.closeWhenRead();
   }
 

@@ -14,7 +14,7 @@ import {
 } from "../../state-machine/command.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";
-import { type Connection, Hold } from "./connection.js";
+import { type Connection, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
 import { type DelayedTopic, delayedTopicOf, delayKeyOf, timingOf } from "./delayed-topic.js";
 import type { ClientSession } from "./delivery/context.js";
@@ -69,7 +69,7 @@ export interface PublishingClient {
   readonly session: ClientSession;
   readonly access: ClientAccess;
   received(messages: number, bytes: number): void;
-  release(hold: Hold): void;
+  unpause(reason: Pause): void;
   fail(code: RefusalCode, detail: string): void;
 }
 
@@ -316,11 +316,11 @@ export class Publisher {
   /** Stops reading while too much waits for commit, on this connection or on the whole node. */
   #applyBackpressure(): void {
     const { connection, context } = this.#client;
-    if (this.#window.isFull) connection.hold(Hold.Publishes);
-    if (!context.broker.saturated || connection.isHeldBy(Hold.Saturated)) return;
+    if (this.#window.isFull) connection.pause(Pause.Publishes);
+    if (!context.broker.saturated || connection.isPausedBy(Pause.Saturated)) return;
     if (context.broker.isFloodedByOther?.(this.#client.access.login.user)) return;
-    connection.hold(Hold.Saturated);
-    context.broker.onceDrained(() => this.#client.release(Hold.Saturated));
+    connection.pause(Pause.Saturated);
+    context.broker.onceDrained(() => this.#client.unpause(Pause.Saturated));
   }
 
   #refuse({ qos, packetId }: PublishPacket, topic: string, payloadBytes: number, fault: MessageFault): void {

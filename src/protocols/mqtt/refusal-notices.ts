@@ -130,7 +130,7 @@ export function warningsOf({ context, id: clientId }: RefusedClient): Warn {
 
 /** Logs why a connection ended before CONNACK. */
 export class RefusedConnects {
-  /** A log for each code, so that a crowd with one cause hides no client with another. */
+  /** A log for each code, so that many refusals with one cause do not suppress the line of another. */
   readonly #logs = new Map<RefusalCode, RateLimitedLog>();
   readonly #logger: Logger;
   readonly #clock: Clock;

@@ -1,4 +1,4 @@
-/** The MQTT edge: accepts sockets and attached streams, and routes the group's session events to their clients. */
+/** The MQTT server: accepts sockets and attached streams, and routes the group's session events to their clients. */
 
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
@@ -37,14 +37,14 @@ export interface MqttServer extends ProtocolServer {
   sendAway(reason: string): void;
   /**
    * Serves MQTT on a stream accepted elsewhere, such as a WebSocket; `address` is the client's. Above the connection limit the stream is
-   * destroyed. The edge ends the stream, and the caller counts its socket.
+   * destroyed. The MQTT server ends the stream, and the caller counts its socket.
    */
   attach(stream: Duplex, address: string, channel?: Channel): void;
   /** `host:port` of the TLS port, after `start`. */
   readonly secureAddress: string | null;
 }
 
-/** Builds the edge; nothing listens before `start`. */
+/** Builds the MQTT server; nothing listens before `start`. */
 export function createMqttServer(options: MqttServerOptions): MqttServer {
   return new NodeMqttServer(options);
 }

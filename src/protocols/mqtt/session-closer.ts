@@ -46,10 +46,10 @@ export class SessionCloser {
     });
   }
 
-  /** Resolves when no command is pending, or after `patienceMs`. Retries end then. */
-  async settled(patienceMs: number): Promise<void> {
+  /** Resolves when no command is pending, or after `timeoutMs`. Retries end then. */
+  async settled(timeoutMs: number): Promise<void> {
     await new Promise<void>((resolve) => {
-      const cancel = this.#clock.after(patienceMs, resolve);
+      const cancel = this.#clock.after(timeoutMs, resolve);
       this.#onSettled.push(() => {
         cancel();
         resolve();

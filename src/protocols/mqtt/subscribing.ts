@@ -6,7 +6,7 @@ import type { Account } from "../../services/security/usage.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { type CommandResult, LATE } from "../../state-machine/effects.js";
 import type { Departure } from "../connection-log.js";
-import { Hold } from "./connection.js";
+import { Pause } from "./connection.js";
 import { Reason } from "./packets/reason-codes.js";
 import { isTransient, isUnanswerable, reasonFor } from "./packets/refusal.js";
 import { decodeSubscribe, encodeSuback } from "./packets/subscribe.js";
@@ -42,7 +42,7 @@ interface Replicated {
 
 /** Answers with one code a filter, in their order (MQTT-3.8.4-6). Throws `PacketRefused` as `decodeSubscribe` does. */
 export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
-  client.subscriptions.inTurn(takeSubscribe, bytes, start, end);
+  client.subscriptions.handleOrQueue(takeSubscribe, bytes, start, end);
 }
 
 function takeSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
@@ -65,7 +65,7 @@ async function subscribeWithPast(
   past: PastRequest,
 ): Promise<void> {
   const { connection, context } = client;
-  connection.hold(Hold.Search);
+  connection.pause(Pause.Search);
   context.pendingFilters.add(request.subscriptions.length);
   try {
     await past.search(client, filtersToSearch(client, request));
@@ -84,7 +84,7 @@ async function subscribeWithPast(
     subscribeWithRoom(client, request);
     if (connection.isOpen) client.afterRead();
   });
-  client.release(Hold.Search);
+  client.unpause(Pause.Search);
 }
 
 /** None if the session is known to have them all, as when a fleet reconnects. */
@@ -114,7 +114,7 @@ function subscribeWithRoom(client: SubscribingClient, request: Request): void {
     subscribeTo(client, request);
     return;
   }
-  connection.hold(Hold.Room);
+  connection.pause(Pause.Room);
   const wanted = { connections: 0, subscriptions: subscriptions.length };
   context.pendingFilters.add(subscriptions.length);
   void usage.withRoom(access.login.user, access.rights.limits, wanted, () => {
@@ -124,7 +124,7 @@ function subscribeWithRoom(client: SubscribingClient, request: Request): void {
       subscribeTo(client, request);
       if (connection.isOpen) client.afterRead();
     });
-    client.release(Hold.Room);
+    client.unpause(Pause.Room);
   });
 }
 

@@ -10,7 +10,7 @@ import { limits } from "../../base/limits/limits.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { LATE } from "../../state-machine/effects.js";
-import { type Connection, Hold } from "./connection.js";
+import { type Connection, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
 import type { Delivery } from "./delivery/delivery.js";
@@ -40,7 +40,7 @@ export interface SubscribingClient {
   afterRead(): void;
   answer(packet: Buffer): void;
   pumpSoon(): void;
-  release(hold: Hold): void;
+  unpause(reason: Pause): void;
   fail(code: RefusalCode, detail: string): void;
 }
 
@@ -57,9 +57,9 @@ export function wantsRetained(
   return retainHandling === 0 || (retainHandling === 1 && !existed);
 }
 
-/** A change of filters that takes longer than this is followed by a pause in reading, `REST_FACTOR` times as long as the change. */
+/** A change of filters that takes longer than this is followed by a pause in reading, `COOLDOWN_FACTOR` times as long as the change. */
 const CHANGE_MS = 10;
-const REST_FACTOR = 4;
+const COOLDOWN_FACTOR = 4;
 /** A client may always have one packet of this size under way, so a device does not wait behind gateways. */
 const SMALL_PACKET_BYTES = 256;
 
@@ -144,12 +144,12 @@ export class Subscriptions {
     delivery.setFilters(this.local(), wanted, past);
     const tookMs = context.clock.monotonicMs() - startMs;
     if (tookMs < CHANGE_MS) return;
-    connection.hold(Hold.Resting);
-    context.clock.after(REST_FACTOR * tookMs, () => this.#client.release(Hold.Resting));
+    connection.pause(Pause.Cooldown);
+    context.clock.after(COOLDOWN_FACTOR * tookMs, () => this.#client.unpause(Pause.Cooldown));
   }
 
   /** Handles a packet now, or stops reading until `PendingFilters` has room for it. */
-  inTurn(handle: Handler, bytes: Buffer, start: number, end: number): void {
+  handleOrQueue(handle: Handler, bytes: Buffer, start: number, end: number): void {
     const client = this.#client;
     const { connection, context } = client;
     if (context.pendingFilters.hasRoom || (this.isIdle && end - start <= SMALL_PACKET_BYTES)) {
@@ -157,11 +157,11 @@ export class Subscriptions {
       return;
     }
     const body = Buffer.from(bytes.subarray(start, end));
-    connection.hold(Hold.Room);
+    connection.pause(Pause.Room);
     this.#cancelWait = context.pendingFilters.wait(() => {
       this.#cancelWait = null;
-      // Reading resumes only after this turn, and not if `handle` holds the connection again.
-      client.release(Hold.Room);
+      // Reading resumes only after this turn, and not if `handle` pauses the connection again.
+      client.unpause(Pause.Room);
       connection.attempt(() => {
         handle(client, body, 0, body.length);
         if (connection.isOpen) client.afterRead();
@@ -178,7 +178,7 @@ export class Subscriptions {
   awaitAnswer(filters: number): void {
     this.#client.context.pendingFilters.add(filters);
     this.#unanswered += 1;
-    if (this.#unanswered >= limits.subscribesInFlightMax) this.#client.connection.hold(Hold.Subscriptions);
+    if (this.#unanswered >= limits.subscribesInFlightMax) this.#client.connection.pause(Pause.Subscriptions);
   }
 
   /** A SUBSCRIBE or UNSUBSCRIBE was committed or refused. */
@@ -187,7 +187,7 @@ export class Subscriptions {
     this.#unanswered -= 1;
     this.count();
     this.#client.pumpSoon();
-    if (this.#unanswered <= limits.subscribesInFlightMax / 2) this.#client.release(Hold.Subscriptions);
+    if (this.#unanswered <= limits.subscribesInFlightMax / 2) this.#client.unpause(Pause.Subscriptions);
   }
 
   /** Tells the user's account how many subscriptions the client has or waits for. */
@@ -230,7 +230,7 @@ export function handleUnsubscribe(
   start: number,
   end: number,
 ): void {
-  client.subscriptions.inTurn(takeUnsubscribe, bytes, start, end);
+  client.subscriptions.handleOrQueue(takeUnsubscribe, bytes, start, end);
 }
 
 function takeUnsubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {

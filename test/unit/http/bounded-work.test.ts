@@ -88,8 +88,8 @@ it("a complete body has its room until it is answered, and one user cannot take 
   const bodies = new BodyReader(new ManualClock());
   const half = limits.httpBodyBytesHeldMax / 2;
   const first = response();
-  expect(bodies.hold("a", first, half)).toBe(true);
-  expect([..."abc"].map((user) => bodies.hold(user, response(), half))).toEqual([false, true, false]);
+  expect(bodies.reserve("a", first, half)).toBe(true);
+  expect([..."abc"].map((user) => bodies.reserve(user, response(), half))).toEqual([false, true, false]);
   first.emit("close");
-  expect(bodies.hold("a", response(), half)).toBe(true);
+  expect(bodies.reserve("a", response(), half)).toBe(true);
 });

@@ -1,4 +1,4 @@
-/** What the edge reads out of a request before it does anything: type wanted, query, topic in the path, publish target. */
+/** What the server reads out of a request before it does anything: type wanted, query, topic in the path, publish target. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { PublishTargets, publishTargetOf } from "../../../src/protocols/http/publish/publish-target.js";

@@ -7,16 +7,16 @@ function create(keepAliveSeconds: number): {
   clock: ManualClock;
   keepAlive: KeepAlive;
   silences: number[];
-  held: { is: boolean };
+  paused: { is: boolean };
 } {
   const clock = new ManualClock();
   const silences: number[] = [];
-  const held = { is: false };
+  const paused = { is: false };
   const keepAlive = new KeepAlive(clock, keepAliveSeconds, {
-    isHeld: () => held.is,
+    isPaused: () => paused.is,
     onSilent: () => silences.push(clock.monotonicMs()),
   });
-  return { clock, keepAlive, silences, held };
+  return { clock, keepAlive, silences, paused };
 }
 
 it("is one and a half times the keep-alive, once (MQTT-3.1.2-24)", () => {
@@ -38,11 +38,11 @@ it("begins again with each packet, without a timer for each", () => {
 });
 
 it("is none while the server does not read", () => {
-  const { clock, silences, held } = create(2);
-  held.is = true;
+  const { clock, silences, paused } = create(2);
+  paused.is = true;
   clock.advance(10_000);
   expect(silences).toEqual([]);
-  held.is = false;
+  paused.is = false;
   clock.advance(10_000);
   expect(silences).toEqual([12_000]);
 });

@@ -88,7 +88,7 @@ export class OpenRequests {
     if (client === null || broker.state.sessions.byClientId(client)?.owner) return;
     // The client may have just connected to a node that is ahead of this one.
     await cluster.readBarrier();
-    // The first attempt of a repeat may be what made the device restart.
+    // A retry is admitted although the client is away, because the first attempt may have made the device restart.
     if (
       broker.state.sessions.byClientId(client)?.owner ||
       (key !== undefined && broker.state.knowsKey(topic, key))

@@ -48,7 +48,7 @@ export function chargeRate({ gate }: HttpContext, login: Login, messages: number
 export class PublishGuard {
   readonly #context: HttpContext;
   /** Settles when the last publish that waits on a connection is submitted or refused. */
-  readonly #lines = new WeakMap<Socket, Promise<void>>();
+  readonly #queues = new WeakMap<Socket, Promise<void>>();
 
   constructor(context: HttpContext) {
     this.#context = context;
@@ -58,7 +58,7 @@ export class PublishGuard {
   admitNow({ request, topic, expectedBytes, head }: AskedPublish): Login | undefined {
     const { gate, guard } = this.#context;
     const login = guard.knownLogin(request);
-    if (login === undefined || this.#lines.has(request.socket)) return undefined;
+    if (login === undefined || this.#queues.has(request.socket)) return undefined;
     const rights = gate.rightsOf(login);
     if (!rights.mayWrite(topic) || (head.conditions.length > 0 && !rights.mayRead(topic))) return undefined;
     if (!hasRates(rights.limits)) return login;
@@ -78,13 +78,13 @@ export class PublishGuard {
     refused: (error: unknown) => void,
   ): void {
     const { socket } = asked.request;
-    const turn: Promise<void> = Promise.resolve(this.#lines.get(socket))
+    const turn: Promise<void> = Promise.resolve(this.#queues.get(socket))
       .then(() => (socket.destroyed ? undefined : this.#admit(asked).then(goOn)))
       .catch(refused)
       .finally(() => {
-        if (this.#lines.get(socket) === turn) this.#lines.delete(socket);
+        if (this.#queues.get(socket) === turn) this.#queues.delete(socket);
       });
-    this.#lines.set(socket, turn);
+    this.#queues.set(socket, turn);
   }
 
   /** Just before the submit: a body may take an hour. Throws the refusal. */

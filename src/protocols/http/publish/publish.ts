@@ -238,7 +238,7 @@ export class PublishRoute {
       const length = announcedLength(request) ?? 0;
       const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
       const exchange = exchangeOf(request, response, head, expectedBytes);
-      // A pipelined publish stands in line: the body of the one before it may be unread, and an empty body needs no reading.
+      // A pipelined publish is always queued. With an empty body it could otherwise overtake one whose body is still unread.
       const login =
         response.socket === null || head.requested !== null ? undefined : this.#guard.admitNow(exchange);
       if (login === undefined) this.#readLater(exchange);

@@ -16,7 +16,7 @@ export type BodyTaken = (body: Buffer) => void;
 export type BodyRefused = (reason: unknown) => void;
 
 /** A body may take this long before it counts as slow. */
-const PATIENCE_MS = 10_000;
+const SLOW_AFTER_MS = 10_000;
 
 const EMPTY = Buffer.alloc(0);
 
@@ -154,7 +154,7 @@ export class BodyReader {
   }
 
   /** Counts a complete body until its response closes. Returns false, counting nothing, if there is no room. */
-  hold(user: string, response: ServerResponse, bytes: number): boolean {
+  reserve(user: string, response: ServerResponse, bytes: number): boolean {
     // A user holds no more than is still free, which leaves room for the next user.
     const freeBytes = limits.httpBodyBytesHeldMax - this.#bytesHeld;
     // A destroyed response emits no further `close`.
@@ -227,16 +227,16 @@ export class BodyReader {
     take(first);
   }
 
-  /** The upload to drop: the slowest one older than `PATIENCE_MS`, or else `newest`. */
+  /** The upload to drop: the slowest one older than `SLOW_AFTER_MS`, or else `newest`. */
   #slowest(newest: Upload): Upload {
     const nowMs = this.#clock.monotonicMs();
     let slowest = newest;
-    let leastPace = Number.POSITIVE_INFINITY;
+    let lowestRate = Number.POSITIVE_INFINITY;
     for (const upload of this.#uploads) {
       const ageMs = nowMs - upload.sinceMs;
-      const pace = upload.pieces.length / ageMs;
-      if (ageMs <= PATIENCE_MS || pace >= leastPace) continue;
-      leastPace = pace;
+      const rate = upload.pieces.length / ageMs;
+      if (ageMs <= SLOW_AFTER_MS || rate >= lowestRate) continue;
+      lowestRate = rate;
       slowest = upload;
     }
     return slowest;

@@ -269,7 +269,7 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
   app.addHook("preValidation", async ({ body, raw }, reply) => {
     if (!isLarge(body)) return;
     const { user } = await loginOf(context, raw);
-    if (!context.bodies.hold(user, reply.raw, body.length))
+    if (!context.bodies.reserve(user, reply.raw, body.length))
       throw new JangadaError(
         "overloaded",
         "too many large request bodies wait at this node: try again later",
@@ -333,22 +333,22 @@ function addPublishRoutes(app: FastifyInstance, publish: PublishRoute): void {
   }
 }
 
-/** The responses that stay open, which the edge ends when it stops. */
-type Lasting = Pick<RouteContext, "streams" | "pulls">;
+/** The responses that stay open, which the HTTP server ends when it stops. */
+type OpenResponses = Pick<RouteContext, "streams" | "pulls">;
 
-function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): void {
-  const { broker, clock } = edge;
+function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses): void {
+  const { broker, clock } = http;
   let openApi: string | undefined;
   const shared: Omit<RouteContext, "turns"> = {
-    ...edge,
-    ...lasting,
+    ...http,
+    ...open,
     streamFormats: createStreamFormats(broker),
-    tree: { selections: new Selections(edge.broker.topics, clock), values: new LastValues(edge.broker) },
+    tree: { selections: new Selections(broker.topics, clock), values: new LastValues(broker) },
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
     largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },
-    // The time of an edge's page is mostly the way to its member and back.
-    pastReads: new PastReads(broker, clock, edge.member?.isWorker === false ? limits.httpReadsAtOnce : 1),
+    // An edge reads several pages at once, because each mostly waits for the round trip to its member.
+    pastReads: new PastReads(broker, clock, http.member?.isWorker === false ? limits.httpReadsAtOnce : 1),
     seriesTurns: new RequestQueue(clock, 3 * limits.httpReadsAtOnce, {
       restShare: 0,
       ofOneUser: limits.httpReadsAtOnce,
@@ -358,7 +358,7 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
     openApi: () => (openApi ??= openApiText([...PUBLISHING, ...ROUTES])),
   };
   for (const route of ROUTES) {
-    const member = isPassedOn(route, edge.member) ? edge.member : undefined;
+    const member = isPassedOn(route, http.member) ? http.member : undefined;
     const { atOnce = UNLIMITED, assertRights } = route;
     const context: RouteContext = {
       ...shared,
@@ -405,13 +405,13 @@ function takePublish(
   return isTaken;
 }
 
-export async function buildApp(context: HttpContext, lasting: Lasting): Promise<App> {
+export async function buildApp(context: HttpContext, open: OpenResponses): Promise<App> {
   const app = createApp(context);
   const routes = addRequestHandling(app, context);
   guardRoutes(app, context);
   const publish = new PublishRoute(context);
   addPublishRoutes(app, publish);
-  addRoutes(app, context, lasting);
+  addRoutes(app, context, open);
   for (const path of addPageRoutes(app)) routes.add(["GET", "HEAD"], path);
   await app.ready();
   const problemBeforeRoute = (request: RequestHead): Problem | null =>

@@ -100,12 +100,12 @@ function refuseStalledAndMalformed(
   // Node's timeout covers the whole request, even one that makes progress.
   server.requestTimeout = 0;
   server.keepAliveTimeout = limits.httpKeepAliveMs;
-  const pace = new UploadWatch(clock, requestTimeoutMs);
-  const cancelWatch = pace.watch(() => {
+  const stalls = new UploadWatch(clock, requestTimeoutMs);
+  const cancelWatch = stalls.watch(() => {
     for (const socket of sockets) {
       const response = newest.get(socket);
       if (response === undefined || !isUploading(response)) continue;
-      if (!pace.isStalled(response, socket.bytesRead)) continue;
+      if (!stalls.isStalled(response, socket.bytesRead)) continue;
       if (response.headersSent) socket.destroy();
       else refuse(socket, BODY_STALLED);
     }
@@ -173,8 +173,7 @@ export function trackConnections(server: Server, options: ConnectionOptions): Co
   };
 }
 
-/** Progress checks within one period of patience. */
-const LOOKS_PER_PATIENCE = 6;
+const CHECKS_PER_TIMEOUT = 6;
 
 /** The last point at which a request had made enough progress. */
 interface Mark {
@@ -186,18 +185,18 @@ interface Mark {
 export class UploadWatch {
   readonly #marks = new WeakMap<object, Mark>();
   readonly #clock: Pick<Clock, "every" | "monotonicMs">;
-  readonly #patienceMs: number;
+  readonly #timeoutMs: number;
   readonly #bytesMin: number;
 
-  constructor(clock: Pick<Clock, "every" | "monotonicMs">, patienceMs = limits.httpBodyPatienceMs) {
+  constructor(clock: Pick<Clock, "every" | "monotonicMs">, timeoutMs = limits.httpBodyPatienceMs) {
     this.#clock = clock;
-    this.#patienceMs = patienceMs;
-    this.#bytesMin = (limits.httpBodyBytesPerSecondMin * patienceMs) / 1_000;
+    this.#timeoutMs = timeoutMs;
+    this.#bytesMin = (limits.httpBodyBytesPerSecondMin * timeoutMs) / 1_000;
   }
 
-  /** Calls `look` as often as `isStalled` has to be asked. */
-  watch(look: () => void): Cancel {
-    return this.#clock.every(this.#patienceMs / LOOKS_PER_PATIENCE, look);
+  /** Calls `check` as often as `isStalled` has to be asked. */
+  watch(check: () => void): Cancel {
+    return this.#clock.every(this.#timeoutMs / CHECKS_PER_TIMEOUT, check);
   }
 
   /** Judges the unfinished request of `response` by a count of bytes that grows with its body. */
@@ -205,7 +204,7 @@ export class UploadWatch {
     const nowMs = this.#clock.monotonicMs();
     const mark = this.#marks.get(response);
     if (mark !== undefined && bytes - mark.bytes < this.#bytesMin)
-      return nowMs - mark.atMs >= this.#patienceMs;
+      return nowMs - mark.atMs >= this.#timeoutMs;
     this.#marks.set(response, { bytes, atMs: nowMs });
     return false;
   }

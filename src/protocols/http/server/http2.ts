@@ -258,12 +258,12 @@ export class Http2Connections {
 
   #watchUploads(): Cancel {
     const { clock, metrics, requestTimeoutMs, uploads } = this.#shared;
-    const pace = new UploadWatch(clock, requestTimeoutMs);
-    return pace.watch(() => {
+    const stalls = new UploadWatch(clock, requestTimeoutMs);
+    return stalls.watch(() => {
       for (const response of uploads) {
         const { req } = response;
         if (req.complete) uploads.delete(response);
-        else if (!pace.isStalled(response, req.bytesRead)) continue;
+        else if (!stalls.isStalled(response, req.bytesRead)) continue;
         else if (response.headersSent) response.destroy();
         else {
           metrics.refused(BODY_STALLED.code);

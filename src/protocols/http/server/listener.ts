@@ -1,5 +1,5 @@
 /**
- * The HTTP and HTTPS ports, open from the node's first moment. Until the edge takes over, which may need a majority of
+ * The HTTP and HTTPS ports, open from the node's first moment. Until the HTTP server takes over, which may need a majority of
  * the group, /healthz succeeds and all other requests get `not_ready`.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
@@ -29,7 +29,7 @@ export interface HttpListenerOptions extends ConnectionOptions, TransportOptions
   readonly host: string;
   /** 0 picks a free one. */
   readonly port: number;
-  /** Sockets of all edges. */
+  /** Sockets of all protocol servers. */
   readonly sockets: SocketBudget;
   /** Origins that browsers may call from; "*" for any. */
   readonly corsOrigins: readonly string[];

@@ -8,10 +8,10 @@ import type { Socket } from "node:net";
 import { limits } from "../../../base/limits/limits.js";
 
 /** The requests of a connection behind the one that is being answered. */
-interface Line {
+interface Queue {
   waiting: number;
   /** Waiting requests that have not started. */
-  held: number;
+  deferred: number;
   /** The current request and all waiting ones are publishes. */
   isAllPublishes: boolean;
 }
@@ -23,9 +23,9 @@ function isPublish({ method, url = "" }: IncomingMessage): boolean {
 }
 
 export class Pipeline {
-  readonly #lines = new WeakMap<Socket, Line>();
+  readonly #queues = new WeakMap<Socket, Queue>();
   /** Requests that have not begun, of all connections. */
-  #held = 0;
+  #deferred = 0;
 
   /**
    * Queues a response that has no socket yet; `front` is the previous one. Calls `begin` now or in its turn, unless the
@@ -33,38 +33,38 @@ export class Pipeline {
    */
   enter(response: ServerResponse, front: ServerResponse | undefined, begin: () => void): boolean {
     const { req } = response;
-    const line = this.#lineOf(req.socket);
-    if (line.waiting >= limits.httpPipelinedMax) return false;
-    if (line.waiting === 0) line.isAllPublishes = front !== undefined && isPublish(front.req);
-    line.isAllPublishes = line.isAllPublishes && isPublish(req);
-    const isHeld = !line.isAllPublishes;
-    if (isHeld && this.#held >= limits.httpPipelinedHeldMax) return false;
-    line.waiting += 1;
-    if (isHeld) {
-      line.held += 1;
-      this.#held += 1;
+    const queue = this.#queueOf(req.socket);
+    if (queue.waiting >= limits.httpPipelinedMax) return false;
+    if (queue.waiting === 0) queue.isAllPublishes = front !== undefined && isPublish(front.req);
+    queue.isAllPublishes = queue.isAllPublishes && isPublish(req);
+    const isDeferred = !queue.isAllPublishes;
+    if (isDeferred && this.#deferred >= limits.httpPipelinedHeldMax) return false;
+    queue.waiting += 1;
+    if (isDeferred) {
+      queue.deferred += 1;
+      this.#deferred += 1;
     }
     // Node assigns the socket once the earlier responses are sent.
     response.once("socket", () => {
-      line.waiting -= 1;
-      if (!isHeld) return;
-      line.held -= 1;
-      this.#held -= 1;
+      queue.waiting -= 1;
+      if (!isDeferred) return;
+      queue.deferred -= 1;
+      this.#deferred -= 1;
       begin();
     });
-    if (!isHeld) begin();
+    if (!isDeferred) begin();
     return true;
   }
 
-  #lineOf(socket: Socket): Line {
-    const known = this.#lines.get(socket);
+  #queueOf(socket: Socket): Queue {
+    const known = this.#queues.get(socket);
     if (known !== undefined) return known;
-    const line: Line = { waiting: 0, held: 0, isAllPublishes: true };
-    this.#lines.set(socket, line);
+    const queue: Queue = { waiting: 0, deferred: 0, isAllPublishes: true };
+    this.#queues.set(socket, queue);
     socket.once("close", () => {
-      this.#held -= line.held;
-      line.held = 0;
+      this.#deferred -= queue.deferred;
+      queue.deferred = 0;
     });
-    return line;
+    return queue;
   }
 }

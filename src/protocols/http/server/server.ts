@@ -1,5 +1,5 @@
 /**
- * The HTTP edge: a listener, fastify as the router, and the routes. Publishes and streams leave fastify once they are
+ * The HTTP server: a listener, fastify as the router, and the routes. Publishes and streams leave fastify once they are
  * routed, and work on Node's own request and response.
  */
 import type { IncomingMessage } from "node:http";
@@ -53,7 +53,7 @@ const TOO_MANY_WAIT = problemOf(
   "too many requests on this connection wait for their answers: read some answers before you send more",
 );
 const IS_AN_EDGE = "this is an edge, and only a member feeds edges: name members in --edge-of";
-/** How long answers may take once the edge is told to stop. */
+/** How long answers may take once the HTTP server is told to stop. */
 const STOP_GRACE_MS = 2_000;
 /** The part of it in which requests may still get their replies. */
 const REPLY_GRACE_MS = 1_000;
@@ -193,7 +193,7 @@ class NodeHttpServer implements HttpServer {
   }
 }
 
-/** Makes the edge; nothing listens before `start`, unless the listener that is given does. */
+/** Makes the HTTP server; nothing listens before `start`, unless the listener that is given does. */
 export function createHttpServer(
   options: HttpServerOptions,
   listener: HttpListener = new HttpListener(options),

@@ -138,7 +138,7 @@ export class WebSocketStream extends Duplex {
     this.#end();
   }
 
-  /** Ends the readable side; the MQTT edge then ends the writable side. */
+  /** Ends the readable side; the MQTT server then ends the writable side. */
   #end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;

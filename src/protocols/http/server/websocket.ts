@@ -1,6 +1,6 @@
 /**
  * The WebSocket handshake (RFC 6455, 4.2), at /mqtt or any other path, since clients and proxies differ. Its origin is
- * checked like that of a write, because browsers send no preflight. The MQTT edge gets the resulting stream.
+ * checked like that of a write, because browsers send no preflight. The MQTT server gets the resulting stream.
  */
 import { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";

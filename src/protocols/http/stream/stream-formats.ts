@@ -1,6 +1,6 @@
 /**
  * The three formats of a stream: raw payloads or envelopes as Server-Sent Events (WHATWG HTML, 9.2.5 and 9.2.6), and
- * envelopes as NDJSON. An edge has one encoder for each style, which is the key under which subscribers share a
+ * envelopes as NDJSON. An HTTP server has one encoder for each style, which is the key under which subscribers share a
  * batch's bytes.
  */
 import { isUtf8 } from "node:buffer";
@@ -331,7 +331,7 @@ function kept<Value>(values: Map<string, Value>, key: string, make: () => Value)
   return value;
 }
 
-/** The formats of one edge; ids and the time come from its broker. */
+/** The formats of one HTTP server; ids and the time come from its broker. */
 export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs" | "state">): StreamFormats {
   const writer = new BatchBuffer();
   const encodings = new Map<string, Encoding>();

@@ -1,4 +1,4 @@
-/** All open streams of this edge: opens them, keeps them awake with one timer, lists them, ends them. */
+/** All open streams of this HTTP server: opens them, keeps them awake with one timer, lists them, ends them. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Login } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";

@@ -1,4 +1,4 @@
-/** The surroundings of a delivery: the parts that all clients of an edge share, and the facts of one connection. */
+/** The surroundings of a delivery: the parts that all clients of an MQTT server share, and the facts of one connection. */
 import type { Rights } from "../../../base/access/rights.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
@@ -28,7 +28,7 @@ export interface DeliveryContext extends DeliveryContextOptions {
   readonly progress: ProgressGatherer;
 }
 
-/** One per edge. */
+/** One per MQTT server. */
 export function createDeliveryContext(options: DeliveryContextOptions): DeliveryContext {
   const nowMs = (): number => options.broker.nowMs();
   const { packetIds = PACKET_IDS } = options;

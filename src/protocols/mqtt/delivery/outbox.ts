@@ -8,9 +8,9 @@ import type { Match } from "../../../topics/filter-set.js";
 import { encodeAck } from "../packets/acknowledgement.js";
 import { PacketType } from "../packets/protocol.js";
 import { Reason } from "../packets/reason-codes.js";
+import { CongestionWindow } from "./congestion-window.js";
 import type { DeliveryOptions, Pump } from "./context.js";
 import { ExchangeTable } from "./exchange-table.js";
-import { LineWindow } from "./line-window.js";
 import { type EncodedPublishes, endOfWrite, type PublishEncoder, packetsIn } from "./publish-encoder.js";
 import { type AliasUse, markDuplicate } from "./publish-packet.js";
 import { StreamWindow } from "./stream-window.js";
@@ -31,7 +31,7 @@ export interface Packet {
   readonly expiresAtMs: number;
 }
 
-interface Held {
+interface Queued {
   readonly packet: Packet;
   /** 0 at QoS 0. */
   readonly packetId: number;
@@ -50,11 +50,11 @@ export class Outbox {
   readonly #options: DeliveryOptions;
   readonly #delivery: OutboxOwner;
   /** Made for the first message of QoS 1 or 2. */
-  #line: LineWindow | null = null;
+  #congestion: CongestionWindow | null = null;
   readonly #stream: StreamWindow;
   readonly #aliases: TopicAliases | null;
-  readonly #held: Held[] = [];
-  #heldBytes = 0;
+  readonly #queued: Queued[] = [];
+  #queuedBytes = 0;
   #awaitedReport = 0;
   #committedReport = 0;
   /** For the next write: head and payload of each packet. */
@@ -79,21 +79,23 @@ export class Outbox {
 
   get isWritable(): boolean {
     const { bytesMax } = this.#stream;
-    return this.isOpen && this.#options.outlet.backlogBytes < bytesMax && this.#heldBytes < bytesMax;
+    return this.isOpen && this.#options.outlet.backlogBytes < bytesMax && this.#queuedBytes < bytesMax;
   }
 
   /** How many more messages of QoS 1 and 2 fit; 0 or less when the client has to acknowledge first. */
   get room(): number {
-    return this.#window - this.#held.length;
+    return this.#window - this.#queued.length;
   }
 
   get unacknowledged(): number {
-    return Math.min(this.#options.receiveMax, limits.inflightMax) - this.table.free + this.#held.length;
+    return Math.min(this.#options.receiveMax, limits.inflightMax) - this.table.free + this.#queued.length;
   }
 
   /** Whether `writeShared` may be called. */
   get takesSharedBytes(): boolean {
-    return this.#aliases === null && this.#held.length === 0 && this.#awaitedReport <= this.#committedReport;
+    return (
+      this.#aliases === null && this.#queued.length === 0 && this.#awaitedReport <= this.#committedReport
+    );
   }
 
   /** The packet for this client, to be added next; `null`, and counted, when it is larger than the client takes (MQTT-3.1.2-24). */
@@ -101,7 +103,7 @@ export class Outbox {
     const { packetBytesMax, context } = this.#options;
     const retain = isRetained || (message.retain && match.retainAsPublished);
     const mayExpire =
-      message.expiresAtMs !== 0 && (this.#held.length > 0 || this.#mustWait(packetId, this.#awaitedReport));
+      message.expiresAtMs !== 0 && (this.#queued.length > 0 || this.#mustWait(packetId, this.#awaitedReport));
     const expiresAtMs = mayExpire ? message.expiresAtMs : 0;
     // Later packets would rely on the alias of one that is never sent.
     const alias = mayExpire ? null : (this.#aliases?.use(message.topic.name) ?? null);
@@ -122,8 +124,8 @@ export class Outbox {
   /** A PUBLISH whose exchange is in the table, or with `packetId` 0 one of QoS 0. */
   add(packet: Packet, packetId: number, again: boolean): void {
     if (again && packetId !== 0) markDuplicate(packet.head);
-    this.#held.push({ packet, packetId, report: this.#awaitedReport });
-    this.#heldBytes += packet.length;
+    this.#queued.push({ packet, packetId, report: this.#awaitedReport });
+    this.#queuedBytes += packet.length;
     this.#letGo();
   }
 
@@ -154,7 +156,7 @@ export class Outbox {
 
   /** PUBACK or PUBREC came. */
   acknowledged(packetId: number): void {
-    this.#line?.acknowledged(packetId);
+    this.#congestion?.acknowledged(packetId);
   }
 
   /** PUBREL goes out with the next `flush`. */
@@ -178,17 +180,17 @@ export class Outbox {
 
   close(): void {
     this.#isClosed = true;
-    this.#held.length = 0;
-    this.#line?.close();
+    this.#queued.length = 0;
+    this.#congestion?.close();
   }
 
   get #window(): number {
-    return this.#line?.isOpen === false ? 0 : this.table.free;
+    return this.#congestion?.isOpen === false ? 0 : this.table.free;
   }
 
-  #ensureLine(): LineWindow {
-    this.#line ??= new LineWindow(this.#options.context.clock, this.table, this.#delivery);
-    return this.#line;
+  #ensureCongestion(): CongestionWindow {
+    this.#congestion ??= new CongestionWindow(this.#options.context.clock, this.table, this.#delivery);
+    return this.#congestion;
   }
 
   #mustWait(packetId: number, report: number): boolean {
@@ -197,11 +199,11 @@ export class Outbox {
   }
 
   #letGo(): void {
-    for (let first = this.#held[0]; first !== undefined; first = this.#held[0]) {
+    for (let first = this.#queued[0]; first !== undefined; first = this.#queued[0]) {
       const { packet, packetId, report } = first;
       if (this.#mustWait(packetId, report)) return;
-      this.#held.shift();
-      this.#heldBytes -= packet.length;
+      this.#queued.shift();
+      this.#queuedBytes -= packet.length;
       // The wait for a commit may have lasted a whole election.
       if (packet.expiresAtMs !== 0 && packet.expiresAtMs <= this.#options.context.broker.nowMs()) {
         if (packetId !== 0) this.#delivery.expired(packetId);
@@ -209,7 +211,7 @@ export class Outbox {
       }
       if (packetId !== 0) {
         this.table.sent(packetId, packet.length);
-        this.#ensureLine().sent(packetId);
+        this.#ensureCongestion().sent(packetId);
       }
       this.#gathered.push(packet.head, packet.payload);
       this.#gatheredBytes += packet.length;
@@ -221,15 +223,15 @@ export class Outbox {
   #openShared({ ends, indexes, ids, positions, qos }: EncodedPublishes, first: number, end: number): number {
     if (first === indexes.length) return first;
     const { table } = this;
-    const line = this.#ensureLine();
+    const congestion = this.#ensureCongestion();
     const last = Math.min(indexes.length, first + table.free, first + limits.unsettledMax - table.size);
     for (let i = first; i < last; i += 1) {
       const index = indexes[i] ?? 0;
-      if (index >= end || !line.isOpen) return i;
+      if (index >= end || !congestion.isOpen) return i;
       const packetId = ids[i] ?? 0;
       const bytes = (ends[index] ?? 0) - (ends[index - 1] ?? 0);
       if (!table.openLive(packetId, positions[i] ?? 0, qos[i] === 1 ? 1 : 2, bytes)) return i;
-      line.sent(packetId);
+      congestion.sent(packetId);
     }
     return Math.max(first, last);
   }

@@ -58,7 +58,7 @@ export class ShareWindow {
     return wasFull || this.#unreported >= REPORTED_PART * this.size;
   }
 
-  /** Resizes the window by the client's pace. A short measurement needs more than a window of messages, since long jobs may end together. */
+  /** Resizes the window by the client's rate. A short measurement needs more than a window of messages, since long jobs may end together. */
   beforeReport(): void {
     this.#unreported = 0;
     if (this.#sizeMin === SIZE_MAX) return;

@@ -1,6 +1,6 @@
 /**
  * Messages of shares that the state machine gave to this client (MQTT 5.0, 4.8.2). Each share keeps the order in which it gave them. In its
- * turn a share sends as many as there is room for, and then goes to the end of the line; one that could send nothing keeps its place.
+ * turn a share sends as many as there is room for, and then goes to the end of the queue; one that could send nothing keeps its place.
  */
 import { limits } from "../../../base/limits/limits.js";
 import { itemsBeyond, type SharedItem, type StoredMessage } from "../../../state-machine/effects.js";
@@ -19,7 +19,7 @@ interface Share {
   readonly window: ShareWindow;
   terms: Terms;
   waiting: SharedItem[];
-  /** How many turns the client's own subscriptions had had when the share went to the end of the line. */
+  /** How many turns the client's own subscriptions had had when the share went to the end of the queue. */
   ownTurns: number;
   /** Its next message, if that had to be read from the disk. */
   fetched: { readonly position: number; readonly message: StoredMessage | null } | null;
@@ -41,7 +41,7 @@ export class SharedSource {
   readonly #windows: ShareWindows;
   readonly #shares = new Map<number, Share>();
   /** The shares with waiting messages, in the order of their turns. */
-  #line: Share[] = [];
+  #queue: Share[] = [];
   /** Waiting messages of all shares. */
   #count = 0;
   #isFetching = false;
@@ -61,7 +61,7 @@ export class SharedSource {
 
   /** A message waits that an earlier connection may have sent. */
   get isResuming(): boolean {
-    return this.#line.some(({ waiting }) => waiting.some(({ again }) => again));
+    return this.#queue.some(({ waiting }) => waiting.some(({ again }) => again));
   }
 
   /** Messages of the in-flight table go first, since they have their identifiers. Items from an earlier `add` are kept if the state lacks them (QoS 0). */
@@ -69,8 +69,8 @@ export class SharedSource {
     const { shared } = session;
     const isPersisted = ({ source, position }: SharedItem): boolean =>
       this.#sender.exchanges.reporter.progressOf(source).persistedAt(position) !== undefined;
-    const early = this.#line.flatMap(({ waiting }) => waiting);
-    for (const share of this.#line) this.#keep(share, []);
+    const early = this.#queue.flatMap(({ waiting }) => waiting);
+    for (const share of this.#queue) this.#keep(share, []);
     this.changed(session);
     for (const { source, received } of shared) if (received) this.#windows.of(source).given();
     const given = shared.filter(({ received }) => !received);
@@ -83,8 +83,8 @@ export class SharedSource {
     const { reporter } = this.#sender.exchanges;
     this.#learnTerms(session);
     const sources = new Set(session.subscriptions.map(({ source }) => source));
-    for (const share of this.#line) if (!sources.has(share.source)) this.#leave(share);
-    for (const { source } of [...this.#line, ...session.memberships]) sources.add(source);
+    for (const share of this.#queue) if (!sources.has(share.source)) this.#leave(share);
+    for (const { source } of [...this.#queue, ...session.memberships]) sources.add(source);
     for (const source of this.#shares.keys()) if (!sources.has(source)) this.#shares.delete(source);
     this.#windows.keepOnly(sources);
     // A new member gets one message until its window is reported.
@@ -100,7 +100,7 @@ export class SharedSource {
       // The SUBSCRIBE may be in the same log entry.
       if (!this.#shares.has(item.source)) this.#learnTerms(presentSession(this.#options));
       const share = this.#shareOf(item.source);
-      if (share.waiting.length === 0) this.#lineUp(share, ownTurns);
+      if (share.waiting.length === 0) this.#enqueue(share, ownTurns);
       if (item.qos > 0) share.window.given();
       share.waiting.push(item);
       this.#count += 1;
@@ -132,20 +132,20 @@ export class SharedSource {
   /** At one head the machine serves shares in the order of their numbers. */
   get #oldest(): Share | undefined {
     const asOf = ({ waiting }: Share): number => waiting[0]?.asOf ?? ANY;
-    let oldest = this.#line[0];
-    for (const share of this.#line)
+    let oldest = this.#queue[0];
+    for (const share of this.#queue)
       if (oldest !== undefined && (asOf(share) - asOf(oldest) || share.source - oldest.source) < 0)
         oldest = share;
     return oldest;
   }
 
   #takeTurns(ownTurnsMax: number, ownTurns: number, asOfMax: number): void {
-    const line = this.#line;
+    const queue = this.#queue;
     let at = 0;
-    for (let share = line[at]; share !== undefined; share = line[at]) {
+    for (let share = queue[at]; share !== undefined; share = queue[at]) {
       if (share.ownTurns <= ownTurnsMax && this.#takeTurn(share, asOfMax)) {
-        line.splice(at, 1);
-        if (share.waiting.length > 0) this.#lineUp(share, ownTurns);
+        queue.splice(at, 1);
+        if (share.waiting.length > 0) this.#enqueue(share, ownTurns);
       } else at += 1;
     }
   }
@@ -217,12 +217,12 @@ export class SharedSource {
     share.waiting = waiting;
     if (waiting.length > 0) return;
     share.fetched = null;
-    this.#line = this.#line.filter((it) => it !== share);
+    this.#queue = this.#queue.filter((it) => it !== share);
   }
 
-  #lineUp(share: Share, ownTurns: number): void {
+  #enqueue(share: Share, ownTurns: number): void {
     share.ownTurns = ownTurns;
-    this.#line.push(share);
+    this.#queue.push(share);
   }
 
   #shareOf(source: number): Share {

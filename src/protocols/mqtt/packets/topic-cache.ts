@@ -1,5 +1,5 @@
 /**
- * Validated topic names by their bytes, shared by all connections of an edge. Publishers repeat the same few topics, so this saves validating
+ * Validated topic names by their bytes, shared by all connections of an MQTT server. Publishers repeat the same few topics, so this saves validating
  * and decoding each time.
  */
 import { isUtf8 } from "node:buffer";

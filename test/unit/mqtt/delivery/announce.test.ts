@@ -7,9 +7,9 @@ import { FilterSet } from "../../../../src/topics/filter-set.js";
 import { Replicated, TestNode } from "./support/node.js";
 import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
 
-let edge: TestServer;
+let server: TestServer;
 beforeEach(() => {
-  edge = new TestServer(new TestNode(new Replicated()));
+  server = new TestServer(new TestNode(new Replicated()));
 });
 
 const message = (name: string, text: string): StoredMessage => ({
@@ -27,7 +27,7 @@ const message = (name: string, text: string): StoredMessage => ({
 });
 const MESSAGES = [message("$SYS/a", "1"), message("$SYS/b", "2")];
 const all = (change: object = {}) => new FilterSet([{ filter: "$SYS/#", qos: 2, ...change }]);
-const peer = (options: ConnectOptions = {}): Peer => new Peer(edge, { isKept: false, ...options });
+const peer = (options: ConnectOptions = {}): Peer => new Peer(server, { isKept: false, ...options });
 
 it("goes at QoS 0, with RETAIN when it is retained or published so", () => {
   const client = peer();
@@ -67,10 +67,10 @@ it("is dropped, and counted, for a client that is slow or takes only less", () =
   const slow = peer({ clientId: "slow" });
   slow.wire.backlogBytes = limits.subscriberBufferBytesMax;
   slow.delivery.announce(MESSAGES, all(), true);
-  expect([slow.wire.take(), edge.metrics.of("dropped slow_watcher")]).toEqual([[], 2]);
+  expect([slow.wire.take(), server.metrics.of("dropped slow_watcher")]).toEqual([[], 2]);
   const narrow = peer({ clientId: "narrow", packetBytesMax: 10 });
   narrow.delivery.announce(MESSAGES, all(), true);
-  expect([narrow.wire.take(), edge.metrics.of("dropped packet_too_large")]).toEqual([[], 2]);
+  expect([narrow.wire.take(), server.metrics.of("dropped packet_too_large")]).toEqual([[], 2]);
 });
 
 it("is not sent any more when the connection is over", () => {

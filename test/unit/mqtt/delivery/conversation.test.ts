@@ -5,14 +5,14 @@ import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
 import { options } from "./support/session.js";
 
 let node: TestNode;
-let edge: TestServer;
+let server: TestServer;
 
 beforeEach(() => {
   node = new TestNode(new Replicated());
-  edge = new TestServer(node);
+  server = new TestServer(node);
 });
 
-const connect = (more: ConnectOptions = {}): Peer => new Peer(edge, more);
+const connect = (more: ConnectOptions = {}): Peer => new Peer(server, more);
 
 describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $isKept", ({ isKept }) => {
   test("the QoS of a delivery is the lower of the message's and the subscription's", () => {
@@ -177,7 +177,7 @@ describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $i
     node.publish("a", { payload: Buffer.alloc(6) });
     node.publish("a");
     expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1", "PUBLISH a m3 q1 id=3"]);
-    expect(edge.metrics.of("dropped packet_too_large")).toBe(1);
+    expect(server.metrics.of("dropped packet_too_large")).toBe(1);
   });
 
   test("topic aliases: the name once, as many as the client allows (MQTT 5.0, 3.3.2.3.4)", () => {
@@ -196,7 +196,7 @@ describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $i
     peer.subscribe(options("a", 1));
     for (const payload of ["m1", "five5", "longer"]) node.publish("a", { payload: Buffer.from(payload) });
     expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1 topicAlias=1", "PUBLISH a five5 q1 id=2"]);
-    expect(edge.metrics.of("dropped packet_too_large")).toBe(1);
+    expect(server.metrics.of("dropped packet_too_large")).toBe(1);
   });
 
   test("while the socket is full nothing is sent, and nothing is lost", () => {

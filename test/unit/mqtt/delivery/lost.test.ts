@@ -43,6 +43,6 @@ test("only its own subscriptions are asked about: shares lose for all their memb
   expect(asked).toEqual(["b"]);
 });
 
-test("the edge's part and a client's part can be made", () => {
+test("the server's part and a client's part can be made", () => {
   expect([typeof createDeliveryContext, typeof Delivery]).toEqual(["function", "function"]);
 });

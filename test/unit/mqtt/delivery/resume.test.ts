@@ -48,7 +48,7 @@ describe("after an orderly end", () => {
     nodes.node.publish("a");
     const after = nodes.connect();
     expect(after.receive()).toEqual(["PUBLISH a m4 q1 id=4"]);
-    expect(nodes.edge.metrics.of("dropped offline")).toBe(2);
+    expect(nodes.server.metrics.of("dropped offline")).toBe(2);
     nodes.node.publish("a", { qos: 0 });
     expect(after.receive()).toEqual(["PUBLISH a m5 q0"]);
   });
@@ -63,7 +63,7 @@ describe("after an orderly end", () => {
     nodes.node.publish("a", { qos: 0, count: 3 });
     before.disconnect();
     expect(nodes.connect().receive()).toEqual(["PUBLISH a m1 q1 id=1 dup"]);
-    expect(nodes.edge.metrics.of("dropped offline")).toBe(3);
+    expect(nodes.server.metrics.of("dropped offline")).toBe(3);
   });
 
   test("a session that is not kept begins with nothing", () => {
@@ -176,7 +176,7 @@ describe("after the death of its node", () => {
     before.receive();
     nodes.die();
     expect(nodes.connect({ packetBytesMax: 30 }).receive()).toEqual(["PUBREL 1"]);
-    expect(nodes.edge.metrics.of("dropped packet_too_large")).toBe(1);
+    expect(nodes.server.metrics.of("dropped packet_too_large")).toBe(1);
   });
 });
 
@@ -312,5 +312,5 @@ test("a gap is counted, and the session goes on behind it", () => {
   nodes.node.publish("a", { count: 5 });
   nodes.state.store.trim(1, 3);
   expect(nodes.connect().receive()).toEqual(["PUBLISH a m4 q1 id=4", "PUBLISH a m5 q1 id=5"]);
-  expect(nodes.edge.metrics.of("dropped trimmed")).toBe(3);
+  expect(nodes.server.metrics.of("dropped trimmed")).toBe(3);
 });

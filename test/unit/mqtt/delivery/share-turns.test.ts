@@ -9,12 +9,12 @@ import { options } from "./support/session.js";
 
 let state: Replicated;
 let node: TestNode;
-let edge: TestServer;
+let server: TestServer;
 
 function begin(behaviour?: number): void {
   state = new Replicated(behaviour);
   node = new TestNode(state);
-  edge = new TestServer(node);
+  server = new TestServer(node);
 }
 
 beforeEach(() => begin());
@@ -30,7 +30,7 @@ class Worker extends Peer {
   readonly #open: { readonly id: number; readonly qos: number }[] = [];
 
   constructor(clientId: string, more: ConnectOptions, ...subscriptions: ReturnType<typeof options>[]) {
-    super(edge, { clientId, ...more });
+    super(server, { clientId, ...more });
     this.subscribe(...subscriptions);
     this.read();
   }

@@ -7,15 +7,15 @@ import { options } from "./support/session.js";
 
 let state: Replicated;
 let node: TestNode;
-let edge: TestServer;
+let server: TestServer;
 
 beforeEach(() => {
   state = new Replicated();
   node = new TestNode(state);
-  edge = new TestServer(node);
+  server = new TestServer(node);
 });
 
-const member = (clientId: string, more: ConnectOptions = {}): Peer => new Peer(edge, { clientId, ...more });
+const member = (clientId: string, more: ConnectOptions = {}): Peer => new Peer(server, { clientId, ...more });
 
 const share = (filter: string, qos: 0 | 1 | 2, more = {}) => options(filter, qos, { share: "s", ...more });
 
@@ -69,7 +69,7 @@ test("QoS 2: PUBREL when PUBREC is committed; it goes on at another node", () =>
   expect(before.receive()).toEqual(["PUBREL 2"]);
   node.die();
   node = new TestNode(state);
-  edge = new TestServer(node);
+  server = new TestServer(node);
   const after = member("one");
   expect(after.receive()).toEqual(["PUBREL 2", "PUBLISH a m1 q2 id=1 dup"]);
   after.pubcomp(2);
@@ -150,7 +150,7 @@ test("of QoS 0 only so many wait for a slow member, and what is dropped is count
   peer.wire.backlogBytes = 0;
   peer.delivery.pump();
   expect(peer.receive()).toHaveLength(limits.sharedWaitingMax);
-  expect(edge.metrics.of("dropped slow_member")).toBe(3);
+  expect(server.metrics.of("dropped slow_member")).toBe(3);
 });
 
 test("a message that comes by a share and by a subscription of its own comes twice, under two identifiers", () => {

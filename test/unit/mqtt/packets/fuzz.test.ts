@@ -25,7 +25,7 @@ function decode(level: Level, first: number, chunk: Buffer, start: number, end: 
     }
     case PacketType.Publish: {
       const read = readPublish(level, first, chunk, start, end);
-      // Edges trust what they let in.
+      // The server does not validate a decoded packet again.
       readMessageProperties(read.properties);
       return read;
     }

@@ -44,7 +44,7 @@ export class World {
   readonly unit: () => number;
   readonly clients: Client[];
   node: TestNode;
-  edge: TestServer;
+  server: TestServer;
   isCalm = false;
   deaths = 0;
   /** By position: what was published, and with what QoS. */
@@ -60,7 +60,7 @@ export class World {
     this.state = new Replicated(this.pick([2, 3, 3]));
     this.replaced = REPLACED.slice(0, isNarrow ? REPLACED.length : 3);
     this.node = this.#start();
-    this.edge = new TestServer(this.node, this.packetIds);
+    this.server = new TestServer(this.node, this.packetIds);
     this.clients = ["c", "d"].map((id) => new Client(this, id));
     for (const topic of [...RETAINED, ...this.replaced]) this.publish(topic, true);
     for (const client of this.clients) client.connect();
@@ -112,7 +112,7 @@ export class World {
     for (const client of this.clients) client.lost();
     this.node.die(this.below(this.node.pending.length + 1));
     this.node = this.#start();
-    this.edge = new TestServer(this.node, this.packetIds);
+    this.server = new TestServer(this.node, this.packetIds);
   }
 
   turn(): void {
@@ -222,7 +222,7 @@ export class Client {
     this.#open = new Map();
     this.#acks = [];
     this.#hasRepeated = false;
-    this.#peer = new Peer(world.edge, {
+    this.#peer = new Peer(world.server, {
       clientId: this.id,
       receiveMax: this.#receiveMax,
       topicAliasMax: world.pick([0, 0, 2]),

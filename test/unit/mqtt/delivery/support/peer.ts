@@ -57,7 +57,7 @@ export class Wire {
   }
 }
 
-/** The edge of a node, as far as delivery needs it. */
+/** The server of a node, as far as delivery needs it. */
 export class TestServer {
   readonly node: TestNode;
   readonly metrics = new CountingMetrics();
@@ -93,9 +93,9 @@ export class Peer {
   readonly failures: unknown[] = [];
   readonly #filters = new Map<string, SubscriptionOptions>();
 
-  constructor(edge: TestServer, options: ConnectOptions = {}) {
+  constructor(server: TestServer, options: ConnectOptions = {}) {
     const { level = 5, clientId = "c", isKept = true, cleanStart = false } = options;
-    this.node = edge.node;
+    this.node = server.node;
     this.wire = new Wire(level);
     const opened = this.node.perform({
       kind: "open-session",
@@ -109,7 +109,7 @@ export class Peer {
     const session = this.state;
     this.delivery = new Delivery({
       access: { rights: ALL_RIGHTS },
-      context: edge.context,
+      context: server.context,
       outlet: this.wire,
       level,
       session: { ...this.session, isKept: session.isKept },
@@ -134,7 +134,7 @@ export class Peer {
     return session;
   }
 
-  /** As the edge does it for either kind of session. */
+  /** As the server does it for either kind of session. */
   subscribe(...subscriptions: SubscriptionOptions[]): void {
     const own = subscriptions.filter(({ share }) => share === "");
     if (this.state.isKept || own.length < subscriptions.length) {

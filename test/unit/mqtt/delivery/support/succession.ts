@@ -6,23 +6,23 @@ import { type ConnectOptions, Peer, TestServer } from "./peer.js";
 export class Succession {
   readonly state: Replicated;
   node: TestNode;
-  edge: TestServer;
+  server: TestServer;
 
   constructor(behaviour?: number) {
     this.state = new Replicated(behaviour);
     this.node = new TestNode(this.state);
-    this.edge = new TestServer(this.node);
+    this.server = new TestServer(this.node);
   }
 
   connect(options: ConnectOptions = {}): Peer {
-    return new Peer(this.edge, options);
+    return new Peer(this.server, options);
   }
 
   /** The node dies with what it had not committed; another goes on. */
   die(): void {
     this.node.die();
     this.node = new TestNode(this.state);
-    this.edge = new TestServer(this.node);
+    this.server = new TestServer(this.node);
   }
 
   /** Until what was acknowledged is committed. */

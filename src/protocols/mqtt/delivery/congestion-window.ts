@@ -7,7 +7,7 @@ import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { Pump } from "./context.js";
 import type { ExchangeTable } from "./exchange-table.js";
 
-/** A message whose acknowledgement measures the line's speed. There is one at a time, to save clock reads. */
+/** A message whose acknowledgement measures the network's speed. There is one at a time, to save clock reads. */
 interface Probe {
   readonly id: number;
   /** Unacknowledged bytes when the probe was sent. */
@@ -26,7 +26,7 @@ interface RateSample {
 /** The largest factor of one step: a few acknowledgements may arrive together by chance. */
 const GROWTH_MAX = 8;
 
-export class LineWindow {
+export class CongestionWindow {
   readonly #clock: Clock;
   readonly #exchanges: ExchangeTable;
   readonly #delivery: Pump;
@@ -72,7 +72,7 @@ export class LineWindow {
     const nowMs = this.#clock.monotonicMs();
     if (probe.id === id) {
       this.#probe = null;
-      this.#judge({ bytes: probe.bytes, ms: nowMs - probe.sinceMs });
+      this.#resize({ bytes: probe.bytes, ms: nowMs - probe.sinceMs });
     } else {
       probe.sinceMs = nowMs;
       probe.hasMoved = true;
@@ -84,7 +84,7 @@ export class LineWindow {
   }
 
   /** Resizes the window to the bytes that the client acknowledges within the allowed time. */
-  #judge(sample: RateSample): void {
+  #resize(sample: RateSample): void {
     const { bytes, ms } = sample;
     const wasFull = this.#wasFull;
     this.#wasFull = false;
@@ -116,7 +116,7 @@ export class LineWindow {
 }
 
 /**
- * The client is slow, and not the line, if a quarter of the bytes takes nearly as long. Without this test a worker that acknowledges after
+ * The client is slow, and not the network, if a quarter of the bytes takes nearly as long. Without this test a worker that acknowledges after
  * each job would get ever fewer jobs.
  */
 function isClientDelay(sample: RateSample, before: RateSample): boolean {

@@ -1,6 +1,6 @@
 /**
  * Connections that wait for a turn: the oldest goes first while the wait is short, and the newest when it is long. A client gives up after a
- * while and dials again. In a long line the oldest is always about to give up, so its turn would be wasted, and so would every other.
+ * while and dials again. In a long queue the oldest is always about to give up, so its turn would be wasted, and so would every other.
  */
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
@@ -9,7 +9,7 @@ type Turn = () => void;
 /** Clients allow 10 to 30 s for a connection. */
 const SHORT_WAIT_MS = 3_000;
 
-export class WaitingLine {
+export class AdaptiveLifo {
   readonly #clock: Clock;
   /** With the time of arrival, oldest first. */
   readonly #waiting = new Map<Turn, number>();
