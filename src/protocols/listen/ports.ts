@@ -126,20 +126,13 @@ export class Ports {
   }
 
   /** One line a minute for each code, whatever the address: a public port is scanned from many. */
-  #warn(code: Failure, address: string | undefined, cause?: string): void {
-    this.#log.warn(
-      code,
-      { edge: this.#options.name.toLowerCase(), code, address, cause },
-      TRANSPORT_ERRORS[code].text,
-    );
-    this.#note(code, address, cause);
-  }
-
-  #note(code: string, address = "?", detail?: string): void {
+  #warn(code: Failure | "too_many_connections", address: string | undefined, cause?: string): void {
     const edge = this.#options.name === "MQTT" ? "mqtt" : "http";
+    const text = code === "too_many_connections" ? "connection refused" : TRANSPORT_ERRORS[code].text;
+    this.#log.warn(code, { edge, code, address, cause }, text);
     this.#options.clientEvents?.noteNameless(
-      { edge, user: "", address },
-      { kind: "connect_refused", code, detail },
+      { edge, user: "", address: address ?? "?" },
+      { kind: "connect_refused", code, detail: cause },
     );
   }
 
@@ -188,9 +181,7 @@ export class Ports {
     if (this.#open >= socketsMax || !sockets.take()) {
       const code = "too_many_connections";
       metrics.refused(code);
-      const facts = { edge: this.#options.name.toLowerCase(), code, address: socket.remoteAddress };
-      this.#log.warn(code, facts, "connection refused");
-      this.#note(code, socket.remoteAddress);
+      this.#warn(code, socket.remoteAddress);
       socket.destroy();
       return;
     }

@@ -237,10 +237,10 @@ export class Client
         this.publisher.release(bytes, start, end);
         break;
       case PacketType.Subscribe:
-        handleSubscribe(this, bytes, start, end);
+        this.subscriptions.handleOrQueue(handleSubscribe, bytes, start, end);
         break;
       case PacketType.Unsubscribe:
-        handleUnsubscribe(this, bytes, start, end);
+        this.subscriptions.handleOrQueue(handleUnsubscribe, bytes, start, end);
         break;
       case PacketType.Pingreq:
         // MQTT-3.12.4-1

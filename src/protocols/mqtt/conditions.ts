@@ -1,6 +1,6 @@
 /** The user properties by which a client of MQTT 5 makes a retained publish conditional, and asks for versions. */
 
-import { JangadaError } from "../../base/errors.js";
+import { invalid, JangadaError } from "../../base/errors.js";
 import type { VersionCondition } from "../../state-machine/command.js";
 import { buildMessageProperties, readMessageProperties } from "../../state-machine/message-properties.js";
 import { conditionOf, EMPTY_LOCK, isGuardName, ownNameOf } from "../version-rules.js";
@@ -63,7 +63,7 @@ function assertNoUnknownCondition(key: string, isConditional: boolean): void {
   const name = ownNameOf(key) ?? "";
   const refuse = (remedy: string): never => {
     const cause = `the user property ${JSON.stringify(key.slice(0, 40))} is unknown, so nothing was published`;
-    throw new JangadaError("invalid_request", `${cause}: ${remedy}`);
+    throw invalid(`${cause}: ${remedy}`);
   };
   if (isGuardName(name)) refuse("the conditions of a publish are jangada-if-match and jangada-if-none-match");
   if (isConditional && /^(?:expires|expiry|ttl)$/i.test(name))

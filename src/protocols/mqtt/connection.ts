@@ -258,6 +258,14 @@ export class Connection {
     }
   }
 
+  /** As `attempt`, for a packet that had to wait and so has missed the `afterRead` of its chunk. */
+  finishPacket(task: () => void): void {
+    this.attempt(() => {
+      task();
+      if (this.#isOpen) this.#handler.afterRead?.();
+    });
+  }
+
   /** Buffered packets are still handled after the input ends: the last may be a DISCONNECT that discards the will (MQTT-3.14.4-3). */
   #endInput(): void {
     this.#hasInputEnded = true;

@@ -1,6 +1,6 @@
 /** Reads a publish to `$delayed/SECONDS/topic`, which is published to `topic` after so many seconds. */
 
-import { ERROR_CODES, JangadaError } from "../../base/errors.js";
+import { ERROR_CODES, invalid, JangadaError } from "../../base/errors.js";
 import type { Random } from "../../base/runtime/random.js";
 import { isTopicName } from "../../base/topic-names/topic-name.js";
 import type { Warn } from "../../config/units.js";
@@ -70,7 +70,7 @@ export function timingOf(
   const label = (name: string): string => `the user property jangada-${name}`;
   const option = (name: string): string | undefined => {
     const [first, second] = userProperties.filter(([other]) => other === `jangada-${name}`);
-    if (second !== undefined) throw new JangadaError("invalid_request", `${label(name)} is given once`);
+    if (second !== undefined) throw invalid(`${label(name)} is given once`);
     return first?.[1];
   };
   try {

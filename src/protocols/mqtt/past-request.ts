@@ -1,6 +1,6 @@
 /** The stored messages that a SUBSCRIBE asks for by the user properties `jangada-last` and `jangada-since`, and what its SUBACK says of them. */
 
-import { ERROR_CODES, type ErrorCode, JangadaError } from "../../base/errors.js";
+import { ERROR_CODES, type ErrorCode, invalid, JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Warn } from "../../config/units.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
@@ -103,8 +103,5 @@ export function withRetainedOnce(asked: SubscriptionOptions | null): Subscriptio
 function lastOf(text: string | undefined): number {
   if (text === undefined) return Number.POSITIVE_INFINITY;
   if (/^\d+$/.test(text) && Number(text) <= limits.lastMax) return Number(text);
-  throw new JangadaError(
-    "invalid_request",
-    `${named("last")} is a whole number from 0 to ${limits.lastMax}; jangada-since has no limit`,
-  );
+  throw invalid(`${named("last")} is a whole number from 0 to ${limits.lastMax}; jangada-since has no limit`);
 }

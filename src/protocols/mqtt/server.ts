@@ -32,21 +32,9 @@ export type { MqttServerOptions } from "./context.js";
 /** Detects dead clients that have switched the MQTT keep-alive off. */
 const TCP_KEEP_ALIVE_MS = 60_000;
 
-export interface MqttServer extends ProtocolServer {
-  /** Disconnects all clients, and refers them to another node. */
-  sendAway(reason: string): void;
-  /**
-   * Serves MQTT on a stream accepted elsewhere, such as a WebSocket; `address` is the client's. Above the connection limit the stream is
-   * destroyed. The MQTT server ends the stream, and the caller counts its socket.
-   */
-  attach(stream: Duplex, address: string, channel?: Channel): void;
-  /** `host:port` of the TLS port, after `start`. */
-  readonly secureAddress: string | null;
-}
-
 /** Builds the MQTT server; nothing listens before `start`. */
 export function createMqttServer(options: MqttServerOptions): MqttServer {
-  return new NodeMqttServer(options);
+  return new MqttServer(options);
 }
 
 function admissionsOf(context: ServerContext): Admissions | undefined {
@@ -54,7 +42,7 @@ function admissionsOf(context: ServerContext): Admissions | undefined {
   return perSecond === null ? undefined : createAdmissions({ clock, log, perSecond });
 }
 
-class NodeMqttServer implements MqttServer, SessionListener {
+export class MqttServer implements ProtocolServer, SessionListener {
   readonly #context: ClientContext;
   readonly #ports: Ports;
   readonly #connections = new Set<Connection>();
@@ -126,6 +114,7 @@ class NodeMqttServer implements MqttServer, SessionListener {
     });
   }
 
+  /** `host:port` of the TLS port, after `start`. */
   get secureAddress(): string | null {
     const { secure } = this.#ports;
     return secure && joinPeer(secure);
@@ -158,6 +147,10 @@ class NodeMqttServer implements MqttServer, SessionListener {
     await this.#context.closer.settled(limits.sessionsCloseMs);
   }
 
+  /**
+   * Serves MQTT on a stream accepted elsewhere, such as a WebSocket; `address` is the client's. Above the connection limit the stream is
+   * destroyed. The MQTT server ends the stream, and the caller counts its socket.
+   */
   attach(stream: Duplex, address: string, channel: Channel = PLAIN): void {
     const context = this.#context;
     if (this.#isFull()) {
@@ -187,6 +180,7 @@ class NodeMqttServer implements MqttServer, SessionListener {
     return client !== undefined;
   }
 
+  /** Disconnects all clients, and refers them to another node. */
   sendAway(reason: string): void {
     for (const connection of [...this.#connections]) connection.refuse("not_ready", reason);
   }

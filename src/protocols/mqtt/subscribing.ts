@@ -42,10 +42,6 @@ interface Replicated {
 
 /** Answers with one code a filter, in their order (MQTT-3.8.4-6). Throws `PacketRefused` as `decodeSubscribe` does. */
 export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
-  client.subscriptions.handleOrQueue(takeSubscribe, bytes, start, end);
-}
-
-function takeSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
   const { packetId, subscriptions: asked, userProperties } = decodeSubscribe(client.level, bytes, start, end);
   const subscriptions = client.connect.isBridge ? asked.map(subscriptionOfBridge) : asked;
   const past = PastRequest.in(userProperties, warningsOf(client));
@@ -80,10 +76,7 @@ async function subscribeWithPast(
   }
   context.pendingFilters.remove(request.subscriptions.length);
   if (!connection.isOpen) return;
-  connection.attempt(() => {
-    subscribeWithRoom(client, request);
-    if (connection.isOpen) client.afterRead();
-  });
+  connection.finishPacket(() => subscribeWithRoom(client, request));
   client.unpause(Pause.Search);
 }
 
@@ -120,10 +113,7 @@ function subscribeWithRoom(client: SubscribingClient, request: Request): void {
   void usage.withRoom(access.login.user, access.rights.limits, wanted, () => {
     context.pendingFilters.remove(subscriptions.length);
     if (!connection.isOpen) return;
-    connection.attempt(() => {
-      subscribeTo(client, request);
-      if (connection.isOpen) client.afterRead();
-    });
+    connection.finishPacket(() => subscribeTo(client, request));
     client.unpause(Pause.Room);
   });
 }

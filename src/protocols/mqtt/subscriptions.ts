@@ -37,7 +37,6 @@ export interface SubscribingClient {
   readonly isEnded: boolean;
   readonly isWatchingSys: boolean;
   beforeSubscribe(): void;
-  afterRead(): void;
   answer(packet: Buffer): void;
   pumpSoon(): void;
   unpause(reason: Pause): void;
@@ -162,10 +161,7 @@ export class Subscriptions {
       this.#cancelWait = null;
       // Reading resumes only after this turn, and not if `handle` pauses the connection again.
       client.unpause(Pause.Room);
-      connection.attempt(() => {
-        handle(client, body, 0, body.length);
-        if (connection.isOpen) client.afterRead();
-      });
+      connection.finishPacket(() => handle(client, body, 0, body.length));
     });
   }
 
@@ -230,10 +226,6 @@ export function handleUnsubscribe(
   start: number,
   end: number,
 ): void {
-  client.subscriptions.handleOrQueue(takeUnsubscribe, bytes, start, end);
-}
-
-function takeUnsubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
   const { packetId, filters } = decodeUnsubscribe(client.level, bytes, start, end);
   const replicated: Removal[] = [];
   const codes = filters.map((name, at): Reason => {

@@ -1,6 +1,6 @@
 /** The user properties `jangada-NAME`, by which a client of MQTT 5 asks for more than the standard has. */
 
-import { JangadaError } from "../../base/errors.js";
+import { invalid } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { readMessageProperties } from "../../state-machine/message-properties.js";
 
@@ -11,14 +11,13 @@ export function ownProperties(encoded: Uint8Array): (name: string) => string | u
   if (!Buffer.from(encoded).includes("jangada-")) return () => undefined;
   // A SUBSCRIBE has room for nearly a million pairs, which would take a long turn and much memory to decode.
   if (encoded.length > limits.messagePropertiesBytesMax)
-    throw new JangadaError(
-      "invalid_request",
+    throw invalid(
       `a packet with jangada- properties can have ${limits.messagePropertiesBytesMax} bytes of user properties at most`,
     );
   const pairs = readMessageProperties(encoded).userProperties;
   return (name) => {
     const [first, second] = pairs.filter(([key]) => key === `jangada-${name}`);
-    if (second !== undefined) throw new JangadaError("invalid_request", `${named(name)} is given twice`);
+    if (second !== undefined) throw invalid(`${named(name)} is given twice`);
     return first?.[1];
   };
 }

@@ -3,7 +3,7 @@
  * properties, so any publisher can write any text there, and a name is checked again when it is read. Pure.
  */
 
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable, utf8Bytes } from "../../../base/topic-names/topic-name.js";
 import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.js";
@@ -48,7 +48,7 @@ export function checkedEventName(name: unknown, field: string): string {
     typeof name === "string" && RESERVED.has(name)
       ? `cannot be "${name}": streams and browsers use the names ${[...RESERVED].join(", ")} themselves`
       : `is a name of 1 to ${limits.topicBytesMax} bytes, without line breaks, control characters or spaces around it`;
-  throw new JangadaError("invalid_request", `${field} ${rule}`);
+  throw invalid(`${field} ${rule}`);
 }
 
 /** The first property of each name counts. A message with a name that is not allowed is unnamed. */
@@ -80,8 +80,5 @@ export function withMarks(properties: Uint8Array, { event, end }: Marks): Uint8A
   if (userProperties.length <= limits.userPropertiesMax && marked.length <= limits.messagePropertiesBytesMax)
     return marked;
   const most = `${limits.userPropertiesMax} user properties of ${limits.messagePropertiesBytesMax} bytes`;
-  throw new JangadaError(
-    "invalid_request",
-    `a message has at most ${most}, its event and its end among them`,
-  );
+  throw invalid(`a message has at most ${most}, its event and its end among them`);
 }

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable } from "../../../base/topic-names/topic-name.js";
 import { NO_PROPERTIES } from "../../../state-machine/command.js";
@@ -57,8 +57,6 @@ const RESPONSE_TOPIC = "jangada-response-topic";
 const CORRELATION_DATA = "jangada-correlation-data";
 
 type Request = Pick<IncomingMessage, "headers">;
-
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 function unescaped(piece: string, header: string): string {
   if (!/^[\x21-\x7e]*$/.test(piece)) throw invalid(`${header} has characters that are not percent-encoded`);

@@ -1,7 +1,7 @@
 /** The headers `If-Match` and `If-None-Match` of a write (RFC 9110, 13.1), and the answer when one is not met. */
 import * as z from "zod";
 import type { Login } from "../../../base/access/model.js";
-import { ERROR_CODES, JangadaError } from "../../../base/errors.js";
+import { ERROR_CODES, invalid, JangadaError } from "../../../base/errors.js";
 import type { Warn } from "../../../config/units.js";
 import type { Broker } from "../../../replica/broker.js";
 import {
@@ -45,8 +45,7 @@ export function conditionalWrite(
 ): TransactionCommand {
   const { topic, messages, idempotency } = publish;
   // The last message of a batch is the one that stays.
-  if (messages.at(-1)?.payload.length === 0 && expiresSeconds !== 0)
-    throw new JangadaError("invalid_request", EMPTY_LOCK);
+  if (messages.at(-1)?.payload.length === 0 && expiresSeconds !== 0) throw invalid(EMPTY_LOCK);
   return {
     kind: "transaction",
     conditions,
@@ -67,7 +66,7 @@ export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn
     if (write.kind !== "publish" || write.expirySeconds === null) continue;
     if (!message?.retain || message.payload.length > 0) continue;
     const own = conditions.filter((it): it is VersionCondition => "topic" in it && it.topic === write.topic);
-    if (own.some(asksForAbsence)) throw new JangadaError("invalid_request", `publish[${nth}]: ${EMPTY_LOCK}`);
+    if (own.some(asksForAbsence)) throw invalid(`publish[${nth}]: ${EMPTY_LOCK}`);
     if (own.length > 0) warn(`publish[${nth}]: ${EMPTY_LOCK}`);
   }
 }

@@ -2,7 +2,7 @@
 import { randomUUID } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Login } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { fieldValueAt } from "../../../base/fields/scanner.js";
 import { fairRoom, GROWTH_SHARE } from "../../../base/limits/fair-share.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -46,8 +46,7 @@ function placesOf({ url = "", headers }: IncomingMessage): number {
 function addressed(message: OutgoingMessage, responseTopic: string): OutgoingMessage {
   const own = readMessageProperties(message.properties);
   if (own.responseTopic !== "")
-    throw new JangadaError(
-      "invalid_request",
+    throw invalid(
       "the node sets the Response Topic of a request: leave Jangada-Response-Topic out, or name the topic in ?reply=",
     );
   const correlationData = own.correlationData ?? Buffer.from(secret().slice(-CORRELATION_BYTES));
@@ -58,8 +57,7 @@ function matchedField({ match: path }: RequestTarget, body: Uint8Array): Matched
   if (path === null) return null;
   const value = fieldValueAt(body, path);
   if (value !== null) return { path, value };
-  throw new JangadaError(
-    "invalid_request",
+  throw invalid(
     `the body must be JSON with a number or a string of up to ${limits.matchedFieldBytesMax} bytes in the field that ?match= names`,
   );
 }

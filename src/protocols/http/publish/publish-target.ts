@@ -1,7 +1,7 @@
 /** The URL of a publish: its topic and options. */
 
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import { readDuration } from "../../../config/units.js";
 import { refuseDoubt } from "../../duration-rules.js";
@@ -55,8 +55,7 @@ function expiresSecondsOf(query: Query): number {
     refuseDoubt("?expires="),
   );
   if (ms && ms % 1_000 === 0 && text === text.trim()) return ms / 1_000;
-  throw new JangadaError(
-    "invalid_request",
+  throw invalid(
     `?expires= is a whole number from 1 to ${EXPIRES_SECONDS_MAX}, or whole seconds with a unit, such as 10m`,
   );
 }
@@ -73,7 +72,7 @@ function qosOf(query: Query): 0 | 1 | 2 {
 function isAcknowledged(query: Query): boolean {
   const ack = query.one("ack");
   if (ack !== undefined && ack !== "none") {
-    throw new JangadaError("invalid_request", "?ack= is either none or left out");
+    throw invalid("?ack= is either none or left out");
   }
   return ack === undefined;
 }

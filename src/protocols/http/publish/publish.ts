@@ -8,7 +8,7 @@
 import { isUtf8 } from "node:buffer";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Login } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable } from "../../../base/topic-names/topic-name.js";
 import {
@@ -96,13 +96,10 @@ function checkedContentType(header: string): string {
   // A tab is as good as a space in HTTP (RFC 9110, 5.6.3), and a control character in MQTT.
   const contentType = decodedHeader(header).replaceAll("\t", " ");
   if (Buffer.byteLength(contentType) > limits.contentTypeBytesMax) {
-    throw new JangadaError(
-      "invalid_request",
-      `Content-Type is longer than ${limits.contentTypeBytesMax} bytes`,
-    );
+    throw invalid(`Content-Type is longer than ${limits.contentTypeBytesMax} bytes`);
   }
   if (!isPrintable(contentType)) {
-    throw new JangadaError("invalid_request", "Content-Type has a control character");
+    throw invalid("Content-Type has a control character");
   }
   return contentType;
 }
@@ -123,21 +120,15 @@ function optionsOf({ target, contentType, properties, conditions, requested }: H
 
 function assertConditional({ retain, delay, acknowledged }: PublishTarget): void {
   if (!retain || delay !== null)
-    throw new JangadaError(
-      "invalid_request",
+    throw invalid(
       "If-Match and If-None-Match need ?retain=true and no delay; POST /transactions makes any other publish conditional",
     );
-  if (!acknowledged)
-    throw new JangadaError(
-      "invalid_request",
-      "?ack=none would hide whether the condition was met: leave it out",
-    );
+  if (!acknowledged) throw invalid("?ack=none would hide whether the condition was met: leave it out");
 }
 
 function replyOf({ topic, messages: [message, another] }: PublishCommand, isPlain: boolean): Command {
   if (message !== undefined && another === undefined && isPlain) return replyCommand(topic, message);
-  throw new JangadaError(
-    "invalid_request",
+  throw invalid(
     "a reply is one message, without a delay or a condition; send several lines with a Content-Type other than application/x-ndjson",
   );
 }
@@ -378,7 +369,7 @@ export class PublishRoute {
       if (target.acknowledged || response.headersSent) return;
       this.#send(exchange, 202, "", false);
     } catch (error) {
-      this.#refuse(exchange, this.#problemOf(error));
+      refuse(this.#context, exchange.response, this.#problemOf(error));
     }
   }
 
@@ -390,14 +381,10 @@ export class PublishRoute {
 
   #lines(head: Head, body: Buffer): OutgoingMessage[] {
     const { payloadBytesMax } = this.#context;
-    if (isUtf16(body))
-      throw new JangadaError(
-        "invalid_request",
-        "the lines are UTF-16, as some programs save text: send UTF-8",
-      );
+    if (isUtf16(body)) throw invalid("the lines are UTF-16, as some programs save text: send UTF-8");
     const lines = splitLines(body, limits.batchMessagesMax);
     if (lines === null) throw new JangadaError("batch_too_large");
-    if (lines.length === 0) throw new JangadaError("invalid_request", "the batch holds no line");
+    if (lines.length === 0) throw invalid("the batch holds no line");
     const { contentType, properties } = head;
     if (contentType !== RECORDS_TYPE && lines.length * properties.length > limits.batchPropertiesBytesMax)
       throw new JangadaError(
@@ -424,10 +411,10 @@ export class PublishRoute {
     if (result.kind === "failed") {
       const { code, detail, unmet } = result;
       const { broker } = this.#context;
-      this.#refuse(
-        exchange,
-        unmet ? problemOfError(errorOf(broker, result, exchange.topic)) : problemOf(code, detail),
-      );
+      const problem = unmet
+        ? problemOfError(errorOf(broker, result, exchange.topic))
+        : problemOf(code, detail);
+      refuse(this.#context, exchange.response, problem);
       return;
     }
     if (result.kind !== "published" && result.kind !== "delayed") return;
@@ -460,9 +447,5 @@ export class PublishRoute {
   #problemOf(error: unknown): Problem {
     if (!(error instanceof JangadaError)) this.#context.logger.error({ err: error }, "a publish failed");
     return problemOfError(error);
-  }
-
-  #refuse({ response }: Exchange, problem: Problem): void {
-    refuse(this.#context, response, problem);
   }
 }

@@ -1,6 +1,6 @@
 /** Reads a record (envelope.ts) to publish it again. The rules are those of a publish's headers; id, topic, offset and time are ignored. */
 import { isUtf8 } from "node:buffer";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable } from "../../../base/topic-names/topic-name.js";
 import type { OutgoingMessage } from "../../../state-machine/command.js";
@@ -12,8 +12,6 @@ import { assertParsable } from "../request/json-body.js";
 
 export type MessageContent = Pick<OutgoingMessage, "payload" | "contentType" | "properties">;
 type Fields = Readonly<Record<string, unknown>>;
-
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 /** Throws `invalid_request`. */
 export function contentOfRecord(line: Buffer): MessageContent {

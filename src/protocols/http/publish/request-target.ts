@@ -1,6 +1,6 @@
 /** The URL of a request that waits for its reply, beyond what it has in common with a publish. */
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { FIELD_RULE, type FieldPath, parseFieldPath } from "../../../base/fields/syntax.js";
 import { limits } from "../../../base/limits/limits.js";
 import { filterMatches, isTopicFilter } from "../../../base/topic-names/topic-name.js";
@@ -53,8 +53,6 @@ export const requestQuery = {
 
 /** Refused, not ignored: a command that was meant for later must not go out now. */
 const ONLY_OF_PUBLISHES = Object.keys(publishQuery).filter((name) => !(name in requestQuery));
-
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 function timeoutMsOf(query: Query): number {
   const text = query.one("timeout") ?? `${TIMEOUT_SECONDS_DEFAULT}`;

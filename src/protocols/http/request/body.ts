@@ -7,7 +7,8 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import { brotliDecompress, gunzip, inflate, inflateRaw } from "node:zlib";
 import { systemCode } from "../../../../common/errors.js";
-import { JangadaError } from "../../../base/errors.js";
+import { FairQueue } from "../../../../common/fair-queue.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 
@@ -103,7 +104,7 @@ interface Upload {
 
 export class BodyReader {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #unpacker = new Unpacker();
+  readonly #unpacking = new FairQueue(AT_ONCE_MAX);
   readonly #uploads = new Set<Upload>();
   #bytesUnderWay = 0;
   #bytesHeld = 0;
@@ -177,8 +178,8 @@ export class BodyReader {
   ): void {
     const packed = Buffer.from(body);
     this.#bytesUnderWay += packed.length;
-    this.#unpacker
-      .unpack(packed, how.coding, how.bytesMax)
+    this.#unpacking
+      .run("", () => unpacked(packed, how.coding, how.bytesMax))
       .finally(() => {
         this.#bytesUnderWay -= packed.length;
       })
@@ -290,25 +291,7 @@ const AT_ONCE_MAX = 4;
 /** Bytes that are unpacked in one piece of work. */
 const CHUNK_BYTES = 64 * 1024;
 
-class Unpacker {
-  #underWay = 0;
-  readonly #waiting: (() => void)[] = [];
-
-  /** Rejects with `payload_too_large` beyond `bytesMax`, and with `invalid_request` for corrupt or truncated data. */
-  async unpack(packed: Buffer, coding: Coding, bytesMax: number): Promise<Buffer> {
-    if (this.#underWay < AT_ONCE_MAX) this.#underWay += 1;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    try {
-      return await unpacked(packed, coding, bytesMax);
-    } finally {
-      // The slot passes directly to the next waiting body.
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#underWay -= 1;
-      else next();
-    }
-  }
-}
-
+/** Rejects with `payload_too_large` beyond `bytesMax`, and with `invalid_request` for corrupt or truncated data. */
 function unpacked(packed: Buffer, coding: Coding, bytesMax: number): Promise<Buffer> {
   const options = { info: true, maxOutputLength: bytesMax, chunkSize: CHUNK_BYTES } as const;
   return new Promise((resolve, reject) => {
@@ -327,5 +310,3 @@ function unpacked(packed: Buffer, coding: Coding, bytesMax: number): Promise<Buf
     });
   });
 }
-
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);

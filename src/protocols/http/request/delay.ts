@@ -1,7 +1,7 @@
 /** The parameters that delay or repeat a publish, and the answer to a delayed one. */
 import { createHash, randomBytes } from "node:crypto";
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { formatDurationMs, type Warn } from "../../../config/units.js";
 import { ZONE_RULE } from "../../../config/zone.js";
 import { CRON_RULE } from "../../../services/schedules/cron.js";
@@ -26,8 +26,6 @@ export interface Delay extends Timing {
 }
 
 const MADE_KEY_BYTES = 12;
-
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 /** Describes the parameters that `delayOf` reads. */
 export const delayQuery = {

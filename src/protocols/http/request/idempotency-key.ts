@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import type { Login } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { RequestHead } from "./request-head.js";
 
@@ -23,12 +23,12 @@ export function checkedKey(request: RequestHead | IncomingMessage): string | und
   if (key === undefined) return undefined;
   if (typeof key !== "string" || key.length === 0 || key.length > limits.idempotencyKeyBytesMax) {
     const bounds = `1 to ${limits.idempotencyKeyBytesMax} bytes`;
-    throw new JangadaError("invalid_request", `Idempotency-Key has ${bounds}`);
+    throw invalid(`Idempotency-Key has ${bounds}`);
   }
   // Node joins repeated headers with a comma, but a single key may contain one too.
   const isJoined = key.includes(",") && "headersDistinct" in request;
   if (isJoined && request.headersDistinct["idempotency-key"]?.length !== 1) {
-    throw new JangadaError("invalid_request", "Idempotency-Key is given once");
+    throw invalid("Idempotency-Key is given once");
   }
   return key;
 }

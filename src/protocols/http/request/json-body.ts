@@ -3,7 +3,7 @@ import { isAscii } from "node:buffer";
 import type { FastifyRequest } from "fastify";
 import * as z from "zod";
 import { asError } from "../../../../common/errors.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { bodyHeapBytes, type JsonSize, limits, VALUES_PER_ENTRY } from "../../../base/limits/limits.js";
 import { upToFirstFault } from "./first-fault.js";
 
@@ -13,7 +13,7 @@ const DEPTH_MAX = 32;
 const FIELDS_MAX = 1_000;
 
 function refuse(fault: string): never {
-  throw new JangadaError("invalid_request", `the JSON ${fault}`);
+  throw invalid(`the JSON ${fault}`);
 }
 
 /** How many objects a body may have, with `VALUES_PER_ENTRY` values for each, and the refusal of more. */
@@ -25,7 +25,7 @@ export interface EntryLimit {
 /** `reason` follows the numbers in the refusal. */
 export function entryLimit(max: number, reason: string): EntryLimit {
   const detail = `the JSON has more than ${max} objects or ${max * VALUES_PER_ENTRY} values, ${reason}`;
-  return { max, refusal: () => new JangadaError("invalid_request", detail) };
+  return { max, refusal: () => invalid(detail) };
 }
 
 const USUAL_ENTRIES = entryLimit(limits.bodyEntriesMax, "more than this route has a use for");
@@ -105,7 +105,7 @@ function textOf(body: unknown, type: string): string {
   try {
     return new TextDecoder(CHARSET.exec(type)?.[1] ?? "utf-8", { fatal: true }).decode(body);
   } catch {
-    throw new JangadaError("invalid_request", "the body is not UTF-8: send it so, or name its charset");
+    throw invalid("the body is not UTF-8: send it so, or name its charset");
   }
 }
 
@@ -126,7 +126,7 @@ function jsonOf(
   } catch (error) {
     if (type !== "" && !/^application\/json\s*(?:;|$)/i.test(type))
       throw new JangadaError("unsupported_media_type", "this route takes application/json");
-    throw new JangadaError("invalid_request", `the body is not JSON: ${asError(error).message}`);
+    throw invalid(`the body is not JSON: ${asError(error).message}`);
   }
 }
 
@@ -153,8 +153,5 @@ export function bodyOf<Shape>(
   const issue =
     issues.find(({ code, path }) => code === "unrecognized_keys" && path.join(".") === holder) ?? issues[0];
   const where = issue === undefined || issue.path.length === 0 ? "the body" : issue.path.join(".");
-  throw new JangadaError(
-    "invalid_request",
-    `${where}: ${issue?.message.slice(0, COMPLAINT_LENGTH_MAX) ?? "not valid"}`,
-  );
+  throw invalid(`${where}: ${issue?.message.slice(0, COMPLAINT_LENGTH_MAX) ?? "not valid"}`);
 }

@@ -4,10 +4,9 @@
  */
 
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 const missing = (name: string): string => `?${name}= is missing`;
 const repeated = (name: string): string => `?${name}= is given more than once`;
 const notFlag = (name: string): string => `?${name}= is either true or false`;

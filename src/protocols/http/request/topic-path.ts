@@ -5,7 +5,7 @@
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { ERROR_CODES, JangadaError } from "../../../base/errors.js";
+import { ERROR_CODES, invalid, JangadaError } from "../../../base/errors.js";
 import {
   consumerOfDeadTopic,
   isReplyTopic,
@@ -62,10 +62,7 @@ export function decodeSegment(segment: string): string {
   try {
     return decodeURIComponent(segment);
   } catch {
-    throw new JangadaError(
-      "invalid_request",
-      "the path has a malformed percent-escape; a % of its own is written %25",
-    );
+    throw invalid("the path has a malformed percent-escape; a % of its own is written %25");
   }
 }
 
@@ -182,11 +179,10 @@ export function withTopicInPath(url: string): string {
   const path = pathOf(url);
   if (path === IN_QUERY || path.startsWith(`${IN_QUERY}/`)) {
     const topic = new Query(url).one("topic") ?? "";
-    if (topic === "")
-      throw new JangadaError("invalid_request", "?topic= is missing: /topic/messages?topic=room/1");
+    if (topic === "") throw invalid("?topic= is missing: /topic/messages?topic=room/1");
     return respelled(url, topic, (part) => path === `${IN_QUERY}${part}`);
   }
-  return path.startsWith(TOPICS_PREFIX) && url.includes("topic=") ? mended(url, path) : url;
+  return path.startsWith(TOPICS_PREFIX) && url.includes("topic=") ? withTopicOfQuery(url, path) : url;
 }
 
 /**
@@ -203,7 +199,7 @@ export function withIdInPath(url: string): string {
  * Clients that also support older nodes name the topic in both places. The query wins if the path could be a proxy's
  * rewriting of the same topic; otherwise it is ignored.
  */
-function mended(url: string, path: string): string {
+function withTopicOfQuery(url: string, path: string): string {
   const [topic, another] = new Query(url).all("topic");
   if (topic === undefined || another !== undefined) return url;
   const left = flattened(decodeSegment(path));

@@ -31,23 +31,6 @@ export interface ConnectionOptions {
   readonly requestTimeoutMs?: number;
 }
 
-export interface Connections {
-  readonly connectionsOpen: number;
-  /** Counts a connection or a stream of HTTP/2, until `leave`, and returns `connectionsOpen`. */
-  enter(): number;
-  leave(): void;
-  /** Whether this connection came when the ceiling was reached: its first request is refused. */
-  isRefused(socket: Socket): boolean;
-  /** Records the newest response of a connection and returns the previous one. */
-  begun(response: ServerResponse): ServerResponse | undefined;
-  /** Releases a connection for an upgrade; false if an earlier response is unfinished and could never be sent. */
-  release(socket: Socket): boolean;
-  /** Whether the connection has had a request, and all its responses are sent. */
-  hasAnswered(socket: Socket): boolean;
-  /** Closes idle connections, and others as soon as their complete last response is sent. */
-  closeIdle(isSpared: (socket: Socket) => boolean): void;
-}
-
 /** The problem for an error or a timeout of Node's HTTP parser. */
 function problemOfClientError(code: string | undefined): Problem {
   if (code === "HPE_HEADER_OVERFLOW") return HEADERS_TOO_LARGE;
@@ -79,98 +62,95 @@ function isUploading(response: ServerResponse): boolean {
   return !response.req.complete && !isWaiting;
 }
 
-/** Ends connections that speak no HTTP or whose request has stalled. */
-function refuseStalledAndMalformed(
-  server: Server,
-  { clock, metrics, requestTimeoutMs }: ConnectionOptions,
-  sockets: Iterable<Socket>,
-  newest: Pick<WeakMap<Duplex, ServerResponse>, "get">,
-): void {
-  const refuse = (socket: Duplex, problem: Problem): void => {
-    metrics.refused(problem.code);
-    socket.end(problemBytes(problem), () => socket.destroy());
-  };
-  server.on("clientError", (error: NodeJS.ErrnoException, socket) => {
-    // A request before the error in the same chunk reads its body first.
-    process.nextTick(() => {
-      if (error.code === "ECONNRESET" || !socket.writable || isBusy(newest.get(socket))) socket.destroy();
-      else refuse(socket, problemOfClientError(error.code));
-    });
-  });
-  // Node's timeout covers the whole request, even one that makes progress.
-  server.requestTimeout = 0;
-  server.keepAliveTimeout = limits.httpKeepAliveMs;
-  const stalls = new UploadWatch(clock, requestTimeoutMs);
-  const cancelWatch = stalls.watch(() => {
-    for (const socket of sockets) {
-      const response = newest.get(socket);
-      if (response === undefined || !isUploading(response)) continue;
-      if (!stalls.isStalled(response, socket.bytesRead)) continue;
-      if (response.headersSent) socket.destroy();
-      else refuse(socket, BODY_STALLED);
-    }
-  });
-  server.once("close", cancelWatch);
-}
+export class Connections {
+  /** Connections, and streams of HTTP/2, which `Http2Connections` counts here. */
+  open = 0;
+  readonly #options: ConnectionOptions;
+  readonly #sockets = new Set<Socket>();
+  readonly #newest = new WeakMap<Duplex, ServerResponse>();
+  readonly #refused = new WeakSet<Socket>();
+  /** Responses after which their connection is closed. */
+  readonly #last = new WeakSet<ServerResponse>();
 
-export function trackConnections(server: Server, options: ConnectionOptions): Connections {
-  const { connectionsMax, metrics } = options;
-  const newest = new WeakMap<Duplex, ServerResponse>();
-  const refused = new WeakSet<Socket>();
-  const sockets = new Set<Socket>();
-  let open = 0;
-  server.on("connection", (socket: Socket) => {
-    open += 1;
-    sockets.add(socket);
-    metrics.connections.inc();
-    if (open > connectionsMax) refused.add(socket);
-    socket.once("close", () => {
-      open -= 1;
-      sockets.delete(socket);
+  constructor(server: Server, options: ConnectionOptions) {
+    this.#options = options;
+    server.on("connection", (socket: Socket) => {
+      this.open += 1;
+      this.#sockets.add(socket);
+      options.metrics.connections.inc();
+      if (this.open > options.connectionsMax) this.#refused.add(socket);
+      socket.once("close", () => {
+        this.open -= 1;
+        this.#sockets.delete(socket);
+      });
     });
-  });
-  refuseStalledAndMalformed(server, options, sockets, newest);
-  const last = new WeakSet<ServerResponse>();
-  /** Closes the connection once the response is sent. */
-  const closeBehind = (socket: Socket, response: ServerResponse): void => {
-    if (last.has(response)) return;
-    last.add(response);
-    response.once("finish", () => {
-      if (newest.get(socket) === response) socket.destroy();
+    server.on("clientError", ({ code }: NodeJS.ErrnoException, socket) => {
+      // Deferred, so that a request before the error in the same chunk reads its body first.
+      process.nextTick(() => {
+        if (code === "ECONNRESET" || !socket.writable || isBusy(this.#newest.get(socket))) socket.destroy();
+        else this.#refuse(socket, problemOfClientError(code));
+      });
     });
-  };
-  return {
-    get connectionsOpen() {
-      return open;
-    },
-    enter: () => {
-      open += 1;
-      return open;
-    },
-    leave: () => {
-      open -= 1;
-    },
-    isRefused: (socket) => open > connectionsMax && refused.has(socket),
-    begun: (response) => {
-      const { socket } = response.req;
-      const before = newest.get(socket);
-      newest.set(socket, response);
-      return before;
-    },
-    release: (socket) => {
-      sockets.delete(socket);
-      return newest.get(socket)?.writableFinished ?? true;
-    },
-    hasAnswered: (socket) => newest.get(socket)?.writableFinished === true,
-    closeIdle: (isSpared) => {
-      for (const socket of sockets) {
-        if (isSpared(socket)) continue;
-        const response = newest.get(socket);
-        if (response === undefined || response.writableFinished) socket.destroy();
-        else if (response.writableEnded) closeBehind(socket, response);
+    // Node's timeout covers the whole request, even one that makes progress.
+    server.requestTimeout = 0;
+    server.keepAliveTimeout = limits.httpKeepAliveMs;
+    server.once("close", this.#watchUploads());
+  }
+
+  /** Whether this connection came when the ceiling was reached: its first request is refused. */
+  isRefused(socket: Socket): boolean {
+    return this.open > this.#options.connectionsMax && this.#refused.has(socket);
+  }
+
+  /** Records the newest response of a connection and returns the previous one. */
+  begun(response: ServerResponse): ServerResponse | undefined {
+    const { socket } = response.req;
+    const before = this.#newest.get(socket);
+    this.#newest.set(socket, response);
+    return before;
+  }
+
+  /** Releases a connection for an upgrade; false if an earlier response is unfinished and could never be sent. */
+  release(socket: Socket): boolean {
+    this.#sockets.delete(socket);
+    return this.#newest.get(socket)?.writableFinished ?? true;
+  }
+
+  /** Whether the connection has had a request, and all its responses are sent. */
+  readonly hasAnswered = (socket: Socket): boolean => this.#newest.get(socket)?.writableFinished === true;
+
+  /** Closes idle connections, and others as soon as their complete last response is sent. */
+  closeIdle(isSpared: (socket: Socket) => boolean): void {
+    for (const socket of this.#sockets) {
+      if (isSpared(socket)) continue;
+      const response = this.#newest.get(socket);
+      if (response === undefined || response.writableFinished) socket.destroy();
+      else if (response.writableEnded && !this.#last.has(response)) {
+        this.#last.add(response);
+        response.once("finish", () => {
+          if (this.#newest.get(socket) === response) socket.destroy();
+        });
       }
-    },
-  };
+    }
+  }
+
+  #watchUploads(): Cancel {
+    const stalls = new UploadWatch(this.#options.clock, this.#options.requestTimeoutMs);
+    return stalls.watch(() => {
+      for (const socket of this.#sockets) {
+        const response = this.#newest.get(socket);
+        if (response === undefined || !isUploading(response)) continue;
+        if (!stalls.isStalled(response, socket.bytesRead)) continue;
+        if (response.headersSent) socket.destroy();
+        else this.#refuse(socket, BODY_STALLED);
+      }
+    });
+  }
+
+  #refuse(socket: Duplex, problem: Problem): void {
+    this.#options.metrics.refused(problem.code);
+    socket.end(problemBytes(problem), () => socket.destroy());
+  }
 }
 
 const CHECKS_PER_TIMEOUT = 6;

@@ -86,7 +86,7 @@ class Http2Connection {
   readonly #session: ServerHttp2Session;
   readonly #shared: Shared;
   /** It came when the limit of connections was reached. */
-  readonly #isLate: boolean;
+  readonly #isOverLimit: boolean;
   readonly #spareSockets: StreamSocket[] = [];
   #streams = 0;
   #idleSinceMs: number | null = null;
@@ -100,14 +100,15 @@ class Http2Connection {
     const { clock, connections } = shared;
     this.#socket = socket;
     this.#shared = shared;
-    this.#isLate = connections.enter() > shared.connectionsMax;
+    connections.open += 1;
+    this.#isOverLimit = connections.open > shared.connectionsMax;
     this.#creditAtMs = clock.monotonicMs();
     this.#cancelTimer = clock.after(shared.headersTimeoutMs, this.#closeIfIdle);
     // HTTP/2 cannot go on without the client's frames.
     socket.allowHalfOpen = false;
     socket.once("close", () => {
       this.#cancelTimer();
-      connections.leave();
+      connections.open -= 1;
     });
     // Node waits without end for the client to close its side.
     socket.once("finish", () => this.#destroySoon());
@@ -175,14 +176,14 @@ class Http2Connection {
     if (this.#isFlooded) return;
     // The connection itself has been counted for its first stream.
     const isFirst = this.#streams === 0;
-    if (!isFirst && connections.connectionsOpen >= connectionsMax + REFUSED_AT_ONCE_MAX) {
+    if (!isFirst && connections.open >= connectionsMax + REFUSED_AT_ONCE_MAX) {
       metrics.refused(TOO_MANY.code);
       stream.close(constants.NGHTTP2_REFUSED_STREAM);
       this.#charge();
       return;
     }
     const response = this.#begin(stream, fields, raw);
-    const isRefused = connections.connectionsOpen > connectionsMax && (this.#isLate || !isFirst);
+    const isRefused = connections.open > connectionsMax && (this.#isOverLimit || !isFirst);
     if (isRefused && isFirst) response.shouldKeepAlive = false;
     const problem = isRefused ? TOO_MANY : problemOfHead(response.req);
     if (problem === null) answer(...asHttp1(response));
@@ -191,7 +192,7 @@ class Http2Connection {
 
   #begin(stream: ServerHttp2Stream, fields: IncomingHttpHeaders, raw: string[]): Http2Response {
     const { clock, connections, uploads } = this.#shared;
-    if (this.#streams > 0) connections.enter();
+    if (this.#streams > 0) connections.open += 1;
     this.#streams += 1;
     const socket = this.#spareSockets.pop() ?? new StreamSocket(this.#socket);
     socket.stream = stream;
@@ -215,7 +216,7 @@ class Http2Connection {
     const { socket } = response;
     uploads.delete(response);
     this.#streams -= 1;
-    if (this.#streams > 0) connections.leave();
+    if (this.#streams > 0) connections.open -= 1;
     else this.#idleSinceMs = clock.monotonicMs();
     socket.stream = null;
     const isBrokenByNode = socket.destroyed;

@@ -15,12 +15,7 @@ import type { HttpContext } from "../context.js";
 import { refuseUnread } from "../linger.js";
 import { type Problem, problemBytes, problemOf } from "../problem.js";
 import { Cors, HostNames } from "../request/origins.js";
-import {
-  type ConnectionOptions,
-  type Connections,
-  REFUSED_AT_ONCE_MAX,
-  trackConnections,
-} from "./connections.js";
+import { type ConnectionOptions, Connections, REFUSED_AT_ONCE_MAX } from "./connections.js";
 import { Http2Connections } from "./http2.js";
 import { areListenersAsExpected, type ShortcutOptions, Shortcuts } from "./shortcut.js";
 import { refuseUpgrade, ServerRequest } from "./websocket.js";
@@ -84,7 +79,7 @@ export class HttpListener {
       connectionsCheckingInterval: Math.max(50, Math.min(1_000, headersTimeout / 4)),
       maxHeaderSize: limits.headerBytesMax,
     });
-    this.connections = trackConnections(this.server, options);
+    this.connections = new Connections(this.server, options);
     this.#shortcuts = new Shortcuts({
       clock: options.clock,
       hasAnswered: this.connections.hasAnswered,

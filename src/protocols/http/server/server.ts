@@ -35,19 +35,6 @@ export interface HttpServerOptions extends Omit<HttpListenerOptions, "logger" | 
   readonly serveMqtt: ServeMqtt;
 }
 
-/** `connectionsOpen` also counts publishers, which `clients()` does not list. */
-export interface HttpServer extends ProtocolServer {
-  readonly connectionsOpen: number;
-  /** See `ProxyWatch.sign`. */
-  readonly signOfProxy: string | undefined;
-  /** Answers the pulls that wait, without messages, and sends GOAWAY to the clients of HTTP/2. */
-  endPulls(): void;
-  /** As `endPulls`, and ends the streams that have got all that this node has. */
-  sendAway(reason: string): void;
-  /** Serves a request that an edge passes on, over a connection that the edge gate has taken. */
-  servePassedOn(socket: Socket, hasSecret: boolean): void;
-}
-
 const TOO_MANY_WAIT = problemOf(
   "overloaded",
   "too many requests on this connection wait for their answers: read some answers before you send more",
@@ -59,7 +46,7 @@ const STOP_GRACE_MS = 2_000;
 const REPLY_GRACE_MS = 1_000;
 const STOP_POLL_MS = 20;
 
-class NodeHttpServer implements HttpServer {
+export class HttpServer implements ProtocolServer {
   readonly #listener: HttpListener;
   readonly #pipeline = new Pipeline();
   readonly #streams: EventStreams;
@@ -68,7 +55,8 @@ class NodeHttpServer implements HttpServer {
   readonly #context: HttpContext;
   readonly #proxies: ProxyWatch;
   #isStopping = false;
-  servePassedOn: HttpServer["servePassedOn"] = (socket) => socket.destroy();
+  /** Serves a request that an edge passes on, over a connection that the edge gate has taken. */
+  servePassedOn: (socket: Socket, hasSecret: boolean) => void = (socket) => socket.destroy();
 
   constructor(options: HttpServerOptions, listener: HttpListener) {
     const cors = new Cors(options.corsOrigins);
@@ -98,10 +86,12 @@ class NodeHttpServer implements HttpServer {
     this.#webSockets = new WebSockets(this.#context, listener.connections, options.serveMqtt);
   }
 
+  /** Also counts publishers, which `clients()` does not list. */
   get connectionsOpen(): number {
-    return this.#listener.connections.connectionsOpen;
+    return this.#listener.connections.open;
   }
 
+  /** See `ProxyWatch.sign`. */
   get signOfProxy(): string | undefined {
     return this.#proxies.sign;
   }
@@ -141,11 +131,13 @@ class NodeHttpServer implements HttpServer {
     this.endPulls();
   }
 
+  /** Answers the pulls that wait, without messages, and sends GOAWAY to the clients of HTTP/2. */
   endPulls(): void {
     this.#pulls.endAll();
     this.#listener.sendAwayHttp2();
   }
 
+  /** As `endPulls`, and ends the streams that have got all that this node has. */
   sendAway(reason: string): void {
     this.endPulls();
     this.#streams.sendAway(reason);
@@ -198,5 +190,5 @@ export function createHttpServer(
   options: HttpServerOptions,
   listener: HttpListener = new HttpListener(options),
 ): HttpServer {
-  return new NodeHttpServer(options, listener);
+  return new HttpServer(options, listener);
 }

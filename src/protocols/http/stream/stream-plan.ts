@@ -4,7 +4,7 @@
  * (polyfills), `?from=` with an id, `?last=` and `?since=`, `?from=earliest`.
  */
 import type { IncomingMessage } from "node:http";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isStoredName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { Warn } from "../../../config/units.js";
@@ -86,7 +86,7 @@ function wordOf<const Word extends string>(
   const value = query.one(name);
   const word = words.find((one) => one === value);
   if (value === word) return word;
-  throw new JangadaError("invalid_request", `?${name}= is either ${words.join(", ")} or left out`);
+  throw invalid(`?${name}= is either ${words.join(", ")} or left out`);
 }
 
 function styleOf(request: IncomingMessage, query: Query, isBare: boolean): StreamStyle {
@@ -98,10 +98,7 @@ function styleOf(request: IncomingMessage, query: Query, isBare: boolean): Strea
     throw new JangadaError("not_acceptable", "Accept has neither text/event-stream nor application/x-ndjson");
   if (type !== NDJSON_TYPE) return { body: asked ?? (isBare ? "raw" : "json"), naming, untilEnd };
   if (asked !== "raw") return { body: "lines", naming, untilEnd };
-  throw new JangadaError(
-    "invalid_request",
-    "?format=raw needs Accept: text/event-stream; a line of NDJSON is a record",
-  );
+  throw invalid("?format=raw needs Accept: text/event-stream; a line of NDJSON is a record");
 }
 
 /** The id that the header brings; the empty one means none (WHATWG HTML, 9.2.4). */
@@ -128,8 +125,7 @@ export function subjectOf(url: string, single: boolean): StreamSubject {
   const query = new Query(url);
   const names = single ? [topicFilterOf(url)] : query.all("topic");
   const presence = presenceIn(query);
-  if (names.length === 0 && presence === null)
-    throw new JangadaError("invalid_request", "?topic= is missing");
+  if (names.length === 0 && presence === null) throw invalid("?topic= is missing");
   const filters = filtersOf(names);
   return { filters, presence, isBare: single && filters.exactTopic !== null };
 }

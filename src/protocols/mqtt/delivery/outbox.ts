@@ -126,7 +126,7 @@ export class Outbox {
     if (again && packetId !== 0) markDuplicate(packet.head);
     this.#queued.push({ packet, packetId, report: this.#awaitedReport });
     this.#queuedBytes += packet.length;
-    this.#letGo();
+    this.#sendQueued();
   }
 
   /** Packets that are added from now on wait until the report of this number is committed. */
@@ -174,7 +174,7 @@ export class Outbox {
   /** Writes all packets that may go. */
   flush(): void {
     this.#stream.look(this.#options.outlet.backlogBytes);
-    this.#letGo();
+    this.#sendQueued();
     this.#writeGathered();
   }
 
@@ -198,7 +198,7 @@ export class Outbox {
     return this.#options.outlet.backlogBytes >= this.#stream.bytesMax;
   }
 
-  #letGo(): void {
+  #sendQueued(): void {
     for (let first = this.#queued[0]; first !== undefined; first = this.#queued[0]) {
       const { packet, packetId, report } = first;
       if (this.#mustWait(packetId, report)) return;
