@@ -3,7 +3,7 @@ import { BlockList, isIP } from "node:net";
 
 type Family = "ipv4" | "ipv6";
 
-/** Words that stand for many networks; src/protocols/webhook/guard.ts says for which. */
+/** Words that stand for many networks; src/protocols/dial/guard.ts says for which. */
 export const ADDRESS_CLASSES = ["public", "private", "loopback"] as const;
 export type AddressClass = (typeof ADDRESS_CLASSES)[number];
 

@@ -1,7 +1,7 @@
 /** Why a bridge's connection has failed, with the remedy. Pure. No reason holds a secret, and of the other broker's texts only host names. */
 import type { PeerCertificate } from "node:tls";
 import type { BridgeSettings } from "../../services/consumers/bridge/bridge-settings.js";
-import { RefusedAddress } from "../webhook/addresses.js";
+import { RefusedAddress } from "../dial/addresses.js";
 import { isEncrypted } from "./address.js";
 
 const OTHER_ID = "give the bridge another client id (--client-id)";

@@ -4,7 +4,7 @@ import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import { limits } from "../../base/limits/limits.js";
 import type { BridgeSettings } from "../../services/consumers/bridge/bridge-settings.js";
-import { Connecting, type ConnectParts } from "../webhook/connect.js";
+import { Connecting, type ConnectParts } from "../dial/connect.js";
 import { isEncrypted } from "./address.js";
 
 const PORTS: Readonly<Record<string, number>> = { "mqtt:": 1883, "mqtts:": 8883, "ws:": 80, "wss:": 443 };

@@ -18,9 +18,9 @@ import {
   withoutShare,
 } from "../../services/consumers/bridge/mapping.js";
 import { NO_PROPERTIES } from "../../state-machine/command.js";
+import type { ConnectParts } from "../dial/connect.js";
 import type { MqttClient } from "../mqtt-client/client.js";
 import { type Publish, publishOf } from "../mqtt-client/publish.js";
-import type { ConnectParts } from "../webhook/connect.js";
 import { connectOf, DIALECTS, type Dialect } from "./link-connect.js";
 import { Echoes } from "./link-echoes.js";
 import { causeOfError, causeOfRefusal, reasonOfRefusedMessage, wordsOfCode } from "./link-failure.js";

@@ -4,7 +4,7 @@
  */
 import { type IncomingHttpHeaders, STATUS_CODES } from "node:http";
 import type { PushOutcome } from "../../services/consumers/sender.js";
-import { RefusedAddress } from "./addresses.js";
+import { RefusedAddress } from "../dial/addresses.js";
 import { masked } from "./destination.js";
 
 const CHECK_LOGIN = "; check the login in the address, and the secret that the receiver verifies with";

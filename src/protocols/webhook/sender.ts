@@ -2,10 +2,10 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { type Cancel, TIMER_MS_MAX } from "../../base/runtime/clock.js";
 import type { Push, PushOutcome, PushSender } from "../../services/consumers/sender.js";
-import { Connecting, type ConnectParts } from "./connect.js";
+import { Connecting, type ConnectParts } from "../dial/connect.js";
+import { Pool } from "../dial/pool.js";
 import { readDestination } from "./destination.js";
 import { outcomeOfAnswer, outcomeOfError } from "./outcome.js";
-import { Pool } from "./pool.js";
 import { type MessageForms, requestOf, type WebhookRequest } from "./request.js";
 
 export interface SenderParts extends ConnectParts {

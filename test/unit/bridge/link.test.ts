@@ -6,9 +6,9 @@ import { expect, it, vi } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
 import { createDialer } from "../../../src/protocols/bridge/link.js";
+import { systemDial } from "../../../src/protocols/dial/connect.js";
+import { createGuard } from "../../../src/protocols/dial/guard.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { systemDial } from "../../../src/protocols/webhook/connect.js";
-import { createGuard } from "../../../src/protocols/webhook/guard.js";
 import { bridgeSettings } from "../../support/bridge-settings.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

@@ -3,7 +3,7 @@ import dns from "node:dns";
 import { syncBuiltinESMExports } from "node:module";
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { systemAddresses } from "../../../src/protocols/webhook/addresses.js";
+import { systemAddresses } from "../../../src/protocols/dial/addresses.js";
 import { Jwks } from "../../../src/services/security/jwks.js";
 import { LoginUrl } from "../../../src/services/security/service/login-url.js";
 import { ManualClock } from "../../support/manual-clock.js";

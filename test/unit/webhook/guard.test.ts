@@ -2,8 +2,8 @@
 import { Socket } from "node:net";
 import { describe, expect, it, vi } from "vitest";
 import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
-import { checkDestination } from "../../../src/protocols/webhook/addresses.js";
-import { createGuard } from "../../../src/protocols/webhook/guard.js";
+import { checkDestination } from "../../../src/protocols/dial/addresses.js";
+import { createGuard } from "../../../src/protocols/dial/guard.js";
 import { receiver } from "../../support/endpoints.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { testSender } from "./support.js";

@@ -2,12 +2,12 @@
 import { onTestFinished } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
+import { systemDial } from "../../../src/protocols/dial/connect.js";
+import { createGuard } from "../../../src/protocols/dial/guard.js";
 import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
 import { propertyHeaders } from "../../../src/protocols/http/message/properties.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { systemDial } from "../../../src/protocols/webhook/connect.js";
 import { makeDestination } from "../../../src/protocols/webhook/destination.js";
-import { createGuard } from "../../../src/protocols/webhook/guard.js";
 import { createWebhookSender, type SenderParts } from "../../../src/protocols/webhook/sender.js";
 import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";

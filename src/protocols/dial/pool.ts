@@ -1,8 +1,8 @@
 /** Keeps connections to endpoints open between pushes. The pusher bounds those in use, and this file the idle ones. */
 import { Agent, type ClientRequest, type ClientRequestArgs, request } from "node:http";
 import type { Duplex } from "node:stream";
+import type { WebhookRequest } from "../webhook/request.js";
 import type { Connecting } from "./connect.js";
-import type { WebhookRequest } from "./request.js";
 
 /** Of all endpoints together. */
 const IDLE_MAX = 256;
