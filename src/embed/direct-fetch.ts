@@ -2,8 +2,9 @@
  * How `broker.client` reaches its broker. The host's `fetch` may lead to a proxy, which would see the administrator's secret. It may also
  * be a mock, a cache or the imitation of a browser, and it refuses some ports.
  */
-import { Agent, type IncomingMessage, request } from "node:http";
+import { Agent, type ClientRequest, type IncomingMessage } from "node:http";
 import type { Fetch } from "jangada";
+import { roundTrip } from "../base/runtime/http-request.js";
 
 type Answer = Awaited<ReturnType<Fetch>>;
 
@@ -14,24 +15,23 @@ export class DirectFetch {
   /** Node's global agent obeys the variables that name a proxy. */
   readonly #agent = new Agent({ keepAlive: true, timeout: IDLE_MS });
 
-  readonly fetch: Fetch = (url, { method, headers, body, signal }) =>
-    new Promise((resolve, reject) => {
-      if (signal.aborted) throw signal.reason;
-      // As `fetch` does.
-      const type = typeof body === "string" && { "content-type": "text/plain;charset=UTF-8" };
-      const all = { accept: "*/*", "user-agent": "node", ...type, ...headers };
-      const sent = request(url.href, { method, headers: all, agent: this.#agent });
-      let answer: IncomingMessage | undefined;
+  readonly fetch: Fetch = async (url, { method, headers, body, signal }) => {
+    if (signal.aborted) throw signal.reason;
+    // As `fetch` does.
+    const type = typeof body === "string" && { "content-type": "text/plain;charset=UTF-8" };
+    const all = { accept: "*/*", "user-agent": "node", ...type, ...headers };
+    let answer: IncomingMessage | undefined;
+    const send = (request: ClientRequest): void => {
       // The client aborts every request in the end, and the connection of a whole answer can serve the next.
-      signal.addEventListener("abort", () => (answer?.complete ? answer.resume() : sent.destroy()));
-      sent.on("error", (cause) => reject(new TypeError("the request has failed", { cause })));
-      sent.on("response", (message) => {
-        answer = message.on("error", () => undefined);
-        resolve(answerOf(message));
-      });
+      signal.addEventListener("abort", () => (answer?.complete ? answer.resume() : request.destroy()));
       // With text, Node would send the headers in UTF-8 too.
-      sent.end(typeof body === "string" ? Buffer.from(body) : body);
+      request.end(typeof body === "string" ? Buffer.from(body) : body);
+    };
+    answer = await roundTrip(url.href, { agent: this.#agent, method, headers: all, send }).catch((cause) => {
+      throw new TypeError("the request has failed", { cause });
     });
+    return answerOf(answer.on("error", () => undefined));
+  };
 
   close(): void {
     this.#agent.destroy();

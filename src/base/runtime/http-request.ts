@@ -1,9 +1,41 @@
 /**
- * An HTTP request over `node:http`, for the command line and for a node that joins. Node's `fetch` does not serve
- * them: it takes neither a CA nor a client certificate, its WebAssembly parser delays the exit of a short command by
- * 150 ms, and in Node 20.20 it lets the process end silently when a connection is closed as soon as it is accepted.
+ * The HTTP client. `roundTrip` makes one request, and `sendRequest` adds redirects and time-outs for calls to a node.
+ *
+ * Node's `fetch` is not used: it takes no CA, client certificate or resolver, its WebAssembly parser delays the exit of a short
+ * command by 150 ms, and in Node 20.20 it lets the process end silently when a connection is closed as soon as it is accepted.
  */
-import { type Agent, type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
+import http, { type Agent, type ClientRequest, type IncomingMessage, type RequestOptions } from "node:http";
+
+export interface RoundTrip extends RequestOptions {
+  /**
+   * Opens the connections, with their TLS, and so decides what can be reached. The `Pool` in src/protocols/dial/ reaches only what
+   * the guard on addresses allows. Node's global agents go through the proxy of NODE_USE_ENV_PROXY, and no other agent does.
+   */
+  readonly agent: Agent;
+  /** Ends each attempt with its body, and may listen to it. */
+  readonly send: (request: ClientRequest) => void;
+  /** A server may close an idle connection just as it is used again. After an error on such a connection, `true` sends again. */
+  readonly retriesStale?: (error: NodeJS.ErrnoException) => boolean;
+}
+
+/** Resolves with an answer of any status once its head has come. Throws at once for a header that cannot be sent. */
+export function roundTrip(url: URL | string, trip: RoundTrip): Promise<IncomingMessage> {
+  const { send, retriesStale, ...options } = trip;
+  const request = http.request(url, options);
+  send(request);
+  return new Promise((resolve, reject) => {
+    let isSettled = false;
+    request.on("response", (response) => {
+      isSettled = true;
+      resolve(response);
+    });
+    request.on("error", (error) => {
+      if (!isSettled && request.reusedSocket && retriesStale?.(error)) resolve(roundTrip(url, trip));
+      else reject(error);
+      isSettled = true;
+    });
+  });
+}
 
 export interface HttpRequest {
   readonly method?: string;
@@ -67,7 +99,9 @@ async function headOf(url: URL, request: HttpRequest): Promise<IncomingMessage> 
   const { method, signal, silenceMsMax, httpsAgent } = request;
   const isEncrypted = url.protocol === "https:";
   // Loading TLS would slow the start of every command.
-  const send = isEncrypted ? (await import("node:https")).request : httpRequest;
+  const agent = isEncrypted
+    ? (httpsAgent ?? (await import("node:https")).default.globalAgent)
+    : http.globalAgent;
   // With a string as the body, Node would encode the headers as UTF-8 too.
   const body = typeof request.body === "string" ? Buffer.from(request.body) : request.body;
   const headers = {
@@ -77,17 +111,13 @@ async function headOf(url: URL, request: HttpRequest): Promise<IncomingMessage> 
     ...request.headers,
     ...(body && { "content-length": body.length }),
   };
-  const asked = send(url, { method, headers, signal, agent: isEncrypted ? httpsAgent : undefined });
   const waitMs = silenceMsMax + (body?.length ?? 0) / SENT_BYTES_PER_MS;
-  const silence = setTimeout(() => asked.destroy(new SilenceError(waitMs)), waitMs);
-  try {
-    return await new Promise((resolve, reject) => {
-      asked.on("response", resolve).on("error", reject);
-      endOnceConnected(asked, isEncrypted ? "secureConnect" : "connect", body);
-    });
-  } finally {
-    clearTimeout(silence);
-  }
+  let silence: NodeJS.Timeout | undefined;
+  const send = (asked: ClientRequest): void => {
+    silence = setTimeout(() => asked.destroy(new SilenceError(waitMs)), waitMs);
+    endOnceConnected(asked, isEncrypted ? "secureConnect" : "connect", body);
+  };
+  return await roundTrip(url, { method, headers, signal, agent, send }).finally(() => clearTimeout(silence));
 }
 
 /**
@@ -129,9 +159,19 @@ async function* chunksOf(answer: IncomingMessage, request: HttpRequest): AsyncGe
   }
 }
 
+/** A whole body; `null` for one that is too long, whose connection is then closed. */
+export async function readBody(body: AsyncIterable<Buffer>, bytesMax: number): Promise<Buffer | null> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of body) {
+    bytes += chunk.length;
+    if (bytes > bytesMax) return null;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
 /** A whole body as UTF-8 text. */
 export async function textOf(body: AsyncIterable<Buffer>): Promise<string> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of body) chunks.push(chunk);
-  return Buffer.concat(chunks).toString();
+  return String(await readBody(body, Number.POSITIVE_INFINITY));
 }

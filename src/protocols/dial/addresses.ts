@@ -11,7 +11,7 @@ export interface AddressParts {
   readonly clock: Clock;
 }
 
-/** Those of a real node. */
+/** With the system's resolver and clock. */
 export function systemAddresses(pushNetworks: readonly string[]): AddressParts {
   return { guard: createGuard(pushNetworks), resolve: systemResolve, clock: systemClock };
 }

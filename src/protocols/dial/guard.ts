@@ -1,4 +1,4 @@
-/** Decides which IP addresses a push may be sent to. Pure. */
+/** Decides which IP addresses a webhook or a bridge may connect to. Pure. */
 import { isIP } from "node:net";
 import { ADDRESS_CLASSES, type AddressClass, inNetworks } from "../../config/networks.js";
 

@@ -1,14 +1,13 @@
-/** Keeps connections to endpoints open between pushes. The pusher bounds those in use, and this file the idle ones. */
-import { Agent, type ClientRequest, type ClientRequestArgs, request } from "node:http";
+/** The HTTP agent that connects through the guard. Its caller bounds the connections in use, and this file the idle ones. */
+import { Agent, type ClientRequestArgs, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-import type { WebhookRequest } from "../webhook/request.js";
+import { type RoundTrip, roundTrip } from "../../base/runtime/http-request.js";
 import type { Connecting } from "./connect.js";
 
 /** Of all endpoints together. */
 const IDLE_MAX = 256;
 /** Below the time after which balancers and NAT gateways forget a connection. A shorter `Keep-Alive` of the endpoint counts. */
 const IDLE_MS_MAX = 30_000;
-const ANSWER_HEADER_BYTES_MAX = 64 * 1024;
 
 /** Node passes a request's options on to its agent. */
 interface Options extends ClientRequestArgs {
@@ -23,15 +22,10 @@ export class Pool extends Agent {
   }
 
   /** Sends the request on an idle connection, or else on the one that `connecting` opens. */
-  post({ url, headers, body }: WebhookRequest, connecting: Connecting): ClientRequest {
-    const options: Options = {
-      ...{ agent: this, origin: url.origin, connecting },
-      method: "POST",
-      path: url.pathname + url.search,
-      headers: { Host: url.host, ...headers },
-      maxHeaderSize: ANSWER_HEADER_BYTES_MAX,
-    };
-    return request(options).end(body);
+  roundTrip(url: URL, connecting: Connecting, trip: Omit<RoundTrip, "agent">): Promise<IncomingMessage> {
+    const { origin, pathname, search } = url;
+    const options: Options = { origin, connecting, protocol: "http:", path: pathname + search };
+    return roundTrip(origin, { ...trip, ...options, agent: this });
   }
 
   closeIdle({ origin }: URL): void {

@@ -7,7 +7,7 @@ import { type Destination, readDestination, SECRET_PREFIX } from "./destination.
 
 type Headers = Readonly<Record<string, string | string[]>>;
 
-/** How the HTTP edge writes a message. A receiver gets the same. */
+/** How the HTTP server writes a message. A receiver gets the same. */
 export interface MessageForms {
   readonly envelopeJson: (message: StoredMessage, id: string, dates: Push["dates"]) => string;
   readonly propertyHeaders: (message: StoredMessage) => Headers;
@@ -54,7 +54,7 @@ function basicLogin({ username, password }: URL): Headers {
   return { Authorization: `Basic ${Buffer.from(bytes, "latin1").toString("base64")}` };
 }
 
-/** What the record would have said. */
+/** With a bare payload as the body, the other fields of the message's record go into headers. */
 function payloadHeaders({ message, id, dates }: Push, forms: MessageForms): Headers {
   return {
     "Content-Type": MEDIA_TYPE.test(message.contentType) ? message.contentType : "application/octet-stream",
@@ -79,6 +79,7 @@ export function requestOf(push: Push, forms: MessageForms, nowMs: number): Webho
   const timestamp = String(Math.floor(nowMs / 1_000));
   const hasOwnTrace = Object.keys(destination.headers ?? {}).some((name) => isTraceName(name.toLowerCase()));
   const headers = {
+    Host: url.host,
     // Some firewalls refuse a request without these two.
     "User-Agent": "jangada",
     Accept: "*/*",

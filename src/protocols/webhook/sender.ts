@@ -17,6 +17,7 @@ const CONNECT_MS_MAX = 10_000;
 /** The body of an answer is read only to use the connection again. A longer or slower one is cut off, and its status counts. */
 const BODY_BYTES_MAX = 64 * 1024;
 const BODY_MS_MAX = 500;
+const HEADER_BYTES_MAX = 64 * 1024;
 /** Answers of status 1xx before the final one. */
 const INTERIM_MAX = 100;
 
@@ -43,13 +44,11 @@ export function createWebhookSender(parts: SenderParts): PushSender {
 class Call {
   readonly #parts: SenderParts;
   readonly #pool: Pool;
-  readonly #request: WebhookRequest;
-  readonly #timeoutMs: number;
-  readonly #onConnected: Push["onConnected"];
+  readonly #url: URL;
   readonly #done: (outcome: PushOutcome) => void;
   readonly #connecting: Connecting;
   readonly #timers: Cancel[] = [];
-  #asked: ClientRequest;
+  #asked: ClientRequest | undefined;
   /** Known from the head of the answer, while its body is being read. */
   #answered: PushOutcome | null = null;
   #isOver = false;
@@ -57,27 +56,37 @@ class Call {
   constructor(
     parts: SenderParts,
     pool: Pool,
-    request: WebhookRequest,
+    { url, headers, body }: WebhookRequest,
     push: Pick<Push, "timeoutMs" | "onConnected">,
     done: (outcome: PushOutcome) => void,
   ) {
     const timeoutMs = Math.min(push.timeoutMs, TIMER_MS_MAX);
     this.#parts = parts;
     this.#pool = pool;
-    this.#request = request;
-    this.#timeoutMs = timeoutMs;
-    this.#onConnected = push.onConnected;
+    this.#url = url;
     this.#done = done;
-    this.#connecting = new Connecting(request.url, parts, Math.min(CONNECT_MS_MAX, timeoutMs / 2));
-    this.#asked = this.#ask();
-    this.#timers.push(parts.clock.after(timeoutMs, () => this.#timedOut()));
+    this.#connecting = new Connecting(url, parts, Math.min(CONNECT_MS_MAX, timeoutMs / 2));
+    const answer = pool.roundTrip(url, this.#connecting, {
+      method: "POST",
+      headers,
+      maxHeaderSize: HEADER_BYTES_MAX,
+      send: (asked) => this.#watch(asked.end(body).on("socket", () => push.onConnected?.())),
+      retriesStale: ({ code }) => {
+        if (this.#isOver || code?.startsWith("HPE_")) return false;
+        // With no idle connection left, the repeat gets a new one, and so is the last.
+        pool.closeIdle(url);
+        return true;
+      },
+    });
+    answer.catch((error) => this.#cutOff(outcomeOfError(error, url)));
+    this.#timers.push(parts.clock.after(timeoutMs, () => this.#timedOut(timeoutMs)));
   }
 
   cancel(): void {
     if (this.#isOver) return;
     this.#stop();
     this.#connecting.cancel();
-    this.#asked.destroy();
+    this.#asked?.destroy();
   }
 
   #stop(): void {
@@ -92,12 +101,10 @@ class Call {
     this.#done(this.#answered ?? outcome);
   }
 
-  #ask(): ClientRequest {
-    const asked = this.#pool.post(this.#request, this.#connecting);
+  #watch(asked: ClientRequest): void {
     let interim = 0;
-    return asked
-      .on("socket", () => this.#onConnected?.())
-      .on("response", (answer) => this.#read(answer))
+    this.#asked = asked
+      .on("response", (answer) => this.#read(asked, answer))
       .on("upgrade", (answer, socket) => {
         socket.destroy();
         this.#cutOff(this.#outcomeOf(answer));
@@ -106,42 +113,27 @@ class Call {
         interim += 1;
         if (interim > INTERIM_MAX)
           this.#cutOff({ kind: "failed", reason: "the endpoint sends answers of status 1xx without end" });
-      })
-      .on("error", (error) => {
-        if (asked === this.#asked && !this.#isOver) this.#broke(error);
       });
   }
 
-  #broke(error: NodeJS.ErrnoException): void {
-    const { url } = this.#request;
-    const isStale = this.#asked.reusedSocket && this.#answered === null && !error.code?.startsWith("HPE_");
-    if (!isStale) {
-      this.#cutOff(outcomeOfError(error, url));
-      return;
-    }
-    // The endpoint may have closed the connection while it was idle. With no idle one left, the repeat gets a new one, and is the last.
-    this.#pool.closeIdle(url);
-    this.#asked = this.#ask();
-  }
-
-  #timedOut(): void {
-    const { url } = this.#request;
-    const within = `within ${this.#timeoutMs / 1_000} s`;
+  #timedOut(timeoutMs: number): void {
+    const url = this.#url;
+    const within = `within ${timeoutMs / 1_000} s`;
     // If the endpoint's machine has vanished, each of its idle connections would cost another attempt.
     this.#pool.closeIdle(url);
     this.#cutOff(
-      this.#asked.socket === null
+      this.#asked?.socket === null
         ? outcomeOfError(new Error(`there was no connection ${within}`), url)
         : { kind: "failed", reason: `the endpoint gave no answer ${within}, the consumer's ackWaitSeconds` },
     );
   }
 
   #outcomeOf({ statusCode = 0, headers }: IncomingMessage): PushOutcome {
-    return outcomeOfAnswer(statusCode, headers, this.#request.url, this.#parts.clock.nowMs());
+    return outcomeOfAnswer(statusCode, headers, this.#url, this.#parts.clock.nowMs());
   }
 
   /** The outcome waits for the body, so that the pusher's count of pushes bounds the connections too. */
-  #read(answer: IncomingMessage): void {
+  #read(asked: ClientRequest, answer: IncomingMessage): void {
     if (this.#isOver) return;
     const outcome = this.#outcomeOf(answer);
     const cutOff = (): void => this.#cutOff(outcome);
@@ -150,15 +142,15 @@ class Call {
       if (!this.#isOver) this.#timers.push(this.#parts.clock.after(BODY_MS_MAX, cutOff));
     };
     // An endpoint may accept a message first and read it afterwards.
-    if (outcome.kind === "done" && !this.#asked.writableFinished) this.#asked.once("finish", wait);
+    if (outcome.kind === "done" && !asked.writableFinished) asked.once("finish", wait);
     else wait();
     let bytes = 0;
     answer.on("error", cutOff).on("data", (chunk: Buffer) => {
       bytes += chunk.length;
       if (bytes > BODY_BYTES_MAX) cutOff();
     });
-    // This comes once the request is written and the answer read. The connection is then idle or closed.
-    this.#asked.once("close", () => {
+    // "close" comes once the request is written and the answer read. The connection is then idle or closed.
+    asked.on("error", cutOff).once("close", () => {
       if (this.#isOver) return;
       this.#stop();
       this.#done(outcome);

@@ -1,10 +1,11 @@
 /** The keys behind a JWKS address, fetched from the first token on. Unlike jose's own key set, it outlasts an outage and bounds the answer. */
-import http, { type IncomingMessage } from "node:http";
+import http from "node:http";
 import https from "node:https";
 import { brotliDecompressSync, unzipSync } from "node:zlib";
 import { asError } from "../../../common/errors.js";
 import { loginLimits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import { readBody, roundTrip } from "../../base/runtime/http-request.js";
 import { urgentLookup } from "../../base/runtime/resolver.js";
 import { isRecord, type TokenKey, usableKeys } from "./token-keys.js";
 
@@ -145,14 +146,17 @@ export class Jwks {
   }
 }
 
-/** The body, or one of `GONE_STATUSES`. Not by `fetch`, whose look-up could take the thread that is kept for peers. */
+/** The body, or one of `GONE_STATUSES`. */
 async function download(url: URL, signal: AbortSignal): Promise<Buffer | number> {
   const headers = { accept: "application/json, application/jwk-set+json", "user-agent": "jangada" };
-  // The global agent goes through a proxy under NODE_USE_ENV_PROXY, which may be the only way to the issuer.
-  const options = { signal, headers: { ...headers, connection: "close" }, lookup: urgentLookup };
-  const response = await new Promise<IncomingMessage>((resolve, reject) =>
-    (url.protocol === "https:" ? https : http).get(url, options, resolve).on("error", reject),
-  );
+  const response = await roundTrip(url, {
+    // The global agent goes through a proxy under NODE_USE_ENV_PROXY, which may be the only way to the issuer.
+    agent: (url.protocol === "https:" ? https : http).globalAgent,
+    lookup: urgentLookup,
+    headers: { ...headers, connection: "close" },
+    signal,
+    send: (request) => request.end(),
+  });
   const status = response.statusCode ?? 0;
   if (status !== 200) {
     response.destroy();
@@ -162,13 +166,8 @@ async function download(url: URL, signal: AbortSignal): Promise<Buffer | number>
       status >= 300 && status < 400 ? "the address redirects; give the final one" : `status ${status}`,
     );
   }
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of response) {
-    bytes += chunk.length;
-    if (bytes > jwksBytesMax) throw new Error(`the answer has more than ${jwksBytesMax} bytes`);
-    chunks.push(chunk);
-  }
+  const body = await readBody(response, jwksBytesMax);
+  if (body === null) throw new Error(`the answer has more than ${jwksBytesMax} bytes`);
   // A store of static files sends a compressed one as it is, also to those who have not asked for that.
   const coding = response.headers["content-encoding"] ?? "";
   const unpack = /gzip|deflate/i.test(coding)
@@ -176,7 +175,6 @@ async function download(url: URL, signal: AbortSignal): Promise<Buffer | number>
     : /^br$/i.test(coding)
       ? brotliDecompressSync
       : null;
-  const body = Buffer.concat(chunks);
   return unpack?.(body, { maxOutputLength: jwksBytesMax }) ?? body;
 }
 

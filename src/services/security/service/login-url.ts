@@ -1,4 +1,4 @@
-/** Asks the login service of `--login-url`. Not by `fetch`, which takes no authority of its own. */
+/** Asks the login service of `--login-url`. */
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import http, { type IncomingMessage } from "node:http";
@@ -6,6 +6,7 @@ import https from "node:https";
 import { systemCode } from "../../../../common/errors.js";
 import { ConfigError } from "../../../base/errors.js";
 import { loginLimits } from "../../../base/limits/limits.js";
+import { readBody, roundTrip } from "../../../base/runtime/http-request.js";
 import { urgentLookup } from "../../../base/runtime/resolver.js";
 import { isLoopback } from "../../../config/hosts.js";
 import { readLoginSecret } from "../../../config/secret-file.js";
@@ -24,7 +25,6 @@ export class LoginUrl {
   /** What is allowed but unsafe. */
   readonly warnings: string[] = [];
   readonly #url: URL;
-  readonly #transport: typeof http | typeof https;
   readonly #agent: http.Agent;
   readonly #secret: string | null;
 
@@ -40,13 +40,8 @@ export class LoginUrl {
         "passwords travel unencrypted to --login-url; use https outside a network that you trust",
       );
     const ca = files.loginCa === null ? {} : { ca: authoritiesIn(files.loginCa, nowMs) };
-    this.#transport = protocol === "https:" ? https : http;
-    this.#agent = new this.#transport.Agent({
-      keepAlive: true,
-      timeout: IDLE_MS,
-      lookup: urgentLookup,
-      ...ca,
-    });
+    const { Agent } = protocol === "https:" ? https : http;
+    this.#agent = new Agent({ keepAlive: true, timeout: IDLE_MS, lookup: urgentLookup, ...ca });
   }
 
   /** Resolves with the parsed body, or with `null` for a refusal. Rejects with `NoAnswer` or `InvalidAnswer`. */
@@ -54,7 +49,7 @@ export class LoginUrl {
     try {
       const response = await this.#post(JSON.stringify(question), signal);
       // Read whatever the status is, so that the connection can serve the next question.
-      const body = await bodyOf(response);
+      const body = await readBody(response, loginLimits.answerBodyBytesMax);
       return this.#answerOf(response.statusCode ?? 0, body);
     } catch (error) {
       if (error instanceof NoAnswer || error instanceof InvalidAnswer) throw error;
@@ -76,25 +71,13 @@ export class LoginUrl {
       "user-agent": "jangada",
       ...(this.#secret !== null && { authorization: `Bearer ${this.#secret}` }),
     };
-    return new Promise((resolve, reject) => {
-      let isAnswered = false;
-      const request = this.#transport.request(this.#url, {
-        method: "POST",
-        headers,
-        agent: this.#agent,
-        signal,
-      });
-      request.on("response", (response) => {
-        isAnswered = true;
-        resolve(response);
-      });
-      request.on("error", (error) => {
-        // The service may close an idle connection just as it is used again.
-        const isStale = request.reusedSocket && !isAnswered && /^(ECONNRESET|EPIPE)$/.test(systemCode(error));
-        if (isStale) resolve(this.#post(body, signal));
-        else reject(error);
-      });
-      request.end(body);
+    return roundTrip(this.#url, {
+      agent: this.#agent,
+      method: "POST",
+      headers,
+      signal,
+      send: (request) => request.end(body),
+      retriesStale: ({ code }) => code === "ECONNRESET" || code === "EPIPE",
     });
   }
 
@@ -117,18 +100,6 @@ export class LoginUrl {
       throw new InvalidAnswer(`the body (status ${status}) is not JSON in UTF-8, such as {"user": "NAME"}`);
     }
   }
-}
-
-/** `null` for one that is too long, whose connection is then closed. */
-async function bodyOf(response: IncomingMessage): Promise<Buffer | null> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of response) {
-    bytes += chunk.length;
-    if (bytes > loginLimits.answerBodyBytesMax) return null;
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
 }
 
 function authoritiesIn(path: string, nowMs: number): string[] {
