@@ -6,6 +6,7 @@ import * as z from "zod";
 import type { RaftNode } from "../../cluster/node.js";
 import { asError } from "../../common/errors.js";
 import { JangadaError } from "../base/errors.js";
+import { exponentialBackoffMs } from "../base/runtime/backoff.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { askingMembers } from "./ask-members.js";
@@ -158,15 +159,16 @@ export class Eraser {
 
   async #until(isWanted: () => boolean, attempt: () => Promise<Obstacle | null>): Promise<void> {
     const { clock, logger } = this.#options;
-    for (let pauseMs = RETRY_MS_MIN; isWanted(); pauseMs *= 2) {
+    const pauseMs = (retries: number): number => exponentialBackoffMs(retries, RETRY_MS_MIN, RETRY_MS_MAX);
+    for (let retries = 0; isWanted(); retries += 1) {
       const obstacle = await attempt();
       this.#doing = obstacle ?? "working";
       if (!isWanted()) break;
       if (obstacle === null) return;
-      if (pauseMs >= RETRY_MS_MAX && pauseMs < 2 * RETRY_MS_MAX)
+      if (pauseMs(retries) === RETRY_MS_MAX && pauseMs(retries - 1) < RETRY_MS_MAX)
         logger.warn({ reason: DOING[obstacle] }, "the erasure of deleted topics is held up on this node");
       await new Promise<void>((resolve) => {
-        const cancel = clock.after(Math.min(pauseMs, RETRY_MS_MAX), resolve);
+        const cancel = clock.after(pauseMs(retries), resolve);
         this.#endPause = () => resolve(cancel());
       });
     }

@@ -6,6 +6,7 @@ import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { asError } from "../../../common/errors.js";
 import { FatalError } from "../../base/errors.js";
+import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
 import { type Cancel, systemClock as clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import { version } from "../../base/runtime/package.js";
@@ -52,14 +53,15 @@ const PAUSE_MS_MAX = 30_000;
 /** A service manager sends SIGTERM to all processes of the node, in any order. */
 const SAME_SIGNAL_MS = 500;
 
-function longer(pauseMs: number): number {
-  return Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, 2 * pauseMs));
+/** The first replacement comes at once. */
+function pauseAfter(restarts: number): number {
+  return restarts === 0 ? 0 : exponentialBackoffMs(restarts - 1, PAUSE_MS_MIN, PAUSE_MS_MAX);
 }
 
 interface Place {
   child: Child;
   sinceMs: number;
-  pauseMs: number;
+  restarts: number;
   unfedLooks: number;
   cancel: Cancel | null;
 }
@@ -145,7 +147,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     return Array.from(this.#places.values(), ({ child }) => child);
   }
 
-  #fork(number: number, pauseMs: number): void {
+  #fork(number: number, restarts: number): void {
     const { config, logger, script } = this.#options;
     const child = new Child({
       name: `worker-${config.nodeId}-${number}-${systemRandom.tag(6)}`,
@@ -157,7 +159,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
       onReturned: (listener, server) => this.dispatcher.returned(listener, server),
       onTerminated: (terminated) => clock.after(SAME_SIGNAL_MS, () => terminated.stop()),
     });
-    this.#places.set(number, { child, sinceMs: clock.monotonicMs(), pauseMs, unfedLooks: 0, cancel: null });
+    this.#places.set(number, { child, sinceMs: clock.monotonicMs(), restarts, unfedLooks: 0, cancel: null });
   }
 
   #changed(child: Child): void {
@@ -191,27 +193,29 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
       this.#failure ??= new FatalError("worker_failed", text);
       return;
     }
-    const pauseMs = clock.monotonicMs() - place.sinceMs < STEADY_MS ? place.pauseMs : 0;
+    const restarts = clock.monotonicMs() - place.sinceMs < STEADY_MS ? place.restarts : 0;
+    const pauseMs = pauseAfter(restarts);
     if (this.#phase === "serving")
       this.#options.logger.error(
         { worker, pid, reason, stack, pauseMs },
         "a worker has ended and is replaced; its clients have to connect again",
       );
-    place.cancel = clock.after(pauseMs, () => this.#replace(place, longer(pauseMs)));
+    place.cancel = clock.after(pauseMs, () => this.#replace(place, restarts + 1));
   }
 
   /** Node throws when the system has no memory for a process, which is just when workers die. */
-  #replace(place: Place, pauseMs: number): void {
+  #replace(place: Place, restarts: number): void {
     const { number: worker } = place.child;
     try {
-      this.#fork(worker, pauseMs);
+      this.#fork(worker, restarts);
     } catch (error) {
+      const pauseMs = pauseAfter(restarts);
       const reason = asError(error).message;
       this.#options.logger.error(
         { worker, reason, pauseMs },
         "a worker cannot be started; the node tries again",
       );
-      place.cancel = clock.after(pauseMs, () => this.#replace(place, longer(pauseMs)));
+      place.cancel = clock.after(pauseMs, () => this.#replace(place, restarts + 1));
     }
   }
 

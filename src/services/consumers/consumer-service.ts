@@ -3,7 +3,7 @@ import { type Effect, isSameOwner } from "../../state-machine/effects.js";
 import { Keeper } from "./keeper.js";
 import type { ConsumerParts } from "./parts.js";
 import { Pulls } from "./pulls.js";
-import { type Bridges, Pusher } from "./pusher.js";
+import { Pusher, type RunBridge } from "./pusher.js";
 import type { PushSender } from "./sender.js";
 
 export class ConsumerService {
@@ -14,12 +14,12 @@ export class ConsumerService {
   readonly #pusher: Pusher;
   #isRunning = false;
 
-  constructor(parts: ConsumerParts, sender: PushSender, bridges: Bridges) {
+  constructor(parts: ConsumerParts, sender: PushSender, runBridge: RunBridge) {
     this.#parts = { ...parts, leads: () => this.#isRunning && parts.leads() };
     this.#sender = sender;
     this.pulls = new Pulls(this.#parts);
     this.#keeper = new Keeper(this.#parts);
-    this.#pusher = new Pusher(this.#parts, sender, bridges);
+    this.#pusher = new Pusher(this.#parts, sender, runBridge);
   }
 
   /** Only once the node has caught up and found out whether its data is a copy: nothing may be pushed before. */

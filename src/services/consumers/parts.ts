@@ -4,7 +4,7 @@ import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Broker } from "../../replica/broker.js";
-import type { Acknowledgement, Command } from "../../state-machine/command.js";
+import type { Acknowledgement, Command, ReportPushCommand } from "../../state-machine/command.js";
 import type { CommandResult, Lease, SessionOwner } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { MessageStore, TopicSelection } from "../../store/message-store.js";
@@ -49,6 +49,14 @@ export function ackOf(
   reason = "",
 ): Acknowledgement {
   return { job: number, lease, outcome, afterMs: null, reason: printable(reason) };
+}
+
+export function reportOf(
+  { number, revision }: { readonly number: number; readonly revision: number },
+  endpoint: ReportPushCommand["endpoint"],
+  reason: string,
+): ReportPushCommand {
+  return { kind: "report-push", consumer: number, revision, endpoint, reason: printable(reason) };
 }
 
 const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]+/gu;

@@ -1,6 +1,7 @@
 /** Pushes one consumer's messages, each in a request of its own. The machine decides which jobs are open, and which failure counts. */
 
 import { limits } from "../../base/limits/limits.js";
+import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import type { Acknowledgement, ReportPushCommand } from "../../state-machine/command.js";
 import {
@@ -11,8 +12,9 @@ import {
 } from "../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf } from "../../state-machine/effects.js";
 import { hasExpired, judge, readJobs } from "./job-reader.js";
-import { ackOf, beforeRetry, type ConsumerParts, printable, submit } from "./parts.js";
+import { ackOf, beforeRetry, type ConsumerParts, printable, reportOf, submit } from "./parts.js";
 import type { PushOutcome, PushSender } from "./sender.js";
+import { Throttle } from "./throttle.js";
 
 /** One consumer may take this part of the node's pushes, so that an endpoint that hangs does not hold up the others. */
 const SHARE_MAX = 1 / 4;
@@ -23,7 +25,7 @@ const SHARE_MAX = 1 / 4;
  */
 const FIRST_TRY_GAP_MS_MIN = 50;
 const FIRST_TRY_GAP_MS_MAX = 1_000;
-/** Timers are coarse, so a paced run may make up for this much time at once. */
+/** See `Throttle`. */
 const BURST_MS = 20;
 
 /** With "retry" the failure spends an attempt, and with "failed" the machine decides that. */
@@ -69,9 +71,7 @@ export class PushRun {
   #lastFailed = 0;
   #downSinceMs = 0;
   #rate = 0;
-  /** The monotonic time from which the next push may begin. */
-  #nextMs = 0;
-  #cancelPace: Cancel | null = null;
+  readonly #throttle: Throttle;
   #revision = 0;
   /** The tries that have found the endpoint down; 0 while it is up. */
   #outages = 0;
@@ -85,12 +85,13 @@ export class PushRun {
   constructor(shared: Shared, number: number) {
     this.#shared = shared;
     this.#number = number;
+    this.#throttle = new Throttle(shared.parts.clock, BURST_MS, () => this.look());
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#cancelPause?.();
-    this.#cancelPace?.();
+    this.#throttle.reset();
     this.#shared.blocked.delete(this);
     for (const cancel of this.#busy.values()) cancel();
   }
@@ -102,7 +103,8 @@ export class PushRun {
     if (consumer.revision !== this.#revision) this.#begin(consumer);
     this.#logOutage(consumer);
     if (consumer.isPaused || consumer.isUnauthorized) {
-      for (const job of this.#idle(consumer)) void this.#hold(job, () => this.#ack(ackOf(job, "release")));
+      for (const job of this.#idle(consumer))
+        void this.#whileBusy(job, () => this.#ack(ackOf(job, "release")));
       return;
     }
     if (this.#cancelPause !== null) return;
@@ -115,7 +117,7 @@ export class PushRun {
       }
       if (!this.#takesTurn(consumer)) return;
       const lease = leaseOf(job);
-      void this.#hold(job, () => this.#push(lease, job.bytes));
+      void this.#whileBusy(job, () => this.#push(lease, job.bytes));
     }
   }
 
@@ -125,10 +127,8 @@ export class PushRun {
     this.#rate = this.#shared.sender.rateOf?.(settings.destination) ?? 0;
     this.#cancelPause?.();
     this.#cancelPause = null;
-    this.#cancelPace?.();
-    this.#cancelPace = null;
+    this.#throttle.reset();
     this.#outages = 0;
-    this.#nextMs = 0;
   }
 
   #logOutage({ name, downSinceMs, lastError }: Consumer): void {
@@ -146,18 +146,7 @@ export class PushRun {
     const outageGapMs = isFailing
       ? Math.min(Math.max((clock.nowMs() - downSinceMs) / 100, FIRST_TRY_GAP_MS_MIN), FIRST_TRY_GAP_MS_MAX)
       : 0;
-    const gapMs = Math.max(outageGapMs, this.#rate === 0 ? 0 : 1_000 / this.#rate);
-    if (gapMs === 0) return true;
-    const nowMs = clock.monotonicMs();
-    if (nowMs >= this.#nextMs) {
-      this.#nextMs = (nowMs - this.#nextMs > BURST_MS ? nowMs : this.#nextMs) + gapMs;
-      return true;
-    }
-    this.#cancelPace ??= clock.after(Math.ceil(this.#nextMs - nowMs), () => {
-      this.#cancelPace = null;
-      this.look();
-    });
-    return false;
+    return this.#throttle.take(this.#rate, outageGapMs);
   }
 
   #consumer(): Consumer | undefined {
@@ -178,7 +167,7 @@ export class PushRun {
   }
 
   /** Keeps a job from being begun again while `work` runs. */
-  async #hold({ number }: Job, work: () => Promise<void>): Promise<void> {
+  async #whileBusy({ number }: Job, work: () => Promise<void>): Promise<void> {
     this.#busy.set(number, () => undefined);
     this.#bounced.delete(number);
     await work();
@@ -287,7 +276,7 @@ export class PushRun {
       if (kind !== "failed" && consumer.downSinceMs !== 0) await this.#report(consumer, "up", "");
       return;
     }
-    const doubledMs = Math.min(limits.outageFirstMs * 2 ** this.#outages, limits.outageMsMax);
+    const doubledMs = exponentialBackoffMs(this.#outages, limits.outageFirstMs, limits.outageMsMax);
     this.#pause(Math.min(Math.max(retryAfterMs ?? doubledMs, limits.outageFirstMs), limits.retryAfterMsMax));
     if (kind === "down" || kind === "gone") await this.#report(consumer, kind, printable(reason));
   }
@@ -305,10 +294,10 @@ export class PushRun {
   /** A report that is lost is made again after the next push. */
   async #report(consumer: Consumer, endpoint: ReportPushCommand["endpoint"], reason: string): Promise<void> {
     const { parts } = this.#shared;
-    const { number, name, revision, isPaused } = consumer;
+    const { name, isPaused } = consumer;
     if (endpoint === "gone" && !isPaused)
       parts.logger.warn({ consumer: name, reason }, "a consumer's endpoint is gone: the consumer is paused");
-    await submit(parts, { kind: "report-push", consumer: number, revision, endpoint, reason });
+    await submit(parts, reportOf(consumer, endpoint, reason));
   }
 
   /** Repeats the answer until it is committed, because a push has no deadline in the machine. */

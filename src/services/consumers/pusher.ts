@@ -2,7 +2,7 @@
  * Pushes consumers to their destinations, while this node leads. It claims each one, which ends the leases of the process before
  * and makes the machine ignore that one's answers. The machine then leases to this process every job that is ready.
  */
-import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
+import { type Consumer, isBridge } from "../../state-machine/consumers/consumer-view.js";
 import { isSameOwner } from "../../state-machine/effects.js";
 import { beforeRetry, type ConsumerParts, submit } from "./parts.js";
 import { Load, PushRun, type Shared } from "./push-run.js";
@@ -15,20 +15,17 @@ export interface Running {
   stop(): void;
 }
 
-/** Consumers whose destination is a broker. */
-export interface Bridges {
-  isBridge(destination: string): boolean;
-  run(parts: ConsumerParts, number: number): Running;
-}
+/** Starts a consumer whose destination is a broker. */
+export type RunBridge = (parts: ConsumerParts, number: number) => Running;
 
 export class Pusher {
   readonly #shared: Shared;
-  readonly #bridges: Bridges;
+  readonly #runBridge: RunBridge;
   readonly #runs = new Map<number, Running>();
   readonly #claiming = new Set<number>();
 
-  constructor(parts: ConsumerParts, sender: PushSender, bridges: Bridges) {
-    this.#bridges = bridges;
+  constructor(parts: ConsumerParts, sender: PushSender, runBridge: RunBridge) {
+    this.#runBridge = runBridge;
     this.#shared = { parts, sender, load: new Load(), blocked: new Set() };
   }
 
@@ -38,11 +35,7 @@ export class Pusher {
     const consumer = this.#toPush(number);
     const run = this.#runs.get(number);
     const isOwn = consumer !== undefined && isSameOwner(consumer.owner, self());
-    if (
-      isOwn &&
-      run !== undefined &&
-      run instanceof PushRun !== this.#bridges.isBridge(consumer.settings.destination)
-    ) {
+    if (isOwn && run !== undefined && run instanceof PushRun !== isBridge(consumer.settings.destination)) {
       run.look();
       return;
     }
@@ -67,8 +60,8 @@ export class Pusher {
     this.#claiming.add(number);
     const result = await submit(parts, { kind: "claim-push", consumer: number });
     if (result.kind === "failed") await beforeRetry(parts);
-    else if (this.#bridges.isBridge(this.#toPush(number)?.settings.destination ?? ""))
-      this.#runs.set(number, this.#bridges.run(parts, number));
+    else if (isBridge(this.#toPush(number)?.settings.destination ?? ""))
+      this.#runs.set(number, this.#runBridge(parts, number));
     else this.#runs.set(number, new PushRun(this.#shared, number));
     this.#claiming.delete(number);
     this.look(number);

@@ -10,6 +10,7 @@ import type { Pace } from "../../../common/disk.js";
 import { asError, unlessDamaged } from "../../../common/errors.js";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { JangadaError } from "../../base/errors.js";
+import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import { GROUP, NAMES } from "../../replica/data-directory.js";
@@ -77,7 +78,7 @@ export class SelfRepair implements DamageControl {
   #isRunning = false;
   #isQueued = false;
   #turn: Promise<unknown> = Promise.resolve();
-  #retryMs = RETRY_MS_MIN;
+  #retries = 0;
   #cancelRetry: Cancel | null = null;
 
   /** To be made before the stores are opened, so that they open despite damage. */
@@ -266,10 +267,10 @@ export class SelfRepair implements DamageControl {
       if (!this.#isRunning) return;
       await this.#round().catch((error: unknown) => this.#failed(error));
       this.#cancelRetry?.();
-      if (this.damagedFiles === 0 && this.hasSoundMessages) this.#retryMs = RETRY_MS_MIN;
+      if (this.damagedFiles === 0 && this.hasSoundMessages) this.#retries = 0;
       else if (this.#isRunning) {
-        this.#cancelRetry = this.#options.clock.after(this.#retryMs, () => this.#wake());
-        this.#retryMs = Math.min(RETRY_MS_MAX, 2 * this.#retryMs);
+        const pauseMs = exponentialBackoffMs(this.#retries++, RETRY_MS_MIN, RETRY_MS_MAX);
+        this.#cancelRetry = this.#options.clock.after(pauseMs, () => this.#wake());
       }
     });
   }

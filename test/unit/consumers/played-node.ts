@@ -5,7 +5,7 @@ import type { ErrorCode } from "../../../src/base/errors.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { ConsumerService } from "../../../src/services/consumers/consumer-service.js";
 import type { Answer, Delivery } from "../../../src/services/consumers/consumers.js";
-import type { Bridges } from "../../../src/services/consumers/pusher.js";
+import type { RunBridge } from "../../../src/services/consumers/pusher.js";
 import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
 import type { Command, ConsumerSettings, PutConsumerCommand } from "../../../src/state-machine/command.js";
 import type { CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
@@ -35,7 +35,7 @@ export class Node {
   refusal: ErrorCode = "overloaded";
   #queue: [Command, (result: CommandResult) => void][] = [];
 
-  constructor(bridges: Bridges = { isBridge: () => false, run: () => expect.unreachable() }) {
+  constructor(runBridge: RunBridge = () => expect.unreachable()) {
     const { driver, store } = this;
     const isSaturated = () => this.isSaturated;
     const broker = {
@@ -71,7 +71,7 @@ export class Node {
         logger: silentLogger,
       },
       { send: (push, done) => this.#call(push, done), rateOf: () => this.rate, close: () => undefined },
-      bridges,
+      runBridge,
     );
     this.service.start();
   }

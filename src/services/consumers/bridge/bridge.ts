@@ -2,17 +2,16 @@
 
 import type { Cancel } from "../../../base/runtime/clock.js";
 import type { ReportPushCommand } from "../../../state-machine/command.js";
-import { type Consumer, isBridge } from "../../../state-machine/consumers/consumer-view.js";
-import { ackOf, beforeRetry, type ConsumerParts, printable, submit } from "../parts.js";
-import type { Bridges, Running } from "../pusher.js";
+import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
+import { ackOf, beforeRetry, type ConsumerParts, printable, reportOf, submit } from "../parts.js";
+import type { RunBridge, Running } from "../pusher.js";
 import { Answers } from "./answers.js";
 import { type BridgeSettings, readBridge } from "./bridge-settings.js";
 import { Inbound } from "./inbound.js";
 import type { BridgeLink, Dialer, LinkEnd, LinkTerms } from "./link.js";
 import { remoteFiltersOf, TopicMap } from "./mapping.js";
 import { Notifier } from "./notifier.js";
-import { Outbound } from "./outbound.js";
-import { pauseMs } from "./pace.js";
+import { Outbound, pauseMs } from "./outbound.js";
 import { Resend } from "./resend.js";
 import { type HangUp, Suspects } from "./suspects.js";
 
@@ -42,7 +41,7 @@ interface Connection {
   cancelReturn?: Cancel;
   /** Set until the retained messages begin to go again. */
   cancelResend?: Cancel | undefined;
-  /** Of its subscriptions. */
+  /** What went wrong with its subscriptions, or "". */
   problem: string;
   /**
    * Its report is committed, so no other process had claimed the bridge when it began. A deposed leader would otherwise take the
@@ -51,8 +50,8 @@ interface Connection {
   isAnnounced: boolean;
 }
 
-export function bridgesBy(dialer: Dialer): Bridges {
-  return { isBridge, run: (parts, number) => new Bridge(parts, dialer, number) };
+export function bridgesBy(dialer: Dialer): RunBridge {
+  return (parts, number) => new Bridge(parts, dialer, number);
 }
 
 export class Bridge implements Running {
@@ -266,9 +265,9 @@ export class Bridge implements Running {
     this.#disconnect();
     const { outbound, beganMs } = connection;
     const alone = outbound?.alone;
-    const delivered = outbound?.delivered ?? 0;
+    const { delivered = 0, peak = 0 } = outbound?.inFlight ?? {};
     const { mayBeRefusal, wasTooFast = false } = end;
-    const reason = end.reason + (wasTooFast && delivered > 0 ? this.#slowDown(outbound?.peak ?? 0) : "");
+    const reason = end.reason + (wasTooFast && delivered > 0 ? this.#slowDown(peak) : "");
     // One message that gets no answer was the cause, and not the rate.
     if (mayBeRefusal && alone !== undefined && delivered === 0) this.#found = { rate: 0, untilMs: 0 };
     const hasHope =
@@ -326,7 +325,7 @@ export class Bridge implements Running {
 
   /** Resolves with whether the report counts. */
   async #report(endpoint: ReportPushCommand["endpoint"], reason: string): Promise<boolean> {
-    const command = { consumer: this.#number, revision: this.#revision, endpoint, reason: printable(reason) };
-    return (await submit(this.#parts, { kind: "report-push", ...command })).kind !== "failed";
+    const report = reportOf({ number: this.#number, revision: this.#revision }, endpoint, reason);
+    return (await submit(this.#parts, report)).kind !== "failed";
   }
 }

@@ -8,7 +8,7 @@ import type { Command, OutgoingMessage } from "../../../state-machine/command.js
 import { type Consumer, refusalOf } from "../../../state-machine/consumers/consumer-view.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
 import { BACKLOG_PROPERTY, withUserProperty } from "../../../state-machine/message-properties.js";
-import { type ConsumerParts, printable, submit } from "../parts.js";
+import { type ConsumerParts, reportOf, submit } from "../parts.js";
 import { Backlog } from "./backlog.js";
 import type { BridgeLink, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
@@ -49,10 +49,10 @@ export class Inbound {
   readonly #replay: Replay;
   readonly #backlog: Backlog;
   /** Set once a message has found no room. Later ones of QoS 1 are left to the next connection. */
-  #cancelHold: Cancel | null = null;
+  #cancelNoRoom: Cancel | null = null;
   #isSaturated = false;
   #isPaused = false;
-  #isPaceDue = false;
+  #isFlowControlDue = false;
   #isStopped = false;
 
   constructor(parts: InboundParts, consumer: Consumer) {
@@ -71,17 +71,17 @@ export class Inbound {
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancelHold?.();
+    this.#cancelNoRoom?.();
   }
 
   take(message: LinkMessage | UnfitMessage | null, acknowledge: () => void): void {
     const { parts } = this.#parts;
     const consumer = this.#parts.consumer();
     const comesOnce = message !== null && "qos" in message && message.qos === 0;
-    if (consumer === undefined || (this.#cancelHold !== null && !comesOnce)) return;
+    if (consumer === undefined || (this.#cancelNoRoom !== null && !comesOnce)) return;
     const waiting: Waiting = { acknowledge, isDone: false, onceTo: comesOnce ? message.topic : null };
-    // Behind a message without room, none would leave the line.
-    if (this.#cancelHold === null) this.#waiting.add(waiting);
+    // A message that found no room is never acknowledged, so those behind it would pile up in `#waiting`.
+    if (this.#cancelNoRoom === null) this.#waiting.add(waiting);
     const command = message && this.#commandFor(consumer, message);
     if (command === null) this.#done(waiting);
     else parts.broker.submit(command, (result) => this.#answered(waiting, result));
@@ -89,18 +89,18 @@ export class Inbound {
       this.#isSaturated = true;
       parts.broker.onceDrained(() => {
         this.#isSaturated = false;
-        this.#pace();
+        this.#controlFlow();
       });
     }
-    this.#pace();
+    this.#controlFlow();
   }
 
   /**
    * MQTT 3.1.1 has no Receive Maximum, and mosquitto 2.0.11 exceeds it. A whole backlog read at once would wait so long for its
    * commit that it fails, and would come again.
    */
-  #pace(): void {
-    const isFull = this.#waiting.size > limits.bridgeReceiveMax && this.#cancelHold === null;
+  #controlFlow(): void {
+    const isFull = this.#waiting.size > limits.bridgeReceiveMax && this.#cancelNoRoom === null;
     if (this.#isPaused === (isFull || this.#isSaturated)) return;
     this.#isPaused = !this.#isPaused;
     if (this.#isPaused) this.#parts.link.pause();
@@ -110,14 +110,11 @@ export class Inbound {
   /** `null` for a copy of a retained message that is here already. */
   #commandFor(consumer: Consumer, incoming: LinkMessage | UnfitMessage): Command | null {
     const { parts, topics } = this.#parts;
-    const { number, revision } = consumer;
     const topic = topics.localOf(incoming.topic);
     const problem =
       topic === null ? UNASKED : "problem" in incoming ? incoming.problem : this.#problemOf(topic, incoming);
-    if (topic === null || "problem" in incoming || problem !== "") {
-      const reason = printable(refusalOf(incoming.topic, problem));
-      return { kind: "report-push", consumer: number, revision, endpoint: "refused", reason };
-    }
+    if (topic === null || "problem" in incoming || problem !== "")
+      return reportOf(consumer, "refused", refusalOf(incoming.topic, problem));
     const { payload, contentType, qos, properties, expirySeconds } = incoming;
     const kept = this.#replay.judge(consumer, topic, incoming);
     const hasWaited = this.#backlog.includes(incoming.wasQueued === true) || this.#replay.wasPerhapsCopy;
@@ -131,7 +128,8 @@ export class Inbound {
       expiresAtMs,
       properties: hasWaited ? withUserProperty(properties, BACKLOG_PROPERTY, "true") : properties,
     };
-    return { kind: "receive", consumer: number, topic, message, autoCreate: parts.config.autoCreate };
+    const { autoCreate } = parts.config;
+    return { kind: "receive", consumer: consumer.number, topic, message, autoCreate };
   }
 
   #problemOf(topic: string, { payload, properties }: LinkMessage): string {
@@ -158,7 +156,7 @@ export class Inbound {
       this.#report("refused", refusalOf(waiting.onceTo, cause));
     }
     this.#done(waiting);
-    this.#paceSoon();
+    this.#controlFlowSoon();
   }
 
   #leaveToNextConnection(code: ErrorCode, cause: string): void {
@@ -166,33 +164,25 @@ export class Inbound {
     const { parts, fail } = this.#parts;
     const end = (): void => fail({ reason, mayBeRefusal: false });
     if (!NO_ROOM.has(code)) end();
-    else if (this.#cancelHold === null) {
-      this.#cancelHold = parts.clock.after(NO_ROOM_MS, end);
-      this.#paceSoon();
+    else if (this.#cancelNoRoom === null) {
+      this.#cancelNoRoom = parts.clock.after(NO_ROOM_MS, end);
+      this.#controlFlowSoon();
       this.#report("note", reason);
     }
   }
 
   #report(endpoint: "note" | "refused", reason: string): void {
     const consumer = this.#parts.consumer();
-    if (consumer === undefined) return;
-    const { number, revision } = consumer;
-    void submit(this.#parts.parts, {
-      kind: "report-push",
-      consumer: number,
-      revision,
-      endpoint,
-      reason: printable(reason),
-    });
+    if (consumer !== undefined) void submit(this.#parts.parts, reportOf(consumer, endpoint, reason));
   }
 
   /** Answers come while an entry is applied, and the reading must not go on from within that. */
-  #paceSoon(): void {
-    if (!this.#isPaused || this.#isPaceDue) return;
-    this.#isPaceDue = true;
+  #controlFlowSoon(): void {
+    if (!this.#isPaused || this.#isFlowControlDue) return;
+    this.#isFlowControlDue = true;
     this.#parts.parts.clock.soon(() => {
-      this.#isPaceDue = false;
-      if (!this.#isStopped) this.#pace();
+      this.#isFlowControlDue = false;
+      if (!this.#isStopped) this.#controlFlow();
     });
   }
 

@@ -1,16 +1,18 @@
 /** Sends a bridge's open jobs over one connection, in their order and many at a time. */
 
 import { limits } from "../../../base/limits/limits.js";
+import { exponentialBackoffMs } from "../../../base/runtime/backoff.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
 import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
 import type { Consumer, Job } from "../../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf, type StoredMessage } from "../../../state-machine/effects.js";
 import { judge, readJobs } from "../job-reader.js";
 import { ackOf, type ConsumerParts } from "../parts.js";
+import { Throttle } from "../throttle.js";
 import type { Answers } from "./answers.js";
+import { InFlight } from "./in-flight.js";
 import type { BridgeLink, LinkEnd, LinkMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
-import { Pace, pauseMs } from "./pace.js";
 import { Refusals } from "./refusals.js";
 import type { Resend } from "./resend.js";
 import type { Probing } from "./suspects.js";
@@ -33,6 +35,7 @@ export interface OutboundParts {
   readonly fail: (end: LinkEnd) => void;
 }
 
+/** A job that this connection is reading, has queued or has sent. */
 interface Taken {
   readonly lease: Lease;
   readonly lane: number;
@@ -40,64 +43,47 @@ interface Taken {
   message: StoredMessage | undefined;
 }
 
-interface Sent {
-  /** `null` for a message that goes outside its turn, and finishes no job. */
-  readonly taken: Taken | null;
-  /** Set once the link has answered. */
-  refusal: string | null;
-  isCertain: boolean;
-}
-
-/** A refused job, until the messages of its topic that follow it are answered. Its topic must be at rest when it is set aside. */
-interface Hold {
+/** A refused job is set aside only when no other job of its topic is under way. */
+interface Refused {
   readonly taken: Taken;
   readonly reason: string;
   /** The other jobs of its topic that are taken. */
   left: number;
 }
 
-/** A broker that has read a message and not acknowledged it after twice this time, or more on a slow line, has discarded it. */
-const DISCARD_MS = 1_000;
-/** Fewer messages a second than this are no limit of a rate. */
-const PEAK_MIN = 5;
+/** See `Throttle`. */
+const BURST_MS = 10;
 /** The drops and refusals of this time are shown as one. */
 const NOTE_MS = 1_000;
 
+/** The pause before a bridge tries a connection or a message again. */
+export function pauseMs(earlier: number): number {
+  return exponentialBackoffMs(earlier, limits.bridgePauseFirstMs, limits.bridgePauseMsMax);
+}
+
 export class Outbound {
-  /** The messages that the other broker has taken. */
-  delivered = 0;
+  /** `null` stands for a retained message that is sent again, and finishes no job. */
+  readonly inFlight: InFlight<Taken | null>;
   readonly #parts: OutboundParts;
-  /** The numbers of the jobs that are being read, queued or sent, and their bodies. */
+  /** The numbers of the taken jobs, and the size of their bodies. */
   readonly #taken = new Set<number>();
   #bytes = 0;
-  /** Read, and sent up to `#next`. */
+  /** `null` while the store is not being read. */
+  #reading: readonly Taken[] | null = null;
+  /** Read and not yet sent. The next one is last, so that taking it moves no others. */
   #queue: Taken[] = [];
-  #next = 0;
-  /**
-   * Oldest first. An answer counts only after those before it: if an earlier message has to go again, so do the later ones.
-   * A Set would pass over all its deleted entries to find the oldest one, for every PUBACK.
-   */
-  readonly #sent: Sent[] = [];
   /** Begins at 1 and grows with each PUBACK, so that a message on which the other broker hangs up is soon sent alone. */
   #window = 1;
   /** Shows whether the other broker takes any message. It is not finished, and goes again in its turn. */
   #probe: Taken | "wanted" | null;
-  readonly #pace: Pace;
+  readonly #throttle: Throttle;
   readonly #refusals: Refusals;
   /** By lane. */
-  readonly #holds = new Map<number, Hold>();
+  readonly #refused = new Map<number, Refused>();
   #resend: Resend | null = null;
-  #reading: readonly Taken[] = [];
   #dropped = 0;
-  /** How long the first answer took; `null` until then. */
-  #answerMs: number | null = null;
-  #firstSentMs = 0;
-  #cancelWatch: Cancel | null = null;
-  #cancelDoubt: Cancel | null = null;
-  #cancelPace: Cancel | null = null;
   #cancelNote: Cancel | null = null;
   #note = "";
-  #isReading = false;
   #isSending = false;
   #isStopped = false;
 
@@ -105,19 +91,17 @@ export class Outbound {
     this.#parts = parts;
     this.#probe = parts.suspect === null ? null : "wanted";
     const { clock } = parts.parts;
-    this.#pace = new Pace(clock, parts.rate);
+    const { link, fail } = parts;
+    const sendMore = (): void => this.#sendQueued();
+    this.inFlight = new InFlight({ clock, link, fail, sendMore, answered: this.#answered.bind(this) });
+    this.#throttle = new Throttle(clock, BURST_MS, sendMore);
     this.#refusals = new Refusals(clock);
-  }
-
-  /** The most messages that the other broker has taken in a second. */
-  get peak(): number {
-    return this.#pace.peak;
   }
 
   /** The job that waits for its PUBACK, if it is the only one. */
   get alone(): Pick<Taken, "lease" | "lane"> | undefined {
-    const isAlone = this.#sent.length === 1 && this.#probe === null && this.#holds.size === 0;
-    return (isAlone && this.#sent[0]?.taken) || undefined;
+    const isAlone = this.inFlight.sent.length === 1 && this.#probe === null && this.#refused.size === 0;
+    return (isAlone && this.inFlight.sent[0]?.item) || undefined;
   }
 
   /** Whether retained messages were being sent again. */
@@ -125,7 +109,7 @@ export class Outbound {
     return this.#resend !== null;
   }
 
-  /** They go when no job waits. */
+  /** The retained messages are sent whenever no job waits. */
   resend(resend: Resend): void {
     this.#resend = resend;
     this.#sendQueued();
@@ -133,14 +117,15 @@ export class Outbound {
 
   stop(): void {
     this.#isStopped = true;
-    for (const cancel of [this.#cancelWatch, this.#cancelDoubt, this.#cancelPace, this.#cancelNote])
-      cancel?.();
+    this.inFlight.stop();
+    this.#throttle.reset();
+    this.#cancelNote?.();
   }
 
   /** Reads the open jobs that there is room for. */
   look(): void {
     const consumer = this.#parts.consumer();
-    if (this.#isStopped || this.#isReading || consumer === undefined) return;
+    if (this.#isStopped || this.#reading !== null || consumer === undefined) return;
     if (this.#bytes > limits.bridgeBytesMax / 2) return;
     if (typeof this.#probe === "object" && this.#probe !== null) return;
     const idle = this.#idle(consumer);
@@ -160,7 +145,7 @@ export class Outbound {
   /** The open jobs that may be sent now, oldest first. It finishes those that have arrived already. */
   #idle({ open }: Consumer): readonly Job[] {
     const { answers } = this.#parts;
-    const stopped = new Set(this.#holds.keys());
+    const stopped = new Set(this.#refused.keys());
     const idle: Job[] = [];
     const hasRefusals = !this.#refusals.isEmpty;
     // Every look passes thousands of jobs that are under way, so these cost one lookup.
@@ -181,7 +166,7 @@ export class Outbound {
     return idle;
   }
 
-  /** One of another topic if there is one, because it overtakes the suspect. */
+  /** Prefers a job of another topic, because a probe overtakes the suspect, which would break the order within one topic. */
   #probeAmong([first, ...later]: readonly Job[]): Job | undefined {
     const { suspect } = this.#parts;
     if (first === undefined || first.number !== suspect?.job) return undefined;
@@ -198,7 +183,6 @@ export class Outbound {
   }
 
   async #read(batch: readonly Taken[]): Promise<void> {
-    this.#isReading = true;
     this.#reading = batch;
     try {
       const leases = batch.map(({ lease }) => lease);
@@ -209,10 +193,8 @@ export class Outbound {
       if (!this.#isStopped) this.#parts.fail({ reason, mayBeRefusal: false });
       return;
     }
-    this.#isReading = false;
-    this.#queue = this.#queue.slice(this.#next).concat(this.#reading);
-    this.#reading = [];
-    this.#next = 0;
+    this.#queue = this.#reading.toReversed().concat(this.#queue);
+    this.#reading = null;
     this.#sendQueued();
     this.look();
   }
@@ -222,60 +204,32 @@ export class Outbound {
     // A link may refuse a message at once, and the next one would then be sent from deeper and deeper calls.
     if (this.#isSending || consumer === undefined) return;
     this.#isSending = true;
-    while (!this.#isStopped && this.#cancelPace === null && this.#sent.length < this.#window) {
-      const taken = this.#queue[this.#next];
+    while (!this.#isStopped && !this.#throttle.isWaiting && this.inFlight.sent.length < this.#window) {
+      const taken = this.#queue.at(-1);
       if (taken !== undefined) this.#sendJob(consumer, taken);
       else if (!this.#sendRetained(consumer)) break;
     }
     this.#isSending = false;
-    if (this.#cancelWatch === null) this.#watch(consumer.settings.ackWaitMs);
-    if (this.#cancelDoubt === null) this.#doubt();
+    this.inFlight.watch(consumer.settings.ackWaitMs);
   }
 
   /** Sends or finishes the next job of the queue, unless the rate makes it wait. */
   #sendJob(consumer: Consumer, taken: Taken): void {
     const message = this.#toSend(consumer, taken);
-    if (message !== null && this.#mustWait()) return;
-    this.#next += 1;
+    if (message !== null && !this.#throttle.take(this.#parts.rate())) return;
+    this.#queue.pop();
     taken.message = undefined;
-    if (message !== null) this.#send(message, taken);
+    if (message !== null) this.inFlight.send(this.#linkMessageOf(message), taken);
   }
 
   /** Sends a retained message again. Returns whether it did. */
   #sendRetained(consumer: Consumer): boolean {
     const message = this.#resend?.peek(consumer);
-    if (message === undefined && this.#sent.length === 0) this.#resend = null;
-    if (message === undefined || this.#mustWait()) return false;
+    if (message === undefined && this.inFlight.sent.length === 0) this.#resend = null;
+    if (message === undefined || !this.#throttle.take(this.#parts.rate())) return false;
     this.#resend?.shift();
-    this.#send(message, null);
+    this.inFlight.send(this.#linkMessageOf(message), null);
     return true;
-  }
-
-  #mustWait(): boolean {
-    const waitMs = this.#pace.waitMs();
-    if (waitMs > 0)
-      this.#cancelPace = this.#parts.parts.clock.after(waitMs, () => {
-        this.#cancelPace = null;
-        this.#sendQueued();
-      });
-    return waitMs > 0;
-  }
-
-  #send(message: StoredMessage, taken: Taken | null): void {
-    const { parts, link } = this.#parts;
-    const sent: Sent = { taken, refusal: null, isCertain: false };
-    if (this.#answerMs === null) this.#firstSentMs = parts.clock.monotonicMs();
-    this.#sent.push(sent);
-    link.send(this.#crossing(message), (refusal, isCertain = false) => {
-      this.#answerMs ??= parts.clock.monotonicMs() - this.#firstSentMs;
-      sent.refusal = refusal;
-      sent.isCertain = isCertain;
-      for (let oldest = this.#sent[0]; oldest?.refusal != null; oldest = this.#sent[0]) {
-        this.#sent.shift();
-        this.#answered(oldest, oldest.refusal);
-      }
-      this.#sendQueued();
-    });
   }
 
   /** Finishes a job that is not to be sent, and then gives `null`. */
@@ -310,34 +264,28 @@ export class Outbound {
     return present === undefined ? payload.length > 0 : present.position !== position;
   }
 
-  #answered(sent: Sent, refusal: string): void {
-    const { sendMax } = this.#parts;
-    const { taken } = sent;
-    if (refusal === "") {
-      this.delivered += 1;
-      this.#pace.taken();
-    }
+  #answered(taken: Taken | null, refusal: string, isCertain: boolean): void {
     if (taken !== null && taken === this.#probe) {
       this.#endProbe(taken);
       return;
     }
-    if (this.#window < sendMax) this.#window += 1;
+    if (this.#window < this.#parts.sendMax) this.#window += 1;
     if (taken === null) {
-      if (refusal === "") this.#refusals.taken();
+      if (refusal === "") this.#refusals.accepted();
       else this.#noteSoon(refusal);
-    } else if (this.#holds.has(taken.lane)) {
+    } else if (this.#refused.has(taken.lane)) {
       if (refusal === "") {
         if (!this.#refusals.isOvertaken(taken.lane)) this.#putBack(taken.lane);
         this.#refusals.overtook({ number: taken.lease.number, lane: taken.lane });
       }
       this.#finish(taken, null);
     } else if (refusal === "") {
-      this.#refusals.taken(taken.lane);
+      this.#refusals.accepted(taken.lane);
       this.#finish(taken, "done");
-    } else this.#refused(taken, refusal, sent.isCertain);
+    } else this.#onRefusal(taken, refusal, isCertain);
   }
 
-  #refused(taken: Taken, reason: string, isCertain: boolean): void {
+  #onRefusal(taken: Taken, reason: string, isCertain: boolean): void {
     const { lease, lane } = taken;
     const consumer = this.#parts.consumer();
     const canRetry = !isCertain && consumer?.setsAside === true;
@@ -345,23 +293,21 @@ export class Outbound {
       this.#finish(taken, "dead", reason);
       return;
     }
-    // When a retry fails and nothing else is taken, the later jobs of the topic go on, to show whether any is.
+    // If a retry fails and nothing was accepted meanwhile, the topic's later jobs are sent, to tell a bad message from an outage.
     const isRetry = (consumer.job(lease.number)?.reason ?? "") !== "";
     if (!isRetry || this.#refusals.isToBlame(lane)) this.#putBack(lane);
-    const others = [...this.#sent.map((it) => it.taken), ...this.#queue.slice(this.#next), ...this.#reading];
-    const hold: Hold = { taken, reason, left: others.filter((it) => it?.lane === lane).length };
-    if (hold.left === 0) this.#setAside(hold);
-    else this.#holds.set(lane, hold);
+    const others = [...this.inFlight.sent.map((it) => it.item), ...this.#unsent()];
+    const refused: Refused = { taken, reason, left: others.filter((it) => it?.lane === lane).length };
+    if (refused.left === 0) this.#setAside(refused);
+    else this.#refused.set(lane, refused);
   }
 
-  #setAside({ taken, reason }: Hold): void {
+  #setAside({ taken, reason }: Refused): void {
     const { lease, lane } = taken;
-    this.#holds.delete(lane);
+    this.#refused.delete(lane);
     this.#finish(taken, null);
-    const isToBlame = this.#refusals.isToBlame(lane);
-    if (isToBlame) this.#refusals.blame(lane);
     this.#parts.answers.add(
-      isToBlame
+      this.#refusals.blame(lane)
         ? { ...ackOf(lease, "retry", reason), afterMs: pauseMs(lease.attempt - 1) }
         : ackOf(lease, "failed", reason),
     );
@@ -369,14 +315,23 @@ export class Outbound {
 
   /** Forgets the unsent messages of a topic that was refused. They are read again in their turn. */
   #putBack(lane: number): void {
-    const unsent = this.#queue.slice(this.#next);
-    for (const taken of [...unsent, ...this.#reading]) if (taken.lane === lane) this.#finish(taken, null);
-    this.#queue = unsent.filter((taken) => taken.lane !== lane);
-    this.#reading = this.#reading.filter((taken) => taken.lane !== lane);
-    this.#next = 0;
+    for (const taken of this.#unsent()) if (taken.lane === lane) this.#finish(taken, null);
+    this.#queue = this.#queue.filter((taken) => taken.lane !== lane);
+    this.#reading &&= this.#reading.filter((taken) => taken.lane !== lane);
   }
 
-  #crossing({ topic, payload, contentType, retain, properties, expiresAtMs }: StoredMessage): LinkMessage {
+  #unsent(): readonly Taken[] {
+    return this.#queue.concat(this.#reading ?? []);
+  }
+
+  #linkMessageOf({
+    topic,
+    payload,
+    contentType,
+    retain,
+    properties,
+    expiresAtMs,
+  }: StoredMessage): LinkMessage {
     const { parts, topics } = this.#parts;
     const expirySeconds =
       expiresAtMs === 0 ? 0 : Math.max(1, Math.ceil((expiresAtMs - parts.clock.nowMs()) / 1_000));
@@ -400,10 +355,10 @@ export class Outbound {
     this.#taken.delete(lease.number);
     this.#bytes -= bytes;
     if (outcome !== null) this.#parts.answers.add(ackOf(lease, outcome, reason));
-    const hold = this.#holds.get(lane);
-    if (hold === undefined) return;
-    hold.left -= 1;
-    if (hold.left === 0) this.#setAside(hold);
+    const refused = this.#refused.get(lane);
+    if (refused === undefined) return;
+    refused.left -= 1;
+    if (refused.left === 0) this.#setAside(refused);
   }
 
   #noteSoon(text: string): void {
@@ -411,38 +366,6 @@ export class Outbound {
     this.#cancelNote ??= this.#parts.parts.clock.after(NOTE_MS, () => {
       this.#cancelNote = null;
       this.#parts.note(this.#note);
-    });
-  }
-
-  /** Some services discard what exceeds their rate, without an answer. A ping tells that from a slow or broken line. */
-  #doubt(): void {
-    const { parts, link, fail } = this.#parts;
-    const oldest = this.#sent[0];
-    this.#cancelDoubt = null;
-    if (oldest === undefined || this.#isStopped || link.ping === undefined || this.peak < PEAK_MIN) return;
-    const waitMs = Math.max(DISCARD_MS, 4 * (this.#answerMs ?? 0));
-    const ifUnanswered = (next: () => void) => (): void => {
-      if (this.#isStopped) return;
-      if (this.#sent[0] === oldest && this.#sent.length > 1) next();
-      else this.#doubt();
-    };
-    const after = (next: () => void): void => {
-      this.#cancelDoubt = parts.clock.after(waitMs, ifUnanswered(next));
-    };
-    const reason = "the other broker has read messages and not acknowledged them";
-    const end = (): void => fail({ reason, mayBeRefusal: false, wasTooFast: true });
-    after(() => link.ping?.(ifUnanswered(() => after(end))));
-  }
-
-  /** Some brokers of MQTT 3.1.1 refuse a message by never answering it. */
-  #watch(ackWaitMs: number): void {
-    const oldest = this.#sent[0];
-    this.#cancelWatch = null;
-    if (oldest === undefined || this.#isStopped) return;
-    this.#cancelWatch = this.#parts.parts.clock.after(ackWaitMs, () => {
-      const reason = `the other broker did not acknowledge a message within ${ackWaitMs / 1_000} s; on a slow line, raise ackWaitSeconds`;
-      if (this.#sent[0] === oldest) this.#parts.fail({ reason, mayBeRefusal: true });
-      else this.#watch(ackWaitMs);
     });
   }
 }

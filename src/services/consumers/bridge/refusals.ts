@@ -1,7 +1,7 @@
 /**
  * What one connection knows of the topics whose messages the other broker refuses in a PUBACK. The machine sets a refused job aside,
  * makes its topic wait, and has the rule of blame. A connection sees more than the machine: that a later message of the same topic was
- * taken, and that a topic is refused as a whole.
+ * accepted, and that a topic is refused as a whole.
  */
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Job } from "../../../state-machine/consumers/consumer-view.js";
@@ -9,17 +9,17 @@ import type { Job } from "../../../state-machine/consumers/consumer-view.js";
 type Which = Pick<Job, "number" | "lane">;
 
 interface Refusal {
-  /** The topic's last refused job, and how many messages had been taken when it was first refused. */
+  /** The topic's last refused job, and how many messages had been accepted when it was first refused. */
   job: number;
-  takenBefore: number;
+  acceptedBefore: number;
   isBlamed: boolean;
   /** The jobs before it that were given up, in a row. */
   deaths: number;
-  /** Later jobs that were taken. They go again only if an earlier one is taken after them. */
+  /** Later jobs that were accepted. They go again only if an earlier one is accepted after them. */
   readonly arrived: Set<number>;
 }
 
-/** A message that was taken longer ago says nothing about the other broker's present state. */
+/** A message that was accepted longer ago says nothing about the other broker's present state. */
 const PROOF_MS = 60_000;
 /** After so many dead letters in a row the topic itself is refused. Retrying each of its messages would let its backlog grow for ever. */
 const DEATHS_TO_BAR = 3;
@@ -30,8 +30,8 @@ export class Refusals {
   readonly #clock: Clock;
   /** By lane, least recent first. */
   readonly #topics = new Map<number, Refusal>();
-  #taken = 0;
-  #takenAtMs = 0;
+  #accepted = 0;
+  #acceptedAtMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -41,17 +41,17 @@ export class Refusals {
     return this.#topics.size === 0;
   }
 
-  /** The other broker has taken a message. `lane` is that of a job which it has taken in its turn. */
-  taken(lane?: number): void {
-    this.#taken += 1;
+  /** The other broker has accepted a message. `lane` is that of a job which it has accepted in its turn. */
+  accepted(lane?: number): void {
+    this.#accepted += 1;
     if (this.isEmpty) return;
-    this.#takenAtMs = this.#clock.monotonicMs();
+    this.#acceptedAtMs = this.#clock.monotonicMs();
     if (lane !== undefined) this.#topics.delete(lane);
   }
 
-  /** The job was taken behind a refused one of its topic. */
+  /** The job was accepted behind a refused one of its topic. */
   overtook({ number, lane }: Which): void {
-    this.taken();
+    this.accepted();
     this.#topics.get(lane)?.arrived.add(number);
   }
 
@@ -70,7 +70,7 @@ export class Refusals {
 
   /** Returns whether the job is to be given up without a retry. */
   refused({ number, lane }: Which): boolean {
-    const first = { job: number, takenBefore: this.#taken, isBlamed: false };
+    const first = { job: number, acceptedBefore: this.#accepted, isBlamed: false };
     const refusal = this.#topics.get(lane) ?? { ...first, deaths: 0, arrived: new Set() };
     if (refusal.job !== number) {
       if (refusal.arrived.size > 0) refusal.deaths = 0;
@@ -90,16 +90,17 @@ export class Refusals {
   isToBlame(lane: number): boolean {
     const refusal = this.#topics.get(lane);
     if (refusal === undefined) return false;
-    return refusal.arrived.size > 0 || (this.#taken > refusal.takenBefore && this.#hasProof());
+    return refusal.arrived.size > 0 || (this.#accepted > refusal.acceptedBefore && this.#hasProof());
   }
 
-  /** The topic's last refusal has spent an attempt. */
-  blame(lane: number): void {
-    const refusal = this.#topics.get(lane);
-    if (refusal !== undefined) refusal.isBlamed = true;
+  /** Like `isToBlame`, and notes that the attempt is spent. */
+  blame(lane: number): boolean {
+    const refusal = this.isToBlame(lane) && this.#topics.get(lane);
+    if (refusal) refusal.isBlamed = true;
+    return Boolean(refusal);
   }
 
   #hasProof(): boolean {
-    return this.#clock.monotonicMs() - this.#takenAtMs <= PROOF_MS;
+    return this.#clock.monotonicMs() - this.#acceptedAtMs <= PROOF_MS;
   }
 }

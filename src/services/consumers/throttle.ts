@@ -1,0 +1,44 @@
+/** Spaces out the sends of a webhook or a bridge. */
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+
+export class Throttle {
+  readonly #clock: Clock;
+  readonly #burstMs: number;
+  readonly #wake: () => void;
+  /** The monotonic time from which the next send is allowed. */
+  #nextMs = Number.NEGATIVE_INFINITY;
+  #cancelWait: Cancel | null = null;
+
+  /** Timers come late, so a delay of up to `burstMs` is made up for at once. */
+  constructor(clock: Clock, burstMs: number, wake: () => void) {
+    this.#clock = clock;
+    this.#burstMs = burstMs;
+    this.#wake = wake;
+  }
+
+  get isWaiting(): boolean {
+    return this.#cancelWait !== null;
+  }
+
+  /** Counts a send, or returns false and calls `wake` when one is allowed. `rate` is in sends a second, and 0 for no limit. */
+  take(rate: number, gapMsMin = 0): boolean {
+    const gapMs = Math.max(gapMsMin, rate === 0 ? 0 : 1_000 / rate);
+    if (gapMs === 0) return true;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs >= this.#nextMs) {
+      this.#nextMs = (nowMs - this.#nextMs > this.#burstMs ? nowMs : this.#nextMs) + gapMs;
+      return true;
+    }
+    this.#cancelWait ??= this.#clock.after(Math.ceil(this.#nextMs - nowMs), () => {
+      this.#cancelWait = null;
+      this.#wake();
+    });
+    return false;
+  }
+
+  reset(): void {
+    this.#cancelWait?.();
+    this.#cancelWait = null;
+    this.#nextMs = Number.NEGATIVE_INFINITY;
+  }
+}
