@@ -6,35 +6,35 @@ interface Place<Item> {
   next: Place<Item> | null;
 }
 
-/** A line of items for each user. */
-export class Lanes<Item> {
+/** A queue for each user. The users take turns. */
+export class RoundRobin<Item> {
   size = 0;
   /** In the order of their next turns. Linked, because taking the first of a long array or set takes time for all the others. */
-  readonly #lanes = new Map<string, { first: Place<Item> | null; last: Place<Item> }>();
+  readonly #queues = new Map<string, { first: Place<Item> | null; last: Place<Item> }>();
 
-  /** The result takes the item out of its line. */
+  /** The result takes the item out of its queue. */
   add(user: string, item: Item): () => void {
     const place: Place<Item> = { item, next: null };
-    const lane = this.#lanes.get(user);
-    if (lane === undefined) this.#lanes.set(user, { first: place, last: place });
-    else lane.last = lane.last.next = place;
+    const queue = this.#queues.get(user);
+    if (queue === undefined) this.#queues.set(user, { first: place, last: place });
+    else queue.last = queue.last.next = place;
     this.size += 1;
     return () => void this.#remove(place);
   }
 
   has(user: string): boolean {
-    return this.#lanes.has(user);
+    return this.#queues.has(user);
   }
 
   /** The oldest item of the first user that `mayGo`. That user then comes last. */
   take(mayGo?: (user: string) => boolean): Item | null {
-    for (const [user, lane] of this.#lanes) {
+    for (const [user, queue] of this.#queues) {
       if (mayGo?.(user) === false) continue;
       let item: Item | null = null;
-      for (; item === null && lane.first !== null; lane.first = lane.first.next)
-        item = this.#remove(lane.first);
-      this.#lanes.delete(user);
-      if (lane.first !== null) this.#lanes.set(user, lane);
+      for (; item === null && queue.first !== null; queue.first = queue.first.next)
+        item = this.#remove(queue.first);
+      this.#queues.delete(user);
+      if (queue.first !== null) this.#queues.set(user, queue);
       if (item !== null) return item;
     }
     return null;
@@ -50,7 +50,7 @@ export class Lanes<Item> {
 
 /** Limits the tasks that are under way at one time. */
 export class FairQueue {
-  readonly #waiting = new Lanes<() => void>();
+  readonly #waiting = new RoundRobin<() => void>();
   readonly #userCostMax: number;
   /** The cost of each user's running tasks. */
   readonly #running = new Map<string, number>();

@@ -2,7 +2,7 @@
  * Shares a thread between its clients and all long work. That work has one budget in each turn of the event loop, and waits for it in
  * one queue. A long loop says `if (scheduler.isDue()) await scheduler.nextTurn()` at each step.
  */
-import { Lanes } from "./fair-queue.js";
+import { RoundRobin } from "./fair-queue.js";
 
 /** A message needs about five turns to be stored and delivered, and long work may delay each. */
 const BUDGET_MS_MIN = 1;
@@ -23,7 +23,7 @@ export interface SchedulerClock {
  * A kind of work, or a user. Kinds take turns, and the users together are one kind, within which they take turns again. So a crowd of
  * logins cannot starve checkpoints or deliveries.
  */
-export type Lane = string | { readonly user: string };
+export type WorkOwner = string | { readonly user: string };
 
 interface Waiting {
   readonly run: () => void;
@@ -34,8 +34,8 @@ interface Waiting {
 export class Scheduler {
   readonly #clock: SchedulerClock;
   /** `"user"` stands for the next of `#ofUsers`. */
-  readonly #waiting = new Lanes<Waiting | "user">();
-  readonly #ofUsers = new Lanes<Waiting>();
+  readonly #waiting = new RoundRobin<Waiting | "user">();
+  readonly #ofUsers = new RoundRobin<Waiting>();
   /** When this turn's budget began to run; `null` until long work asks for it. */
   #startMs: number | null = null;
   #budgetMs = BUDGET_MS_MIN;
@@ -56,18 +56,18 @@ export class Scheduler {
   }
 
   /** Resolves when the clients have been served, and the work that waited before has had its turn. */
-  nextTurn(lane: Lane = "upkeep"): Promise<void> {
-    return new Promise((run) => this.#add(lane, { run, isAsync: true }));
+  nextTurn(owner: WorkOwner = "upkeep"): Promise<void> {
+    return new Promise((run) => this.#add(owner, { run, isAsync: true }));
   }
 
   /**
    * For a task that a client waits for, and that is costly only in a crowd. It does not wait behind long work: a subscriber's retained
-   * message could be replaced meanwhile. It runs as with `later` if this turn has had many such tasks, or others wait in its lane.
+   * message could be replaced meanwhile. It runs as with `later` if this turn has had many such tasks, or its owner has others waiting.
    */
-  run(task: () => void, lane: Lane = "upkeep"): void {
-    const isBehind = typeof lane === "string" ? this.#waiting.has(lane) : this.#ofUsers.has(lane.user);
+  run(task: () => void, owner: WorkOwner = "upkeep"): void {
+    const isBehind = typeof owner === "string" ? this.#waiting.has(owner) : this.#ofUsers.has(owner.user);
     if (isBehind || this.#atOnceMs >= AT_ONCE_MS_MAX) {
-      this.later(task, lane);
+      this.later(task, owner);
       return;
     }
     const startMs = this.#clock.monotonicMs();
@@ -77,8 +77,8 @@ export class Scheduler {
   }
 
   /** Runs `task` when it would get a `nextTurn`. */
-  later(task: () => void, lane: Lane = "upkeep"): void {
-    this.#add(lane, { run: task, isAsync: false });
+  later(task: () => void, owner: WorkOwner = "upkeep"): void {
+    this.#add(owner, { run: task, isAsync: false });
   }
 
   /** Counts time for work that a task has only set off. */
@@ -94,10 +94,10 @@ export class Scheduler {
     }
   }
 
-  #add(lane: Lane, waiting: Waiting): void {
-    if (typeof lane === "string") this.#waiting.add(lane, waiting);
+  #add(owner: WorkOwner, waiting: Waiting): void {
+    if (typeof owner === "string") this.#waiting.add(owner, waiting);
     else {
-      this.#ofUsers.add(lane.user, waiting);
+      this.#ofUsers.add(owner.user, waiting);
       this.#waiting.add("users", "user");
     }
     if (this.#startMs === null) this.#begin(this.#clock.monotonicMs(), BUDGET_MS_MIN);

@@ -23,7 +23,7 @@ const SHARE = 0;
 type Reader = Session | BacklogHold[];
 
 /** The sessions that need messages of one topic or filter. Optimised for a single session. */
-class Hold {
+class SessionCursors {
   /** The lowest cursor of these sessions. */
   above: number;
   /** Its place in `BacklogRanks`; -1 if it keeps no bytes. */
@@ -63,9 +63,9 @@ export class SessionHolds {
   #wouldGo: ReadonlyMap<number, number> = new Map();
   /** The highest position that retention would remove. */
   #through = 0;
-  readonly #byTopic = new Map<number, Hold>();
-  readonly #byWildcard = new Map<string, Hold>();
-  readonly #trie = new TopicTrie<Hold>();
+  readonly #byTopic = new Map<number, SessionCursors>();
+  readonly #byWildcard = new Map<string, SessionCursors>();
+  readonly #trie = new TopicTrie<SessionCursors>();
   /** Caches `above` by topic. */
   readonly #aboves = new Map<number, number>();
 
@@ -101,7 +101,7 @@ export class SessionHolds {
 
   /** How many sessions need something of these topics up to these positions. */
   sessionsThatLose(lost: ReadonlyMap<number, number>): number {
-    const through = new Map<Hold, number>();
+    const through = new Map<SessionCursors, number>();
     for (const [topicId, position] of lost) {
       for (const hold of this.#holdsOf(topicId)) {
         through.set(hold, Math.max(position, through.get(hold) ?? 0));
@@ -118,7 +118,7 @@ export class SessionHolds {
   async rank({ topicIds, ends, bytes }: HeldTable): Promise<Float64Array> {
     const eachMatch = async (
       cells: Float64Array,
-      visit: (hold: Hold, spans: Float64Array) => void,
+      visit: (hold: SessionCursors, spans: Float64Array) => void,
     ): Promise<void> => {
       for (const [at, topicId] of topicIds.entries()) {
         for (const hold of this.#holdsOf(topicId)) {
@@ -207,7 +207,7 @@ export class SessionHolds {
       present.add(session, above);
       return;
     }
-    const hold = new Hold(session, above);
+    const hold = new SessionCursors(session, above);
     this.#byWildcard.set(filter, hold);
     this.#trie.add(filter, hold);
   }
@@ -216,11 +216,11 @@ export class SessionHolds {
     const topicId = this.#machine().topics.byName(name)?.id ?? 0;
     if ((this.#wouldGo.get(topicId) ?? 0) <= above) return;
     const present = this.#byTopic.get(topicId);
-    if (present === undefined) this.#byTopic.set(topicId, new Hold(session, above));
+    if (present === undefined) this.#byTopic.set(topicId, new SessionCursors(session, above));
     else present.add(session, above);
   }
 
-  *#holdsOf(topicId: number): Iterable<Hold> {
+  *#holdsOf(topicId: number): Iterable<SessionCursors> {
     const exact = this.#byTopic.get(topicId);
     if (exact !== undefined) yield exact;
     const topic = this.#machine().topics.byId(topicId);

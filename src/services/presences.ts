@@ -1,5 +1,5 @@
 /**
- * Keeps the replicated state in step with the connections of this process that hold a presence. An edge says when one comes and
+ * Keeps the replicated state in step with the connections of this process that hold a presence. A protocol server says when one comes and
  * goes; this repeats each command until it is committed, so that neither needs a leader at that moment.
  */
 import { RateLimitedLog } from "../../common/rate-limited-log.js";
@@ -17,11 +17,11 @@ export interface PresenceRequest {
 }
 
 export interface HoldRequest extends PresenceRequest {
-  /** The edge has checked its right to write the topic. */
+  /** The protocol server has checked its right to write the topic. */
   readonly login: Login;
   /** For grants with `%c`; "" for a stream. */
   readonly clientId: string;
-  /** The right has ended, and the hold with it. The edge closes the connection. Never called before `hold` has returned. */
+  /** The right has ended, and the hold with it. The protocol server closes the connection. Never called before `hold` has returned. */
   readonly ended: () => void;
 }
 

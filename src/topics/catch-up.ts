@@ -16,9 +16,6 @@ export interface Straggler {
   pump(): "more" | "full" | "done";
 }
 
-/** While messages are published, catching up takes a quarter of the time at most. */
-const REST_FACTOR = 3;
-
 /** Pages from the store have their own budget, this fraction of `recentBatchBytesMax`, so that they evict no live batches. */
 const PAGES_SHARE = 1 / 4;
 
@@ -67,7 +64,8 @@ export class CatchUp implements PageSource {
     this.timer = new FlushTimer({
       clock,
       delayMsMax: limits.flushDelayMsMax,
-      restFactor: REST_FACTOR,
+      // While messages are published, catching up takes a quarter of the time at most.
+      restFactor: 3,
       turn: () => {
         if (this.#isQueued) return;
         this.#isQueued = clock.scheduler.isDue();

@@ -8,7 +8,7 @@ import { limits } from "../base/limits/limits.js";
 import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
 import { TopicTrie } from "../base/topic-names/topic-trie.js";
 
-/** One filter with its options. Edges that know no QoS use 0 and leave the rest out. */
+/** One filter with its options. Protocols that know no QoS use 0 and leave the rest out. */
 export interface Filter {
   readonly filter: string;
   readonly qos: 0 | 1 | 2;

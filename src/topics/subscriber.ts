@@ -1,6 +1,6 @@
 /**
- * The contract between fan-out and the edges. A subscriber is a filter set plus a cursor over the committed stream; its
- * edge provides a sink, which takes batches while it is writable and resumes the subscription once it has drained.
+ * The contract between fan-out and the protocols. A subscriber is a filter set plus a cursor over the committed stream; its
+ * protocol server provides a sink, which takes batches while it is writable and resumes the subscription once it has drained.
  */
 import type { StoredMessage } from "../state-machine/effects.js";
 import type { FilterSet } from "./filter-set.js";
@@ -109,7 +109,7 @@ function indexAbove(messages: readonly StoredMessage[], position: number): numbe
   return low;
 }
 
-/** The edge's end of a subscription. All calls come on the event loop, none while another is running or `subscribe` has not returned. */
+/** The protocol's end of a subscription. All calls come on the event loop, none while another is running or `subscribe` has not returned. */
 export interface SubscriberSink {
   /** Node sends its bytes only after the turn that wrote them, as for HTTP/2. The pacing of flushes counts that time too. */
   readonly writesLater?: boolean;
@@ -129,7 +129,7 @@ export interface SubscriberSink {
   moved?(cursor: number): void;
   /** The one exact topic that this subscription is about was deleted. No call follows. */
   topicDeleted(): void;
-  /** Reading the store failed, or a method of the sink threw; the edge closes the connection. No call follows. */
+  /** Reading the store failed, or a method of the sink threw; the protocol server closes the connection. No call follows. */
   failed(error: unknown): void;
 }
 

@@ -214,9 +214,6 @@ export class TopicBroker {
   }
 }
 
-/** While messages are published, flushes take an eighth of the time at most. */
-const REST_FACTOR = 7;
-
 export interface FlusherOptions {
   readonly clock: Clock;
   readonly limits: Readonly<
@@ -260,7 +257,8 @@ export class Flusher {
     this.timer = new FlushTimer({
       clock,
       delayMsMax: limits.flushDelayMsMax,
-      restFactor: REST_FACTOR,
+      // While messages are published, flushes take an eighth of the time at most.
+      restFactor: 7,
       // Listed twice, a broker would begin its next flush as soon as a paused one ends, and publishers would get no rest.
       turn: () => this.run(() => this.#flushInPieces([...new Set(this.#paced.splice(0))])),
       // In one piece: publishers have to wait for it, or the queues would grow without bound.

@@ -1,6 +1,6 @@
 /**
- * Port: time. Nothing outside this file and the edges asks the system for the time or sets a timer, so that a test or the
- * simulator can be the clock.
+ * Port: time. Nothing outside this file and the protocol servers asks the system for the time or sets a timer, so that
+ * a test or the simulator can be the clock.
  */
 
 import { uptime } from "node:os";

@@ -25,7 +25,7 @@ export interface Timing {
 
 export type ProtocolName = "mqtt" | "http";
 
-/** Counters of one edge. */
+/** Counters of one protocol. */
 export interface ProtocolMetrics {
   readonly messagesIn: Total;
   readonly bytesIn: Total;
@@ -149,7 +149,7 @@ export function createMetrics(): Metrics {
     return latencies;
   };
   const readers = readersOf(registers);
-  const sums = (name: string, help: string): ((edge: ProtocolName) => Total) =>
+  const sums = (name: string, help: string): ((protocol: ProtocolName) => Total) =>
     sumsOf(readers.totals, name, help);
   const perProtocol = {
     messagesIn: sums("messages_received", "Messages taken from publishers"),
@@ -162,18 +162,18 @@ export function createMetrics(): Metrics {
   };
   const droppedTotals = { mqtt: 0, http: 0 };
   return {
-    edge: (edge) => ({
-      messagesIn: perProtocol.messagesIn(edge),
-      bytesIn: perProtocol.bytesIn(edge),
-      messagesOut: perProtocol.messagesOut(edge),
-      bytesOut: perProtocol.bytesOut(edge),
-      connections: perProtocol.connections(edge),
-      refused: (code) => perProtocol.refused.labels(edge, code).inc(),
+    edge: (protocol) => ({
+      messagesIn: perProtocol.messagesIn(protocol),
+      bytesIn: perProtocol.bytesIn(protocol),
+      messagesOut: perProtocol.messagesOut(protocol),
+      bytesOut: perProtocol.bytesOut(protocol),
+      connections: perProtocol.connections(protocol),
+      refused: (code) => perProtocol.refused.labels(protocol, code).inc(),
       dropped: (reason, messages) => {
-        droppedTotals[edge] += messages;
-        perProtocol.dropped.labels(edge, reason).inc(messages);
+        droppedTotals[protocol] += messages;
+        perProtocol.dropped.labels(protocol, reason).inc(messages);
       },
-      droppedTotal: () => droppedTotals[edge],
+      droppedTotal: () => droppedTotals[protocol],
     }),
     publishSeconds: timing("publish", "From submit to applied, per command"),
     deliverySeconds: timing("delivery", "From commit to hand-over to live subscribers, per flush"),
@@ -238,13 +238,14 @@ class Sum implements Total {
   }
 }
 
-/** A counter for each edge that is one addition. prom-client's hashes its labels at every count, twice for each subscriber in a flush. */
-function sumsOf(totals: Metrics["totals"], name: string, help: string): (edge: ProtocolName) => Total {
+/** A counter for each protocol that is one addition. prom-client's hashes its labels at every count, twice for each subscriber in a flush. */
+function sumsOf(totals: Metrics["totals"], name: string, help: string): (protocol: ProtocolName) => Total {
   const sums = { mqtt: new Sum(), http: new Sum() };
   totals(name, help, "edge", function* () {
-    for (const [edge, { total, isCounted }] of Object.entries(sums)) if (isCounted) yield [edge, total];
+    for (const [protocol, { total, isCounted }] of Object.entries(sums))
+      if (isCounted) yield [protocol, total];
   });
-  return (edge) => sums[edge];
+  return (protocol) => sums[protocol];
 }
 
 /** The metrics that are read at each scrape. */

@@ -2,8 +2,9 @@
  * The event ids that browsers get. A node's own ids can be guessed, so a reader could name an earlier one and get a past that its
  * route does not show. These carry a signature, which holds for one route and one set of filters.
  */
-import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
+import { createHmac, randomBytes } from "node:crypto";
 import type { Jangada } from "jangada";
+import { isSameSecret } from "../../base/runtime/same-secret.js";
 import { BrokerError } from "../broker.js";
 import { isJangadaError, PATIENCE_MS } from "./failures.js";
 
@@ -31,8 +32,7 @@ export class SignedIds {
   /** `undefined` unless `idOf` has made the id. */
   cursorOf(id: string): string | undefined {
     const cursor = id.slice(0, -SIGNATURE_LENGTH - 1);
-    const [given, right] = [Buffer.from(id), Buffer.from(this.idOf(cursor))];
-    return given.length === right.length && timingSafeEqual(given, right) ? cursor : undefined;
+    return isSameSecret(Buffer.from(id), Buffer.from(this.idOf(cursor))) ? cursor : undefined;
   }
 }
 

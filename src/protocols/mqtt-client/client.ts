@@ -5,6 +5,7 @@
 import type { Duplex } from "node:stream";
 import { generate, type IConnectPacket, type Packet, type Parser, parser, writeToStream } from "mqtt-packet";
 import { Framer } from "../mqtt/packets/framer.js";
+import { variableInteger } from "../mqtt/packets/packet-writer.js";
 import { PacketType, packetType } from "../mqtt/packets/protocol.js";
 import { type Publish, pubackOf, publishIn } from "./publish.js";
 
@@ -124,7 +125,10 @@ export class MqttClient {
       this.#listener.publish(publishIn(this.#version.protocolVersion, first, bytes, start, end));
     else if (type === PacketType.Puback && end - start === 2)
       this.#listener.packet({ cmd: "puback", messageId: bytes.readUInt16BE(start), reasonCode: 0 });
-    else this.#parser.parse(Buffer.concat([fixedHeader(first, end - start), bytes.subarray(start, end)]));
+    else
+      this.#parser.parse(
+        Buffer.concat([Buffer.of(first), variableInteger(end - start), bytes.subarray(start, end)]),
+      );
   }
 
   #take(packet: Packet): void {
@@ -145,13 +149,6 @@ export class MqttClient {
       if (!error) for (const call of written) call();
     });
   }
-}
-
-function fixedHeader(first: number, length: number): Buffer {
-  const bytes = [first];
-  let rest = length;
-  for (; rest > 127; rest >>>= 7) bytes.push((rest & 127) | 128);
-  return Buffer.from([...bytes, rest]);
 }
 
 function notMqtt(): Error {

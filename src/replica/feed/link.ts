@@ -111,7 +111,7 @@ export class Link {
     return this.#options.socket.queuedBytes < this.#options.limits.queueBytesMax;
   }
 
-  /** Ends with different paces would take each other for dead. */
+  /** Both ends must use the same period, or one would take the other for dead. */
   beatEvery(beatMs: number): void {
     if (beatMs === this.#beatMs || !this.#isOpen) return;
     this.#beatMs = beatMs;

@@ -1,5 +1,5 @@
 /**
- * The edges' interface to consumers. Changes of a consumer are commands (`put-consumer`, `delete-consumer`), and go through
+ * The HTTP server's interface to consumers. Changes of a consumer are commands (`put-consumer`, `delete-consumer`), and go through
  * `Broker.submit`.
  */
 import type { Login } from "../../base/access/model.js";
@@ -23,7 +23,7 @@ export interface PullRequest {
   readonly max: number;
   /** How long to wait for the first message. */
   readonly waitMs: number;
-  /** The worker, whose right (`mayPull`) the edge has checked. It is checked again before the messages are handed over. */
+  /** The worker, whose right (`mayPull`) the route has checked. It is checked again before the messages are handed over. */
   readonly login?: Login;
   /** Runs `read` once there is memory for so many messages with bodies of so many bytes. If it rejects, the pull does. */
   readonly reserve?: <Read>(messages: number, bytes: number, read: () => Promise<Read>) => Promise<Read>;

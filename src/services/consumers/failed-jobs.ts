@@ -13,6 +13,8 @@ export interface Search {
   readonly broker: Pick<Broker, "topics" | "messages" | "eventId" | "positionOf" | "state">;
   /** A getter, because the state changes between reads. Throws when the consumer is gone. */
   readonly consumer: () => Consumer;
+  /** See `Scheduler.isDue`. */
+  readonly isDue: () => boolean;
   /** Awaited between reads, so that other work goes on. Rejects when nobody waits for the result any more. */
   readonly nextTurn: () => Promise<void>;
 }
@@ -36,7 +38,6 @@ export interface PageQuery<Row> {
   readonly rowOf: (found: FailedJob) => Row;
 }
 
-const JOBS_AT_ONCE = 20_000;
 const LETTERS_AT_ONCE = 1_000;
 /** A page ends early after so many reads, since the letters between two dead ones may all have been discarded. */
 const READS_MAX = 50;
@@ -58,11 +59,9 @@ function ofJob({ broker }: Search, job: Job, message: StoredMessage): FailedJob 
 /** The first failing jobs that pass the test. A million may have to be walked. */
 async function failingJobs(search: Search, count: number, test: (job: Job) => boolean): Promise<Job[]> {
   const found: Job[] = [];
-  let walked = 0;
   for (const job of search.consumer().failing()) {
     if (test(job) && found.push(job) === count) break;
-    walked += 1;
-    if (walked % JOBS_AT_ONCE === 0) await search.nextTurn();
+    if (search.isDue()) await search.nextTurn();
   }
   return found;
 }

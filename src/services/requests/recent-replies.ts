@@ -52,7 +52,10 @@ export class RecentReplies {
     return { payload: unpacked(payload), contentType, properties: unpacked(properties) };
   }
 
-  /** A reply goes the sooner, the more its user has sent from it on. */
+  /**
+   * Evicts replies until they fit. Expired ones go first, then the oldest of the user who stores most, so that one busy user cannot
+   * evict the others'.
+   */
   #shrinkTo(bytesMax: number, nowMs: number): void {
     const sent = new Map<string, number>();
     const ranked = [...this.#kept].reverse().map(([topic, { user, bytes, atMs }]) => {

@@ -1,7 +1,8 @@
 /** A login as a cookie's value, signed with the cluster's key. No node stores it, and every node can read it. */
-import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
+import { createHmac, randomBytes } from "node:crypto";
 import type { Login } from "../../base/access/model.js";
 import { loginLimits } from "../../base/limits/limits.js";
+import { isSameSecret } from "../../base/runtime/same-secret.js";
 import { digestsOf, type GroupDigests } from "./group-digests.js";
 
 /** The kind and the version of a value are signed too, so that a ticket never passes for a cookie, nor one format for another. */
@@ -54,8 +55,4 @@ export function readCookie(value: string, key: string, groups?: GroupDigests): L
   const { nonce: _, ...fields } = JSON.parse(json);
   const login: Login = { ...fields, cookie: signature.slice(0, NAME_LENGTH) };
   return digests === undefined || groups === undefined ? login : groups.loginWith(login, digests);
-}
-
-export function isSameSecret(given: Uint8Array, expected: Uint8Array): boolean {
-  return expected.length > 0 && given.length === expected.length && timingSafeEqual(given, expected);
 }

@@ -1,4 +1,4 @@
-/** The edges' one way to access control: logins, their rights, and notice of changes. */
+/** The protocol servers' one way to access control: logins, their rights, and notice of changes. */
 import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../base/access/model.js";
 import { NO_RIGHTS, type Rights } from "../../base/access/rights.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";

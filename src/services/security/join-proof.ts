@@ -2,7 +2,8 @@
  * A joining node shows that it has the cluster secret without sending it. The proof covers the whole request, so a copy can only ask for the same
  * member again, which changes nothing: ids are never reused.
  */
-import { createHmac, timingSafeEqual } from "node:crypto";
+import { createHmac } from "node:crypto";
+import { isSameSecret } from "../../base/runtime/same-secret.js";
 
 /** Not `Authorization`, which a proxy in front of the member may take for its own. */
 export const JOIN_PROOF_HEADER = "jangada-join-proof";
@@ -13,6 +14,5 @@ export function joinProof(secret: Uint8Array, body: string | Uint8Array): string
 }
 
 export function isJoinProof(proof: string, secret: Uint8Array, body: Uint8Array): boolean {
-  const [given, right] = [Buffer.from(proof), Buffer.from(joinProof(secret, body))];
-  return given.length === right.length && timingSafeEqual(given, right);
+  return isSameSecret(Buffer.from(proof), Buffer.from(joinProof(secret, body)));
 }

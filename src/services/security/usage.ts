@@ -1,5 +1,5 @@
 /**
- * Each user's use of this process, over all edges, against the user's limits. Clients without a login count as the one user "".
+ * Each user's use of this process, over all protocols, against the user's limits. Clients without a login count as the one user "".
  * In a node with workers, the processes add up their use through `Sharing`.
  */
 
@@ -83,7 +83,7 @@ export class Account {
     this.#reportedLimits = limits;
   }
 
-  /** MQTT connections and event streams. The edges count them up and down. */
+  /** MQTT connections and event streams. The protocol servers count them up and down. */
   get connections(): number {
     return this.#connections;
   }

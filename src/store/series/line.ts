@@ -274,7 +274,7 @@ export class LineReader {
   }
 
   #pause(): Promise<void> | undefined {
-    const { scheduler, lane } = this.#around;
-    return scheduler.isDue() ? scheduler.nextTurn(lane) : undefined;
+    const { scheduler, owner } = this.#around;
+    return scheduler.isDue() ? scheduler.nextTurn(owner) : undefined;
   }
 }

@@ -1,5 +1,5 @@
 /** Turns a page of a topic's messages into readings. */
-import type { Lane, Scheduler } from "../../../common/scheduler.js";
+import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
 import { holds, numberAt, textAt } from "../../base/fields/scanner.js";
 import type { Condition, FieldPath } from "../../base/fields/syntax.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
@@ -39,7 +39,7 @@ export interface Surroundings {
   /** The log's time. */
   readonly nowMs: number;
   readonly scheduler: Scheduler;
-  readonly lane?: Lane;
+  readonly owner?: WorkOwner;
 }
 
 export interface Found {
@@ -77,7 +77,7 @@ export async function readingsOf(
   messages: readonly StoredMessage[],
   selection: Selection,
   { sinceMs, beforeMs }: Range,
-  { local, dates, nowMs, scheduler, lane }: Surroundings,
+  { local, dates, nowMs, scheduler, owner }: Surroundings,
 ): Promise<Found> {
   const [readings, tally] = [[] as Reading[], {} as Tally];
   let prior: Reading | null = null;
@@ -106,7 +106,7 @@ export async function readingsOf(
     stepBytes += 32 + message.payload.length;
     if (stepBytes < BYTES_PER_STEP) continue;
     stepBytes = 0;
-    if (scheduler.isDue()) await scheduler.nextTurn(lane);
+    if (scheduler.isDue()) await scheduler.nextTurn(owner);
   }
   return { readings: readings.sort(byTime), tally, prior, latest, fromMs, toMs, expiresAtMs };
 }

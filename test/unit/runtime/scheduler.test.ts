@@ -3,7 +3,7 @@
 import { setImmediate as settled } from "node:timers/promises";
 import { expect, it } from "vitest";
 import { FairQueue } from "../../../common/fair-queue.js";
-import type { Lane } from "../../../common/scheduler.js";
+import type { WorkOwner } from "../../../common/scheduler.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function create() {
@@ -18,7 +18,8 @@ function create() {
     clock,
     scheduler,
     done,
-    later: (name: string, costMs: number, lane?: Lane) => scheduler.later(() => work(name, costMs), lane),
+    later: (name: string, costMs: number, owner?: WorkOwner) =>
+      scheduler.later(() => work(name, costMs), owner),
     async loop(user: string, steps: number, costMs: number) {
       for (let step = 0; step < steps; step += 1) {
         if (scheduler.isDue()) await scheduler.nextTurn({ user });

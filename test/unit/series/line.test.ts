@@ -110,7 +110,7 @@ class House {
     return new LineReader(
       source,
       plan,
-      { local, dates, nowMs, scheduler: systemScheduler, lane: "test" },
+      { local, dates, nowMs, scheduler: systemScheduler, owner: "test" },
       cache,
     ).read();
   }

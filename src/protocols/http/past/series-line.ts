@@ -111,7 +111,7 @@ export async function readLine(
     dates: broker.state.calendar,
     nowMs: broker.nowMs(),
     scheduler: systemScheduler,
-    lane: { user },
+    owner: { user },
   };
   const found = await new LineReader(lineSource, plan, around, context.seriesCache).read();
   let keptSince: number | undefined;

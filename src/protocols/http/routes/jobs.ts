@@ -51,6 +51,7 @@ function searchOf({ broker, consumers }: HttpContext, { params: { name }, reply 
   return {
     broker,
     consumer,
+    isDue: () => systemScheduler.isDue(),
     async nextTurn() {
       await systemScheduler.nextTurn();
       if (reply.raw.destroyed) throw new JangadaError("overloaded", "the client left during the search");

@@ -7,12 +7,12 @@ import { text } from "node:stream/consumers";
 import { dialTls } from "../../../../cluster/transport/peer-tls.js";
 import { asError } from "../../../../common/errors.js";
 import { FatalError } from "../../../base/errors.js";
+import { isSameSecret } from "../../../base/runtime/same-secret.js";
 import {
   DIRECT_HEADER,
   EDGE_PATH,
   EDGE_PROTOCOL,
   GREETING_MS,
-  isSameProof,
   PURPOSE_HEADER,
   type Purpose,
   proofOf,
@@ -109,6 +109,6 @@ async function proved(
   const socket = dialTls(plain).on("error", () => undefined);
   await once(socket, "secureConnect", { signal });
   socket.write(proofOf("edge", purpose, secret, socket));
-  if (isSameProof(await readProof(socket), proofOf("member", purpose, secret, socket))) return socket;
+  if (isSameSecret(await readProof(socket), proofOf("member", purpose, secret, socket))) return socket;
   throw new FatalError("edge_refused", OTHER_SECRET);
 }

@@ -6,11 +6,11 @@ import { acceptTls } from "../../../../cluster/transport/peer-tls.js";
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
+import { isSameSecret } from "../../../base/runtime/same-secret.js";
 import { isLoopback } from "../../../config/hosts.js";
 import {
   DIRECT_HEADER,
   EDGE_PROTOCOL,
-  isSameProof,
   PROOF_BYTES,
   PURPOSE_HEADER,
   type Purpose,
@@ -110,7 +110,7 @@ export class EdgeGate {
       if (
         socket !== plain &&
         socket instanceof TLSSocket &&
-        isSameProof(proof, proofOf("edge", purpose, secret, socket))
+        isSameSecret(proof, proofOf("edge", purpose, secret, socket))
       ) {
         leave();
         socket.write(proofOf("member", purpose, secret, socket));

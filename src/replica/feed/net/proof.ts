@@ -3,7 +3,7 @@
  * at the member's ordinary port, and goes on inside the peers' TLS. Each side sends one MAC of that TLS connection's binding, so a
  * proof is worth nothing on another connection. The edge goes first: a stranger at a public port gets nothing to guess at.
  */
-import { createHmac, timingSafeEqual } from "node:crypto";
+import { createHmac } from "node:crypto";
 import type { Socket } from "node:net";
 import { bindingOf } from "../../../../cluster/transport/peer-tls.js";
 
@@ -36,10 +36,6 @@ export function proofOf(
     .update(`jangada ${role} ${purpose}\n`)
     .update(bindingOf(socket))
     .digest();
-}
-
-export function isSameProof(given: Buffer, right: Buffer): boolean {
-  return given.length === right.length && timingSafeEqual(given, right);
 }
 
 /** Reads the other side's proof, and leaves later bytes in the socket. Rejects if it closes first. */
