@@ -38,8 +38,8 @@ export const BRIDGES: readonly Mutant[] = [
     ...OF_ONE_NODE,
     edits: edit(
       `${BRIDGE}/outbound.js`,
-      "this.#sent.push(sent);",
-      'this.#sent.push(sent); if (taken) this.#parts.answers.add(ackOf(taken.lease, "done"));',
+      "this.#queue.pop();",
+      'this.#queue.pop(); if (message !== null) this.#parts.answers.add(ackOf(taken.lease, "done"));',
     ),
     shows: /which its endpoint never said|which it has finished/,
   },
@@ -54,7 +54,11 @@ export const BRIDGES: readonly Mutant[] = [
     name: "bridges: the window outgrows the Receive Maximum",
     rule: "MQTT-3.3.4-7",
     ...OF_ONE_NODE,
-    edits: edit(`${BRIDGE}/outbound.js`, "this.#window < sendMax", "this.#window <= sendMax"),
+    edits: edit(
+      `${BRIDGE}/outbound.js`,
+      "this.#window < this.#parts.sendMax",
+      "this.#window <= this.#parts.sendMax",
+    ),
     shows: /exceeds the Receive Maximum/,
   },
   {
