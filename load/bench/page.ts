@@ -43,7 +43,7 @@ export function settingsOf(name: PartName, given: Settings["given"], storeMib: n
     keys,
     given: {
       has: (option) => given.has(option),
-      number: (option, fallback, min) => given.number(option, sizes[option]?.[0] ?? fallback, min),
+      number: (option, fallback, min) => given.number(option, fallback, min),
       numbers: (option, fallback) => given.numbers(option, sizes[option] ?? fallback),
     },
   };

@@ -36,9 +36,13 @@ export type Columns = Partial<Record<Figure, string>>;
 export const LATENCY: Columns = { p50: "p50", p99: "p99", p999: "p99.9" };
 export const CPU: Columns = { serverCpu: "server CPU", loadCpu: "load CPU" };
 
-export interface Sample extends Partial<Record<Figure, number>> {
+export type Figures = Partial<Record<Figure, number>>;
+
+export interface Sample extends Figures {
   /** "ok", or the fault. */
   readonly proof: string;
+  /** The parts of one run that stand for rounds. */
+  readonly stretches?: readonly Figures[];
 }
 
 export interface Row {

@@ -1,7 +1,9 @@
 /** The processor time and the memory of a server that has no clients. */
+
 import { delay } from "../../lib/support.js";
 import { coreMeter } from "../clients/meter.js";
 import { type Broker, jangada, mosquitto } from "../contestants.js";
+import type { Figures } from "../report.js";
 import { contest, type Measure, type Part } from "../rounds.js";
 
 const DURATION_SECONDS = 15;
@@ -12,22 +14,30 @@ export const steady: Part = {
   columns: { core: "share of a core", memory: "memory" },
   hasOwnTime: true,
   note: "The servers run at the same time, without clients. The thirds of one run stand for rounds, and the run follows a pause as long as itself.",
-  run(settings) {
+  async run(settings) {
     const ms = 1000 * settings.given.number("duration", DURATION_SECONDS);
+    // The stretches are one measurement, because the proof after each would wake the node to read its metrics.
     const rest: Measure<Broker> = async (_, group) => {
+      // The work that follows a start must not count.
+      await delay(ms);
       const core = coreMeter(group.pids);
-      await delay(ms / STRETCHES);
-      return { core: core(), memory: group.memory, proof: "ok" };
+      const stretches: Figures[] = [];
+      while (stretches.length < STRETCHES) {
+        await delay(ms / STRETCHES);
+        stretches.push({ core: core(), memory: group.memory });
+      }
+      return { stretches, proof: "ok" };
     };
-    return contest(
+    const contestants = [...jangada(settings, { pinned: false }), mosquitto({ pinned: false })];
+    const rows = await contest(
       { ...settings, rounds: 1 },
-      {
-        contestants: [...jangada(settings, { pinned: false }), mosquitto({ pinned: false })],
-        // The work that follows a start must not count.
-        warmUp: () => delay(ms),
-        works: Array.from({ length: STRETCHES }, () => ["at rest", rest] as const),
-        together: true,
-      },
+      { contestants, works: [["at rest", rest]], together: true },
     );
+    return rows.map((row) => ({
+      ...row,
+      samples: row.samples.flatMap(({ stretches = [], proof }) =>
+        stretches.map((one) => ({ ...one, proof })),
+      ),
+    }));
   },
 };

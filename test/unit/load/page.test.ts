@@ -35,9 +35,9 @@ it("the page chooses times, servers and sizes, and an option wins over it", () =
     seconds: 1,
     rounds: 5,
   });
-  const clients = (values: Record<string, number>) =>
-    settingsOf("steady", optionsOf(values), 0).given.numbers("clients", [7]);
-  expect([clients({}), clients({ clients: 50 })]).toEqual([[0], [50]]);
+  const subs = (values: Record<string, number>) =>
+    settingsOf("http", optionsOf(values), 0).given.numbers("subs", [7]);
+  expect([subs({}), subs({ subs: 50 })]).toEqual([[1_000], [50]]);
 });
 
 it("the page says how long a row ran, what is lacking, and claims a full store only if every part had one", () => {
