@@ -1,10 +1,11 @@
-/** Endpoints for pushes, on free ports of 127.0.0.1. They end with their test. */
+/** Servers and proxies on free ports of 127.0.0.1. They end with their test. */
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders, type RequestListener, type ServerResponse } from "node:http";
 import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { Webhook } from "standardwebhooks";
 import { onTestFinished } from "vitest";
+import { TcpProxy } from "../../load/lib/tcp-proxy.js";
 
 export interface Call {
   readonly path: string;
@@ -32,6 +33,13 @@ export async function listening(server: Server, port = 0): Promise<Endpoint> {
   };
   onTestFinished(close);
   return { url: `http://127.0.0.1:${bound}`, port: bound, sockets, close };
+}
+
+/** A proxy for the server at `host:port`. */
+export async function proxyTo(authority: string): Promise<TcpProxy> {
+  const proxy = await TcpProxy.to(authority);
+  onTestFinished(() => proxy.close());
+  return proxy;
 }
 
 /** Answers with the status that `answer` returns. Without one, `answer` writes the response itself, or leaves it open. */

@@ -4,9 +4,9 @@ import type { TcpTransportOptions } from "../../cluster/transport/tcp-transport.
 import { TcpTransport } from "../../cluster/transport/tcp-transport.js";
 import type { PeerFrame } from "../../cluster/transport/transport.js";
 import { freePort } from "../../load/lib/support.js";
+import { TcpProxy } from "../../load/lib/tcp-proxy.js";
 import type { TransportPair } from "../unit/contracts/transport.contract.js";
 import { RunningClock } from "./running-clock.js";
-import { TcpProxy } from "./tcp-proxy.js";
 
 export interface TestPeer {
   readonly transport: TcpTransport;
@@ -68,11 +68,11 @@ export async function startPair(
   await one.transport.start();
   await two.transport.start();
   const proxy = await TcpProxy.to(addressOf(two));
-  one.transport.setPeers(new Map([["2", [proxy.address]]]));
+  one.transport.setPeers(new Map([["2", [proxy.authority]]]));
   two.transport.setPeers(new Map([["1", [addressOf(one)]]]));
   const close = async (): Promise<void> => {
     await Promise.all([one.transport.stop(), two.transport.stop()]);
-    await proxy.close();
+    proxy.close();
   };
   return { proxy, close };
 }
@@ -95,7 +95,7 @@ export async function startTcpPair(): Promise<TransportPair> {
     proxy = await TcpProxy.to(addressOf(two));
     addresses = new Map([
       ["1", [addressOf(one)]],
-      ["2", [proxy.address]],
+      ["2", [proxy.authority]],
     ]);
     one.transport.setPeers(addresses);
     two.transport.setPeers(addresses);
@@ -104,7 +104,7 @@ export async function startTcpPair(): Promise<TransportPair> {
     one: one.transport,
     two: two.transport,
     start,
-    part: () => proxy?.swallow(true),
+    part: () => proxy?.set("dropping"),
     stoppedTwo: async () => {
       await two.transport.stop();
       two = makePeer("2", { port });
@@ -113,7 +113,7 @@ export async function startTcpPair(): Promise<TransportPair> {
     },
     close: async () => {
       await Promise.all([one.transport.stop(), two.transport.stop()]);
-      await proxy?.close();
+      proxy?.close();
     },
   };
 }

@@ -2,11 +2,10 @@
  * One address for a cluster, since Home Assistant takes only one. New connections go to the running nodes in turn. Like most
  * balancers, it leaves the connections to a frozen node open.
  */
-import { once } from "node:events";
-import { connect, createServer, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
-import { freePort } from "../../lib/support.js";
+import { type Route, TcpProxy } from "../../lib/tcp-proxy.js";
 
 /** The answer of a broker that has only 3.1.1 to a CONNECT of 5.0. */
 const UNACCEPTABLE_VERSION = Buffer.from([0x20, 2, 0, 1]);
@@ -20,7 +19,6 @@ export interface Connection {
 }
 
 export class Balancer {
-  readonly port: number;
   /** Home Assistant changes to 5.0 wherever it can, so only a refusal keeps it at 3.1.1. */
   refusesVersion5 = false;
   /** While it is set, new connections go to this node if it runs. */
@@ -28,44 +26,36 @@ export class Balancer {
   /** The latest connection that was passed on. */
   last: Connection | undefined;
   readonly #cluster: Cluster;
-  readonly #server = createServer({ noDelay: true }, (client) => this.#accept(client));
+  #proxy!: TcpProxy;
   #turn = 0;
 
-  private constructor(cluster: Cluster, port: number) {
+  private constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    this.port = port;
   }
 
   static async open(cluster: Cluster): Promise<Balancer> {
-    const balancer = new Balancer(cluster, await freePort());
-    await once(balancer.#server.listen(balancer.port, "127.0.0.1"), "listening");
+    const balancer = new Balancer(cluster);
+    balancer.#proxy = await TcpProxy.start((client, first) => balancer.#route(client, first));
     return balancer;
   }
 
-  /** Open connections end with their nodes. */
-  close(): void {
-    this.#server.close();
+  get port(): number {
+    return this.#proxy.address.port;
   }
 
-  #accept(client: Socket): void {
-    client.on("error", () => client.destroy());
-    client.once("data", (first: Buffer) => {
-      const levelAt = first.indexOf(PROTOCOL_NAME) + PROTOCOL_NAME.length;
-      const level = first[levelAt] ?? 0;
-      const node = this.#next();
-      if (node === undefined) return void client.destroy();
-      if (level === 5 && this.refusesVersion5) return void client.end(UNACCEPTABLE_VERSION);
-      this.last = {
-        node,
-        level,
-        keepAliveSeconds: first.length < levelAt + 4 ? 0 : first.readUInt16BE(levelAt + 2),
-      };
-      const upstream = connect({ host: node.mqtt.host, port: node.mqtt.port, noDelay: true });
-      upstream.on("error", () => client.destroy());
-      client.on("close", () => upstream.end());
-      upstream.write(first);
-      client.pipe(upstream).pipe(client);
-    });
+  close(): void {
+    this.#proxy.close();
+  }
+
+  #route(client: Socket, first: Buffer): Route | undefined {
+    const levelAt = first.indexOf(PROTOCOL_NAME) + PROTOCOL_NAME.length;
+    const level = first[levelAt] ?? 0;
+    const node = this.#next();
+    if (node === undefined) return void client.destroy();
+    if (level === 5 && this.refusesVersion5) return void client.end(UNACCEPTABLE_VERSION);
+    const keepAliveSeconds = first.length < levelAt + 4 ? 0 : first.readUInt16BE(levelAt + 2);
+    this.last = { node, level, keepAliveSeconds };
+    return { to: node.mqtt };
   }
 
   #next(): ClusterNode | undefined {

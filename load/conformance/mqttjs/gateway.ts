@@ -10,42 +10,9 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { Duplex } from "node:stream";
 import mqtt from "mqtt";
+import { PacketReader, PUBACK, PUBCOMP, PUBLISH, PUBREC, packet } from "../../lib/mqtt-packets.js";
 import type { Address } from "../../lib/server.js";
 import type { TestLine } from "./lines.js";
-
-const PUBLISH = 3;
-const PUBACK = 4;
-const PUBREC = 5;
-const PUBCOMP = 7;
-
-/** Where the length of the packet that begins at `at` ends, and the packet; null when it is not whole. */
-function packetAt(bytes: Buffer, at: number): { readonly body: number; readonly end: number } | null {
-  let length = 0;
-  for (let cursor = at + 1, shift = 0; ; cursor += 1, shift += 7) {
-    const byte = bytes[cursor];
-    if (byte === undefined) return null;
-    length += (byte & 127) * 2 ** shift;
-    if (byte < 128) {
-      const end = cursor + 1 + length;
-      return end <= bytes.length ? { body: cursor + 1, end } : null;
-    }
-  }
-}
-
-/** Gives whole packets on, one by one. */
-class Packets {
-  #rest: Buffer = Buffer.alloc(0);
-
-  feed(bytes: Buffer, take: (packet: Buffer, body: Buffer) => void): void {
-    const all = Buffer.concat([this.#rest, bytes]);
-    let at = 0;
-    for (let found = packetAt(all, at); found !== null; found = packetAt(all, at)) {
-      take(all.subarray(at, found.end), all.subarray(found.body, found.end));
-      at = found.end;
-    }
-    this.#rest = all.subarray(at);
-  }
-}
 
 /**
  * A connection of a client under test, passed on to the broker. The test sees the client's packets, may put publishes of its own
@@ -55,9 +22,13 @@ class Packets {
 class Relay extends Duplex {
   readonly #client: Socket;
   readonly #broker: Socket;
-  readonly #fromClient = new Packets();
-  readonly #fromBroker = new Packets();
-  readonly #fromTest = new Packets();
+  readonly #fromClient = new PacketReader((first, body) => this.#toBroker(first, body));
+  readonly #fromBroker = new PacketReader((first, body) => this.#toClient(packet(first, body)));
+  readonly #fromTest = new PacketReader((first, body) => {
+    if (first >> 4 === PUBLISH && (first & 6) !== 0)
+      this.#own.add(body.readUInt16BE(2 + body.readUInt16BE(0)));
+    this.#toClient(packet(first, body));
+  });
   /** Identifiers of publishes that the test put in: their exchange is none of the broker's business. */
   readonly #own = new Set<number>();
 
@@ -66,26 +37,26 @@ class Relay extends Duplex {
     this.#client = client;
     this.#broker = connect({ host, port, noDelay: true });
     client.on("data", (bytes) => {
-      this.#fromClient.feed(bytes, (packet, body) => this.#toBroker(packet, body));
+      this.#fromClient.feed(bytes);
       this.push(bytes);
     });
-    this.#broker.on("data", (bytes) => this.#fromBroker.feed(bytes, (packet) => this.#toClient(packet)));
+    this.#broker.on("data", (bytes) => this.#fromBroker.feed(bytes));
     const end = (): void => {
       this.destroy();
     };
     for (const socket of [client, this.#broker]) socket.on("error", end).on("close", end);
   }
 
-  #toClient(packet: Buffer): void {
-    if (this.#client.writable) this.#client.write(packet);
+  #toClient(bytes: Buffer): void {
+    if (this.#client.writable) this.#client.write(bytes);
   }
 
-  #toBroker(packet: Buffer, body: Buffer): void {
-    const type = (packet[0] ?? 0) >> 4;
+  #toBroker(first: number, body: Buffer): void {
+    const type = first >> 4;
     const isAnswer = type === PUBACK || type === PUBREC || type === PUBCOMP;
     const packetId = isAnswer ? body.readUInt16BE(0) : 0;
     if (!this.#own.has(packetId)) {
-      this.#broker.write(packet);
+      this.#broker.write(packet(first, body));
     } else if (type === PUBREC) {
       this.#toClient(Buffer.from([0x62, 2, packetId >> 8, packetId & 255]));
     } else {
@@ -98,12 +69,7 @@ class Relay extends Duplex {
   }
 
   override _write(bytes: Buffer, _: BufferEncoding, done: (error?: Error | null) => void): void {
-    this.#fromTest.feed(bytes, (packet, body) => {
-      const first = packet[0] ?? 0;
-      if (first >> 4 === PUBLISH && (first & 6) !== 0)
-        this.#own.add(body.readUInt16BE(2 + body.readUInt16BE(0)));
-      this.#toClient(packet);
-    });
+    this.#fromTest.feed(bytes);
     done();
   }
 

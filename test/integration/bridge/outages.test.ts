@@ -1,11 +1,12 @@
 /** What both sides of a bridge have after an outage, and with brokers that have habits of their own. */
-import { connect, createServer } from "node:net";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import type { TcpProxy } from "../../../load/lib/tcp-proxy.js";
+import { proxyTo } from "../../support/endpoints.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { Api } from "../consumers/api.js";
 import { eventually } from "../tls/support.js";
-import { listening, PlayedBroker, startJangada, startMosquitto } from "./brokers.js";
+import { PlayedBroker, startJangada, startMosquitto } from "./brokers.js";
 import { CONNECTED, connectBridge, sideAt } from "./support.js";
 
 let node: TestNode;
@@ -19,40 +20,14 @@ afterAll(() => node.close());
 const here = (filter: string) => sideAt(`mqtt://127.0.0.1:${node.mqttPort}`, filter);
 
 /** A line to a broker, which the test can cut. */
-async function lineTo(url: string) {
-  const { hostname, port } = new URL(url);
-  const cuts: (() => void)[] = [];
-  let isUp = true;
-  const server = createServer((near) => {
-    if (!isUp) return void near.destroy();
-    const far = connect(Number(port), hostname).on("error", () => undefined);
-    near
-      .on("close", () => far.destroy())
-      .pipe(far)
-      .pipe(near);
-    cuts.push(() => near.destroy());
-  });
-  return {
-    url: `mqtt://${await listening(server)}`,
-    cut(): void {
-      isUp = false;
-      for (const cut of cuts.splice(0)) cut();
-    },
-    mend(): void {
-      isUp = true;
-    },
-  };
-}
+const lineTo = (url: string) => proxyTo(new URL(url).host);
+const urlOf = ({ authority }: TcpProxy) => `mqtt://${authority}`;
 
-async function outage(
-  name: string,
-  line: Awaited<ReturnType<typeof lineTo>>,
-  during: () => Promise<unknown>,
-) {
-  line.cut();
+async function outage(name: string, line: TcpProxy, during: () => Promise<unknown>) {
+  line.set("closed");
   await api.shows(name, { state: "down" });
   await during();
-  line.mend();
+  line.set("open");
   await api.do(`PATCH /consumers/${name}`, { paused: false });
   await api.shows(name, CONNECTED);
 }
@@ -60,7 +35,7 @@ async function outage(
 it("a retained value that changed there at QoS 0 comes in, and the others do not come again", async (context) => {
   const url = `mqtt://${await startMosquitto(context)}`;
   const [line, far, near] = [await lineTo(url), await sideAt(url, "door/#"), await here("door/#")];
-  await connectBridge(api, "door", { to: line.url, filters: [], in: ["door/#"], protocol: "5.0" });
+  await connectBridge(api, "door", { to: urlOf(line), filters: [], in: ["door/#"], protocol: "5.0" });
   for (const state of ["door/a closed", "door/b closed"]) await far.say(state, { retain: true });
   await near.hears("door/a closed", "door/b closed");
   await outage("door", line, async () => {
@@ -103,7 +78,7 @@ it.for([
       await sideAt(url, `${name}/out/#`),
       await here(`${name}/in/#`),
     ];
-    await connectBridge(api, name, { to: line.url, in: [`${name}/in/#`], ...settings });
+    await connectBridge(api, name, { to: urlOf(line), in: [`${name}/in/#`], ...settings });
     await outage(name, line, async () => {
       await far.say(`${name}/in/a stale`);
       await near.say(`${name}/out/a stale`);
@@ -121,7 +96,7 @@ it("with a clean session, the outgoing messages of a mapping that says so still 
   const url = `mqtt://${await startMosquitto(context)}`;
   const [line, far] = [await lineTo(url), await sideAt(url, "mixed/#")];
   const mappings = [{ pattern: "mixed/kept", direction: "out", outage: "keep" }];
-  await connectBridge(api, "mixed", { to: line.url, cleanSession: true, mappings });
+  await connectBridge(api, "mixed", { to: urlOf(line), cleanSession: true, mappings });
   await outage("mixed", line, async () => {
     for (const topic of ["mixed/other", "mixed/kept"]) await api.publish(topic, "1");
   });
@@ -136,7 +111,7 @@ it.for([
   async ([name, missing, restored], context) => {
     const url = `mqtt://${await startMosquitto(context)}`;
     const [line, far, near] = [await lineTo(url), await sideAt(url, `${name}/#`), await here(`${name}/#`)];
-    await connectBridge(api, name, { to: line.url, in: [`${name}/#`], cleanSession: true });
+    await connectBridge(api, name, { to: urlOf(line), in: [`${name}/#`], cleanSession: true });
     const values = [`${name}/a 1`, `${name}/b 1`];
     for (const value of values) await far.say(value, { retain: true });
     await near.hears(...values);
@@ -171,7 +146,7 @@ it.for([
     eventually(() =>
       expect([far.heard.at(-1), near.heard.at(-1)]).toEqual(Array(2).fill(`${topic} ${state}`)),
     );
-  await connectBridge(api, name, { to: line.url, clientId: "site-7", notifications: "both", ...settings });
+  await connectBridge(api, name, { to: urlOf(line), clientId: "site-7", notifications: "both", ...settings });
   await both(1);
   await outage(name, line, () => both(0));
   await both(1);
@@ -183,9 +158,9 @@ it.for([
 it("without round robin it returns to the first address", async () => {
   const [first, spare] = [await PlayedBroker.start(), await PlayedBroker.start()];
   const line = await lineTo(first.url);
-  line.cut();
-  await connectBridge(api, "home", { to: line.url, fallbacks: [spare.url], roundRobin: false });
-  line.mend();
+  line.set("closed");
+  await connectBridge(api, "home", { to: urlOf(line), fallbacks: [spare.url], roundRobin: false });
+  line.set("open");
   await eventually(() => expect(spare.openConnections).toBe(0));
   await api.publish("home/a", "1");
   await api.shows("home", { done: 1 });
@@ -286,7 +261,7 @@ it.for([
   const plug = await sideAt(to, `${name}/set`);
   const near = await here(`${name}/#`);
   await connectBridge(api, name, {
-    to: line.url,
+    to: urlOf(line),
     protocol,
     filters: [`${name}/set`],
     in: [`${name}/state/#`],

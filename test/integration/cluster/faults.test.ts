@@ -12,9 +12,10 @@ import {
   PAUSE_LEADER,
 } from "../../../load/campaigns/faults/single-faults.js";
 import { type Conditions, runCourse } from "../../../load/campaigns/harness/scenario.js";
+import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
 import { removeDirectory, seededRandom, temporaryDirectory } from "../../../load/lib/support.js";
+import { LoopbackTerrain } from "../../../load/lib/terrain.js";
 import { sample } from "../../support/effort.js";
-import { ProxyTerrain } from "./proxy-terrain.js";
 
 const SEED = 3;
 const TIMEOUT_MS = 240_000;
@@ -27,16 +28,21 @@ it("three nodes keep each acknowledged message, once and in order: the leader lo
   timeout: TIMEOUT_MS,
 }, async () => {
   const directory = temporaryDirectory("cluster-test");
-  const terrain = new ProxyTerrain(directory);
+  const network = new ProxyNetwork(new LoopbackTerrain(directory), "hello");
   const lines: string[] = [];
   const conditions: Conditions = {
-    ...{ terrain, rounds: FAULTS.length + 1, random: seededRandom(SEED), log: (line) => lines.push(line) },
+    ...{
+      terrain: network,
+      rounds: FAULTS.length + 1,
+      random: seededRandom(SEED),
+      log: (line) => lines.push(line),
+    },
     ...{ holdMs: HOLD_MS, aftermathMs: 0, pauseMs: 50 },
   };
   const report = await runCourse(conditions, (course, round) => {
     const fault = FAULTS[round - 1];
     return fault === undefined ? killAll(course) : faultRound(fault, course, round);
-  }).finally(() => terrain.close());
+  }).finally(() => network.close());
   expect(report.violations, lines.join("\n")).toEqual([]);
   expect(report.rounds).toBe(conditions.rounds);
   expect(report.acknowledged).toBeGreaterThan(0);

@@ -1,11 +1,10 @@
 /** What an operator sees of edges and their clients, from whichever member or edge is asked. */
-import { once } from "node:events";
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 import { version } from "../../../src/base/runtime/package.js";
 import { edgeTable } from "../../../src/cli/cluster.js";
 import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.js";
 import { shapes } from "../../../src/services/overview/report.js";
+import { proxyTo } from "../../support/endpoints.js";
 import type { TestNode } from "../../support/test-node.js";
 import { eventually } from "../tls/support.js";
 import { clientAt, edgeOf, type Logged, post, started, streamAt, threeMembers } from "./stage.js";
@@ -118,41 +117,17 @@ it("an edge speaks for itself, and has no zeros for what only a member knows", a
   );
 });
 
-/** Stands between an edge and its member, and can stop passing bytes on. */
-async function freezable(member: TestNode): Promise<{ url: string; freeze(): void; thaw(): void }> {
-  const sockets: Socket[] = [];
-  const server = createServer((socket) => {
-    const onward = connect(member.httpPort, "127.0.0.1");
-    for (const side of [socket, onward]) sockets.push(side.on("error", () => undefined));
-    socket.pipe(onward).pipe(socket);
-  });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => {
-    server.close();
-    for (const socket of sockets) socket.destroy();
-  });
-  return {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    freeze() {
-      for (const socket of sockets) socket.cork();
-    },
-    thaw() {
-      for (const socket of sockets) socket.uncork();
-    },
-  };
-}
-
 it("names an edge that does not answer, and shows what the sessions say of its clients", async () => {
   const member = await started();
-  const way = await freezable(member);
-  const edge = await edgeOf([way]);
+  const proxy = await proxyTo(member.node.http);
+  const edge = await edgeOf([{ url: `http://${proxy.authority}` }]);
   const name = edge.node.nodeId;
   await clientAt(edge, { clientId: "lamp" });
   await clientAt(member, { clientId: "bell" });
-  way.freeze();
+  proxy.pause();
 
   const [overview, found] = await Promise.all([overviewAt(member), search(member)]);
-  way.thaw();
+  proxy.resume();
   expect(overview).toMatchObject({
     nodes: [{ now: { clients: 1 } }],
     edges: [{ id: name, now: null }],

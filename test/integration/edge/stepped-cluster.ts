@@ -5,9 +5,10 @@
 import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import { onTestFinished, vi } from "vitest";
 import { TcpTransport } from "../../../cluster/transport/tcp-transport.js";
+import type { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
+import { proxyTo } from "../../support/endpoints.js";
 import { ManualClock } from "../../support/manual-clock.js";
-import { TcpProxy } from "../../support/tcp-proxy.js";
 import { edgeOf, type Logged, type Settings, threeMembers } from "./stage.js";
 
 // A node would take the real time that a slow step needs for a suspension of its machine.
@@ -25,7 +26,7 @@ export class SteppedCluster {
   members: readonly Logged[] = [];
   readonly #clock = new ManualClock(Date.now());
   readonly #cuts = new Map<string, Cut>();
-  readonly #cables = new Map<Logged, readonly TcpProxy[]>();
+  readonly #proxies = new Map<Logged, readonly TcpProxy[]>();
   #runsFreely = false;
 
   static async start(settings: Settings = {}): Promise<SteppedCluster> {
@@ -39,10 +40,11 @@ export class SteppedCluster {
   }
 
   async edge(): Promise<Logged> {
-    const cables = await Promise.all(this.members.map(({ node }) => TcpProxy.to(node.http)));
-    for (const cable of cables) onTestFinished(() => cable.close());
-    const edge = await this.#started(edgeOf(cables.map(({ address }) => ({ url: `http://${address}` }))));
-    this.#cables.set(edge, cables);
+    const proxies = await Promise.all(this.members.map(({ node }) => proxyTo(node.http)));
+    const edge = await this.#started(
+      edgeOf(proxies.map(({ authority }) => ({ url: `http://${authority}` }))),
+    );
+    this.#proxies.set(edge, proxies);
     return edge;
   }
 
@@ -60,12 +62,12 @@ export class SteppedCluster {
   /** Cuts a member off from its peers, or an edge from all members. */
   cut(node: Logged, cut: Cut = "isolated"): void {
     this.#cuts.set(node.node.nodeId, cut);
-    for (const cable of this.#cables.get(node) ?? []) cable.swallow(true);
+    for (const proxy of this.#proxies.get(node) ?? []) proxy.set("dropping");
   }
 
   heal(): void {
     this.#cuts.clear();
-    for (const cable of [...this.#cables.values()].flat()) cable.swallow(false);
+    for (const proxy of [...this.#proxies.values()].flat()) proxy.set("open");
   }
 
   async pass(ms: number): Promise<void> {

@@ -1,7 +1,7 @@
 /** Clients whose line takes little at a time: answers come soon, and messages that they do not want any more stay away. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { until } from "../../support/until.js";
-import { HeldLine } from "./support/held-line.js";
 import { packet, publishPacket, RawClient, subscribePacket, text } from "./support/raw-client.js";
 import { startMqtt, type TestServer } from "./support/server.js";
 
@@ -13,14 +13,14 @@ const PINGRESP = Buffer.from("d000", "hex");
 
 let server: TestServer;
 let publisher: RawClient;
-let line: HeldLine;
+let proxy: TcpProxy;
 beforeEach(async () => {
   server = await startMqtt();
   publisher = await RawClient.connected(server.port, "publisher");
-  line = await HeldLine.to(server.port);
+  proxy = await TcpProxy.to(`127.0.0.1:${server.port}`);
 });
 afterEach(async () => {
-  await line.close();
+  proxy.close();
   await server.close();
 });
 
@@ -63,18 +63,18 @@ it("a client that comes back to many messages has its answers behind a few of th
   first.drop();
   await until(() => server.edge.clients().length === 1);
   await publish("a", MESSAGES, 272);
-  const client = await RawClient.open(line.port);
-  line.hold();
+  const client = await RawClient.open(proxy.address.port);
+  proxy.pause("client");
   client.send(connectPacket("c", false));
   // The server has sent all that it will when nothing comes between two answers.
   for (let before = 0, now = 4; before < 100 || now > before + PINGRESP.length; ) {
     before = now;
     client.send("c0 00");
-    await until(() => line.underWay.length > before && line.underWay.subarray(-2).equals(PINGRESP));
-    now = line.underWay.length;
+    await until(() => proxy.queued.length > before && proxy.queued.subarray(-2).equals(PINGRESP));
+    now = proxy.queued.length;
   }
-  expect(line.underWay.length).toBeLessThan(UNDER_WAY_MAX);
-  line.letThrough();
+  expect(proxy.queued.length).toBeLessThan(UNDER_WAY_MAX);
+  proxy.resume();
   await publish("last", 1, 1);
   expect(await readTo(client, "last")).toEqual([...Array(MESSAGES).fill("a"), "last"]);
 });
@@ -84,12 +84,12 @@ describe.each([
   ["that is not kept", true],
 ])("a session %s, at QoS 1", (_, isClean) => {
   it("is served by its new filter, and by the one that it took out no more", async () => {
-    const client = await RawClient.open(line.port);
+    const client = await RawClient.open(proxy.address.port);
     client.send(connectPacket("c", isClean));
     await client.expect("20 02 00 00");
     client.send(subscribePacket(1, 1, "#"));
     await client.expect("90 03 00 01 01");
-    line.hold();
+    proxy.pause("client");
     await publish("a", MESSAGES, 272);
     client.send(Buffer.concat([subscribePacket(2, 1, "new"), unsubscribePacket(3, "#")]));
     const view = () =>
@@ -99,7 +99,7 @@ describe.each([
         ?.view();
     await until(() => view()?.subscriptions.join() === "new");
     await publish("new", 1, 1);
-    line.letThrough();
+    proxy.resume();
     expect((await readTo(client, "new")).length).toBeLessThan(UNDER_WAY_MAX / 272);
   });
 });

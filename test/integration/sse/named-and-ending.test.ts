@@ -2,21 +2,22 @@
 import { EventSource } from "eventsource";
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
+import { LoopbackTerrain } from "../../../load/lib/terrain.js";
 import { expectProblem } from "../../support/answers.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
-import { ProxyTerrain } from "../cluster/proxy-terrain.js";
 import { NDJSON, placeOf, siteAt, told } from "./live-site.js";
 
-const terrain = new ProxyTerrain("/nowhere");
+const network = new ProxyNetwork(new LoopbackTerrain("/nowhere"), "hello");
 const nodes: TestNode[] = [];
 const { publish, stream, status } = siteAt(() => nodes[0]!.url);
 const other = siteAt(() => nodes[1]!.url);
 
 beforeAll(async () => {
   for (const id of [1, 2]) {
-    const { peer, advertised } = await terrain.place(id);
+    const { peer, advertised } = await network.place(id);
     const peerAdvertise = `${advertised.host}:${advertised.port}`;
     const joinUrl = nodes[0]?.url ?? null;
     nodes.push(await startTestNode({ nodeId: String(id), joinUrl, peerPort: peer.port, peerAdvertise }));
@@ -26,7 +27,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await Promise.all(nodes.map((node) => node.close()));
-  await terrain.close();
+  await network.close();
 });
 
 const post = (path: string, body = "x") => fetch(`${nodes[0]!.url}${path}`, { method: "POST", body });

@@ -11,9 +11,9 @@ import type { HttpServerOptions } from "../../../src/protocols/http/server/serve
 import { TlsService } from "../../../src/protocols/listen/tls-service.js";
 import { pairOf } from "../../../src/services/security/certificate-files.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { proxyTo } from "../../support/endpoints.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
-import { TcpProxy } from "../../support/tcp-proxy.js";
 import { until } from "../../support/until.js";
 import { middle, root, server } from "./certificates.js";
 import { ask2, Exchange, follow2, pinged, sessionAt } from "./http2-client.js";
@@ -48,9 +48,8 @@ async function start(
 test("streams with a presence end within 40 s when their client answers no PING, and other streams stay", async () => {
   const { https, edge, clock, broker } = await start();
   await new Promise((done) => broker.submit({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, done));
-  const cable = await TcpProxy.to(https);
-  onTestFinished(() => cable.close());
-  const session = await sessionAt(cable.address);
+  const proxy = await proxyTo(https);
+  const session = await sessionAt(proxy.authority);
   await follow2(session, "a");
   // More than the ten PINGs that Node lets a connection have under way.
   for (let tab = 0; tab < 12; tab += 1) await new Exchange(session, "GET /stream?presence=ana").answered();
@@ -59,7 +58,7 @@ test("streams with a presence end within 40 s when their client answers no PING,
     await pinged(session);
   }
   expect(edge.clientCount).toBe(13);
-  cable.swallow(true);
+  proxy.set("dropping");
   clock.advance(40_000);
   expect(edge.clientCount).toBe(1);
   await until(() => [...broker.machine.presences.all()].every(({ holders }) => holders.size === 0));

@@ -4,17 +4,18 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { ProxyNetwork } from "../../../../load/lib/proxy-network.js";
+import { LoopbackTerrain } from "../../../../load/lib/terrain.js";
 import { silentLogger } from "../../../../src/base/runtime/logger.js";
 import { joinCluster } from "../../../../src/node/join.js";
 import { JOIN_PROOF_HEADER, joinProof } from "../../../../src/services/security/join-proof.js";
 import { eventually } from "../../../support/eventually.js";
 import { StreamClient } from "../../../support/stream-client.js";
 import { startTestNode, type TestNode } from "../../../support/test-node.js";
-import { ProxyTerrain } from "../../cluster/proxy-terrain.js";
 import { as, ask, type Headers } from "./closed-host.js";
 
 const SECRET = Buffer.from("the secret of this test's cluster");
-const terrain = new ProxyTerrain("/nowhere");
+const network = new ProxyNetwork(new LoopbackTerrain("/nowhere"), "hello");
 const nodes: TestNode[] = [];
 let folder: string;
 let root: Headers = {};
@@ -24,7 +25,7 @@ let third: string;
 const admin = (line: string, body?: unknown) => ask(first, line, root, body);
 
 async function start(id: number, joinUrl: string | null): Promise<string> {
-  const { peer, advertised } = await terrain.place(id);
+  const { peer, advertised } = await network.place(id);
   const peerAdvertise = `${advertised.host}:${advertised.port}`;
   const node = await startTestNode({
     nodeId: String(id),
@@ -57,7 +58,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await Promise.all(nodes.map((node) => node.close()));
-  await terrain.close();
+  await network.close();
   await rm(folder, { recursive: true });
 });
 
@@ -98,11 +99,11 @@ it.each(["connected", "cut off"])(
     const stream = await StreamClient.open(`${third}/topics/prices/stream`);
     await admin("POST /topics/prices/messages", "before");
     await stream.count(1);
-    if (state === "cut off") await terrain.cut(3, "both");
+    if (state === "cut off") await network.cut(3, "both");
     expect((await admin("DELETE /access/grants?to=@everyone&rights=read&filter=prices")).status).toBe(204);
     expect((await admin("POST /topics/prices/messages", "after")).status).toBe(201);
     if (state === "cut off") expect((await ask(third, "GET /clients", root)).json.clients).toHaveLength(1);
-    await terrain.heal();
+    await network.heal();
     expect((await stream.ended()).data).toEqual(["before"]);
     expect((await ask(third, "GET /topics/prices/stream?from=earliest")).outcome).toBe("login_required");
   },
@@ -119,14 +120,14 @@ const stored = async (topic: string) => (await ask(third, `GET /topics/${topic}`
 
 /** The third node takes and proposes what `begin` sends before it hears of the change. */
 async function behindItsBack<Answer>(change: () => Promise<unknown>, begin: () => Promise<Answer>) {
-  await terrain.cut(3, "hearing");
+  await network.cut(3, "hearing");
   await change();
   const answer = begin();
   await eventually(async () => {
     const metrics = await (await fetch(`${third}/metrics`, { headers: root })).text();
     expect(metrics).toMatch(/^jangada_commands_pending\S* [1-9]/m);
   });
-  await terrain.heal();
+  await network.heal();
   return answer;
 }
 

@@ -83,14 +83,14 @@ describe("two nodes over TCP", () => {
     const [one, two] = [makePeer("1"), makePeer("2")];
     const proxy = await pairOf(one, two);
     await msUntilHeard(one, two);
-    proxy.swallow(true);
+    proxy.set("dropping");
     const cutMs = peerClock.monotonicMs();
     await until(() => one.unreachable.includes("2"));
     expect(peerClock.monotonicMs() - cutMs).toBeLessThan(1_500);
     // Long enough for attempts that connect and then hear nothing.
     await pause(700);
     expect(two.received.length).toBeGreaterThan(0);
-    proxy.swallow(false);
+    proxy.set("open");
     expect(await msUntilHeard(one, two)).toBeLessThan(1_500);
   });
 
@@ -100,7 +100,7 @@ describe("two nodes over TCP", () => {
     const proxy = await pairOf(one, two);
     await until(() => one.met.length === 6);
     await msUntilHeard(one, two);
-    proxy.swallow(true);
+    proxy.set("dropping");
     await until(() => one.unreachable.length >= 3);
     const told = one.unreachable.length;
     expect(told).toBeGreaterThanOrEqual(3);

@@ -1,16 +1,16 @@
 /** The proxy between peers: it passes everything on, holds back exactly what a cut forbids, and gives it up afterwards. */
 import { connect, createServer, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
 import { delay, waitUntil } from "../../../load/lib/support.js";
-import type { Cut, Place } from "../../../load/lib/terrain.js";
+import { type Cut, LoopbackTerrain, type Place } from "../../../load/lib/terrain.js";
 import { PATIENCE_MS, until } from "../../support/until.js";
-import { ProxyTerrain } from "./proxy-terrain.js";
 
 const QUIET_MS = 50;
 
 /** Node 2 answers each byte with "!"; node 1 dials it. */
-describe("ProxyTerrain", () => {
-  const terrain = new ProxyTerrain("/nowhere");
+describe("ProxyNetwork", () => {
+  const network = new ProxyNetwork(new LoopbackTerrain("/nowhere"), "hello");
   const heard = { byOne: "", byTwo: "" };
   let dialer: Socket;
   let place: Place;
@@ -25,7 +25,7 @@ describe("ProxyTerrain", () => {
   beforeEach(async () => {
     heard.byOne = "";
     heard.byTwo = "";
-    place ??= await terrain.place(2);
+    place ??= await network.place(2);
     if (!listener.listening) {
       await new Promise<void>((resolve) => listener.listen(place.peer.port, place.peer.host, resolve));
     }
@@ -39,7 +39,7 @@ describe("ProxyTerrain", () => {
 
   afterEach(async () => {
     dialer.destroy();
-    await terrain.heal();
+    await network.heal();
   });
 
   it("passes bytes in both directions", () => {
@@ -58,7 +58,7 @@ describe("ProxyTerrain", () => {
   it.each(cuts)(
     "node %i cut off %s: node 2 hears %s of it, and everything afterwards",
     async (id, cut, what) => {
-      await terrain.cut(id, cut);
+      await network.cut(id, cut);
       dialer.write("more");
       if (what === "all")
         expect(await waitUntil(() => heard.byTwo.endsWith("more"), PATIENCE_MS, 1)).toBe(true);
@@ -66,7 +66,7 @@ describe("ProxyTerrain", () => {
       await delay(QUIET_MS);
       expect(heard.byTwo.endsWith("more")).toBe(what === "all");
       expect(heard.byOne.length === 14).toBe(id === 3);
-      await terrain.heal();
+      await network.heal();
       expect(await waitUntil(() => heard.byOne.length === 14, PATIENCE_MS, 1)).toBe(true);
       expect(heard.byTwo).toBe('{"id":"1"}more');
     },
@@ -74,7 +74,7 @@ describe("ProxyTerrain", () => {
 
   it("ends", async () => {
     const closed = new Promise((resolve) => dialer.once("close", resolve));
-    await terrain.close();
+    await network.close();
     await closed;
     listener.close();
   });

@@ -1,0 +1,89 @@
+/**
+ * Loopback with a proxy on every link between two processes, so that links can be cut without root. The bytes of a cut link arrive when
+ * it heals, as TCP's retransmissions do.
+ */
+import type { Address } from "./server.js";
+import { TcpProxy } from "./tcp-proxy.js";
+import type { Cut, Place, Terrain } from "./terrain.js";
+
+/**
+ * How a proxy learns which member has dialled it.
+ * - `address`: each member dials from a loopback address of its own. This needs Linux, and a process for each member.
+ * - `hello`: the first frame names the member. A cluster secret encrypts it, and a cut then stops only the links that others dial.
+ */
+type Identification = "address" | "hello";
+
+const ID_IN_HELLO = /"id":"(\d+)"/;
+/** No member has this id, so it is never cut off. */
+const UNKNOWN = -1;
+
+export class ProxyNetwork implements Terrain {
+  readonly #loopback: Pick<Terrain, "place">;
+  readonly #identifyBy: Identification;
+  readonly #proxies: TcpProxy[] = [];
+  /** By the address that each member dials from. */
+  readonly #ids = new Map<string | undefined, number>();
+  readonly #cuts = new Map<number, Cut>();
+
+  constructor(loopback: Pick<Terrain, "place">, identifyBy: Identification = "address") {
+    this.#loopback = loopback;
+    this.#identifyBy = identifyBy;
+  }
+
+  /** The bytes that cuts have held back. */
+  get heldBytes(): number {
+    return this.#proxies.reduce((sum, { pausedBytes }) => sum + pausedBytes, 0);
+  }
+
+  async place(id: number): Promise<Place> {
+    const place = await this.#loopback.place(id);
+    const advertised = await this.relay(() => ({ id, address: place.peer }));
+    if (this.#identifyBy === "hello") return { ...place, advertised };
+    const host = `127.1.${id >> 8}.${id & 255}`;
+    this.#ids.set(host, id);
+    const dialFrom = new URL(`./dial-from.js?host=${host}`, import.meta.url);
+    return { ...place, advertised, launcher: ["env", `NODE_OPTIONS=--import=${dialFrom}`] };
+  }
+
+  /** The address to dial in place of the target's. `dialler` is for a proxy that only one process uses. */
+  async relay(
+    target: () => { readonly id: number; readonly address: Address },
+    dialler?: number,
+  ): Promise<Address> {
+    const proxy = await TcpProxy.start((client, first) => {
+      const from = dialler ?? this.#identify(client.remoteAddress, first);
+      // A link from an unknown address would escape the cuts.
+      if (from === undefined) return void client.destroy();
+      const { id, address } = target();
+      return {
+        to: address,
+        isPaused: (towards) => (towards === "server" ? this.#isCut(from, id) : this.#isCut(id, from)),
+      };
+    });
+    this.#proxies.push(proxy);
+    return proxy.address;
+  }
+
+  async cut(id: number, cut: Cut): Promise<void> {
+    this.#cuts.set(id, cut);
+  }
+
+  async heal(): Promise<void> {
+    this.#cuts.clear();
+    for (const proxy of this.#proxies) proxy.resume();
+  }
+
+  async close(): Promise<void> {
+    for (const proxy of this.#proxies) proxy.close();
+  }
+
+  #identify(host: string | undefined, first: Buffer): number | undefined {
+    if (this.#identifyBy === "address") return this.#ids.get(host);
+    return Number(ID_IN_HELLO.exec(first.toString("latin1"))?.[1] ?? UNKNOWN);
+  }
+
+  #isCut(from: number, to: number): boolean {
+    const [sender, receiver] = [this.#cuts.get(from), this.#cuts.get(to)];
+    return sender === "both" || sender === "speaking" || receiver === "both" || receiver === "hearing";
+  }
+}
