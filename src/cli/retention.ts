@@ -12,7 +12,7 @@ import { formatSpan, quoted } from "../../common/format.js";
 import { ConfigError } from "../base/errors.js";
 import { bytes, count, type Kind, oneOf, printable, toggle } from "../config/kinds.js";
 import { approximateBytes, formatBytes, formatDurationMs } from "../config/units.js";
-import { postponedText } from "../replica/rule-advice.js";
+import { postponedText } from "../services/retention/rule-advice.js";
 import { call, jsonOption, report } from "./access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";

@@ -7,7 +7,6 @@ import type { MemberFacts, NodeServices } from "../protocols/http/context.js";
 import type { TlsService } from "../protocols/listen/tls-service.js";
 import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
 import type { SocketBudget } from "../protocols/socket-budget.js";
-import type { RetentionReport } from "../replica/housekeeping.js";
 import { nodeCeiling, stateCeilings } from "../services/overview/ceilings.js";
 import { ClientFinder } from "../services/overview/clients/finder.js";
 import { NodeClients } from "../services/overview/clients/node-clients.js";
@@ -29,7 +28,8 @@ import {
   userProblems,
 } from "../services/overview/problems.js";
 import { overviewQuestions, type Problem } from "../services/overview/report.js";
-import { postponedProblem } from "../services/overview/retention.js";
+import type { RetentionReport } from "../services/retention/housekeeping.js";
+import { postponedProblem } from "../services/retention/problems.js";
 import { expiresSoon } from "../services/security/served-certificate.js";
 import type { LoginService } from "../services/security/service/login-service.js";
 import type { Usage } from "../services/security/usage.js";

@@ -4,15 +4,15 @@ import type { LogStore } from "../../cluster/log/log-store.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { Metrics } from "../base/runtime/metrics.js";
 import type { LogClock } from "../commands/log-clock.js";
+import type { Housekeeping } from "../services/retention/housekeeping.js";
+import type { RuleKeeper } from "../services/retention/rule-keeper.js";
 import { FEATURES } from "../state-machine/features.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { RuleView } from "./broker.js";
 import type { DiskWatch } from "./disk-watch.js";
-import type { Housekeeping } from "./housekeeping.js";
 import type { MemoryWatch } from "./memory-watch.js";
 import type { Replica } from "./replica.js";
-import type { RuleKeeper } from "./rule-keeper.js";
 import type { Submitter } from "./submitter.js";
 
 export interface GaugeSources {

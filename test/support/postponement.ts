@@ -1,6 +1,6 @@
 /** What a `RuleKeeper` and a `Housekeeping` need of a member that postpones nothing. */
-import type { HousekeepingOptions } from "../../src/replica/housekeeping.js";
-import type { RuleKeeperOptions } from "../../src/replica/rule-keeper.js";
+import type { HousekeepingOptions } from "../../src/services/retention/housekeeping.js";
+import type { RuleKeeperOptions } from "../../src/services/retention/rule-keeper.js";
 
 export const NOT_POSTPONED: HousekeepingOptions["postponement"] = {
   review: async () => undefined,

@@ -348,9 +348,9 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/replica/broker.ts",
       "src/state-machine/command.ts",
       "src/services/consumers/bridge/bridge-settings.ts",
-      "src/replica/housekeeping.ts",
-      "src/replica/rule-advice.ts",
-      "src/replica/rule-keeper.ts",
+      "src/services/retention/housekeeping.ts",
+      "src/services/retention/rule-advice.ts",
+      "src/services/retention/rule-keeper.ts",
       "src/state-machine/",
       "src/store/message-store.ts",
       "src/base/topic-names/",
@@ -569,7 +569,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       // `cluster status` words a member's progress as that member's log does.
       "cluster/catch-ups.ts",
       "src/replica/catch-up-watch.ts",
-      "src/replica/rule-advice.ts",
+      "src/services/retention/rule-advice.ts",
       // `doctor` tries the disk with the node's own code.
       "common/node-disk.ts",
       "src/replica/data-directory.ts",

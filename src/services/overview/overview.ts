@@ -3,8 +3,9 @@
 import { systemScheduler } from "../../../common/scheduler.js";
 import type { MemoryUse } from "../../base/limits/limits.js";
 import type { NodeStatus } from "../../replica/broker.js";
-import type { RuleKeeper } from "../../replica/rule-keeper.js";
 import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
+import { overbookedProblem, ruleProblems, ruleRows } from "../retention/problems.js";
+import type { RuleKeeper } from "../retention/rule-keeper.js";
 import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
 import { type LagSources, Lags, NO_LAG } from "./lags.js";
@@ -29,7 +30,6 @@ import {
   type OverviewReport,
   type Problem,
 } from "./report.js";
-import { overbookedProblem, ruleProblems, ruleRows } from "./retention.js";
 import { StoppedDelays } from "./stopped-delays.js";
 
 export interface OverviewSources extends LagSources, HistorySources {

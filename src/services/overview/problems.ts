@@ -10,8 +10,8 @@ import {
 import { ANONYMOUS } from "../../base/access/model.js";
 import { limits, type MemoryUse } from "../../base/limits/limits.js";
 import type { NodeStatus } from "../../replica/broker.js";
-import type { EarlyTopic } from "../../replica/housekeeping.js";
 import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
+import type { EarlyTopic } from "../retention/housekeeping.js";
 import type { ClientRow, Lag, NodeReport, Problem } from "./report.js";
 
 /** The part of a ceiling, a disk or the memory above which its use is a problem. */

@@ -6,7 +6,7 @@ import { chargedBytesOf } from "../../../src/base/limits/limits.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { MemoryWatch } from "../../../src/replica/memory-watch.js";
 import { PoolWatch } from "../../../src/replica/pool-watch.js";
-import { SessionHolds } from "../../../src/replica/session-holds.js";
+import { SessionHolds } from "../../../src/services/retention/needed-messages.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
 import { delayOf } from "../state-machine/delay-script.js";

@@ -1,7 +1,7 @@
 /** When retention has its rounds, and what they are told. */
 import { expect, it } from "vitest";
-import { Housekeeping, type SessionLoss } from "../../../src/replica/housekeeping.js";
-import { RuleKeeper } from "../../../src/replica/rule-keeper.js";
+import { Housekeeping, type SessionLoss } from "../../../src/services/retention/housekeeping.js";
+import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
 import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";

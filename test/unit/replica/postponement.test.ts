@@ -1,9 +1,9 @@
 /** A member through many starts with other settings and clocks: its note, its rounds and its store together. */
 import { describe, expect, it } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
-import { Housekeeping } from "../../../src/replica/housekeeping.js";
-import { Postponement, type PostponementOptions } from "../../../src/replica/postponement.js";
-import { RuleKeeper } from "../../../src/replica/rule-keeper.js";
+import { Housekeeping } from "../../../src/services/retention/housekeeping.js";
+import { Postponement, type PostponementOptions } from "../../../src/services/retention/postponement.js";
+import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Calendar } from "../../../src/state-machine/stream/calendar.js";

@@ -2,9 +2,9 @@
 import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
-import { Housekeeping } from "../../../src/replica/housekeeping.js";
-import { RuleKeeper } from "../../../src/replica/rule-keeper.js";
-import { ruleProblems } from "../../../src/services/overview/retention.js";
+import { Housekeeping } from "../../../src/services/retention/housekeeping.js";
+import { ruleProblems } from "../../../src/services/retention/problems.js";
+import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import type { Command, RetentionChange } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";

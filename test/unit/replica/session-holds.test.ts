@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { Scheduler, systemScheduler } from "../../../common/scheduler.js";
-import { SessionHolds } from "../../../src/replica/session-holds.js";
+import { SessionHolds } from "../../../src/services/retention/needed-messages.js";
 import { PAST_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Command, SubscriptionOptions } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";

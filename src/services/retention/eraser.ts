@@ -3,17 +3,16 @@
  * the state, and only a snapshot lets the log go. A step may be repeated, so after a crash the erasure simply begins again.
  */
 import * as z from "zod";
-import type { RaftNode } from "../../cluster/node.js";
-import { asError } from "../../common/errors.js";
-import { JangadaError } from "../base/errors.js";
-import { exponentialBackoffMs } from "../base/runtime/backoff.js";
-import type { Cancel, Clock } from "../base/runtime/clock.js";
-import type { Logger } from "../base/runtime/logger.js";
-import { askingMembers } from "./ask-members.js";
-import type { ErasureProgress } from "./broker.js";
+import type { RaftNode } from "../../../cluster/node.js";
+import { asError } from "../../../common/errors.js";
+import { JangadaError } from "../../base/errors.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import { askingMembers } from "../../replica/ask-members.js";
+import type { ErasureProgress } from "../../replica/broker.js";
+import type { Replica } from "../../replica/replica.js";
+import type { Storage } from "../../replica/storage.js";
 import type { Housekeeping } from "./housekeeping.js";
-import type { Replica } from "./replica.js";
-import type { Storage } from "./storage.js";
 
 export interface ErasureLimits {
   readonly afterMs: number;

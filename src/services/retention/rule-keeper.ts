@@ -3,19 +3,26 @@
  * and on the leader tells the machine how full the refusing budgets are.
  */
 
-import { JangadaError } from "../base/errors.js";
-import type { Clock } from "../base/runtime/clock.js";
-import { filterMatches } from "../base/topic-names/topic-name.js";
+import { JangadaError } from "../../base/errors.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import { filterMatches } from "../../base/topic-names/topic-name.js";
+import type {
+  PostponedRemovals,
+  RetentionControl,
+  RetentionPreview,
+  RuleView,
+  TopicRetention,
+} from "../../replica/broker.js";
 import type {
   BudgetUse,
   Command,
   Retention,
   RetentionChange,
   RetentionRule,
-} from "../state-machine/command.js";
-import type { Machine, Topic } from "../state-machine/machine.js";
-import { RuleSet } from "../state-machine/retention/rule-set.js";
-import { checkChange } from "../state-machine/retention/rules/rule-commands.js";
+} from "../../state-machine/command.js";
+import type { Machine, Topic } from "../../state-machine/machine.js";
+import { RuleSet } from "../../state-machine/retention/rule-set.js";
+import { checkChange } from "../../state-machine/retention/rules/rule-commands.js";
 import type {
   EarlyRemoval,
   MessageStore,
@@ -23,14 +30,7 @@ import type {
   RetentionPolicy,
   Survey,
   TopicLimits,
-} from "../store/message-store.js";
-import type {
-  PostponedRemovals,
-  RetentionControl,
-  RetentionPreview,
-  RuleView,
-  TopicRetention,
-} from "./broker.js";
+} from "../../store/message-store.js";
 import type { Excess, Terms } from "./postponement.js";
 import {
   diskWarning,

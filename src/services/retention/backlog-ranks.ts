@@ -3,7 +3,7 @@
  * readers. The rank of a message is the number of bytes that its user needs in order to keep it and all that it values more. Dropping
  * the highest ranks therefore cuts the largest users to one size. A message that several users need has the lowest of their ranks.
  */
-import type { Scheduler } from "../../common/scheduler.js";
+import type { Scheduler } from "../../../common/scheduler.js";
 
 /** One filter of a session, a share or a consumer. */
 export interface Need {

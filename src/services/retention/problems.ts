@@ -1,9 +1,9 @@
 /** The retention rules in the overview: their rows and their problems. Pure. */
 import { formatBytes, formatSpan } from "../../../common/format.js";
 import { type PostponedRemoval, RULE_STATES, type RuleView } from "../../replica/broker.js";
-import { type Overbooked, POSTPONED_REMEDY, postponedText } from "../../replica/rule-advice.js";
-import { problem } from "./problems.js";
-import type { Problem, RuleRow } from "./report.js";
+import { problem } from "../overview/problems.js";
+import type { Problem, RuleRow } from "../overview/report.js";
+import { type Overbooked, POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
 
 /** A cluster may have a rule for each tenant. The rows show the state of all. */
 const RULES_NAMED_MAX = 10;

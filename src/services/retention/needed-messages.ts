@@ -3,13 +3,13 @@
  * round, a few each turn. Subscriptions with QoS 0 hold nothing.
  */
 
-import type { Scheduler } from "../../common/scheduler.js";
-import { isWildcard } from "../base/topic-names/topic-name.js";
-import { TopicTrie } from "../base/topic-names/topic-trie.js";
-import type { BacklogHold } from "../state-machine/holdings.js";
-import type { Machine } from "../state-machine/machine.js";
-import type { RetainedPass, Session } from "../state-machine/sessions/session-view.js";
-import type { HeldTable } from "../store/message-store.js";
+import type { Scheduler } from "../../../common/scheduler.js";
+import { isWildcard } from "../../base/topic-names/topic-name.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.js";
+import type { BacklogHold } from "../../state-machine/holdings.js";
+import type { Machine } from "../../state-machine/machine.js";
+import type { RetainedPass, Session } from "../../state-machine/sessions/session-view.js";
+import type { HeldTable } from "../../store/message-store.js";
 import { BacklogRanks, type Need } from "./backlog-ranks.js";
 
 type HoldSource = Pick<Machine, "sessions" | "shares" | "consumers" | "topics">;

@@ -1,10 +1,12 @@
 /** A replica's periodic work: checkpoints, and retention with its rewrites. Rounds of the same kind never overlap. */
 
-import { asError } from "../../common/errors.js";
-import { asJob } from "../../common/job-notes.js";
-import { RestingTimer } from "../../common/resting-timer.js";
-import type { Cancel, Clock } from "../base/runtime/clock.js";
-import { PACKING_SINCE, SPARSE_FILES_SINCE } from "../state-machine/behaviour.js";
+import { asError } from "../../../common/errors.js";
+import { asJob } from "../../../common/job-notes.js";
+import { RestingTimer } from "../../../common/resting-timer.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { PostponedRemoval } from "../../replica/broker.js";
+import type { Replica } from "../../replica/replica.js";
+import { PACKING_SINCE, SPARSE_FILES_SINCE } from "../../state-machine/behaviour.js";
 import type {
   EarlyRemoval,
   Erasure,
@@ -15,13 +17,11 @@ import type {
   RetentionPolicy,
   RewriteOutcome,
   RewritePolicy,
-} from "../store/message-store.js";
-import type { PostponedRemoval } from "./broker.js";
+} from "../../store/message-store.js";
+import { SessionHolds } from "./needed-messages.js";
 import type { Postponement } from "./postponement.js";
-import type { Replica } from "./replica.js";
 import { asksForMore } from "./rule-advice.js";
 import { REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
-import { SessionHolds } from "./session-holds.js";
 
 /** Messages that one round of retention removed although sessions still needed them. */
 export interface SessionLoss {
