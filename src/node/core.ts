@@ -1,5 +1,5 @@
 /**
- * Everything behind the edges: a member's half (member.ts) and a serving half (serving.ts) on the ports of ports.ts, with
+ * Everything behind the servers: a member's half (member.ts) and a serving half (serving.ts) on the ports of ports.ts, with
  * the order of their start and stop. Real nodes and the simulator both run this. Nothing is decided here.
  */
 
@@ -44,7 +44,7 @@ export function createCore(ports: CorePorts): Core {
   return { ports, member, half: member, serving: member.serving };
 }
 
-/** Resolves when the edges may use the core. When the start fails, everything that was opened is closed again. */
+/** Resolves when the servers may use the core. When the start fails, everything that was opened is closed again. */
 export async function startCore(core: AnyCore): Promise<void> {
   try {
     await core.half.start();
@@ -58,24 +58,24 @@ export async function startCore(core: AnyCore): Promise<void> {
   }
 }
 
-/** Hands the lead over, answers what is pending, and closes the edges and then the core. Resolves with the errors of closing the core. */
+/** Hands the lead over, answers what is pending, and closes the servers and then the core. Resolves with the errors of closing the core. */
 export async function stopCore(
   core: AnyCore,
-  edges: readonly Pick<ProtocolServer, "stopAccepting" | "stop">[],
+  servers: readonly Pick<ProtocolServer, "stopAccepting" | "stop">[],
 ): Promise<readonly unknown[]> {
   const { clock, limits, lifecycle } = core.ports;
   const closingAtMs = clock.monotonicMs() + limits.stopDeadlineMs;
   const hasFailed = lifecycle.phase === "stopping";
   if (!hasFailed) lifecycle.phase = "leaving";
   core.serving.contact.stop();
-  for (const edge of edges) edge.stopAccepting();
+  for (const server of servers) server.stopAccepting();
   if (!hasFailed) await core.half.handOver();
   // Without a leader nothing commits, so waiting is pointless.
   const patienceMs = (atMostMs: number): number => (lifecycle.refusal() === "no_leader" ? 0 : atMostMs);
   if (!hasFailed) await committed(core, patienceMs(limits.stopPatienceMs));
   core.serving.brokers.flushNow();
-  // Commands are still accepted here, so the edges can commit their clients' progress and disconnects.
-  for (const edge of edges) await edge.stop();
+  // Commands are still accepted here, so the servers can commit their clients' progress and disconnects.
+  for (const server of servers) await server.stop();
   const lastPatienceMs = patienceMs(closingAtMs - clock.monotonicMs());
   lifecycle.phase = "stopping";
   if (!hasFailed) await committed(core, lastPatienceMs);

@@ -86,7 +86,7 @@ async function startWithFront(
   const core = createEdgeCore(front, attachment);
   const stop = once(async () => {
     const errors = [
-      ...(await keptAlive(stopCore(core, front.edges))),
+      ...(await keptAlive(stopCore(core, front.servers))),
       ...(await everyStep([() => front.close()])),
     ];
     if (errors.length > 0) throw errors[0];
@@ -117,9 +117,7 @@ function wireEdge(front: Front, core: EdgeCore, attachment: Attachment, options:
     cluster: clusterOf(core),
     sources: edgeSources(core),
     isDiskFull: () => core.isDiskFull,
-    backup: passedOn,
-    erase: passedOn,
-    damage: passedOn,
+    ofMember: passedOn,
     ...(isWorker && { passwords: passwordsOfNode(uplink) }),
     ...(options.asksNode && { verdicts: verdictsOfNode(uplink) }),
     ...(edgeGate && { edgeGate }),

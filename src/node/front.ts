@@ -87,11 +87,7 @@ export interface StartOptions {
 }
 
 /** What stands behind the protocols: a member's core, or an edge's. */
-export interface Backing
-  extends Pick<
-    NodeServices,
-    "cluster" | "diskNotice" | "damage" | "damagedFiles" | "backup" | "erase" | "member" | "edgeGate"
-  > {
+export interface Backing extends Pick<NodeServices, "cluster" | "ofMember" | "member" | "edgeGate"> {
   readonly serving: Serving;
   readonly sources: MonitoredSources;
   readonly isDiskFull: () => boolean;
@@ -113,7 +109,7 @@ export class Front {
   readonly listener: HttpListener;
   readonly tls: TlsService | null;
   /** MQTT, then HTTP; empty before `wire`. */
-  readonly edges: ProtocolServer[] = [];
+  readonly servers: ProtocolServer[] = [];
   /** `host:port` of the plain ports; "" before `start`. */
   readonly addresses = { mqtt: "", http: "" };
   /** `null` before `wire`, and in a worker. */
@@ -162,10 +158,10 @@ export class Front {
     });
   }
 
-  readonly clients = (): readonly ConnectedClient[] => this.edges.flatMap((edge) => edge.clients());
+  readonly clients = (): readonly ConnectedClient[] => this.servers.flatMap((server) => server.clients());
 
   get clientCount(): number {
-    return this.edges.reduce((sum, edge) => sum + edge.clientCount, 0);
+    return this.servers.reduce((sum, server) => sum + server.clientCount, 0);
   }
 
   get wired(): Wired {
@@ -175,7 +171,7 @@ export class Front {
 
   /** Makes both protocols, once the core has started. */
   wire(backing: Backing): Wired {
-    const { parts, tls, edges } = this;
+    const { parts, tls, servers } = this;
     const { config, metrics } = parts;
     const { passwords, ...shared } = this.#sharedOptions(backing);
     const mqtt = createMqttServer({
@@ -193,14 +189,11 @@ export class Front {
         port: config.httpPort,
         tls: tls && { service: tls, port: config.httpsPort },
         metrics: this.#httpMetrics,
-        node: () => this.#facts(backing),
-        clients: this.clients,
-        kick: (id) => edges.some((edge) => edge.kick(id)),
         serveMqtt: (stream, address, channel) => mqtt.attach(stream, address, channel),
       },
       this.listener,
     );
-    edges.push(mqtt, http);
+    servers.push(mqtt, http);
     const { requests } = backing.serving;
     metrics.gauge("requests_waiting", "HTTP requests that wait for a reply", () => requests.size);
     parts.lifecycle.onPause = () => {
@@ -239,13 +232,13 @@ export class Front {
     this.#closers.push(close);
   }
 
-  /** After the edges have stopped. */
+  /** After the servers have stopped. */
   close(): void {
     for (const close of this.#closers.splice(0)) close();
     this.tls?.close();
   }
 
-  /** After a start that failed. Without an HTTP edge nothing else closes the port. */
+  /** After a start that failed. Without an HTTP server nothing else closes the port. */
   abandon(): void {
     this.listener.abandon();
     this.close();
@@ -264,7 +257,7 @@ export class Front {
   }
 
   #sharedOptions({ serving, sources, verdicts, ...services }: Backing) {
-    const { parts, tls, edges } = this;
+    const { parts, tls, servers } = this;
     const { config, logger, metrics, sockets, clientEvents } = parts;
     const { broker } = serving;
     // All nodes must agree on whether a ticket, a cookie or a token has expired.
@@ -280,13 +273,12 @@ export class Front {
     });
     const gate = createGate(parts, broker, logins, calendar);
     const { stop, ...monitoring } = startMonitoring(parts, serving, sources, {
-      edges,
+      servers,
       sockets,
       tls,
       usage: gate.usage,
       loginService: this.loginService,
-      diskNotice: services.diskNotice,
-      damagedFiles: services.damagedFiles,
+      facts: () => this.#facts(services.isDiskFull()),
     });
     this.#closers.push(stop, () => logins.close());
     return {
@@ -314,7 +306,7 @@ export class Front {
     return tlsFacts(this.tls, this.wired.mqtt.secureAddress, this.listener.secureAddress);
   }
 
-  #facts({ isDiskFull }: Backing): NodeFacts {
+  #facts(diskFull: boolean): NodeFacts {
     const { nodeId, mqttAdvertise, durability, sysIntervalMs } = this.parts.config;
     const portOf = (address: string): number => Number(address.split(":").at(-1));
     const tls = this.#secure();
@@ -327,7 +319,7 @@ export class Front {
       mqttAdvertise,
       durability,
       sysIntervalMs,
-      diskFull: isDiskFull(),
+      diskFull,
     };
   }
 }

@@ -79,7 +79,7 @@ export class Member {
   async start(): Promise<void> {
     const { storage, clock, lifecycle } = this.#ports;
     await this.replica.open();
-    await this.upkeep.postponement.open();
+    for (const service of this.upkeep.services) await service.open?.();
     await storage.space.start(clock);
     await lifecycle.unlessFailed(this.#startRaft());
     this.upkeep.catchUp.start(clock);
@@ -87,7 +87,7 @@ export class Member {
     await lifecycle.unlessFailed(this.#untilCurrent()).finally(cancelNotices);
     if (lifecycle.phase === "starting") lifecycle.phase = "serving";
     this.#ports.stalls.start();
-    await this.upkeep.start();
+    for (const service of this.upkeep.services) await service.start();
   }
 
   /** The steps after which nothing is applied any more. */
@@ -127,7 +127,6 @@ export class Member {
       diskRoom: () => this.#diskRoom(),
       memories: () => raft.diskPressure.memories,
       liveness: { otherNode: () => this.upkeep.liveness.otherNode() },
-      retention: () => this.upkeep.rules,
       status: () => cluster.localStatus(),
     };
   }

@@ -1,9 +1,9 @@
-/** Wires the overview to the core, the edges and the peers. Nothing is decided here. */
+/** Wires the overview to the core, the servers and the peers. Nothing is decided here. */
 
 import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../base/limits/limits.js";
 import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
 import { givenMemory } from "../base/runtime/given-memory.js";
-import type { MemberFacts, NodeServices } from "../protocols/http/context.js";
+import type { MemberFacts, Monitoring, NodeServices } from "../protocols/http/context.js";
 import type { TlsService } from "../protocols/listen/tls-service.js";
 import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
 import type { SocketBudget } from "../protocols/socket-budget.js";
@@ -11,8 +11,6 @@ import { nodeCeiling, stateCeilings } from "../services/overview/ceilings.js";
 import { ClientFinder } from "../services/overview/clients/finder.js";
 import { NodeClients } from "../services/overview/clients/node-clients.js";
 import { registerConsumerMetrics } from "../services/overview/consumer-metrics.js";
-import { cutOffProblem } from "../services/overview/cut-off.js";
-import { type DamageReport, damageProblems } from "../services/overview/damage.js";
 import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../services/overview/inquiry.js";
 import { forScrapes, registerLagGauge } from "../services/overview/lags.js";
 import { Meters, STEP_MS } from "../services/overview/meters.js";
@@ -21,19 +19,18 @@ import { Overview, type OverviewSources } from "../services/overview/overview.js
 import {
   ceilingProblems,
   certificateProblem,
+  cutOffProblem,
   loginServiceProblems,
   memoryProblems,
   proxyProblem,
-  removalProblems,
   userProblems,
 } from "../services/overview/problems.js";
 import { overviewQuestions, type Problem } from "../services/overview/report.js";
-import type { RetentionReport } from "../services/retention/housekeeping.js";
-import { postponedProblem } from "../services/retention/problems.js";
 import { expiresSoon } from "../services/security/served-certificate.js";
 import type { LoginService } from "../services/security/service/login-service.js";
 import type { Usage } from "../services/security/usage.js";
-import { isEdge, nodeOf } from "../state-machine/effects.js";
+import type { Service } from "../services/service.js";
+import { nodeOf } from "../state-machine/effects.js";
 import type { Core } from "./core.js";
 import type { EdgeCore } from "./edge-core.js";
 import { edgeLinks, memberLinks } from "./links.js";
@@ -41,8 +38,8 @@ import type { FrontParts } from "./ports.js";
 import type { Serving } from "./serving.js";
 
 interface Front {
-  /** The MQTT edge, then the HTTP edge; filled after the start. */
-  readonly edges: readonly (ProtocolServer & {
+  /** The MQTT server, then the HTTP server; filled after the start. */
+  readonly servers: readonly (ProtocolServer & {
     readonly connectionsOpen?: number;
     readonly signOfProxy?: string | undefined;
   })[];
@@ -50,40 +47,26 @@ interface Front {
   readonly usage: Usage;
   readonly tls: TlsService | null;
   readonly loginService: Pick<LoginService, "trouble"> | null;
-  readonly diskNotice?: NodeServices["diskNotice"];
-  readonly damagedFiles?: NodeServices["damagedFiles"];
+  readonly facts: Monitoring["facts"];
 }
 
 /** What monitoring reads differently at a member and at an edge. */
-export interface MonitoredSources
-  extends Pick<OverviewSources, "store" | "machine" | "disks" | "rules">,
-    Pick<NodeServices, "allEdges"> {
+export interface MonitoredSources extends Pick<OverviewSources, "store" | "machine" | "disks"> {
   readonly links: NodeLinks;
-  /** `null` at an edge, which has no retention of its own. */
-  readonly retention: (() => RetentionReport) | null;
-  readonly damage?: () => DamageReport;
+  /** An edge has none. */
+  readonly services: readonly Service[];
+  /** Only a member has them; an edge asks its member. */
+  readonly memberFacts?: () => MemberFacts;
 }
-
-type Monitoring = Pick<
-  NodeServices,
-  | "meters"
-  | "overview"
-  | "clientFinder"
-  | "nodeClients"
-  | "expose"
-  | "memberFacts"
-  | "allEdges"
-  | "spareHeapBytes"
->;
 
 export function startMonitoring(
   parts: FrontParts,
   serving: Serving,
   sources: MonitoredSources,
   front: Front,
-): Monitoring & { readonly stop: Cancel } {
+): Pick<NodeServices, "monitoring" | "meters" | "spareHeapBytes"> & { readonly stop: Cancel } {
   const { metrics } = parts;
-  const { links, machine, allEdges } = sources;
+  const { links, machine } = sources;
   serving.memory.clientBytesOf = (user) => clientBytesOfUser(front, user);
   serving.memory.clientBytes = () =>
     clientBytes(front) +
@@ -103,41 +86,32 @@ export function startMonitoring(
   });
   const nodeClients = new NodeClients({
     ...shared,
-    kick: ({ id, edge }) => front.edges[edge === "mqtt" ? 0 : 1]?.kick(id) ?? false,
+    kick: ({ id, edge }) => front.servers[edge === "mqtt" ? 0 : 1]?.kick(id) ?? false,
   });
   const nodeMetrics = new NodeMetrics(metrics, links, clock);
-  if (sources.retention !== null) registerPostponedGauges(metrics, sources.retention);
+  for (const service of sources.services) service.metrics?.(metrics);
   serving.brokers.onPublish = (messages) => meters.applied(messages);
   registerLagGauge(metrics, overview.lags, clock, roleOf(links) === "member");
   registerConsumerMetrics(metrics, () => machine().consumers.all(), overview.lags, clock);
   return {
     meters,
-    overview,
-    clientFinder,
-    nodeClients,
-    allEdges,
+    monitoring: {
+      overview,
+      clientFinder,
+      nodeClients,
+      clients: shared.clients,
+      kick: (id) => front.servers.some((server) => server.kick(id)),
+      expose: () => nodeMetrics.expose(),
+      facts: front.facts,
+      memberFacts: memberFactsOf(sources),
+    },
     spareHeapBytes: () => spareHeapBytesOf(givenMemory(), serving.memory.uses()[0].usedBytes),
-    expose: () => nodeMetrics.expose(),
-    memberFacts: memberFactsOf(parts, links, front),
     stop: clock.every(STEP_MS, () => void Promise.all([overview.step(), nodeMetrics.step()])),
   };
 }
 
-function registerPostponedGauges(metrics: FrontParts["metrics"], retention: () => RetentionReport): void {
-  metrics.gauge(
-    "retention_postponed_messages",
-    "Messages whose removal is postponed, because the settings or the clock have changed",
-    () => retention().postponed?.messages ?? 0,
-  );
-  metrics.gauge(
-    "retention_postponed_seconds",
-    "The running time after which they are removed",
-    () => (retention().postponed?.leftMs ?? 0) / 1000,
-  );
-}
-
-function clientsOf({ edges }: Front): readonly ConnectedClient[] {
-  return edges.flatMap((edge) => edge.clients());
+function clientsOf({ servers }: Front): readonly ConnectedClient[] {
+  return servers.flatMap((server) => server.clients());
 }
 
 function createOverview(
@@ -161,7 +135,8 @@ function createOverview(
     status: () => serving.broker.status(),
     memories: () => serving.memory.advisedUses(),
     clients: () => clientsOf(front),
-    clientCount: () => front.edges.reduce((sum, edge) => sum + edge.clientCount, 0),
+    clientCount: () => front.servers.reduce((sum, server) => sum + server.clientCount, 0),
+    sections: (mayRead) => sources.services.flatMap((service) => service.overview?.(mayRead) ?? []),
     ownProblems: ({ lost }) => ownProblems(parts, serving, sources, front, lost),
     connectionsAt: (node) => lags.at(node, undefined).then((table) => table && new Map(table)),
     reportAt: (node) => reports.at(node, undefined),
@@ -170,19 +145,15 @@ function createOverview(
 }
 
 /** A probe must not wait for a busy member, so it gets the previous answer then. */
-function memberFactsOf({ config }: FrontParts, links: NodeLinks, front: Front): Monitoring["memberFacts"] {
-  const own = async (): Promise<MemberFacts> => ({
-    durability: config.durability,
-    disk: front.diskNotice?.() ?? null,
-    damagedFiles: front.damagedFiles?.() ?? 0,
-  });
+function memberFactsOf({ links, memberFacts }: MonitoredSources): Monitoring["memberFacts"] {
+  const own = async (): Promise<MemberFacts | null> => memberFacts?.() ?? null;
   const kind = {
     name: "member-facts",
     question: { parse: () => undefined },
-    answer: { parse: (it: unknown) => it as MemberFacts },
+    answer: { parse: (it: unknown) => it as MemberFacts | null },
   };
   const inquiry = new Inquiry(links, kind, own);
-  if (roleOf(links) === "member") return undefined;
+  if (roleOf(links) === "member") return own;
   let latest: MemberFacts | null = null;
   const ask = forScrapes(clock, null, async () => {
     latest = (await inquiry.at(MY_MEMBER, undefined)) ?? latest;
@@ -216,10 +187,7 @@ export function memberSources(core: Core): MonitoredSources {
     machine: () => member.replica.machine,
     disks: () => member.raft.diskPressure.disks(),
     links,
-    allEdges: async () => (links.nodes().some(isEdge) ? member.edges.all() : []),
-    retention: () => member.upkeep.housekeeping.report(),
-    rules: member.upkeep.rules,
-    damage: () => member.upkeep.repair.report(),
+    services: member.upkeep.services,
   };
 }
 
@@ -230,34 +198,25 @@ export function edgeSources(core: EdgeCore): MonitoredSources {
     machine: () => mirror.machine,
     disks: () => new Map(),
     links: edgeLinks(core),
-    retention: null,
+    services: [],
   };
 }
 
 function* ownProblems(
   { config, lifecycle }: FrontParts,
   serving: Serving,
-  { machine, retention, damage }: MonitoredSources,
+  { machine, services, links }: MonitoredSources,
   front: Front,
   lost: number,
 ): Iterable<Problem> {
   const { connectionsMax } = config;
   const nodeId = nodeOf(config.nodeId);
-  const [mqtt, http] = front.edges;
-  if (damage !== undefined) yield* damageProblems(damage(), clock.nowMs());
+  const [mqtt, http] = front.servers;
   // Without a leader, the overview has that problem already.
   if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
-  if (retention !== null) {
-    const { latest, held, postponed } = retention();
-    if (postponed !== null) yield postponedProblem(nodeId, postponed);
-    yield* removalProblems(nodeId, { latest, lost, nowMs: serving.clock.nowMs() });
-    yield* ceilingProblems(nodeId, [
-      nodeCeiling("bytes held for sessions", held.sessions, config.sessionBacklogBytes),
-    ]);
-  } else {
-    // The members tell each other of their own memory.
-    yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
-  }
+  for (const service of services) yield* service.problems?.({ lost }) ?? [];
+  // The members tell each other of their own memory.
+  if (roleOf(links) !== "member") yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
   yield* ceilingProblems(config.nodeId, [
     ...stateCeilings(machine(), config.topicsMax),
     nodeCeiling("MQTT clients", mqtt?.clientCount ?? 0, connectionsMax),

@@ -4,6 +4,7 @@ import { limits } from "../base/limits/limits.js";
 import { systemClock } from "../base/runtime/clock.js";
 import { everyStep } from "../base/runtime/every-step.js";
 import type { ServeConfig } from "../config/config.js";
+import type { MemberFacts, MemberServices } from "../protocols/http/context.js";
 import type { TlsService } from "../protocols/listen/tls-service.js";
 import { TLS_MARK } from "../protocols/mqtt/refusal-notices.js";
 import { type DataDirectory, GROUP, openDataDirectory } from "../replica/data-directory.js";
@@ -12,11 +13,10 @@ import { feedSocketOf } from "../replica/feed/net/feed-socket.js";
 import { registerGauges } from "../replica/gauges.js";
 import { createStorage, diskNotice, type FileStorage } from "../replica/storage.js";
 import { takeBackup } from "../services/backup/take-backup.js";
-import { registerDamageGauges } from "../services/repair/damage-gauges.js";
 import { isCertified } from "../services/security/certificate-files.js";
 import { LocalSecretFile } from "../services/security/local-secret.js";
 import { EDGES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
-import { nodeOfWorker } from "../state-machine/effects.js";
+import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
 import { startEdge } from "./edge-node.js";
 import {
@@ -122,28 +122,37 @@ function wireMember(front: Front, core: Core, storage: FileStorage, workers: Wor
   // Those of an earlier start have died with it.
   for (const { node } of member.replica.machine.nodes.up())
     if (nodeOfWorker(node) === config.nodeId) member.feeds.end(node);
+  const { retention, repair, eraser } = member.upkeep;
+  const sources = memberSources(core);
+  const ofMember: MemberServices = {
+    retention: retention.rules,
+    damage: repair,
+    eraser,
+    allEdges: async () => (sources.links.nodes().some(isEdge) ? member.edges.all() : []),
+    async backup(eventId, send) {
+      await repair.assertSoundMessages();
+      await takeBackup(member.replica, { nodeId: config.nodeId, eventId }, send);
+    },
+  };
+  const memberFacts = (): MemberFacts => ({
+    durability: config.durability,
+    disk: diskNotice(storage, member.raft.diskPressure, retention.housekeeping.report()),
+    damagedFiles: repair.damagedFiles,
+  });
   const { gate, passwords } = front.wire({
     serving,
     cluster: member.cluster,
-    sources: memberSources(core),
+    sources: { ...sources, memberFacts },
     edgeGate,
     isDiskFull: () => storage.disk.full,
-    diskNotice: () => diskNotice(storage, member.raft.diskPressure, member.upkeep.housekeeping.report()),
-    erase: (through) => member.upkeep.eraser.askAll(through),
-    damage: () => member.upkeep.repair,
-    damagedFiles: () => member.upkeep.repair.damagedFiles,
-    async backup(eventId, send) {
-      await member.upkeep.repair.assertSoundMessages();
-      await takeBackup(member.replica, { nodeId: config.nodeId, eventId }, send);
-    },
+    ofMember: () => ofMember,
   });
   gate.onChange(() => edgeGate.lookAgain());
   if (workers !== null) {
     const own = { nodeId: config.nodeId, feeds: member.feeds, usage: gate.usage, passwords };
     front.onClose(keepLimitsOfNode({ ...own, verdicts: front.loginService, workers: workers.names }));
   }
-  registerGauges(metrics, { ...storage, ...member, ...member.upkeep, ...serving, clients: front.clients });
-  registerDamageGauges(metrics, member.upkeep.repair);
+  registerGauges(metrics, { ...storage, ...member, ...serving, clients: front.clients });
   metrics.gauge("edges", "Edges and workers that this member feeds", () => member.feeds.list().length);
 }
 
@@ -238,9 +247,9 @@ async function stopNode(
   workers: Workers | null,
 ): Promise<void> {
   // The workers first: they pass requests on until they have stopped.
-  const edges = workers === null ? front.edges : [workers, ...front.edges];
+  const servers = workers === null ? front.servers : [workers, ...front.servers];
   const errors = [
-    ...(await keptAlive(stopCore(core, edges))),
+    ...(await keptAlive(stopCore(core, servers))),
     ...(await everyStep([() => directory.unlock(), () => front.close()])),
   ];
   if (errors.length > 0) throw errors[0];

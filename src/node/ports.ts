@@ -106,7 +106,7 @@ export interface MemberLimits
   readonly behaviourLookPeriodMs: number;
   readonly topicLookPeriodMs: number;
   readonly topicEmptyMs: number;
-  /** How long a stopping node waits for pending commands before it closes its edges. */
+  /** How long a stopping node waits for pending commands before it closes its protocol servers. */
   readonly stopPatienceMs: number;
   /** From the beginning of a stop until files and peer links are closed, whatever is still pending. */
   readonly stopDeadlineMs: number;

@@ -1,5 +1,5 @@
 /**
- * The serving half of a core: the topic brokers, the submitter and the `Broker` that the edges use. It follows a state
+ * The serving half of a core: the topic brokers, the submitter and the `Broker` that the protocol servers use. It follows a state
  * and hands proposals on, and knows nothing of Raft, the log or the disk. Nothing is decided here.
  */
 
@@ -27,7 +27,7 @@ import type { ServingPorts } from "./ports.js";
 
 /** What the serving half asks of the group. The member's half answers it. */
 export interface Upstream
-  extends Pick<LocalBrokerOptions, "liveness" | "status" | "retention">,
+  extends Pick<LocalBrokerOptions, "liveness" | "status">,
     Pick<ContactWatchOptions, "barrier" | "isAlone">,
     Pick<SubmitterOptions, "propose" | "leads"> {
   /** The number of the Raft group, which event ids carry. */
@@ -50,7 +50,7 @@ export interface StateListener
 }
 
 export interface Serving {
-  /** For the edges, once the stream has its tag. */
+  /** For the protocol servers, once the stream has its tag. */
   readonly broker: LocalBroker;
   readonly brokers: TopicBrokers;
   readonly submitter: Submitter;
@@ -163,7 +163,7 @@ function createLogClock(
 
 function createBroker(
   { config, limits, lifecycle, stalls, clock: wallClock }: ServingPorts,
-  { group, replica, store, liveness, status, retention }: Upstream,
+  { group, replica, store, liveness, status }: Upstream,
   { clock, ...parts }: Parts,
 ): LocalBroker {
   let eventIds: EventIds | undefined;
@@ -175,7 +175,6 @@ function createBroker(
     store,
     liveness,
     status,
-    retention,
     // Made at the first use, because the stream gets its tag during the start.
     eventIds: () => {
       eventIds ??= new EventIds(group, replica.machine);

@@ -21,13 +21,11 @@ import { Timekeeper } from "../replica/timekeeper.js";
 import { TopicKeeper } from "../replica/topic-keeper.js";
 import { SelfRepair } from "../services/repair/self-repair.js";
 import { Eraser } from "../services/retention/eraser.js";
-import { Housekeeping } from "../services/retention/housekeeping.js";
-import { Postponement } from "../services/retention/postponement.js";
-import { postponedByMembers } from "../services/retention/postponement-peers.js";
-import { RuleKeeper } from "../services/retention/rule-keeper.js";
+import { createRetention, type RetentionService } from "../services/retention/service.js";
 import { nextOccurrence } from "../services/schedules/cron.js";
 import { CronTimes } from "../services/schedules/cron-times.js";
 import { ScheduleKeeper } from "../services/schedules/schedule-keeper.js";
+import type { Service } from "../services/service.js";
 import { isEdge } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
 
@@ -49,14 +47,12 @@ export interface Upkeep {
   readonly catchUp: CatchUpWatch;
   readonly timekeeper: Timekeeper;
   readonly liveness: NodeLiveness;
-  readonly housekeeping: Housekeeping;
+  readonly retention: RetentionService;
   readonly eraser: Eraser;
-  readonly rules: RuleKeeper;
-  readonly postponement: Postponement;
   readonly repair: SelfRepair;
   readonly schedules: ScheduleKeeper;
-  /** Starts the other tasks, and resolves after the first round of retention. */
-  start(): Promise<void>;
+  /** In the order in which they start. */
+  readonly services: readonly Service[];
   /** Called after each envelope. */
   applied(): void;
   stop(): Promise<void>;
@@ -90,15 +86,19 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     isLeader: () => config.autoCreate && raft.isLeader && repair.hasSoundMessages,
     machine: () => replica.machine,
     store: storage.store,
-    isPostponed: async () => (await rules.postponed(false)).members.length > 0,
+    isPostponed: async () => (await retention.rules.postponed(false)).members.length > 0,
     emptyMs: limits.topicEmptyMs,
     periodMs: limits.topicLookPeriodMs,
   });
-  const repair = createRepair(ports, group);
-  const postponement = createPostponement(ports, group);
-  const rules = createRuleKeeper(ports, group, postponement);
-  const housekeeping = createHousekeeping(ports, group, rules, postponement);
-  const eraser = createEraser(ports, group, housekeeping);
+  const common = { ...group, nodeId: config.nodeId, storage, logger, onFailed: ports.lifecycle.fail };
+  const repair = new SelfRepair({ ...common, clock: ports.clock, scrub: limits.scrub ?? usualLimits.scrub });
+  const retention = createRetention({ ...ports, ...common });
+  const eraser = new Eraser({
+    ...common,
+    housekeeping: retention.housekeeping,
+    tick: () => submit({ kind: "tick" }, () => undefined),
+    limits: limits.erasure ?? usualLimits.erasure,
+  });
   const peers = (): string[] =>
     raft.peers().flatMap(({ id, isAlive }) => (isAlive && id !== config.nodeId ? [id] : []));
   const cronTimes = new CronTimes({ own: nextOccurrence, calls: raft.calls, peers, clock, logger });
@@ -109,34 +109,24 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     diskRoomOf: (user) => group.diskShares.roomOf(user),
   });
   const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
+  const services: readonly Service[] = [retention, behaviours, topics, schedules, repair, eraser];
   return {
     catchUp,
     timekeeper,
     liveness,
-    housekeeping,
+    retention,
     eraser,
-    rules,
-    postponement,
     repair,
     schedules,
-    async start(): Promise<void> {
-      await housekeeping.start();
-      behaviours.start();
-      topics.start();
-      schedules.start();
-      repair.start();
-      eraser.start();
-    },
+    services,
     applied(): void {
       timekeeper.applied();
       liveness.applied();
       schedules.wake();
-      postponement.saw(replica.machine.timeMs);
-      housekeeping.applied();
+      for (const service of services) service.applied?.();
     },
     async stop(): Promise<void> {
-      for (const task of [liveness, timekeeper, behaviours, topics, schedules, catchUp]) task.stop();
-      await Promise.all([repair.stop(), eraser.stop(), housekeeping.stop()]);
+      await Promise.all([liveness, timekeeper, catchUp, ...services].map((task) => task.stop()));
     },
   };
 }
@@ -179,122 +169,5 @@ function createBehaviourKeeper(
     common: () => raft.behaviours.common(),
     edgesLacking: (behaviour) => ofEdges.lacking(behaviour),
     periodMs: limits.behaviourLookPeriodMs,
-  });
-}
-
-function createRepair(
-  { config, limits, storage, clock, logger }: MemberPorts,
-  { raft, replica }: Group,
-): SelfRepair {
-  const scrub = limits.scrub ?? usualLimits.scrub;
-  return new SelfRepair({ nodeId: config.nodeId, raft, replica, storage, clock, logger, scrub });
-}
-
-function createEraser(
-  { config, limits, storage, logger, lifecycle }: MemberPorts,
-  { raft, replica, submitter, clock }: Group,
-  housekeeping: Housekeeping,
-): Eraser {
-  return new Eraser({
-    ...{ nodeId: config.nodeId, raft, replica, storage, housekeeping, clock, logger },
-    tick: () => submitter.submit({ kind: "tick" }, () => undefined),
-    limits: limits.erasure ?? usualLimits.erasure,
-    onFailed: lifecycle.fail,
-  });
-}
-
-function createPostponement(
-  { config, directory, storage: { store, space }, logger }: MemberPorts,
-  { raft, replica, clock, contact }: Group,
-): Postponement {
-  return new Postponement({
-    settings: {
-      ageMs: config.retentionAgeMs,
-      bytes: config.retentionBytes,
-      heldBytes: config.sessionBacklogBytes,
-    },
-    directory,
-    machine: () => replica.machine,
-    currentAtMs: () =>
-      raft.diskPressure.isPausedAndNeeded
-        ? clock.nowMs()
-        : Math.max(replica.machine.timeMs, contact.currentAtMs),
-    storedBytes: () => store.bytes(),
-    // A little before publishes are refused.
-    needsRoom: () => space.bytesAbove("resume") < 0,
-    clock,
-    logger,
-  });
-}
-
-function createRuleKeeper(
-  { config, storage }: MemberPorts,
-  { raft, replica, submitter, clock }: Group,
-  postponement: Postponement,
-): RuleKeeper {
-  return new RuleKeeper({
-    machine: () => replica.machine,
-    store: storage.store,
-    clock,
-    terms: () => postponement.terms(),
-    postponed: postponedByMembers(config.nodeId, raft, postponement),
-    defaults: { ageMs: config.retentionAgeMs, bytes: config.retentionBytes },
-    disks: () => raft.diskPressure.disks(),
-    isLeader: () => raft.isLeader,
-    submit: (command) => submitter.submit(command, () => undefined),
-  });
-}
-
-function createHousekeeping(
-  { limits, storage: { store, space }, lifecycle, logger, metrics }: MemberPorts,
-  { raft, replica, clock, feeds }: Group,
-  rules: RuleKeeper,
-  postponement: Postponement,
-): Housekeeping {
-  return new Housekeeping({
-    replica,
-    store,
-    clock,
-    checkpointPeriodMs: limits.checkpointPeriodMs,
-    checkpointAt: limits.checkpointAt,
-    retentionPeriodMs: limits.retentionPeriodMs,
-    rules,
-    postponement,
-    // The other half is for the log, and for the snapshot that lets go of the old files.
-    roomBytes: () => space.freeBytes() / 2,
-    // A paused peer waits for this node's messages to fit on its disk.
-    isEager: () => [...raft.diskPressure.disks().values()].some(({ state }) => state !== "ok"),
-    isTight: () => space.leftBytes() !== null,
-    onSessionLoss: (loss) => {
-      metrics.sessionMessagesLost.inc(loss.messages);
-      logger.warn(
-        loss,
-        "sessions or consumers lost messages, because their backlog exceeded --session-backlog-bytes",
-      );
-    },
-    onEarlyLoss: (loss) => {
-      if (loss.retention === "node")
-        logger.info(
-          loss,
-          "messages were removed before their --retention-age, because all messages together exceeded --retention-bytes",
-        );
-      else if (loss.retention === "rule")
-        logger.warn(
-          loss,
-          "the budget of a retention rule is full, so its topics lost their oldest messages early; see jangada retention ls",
-        );
-      else
-        logger.warn(
-          loss,
-          "topics with their own retention, or a rule without bytes, exceed --retention-bytes, so the largest of them lost messages; raise --retention-bytes, or shorten their retention",
-        );
-    },
-    onDamaged: () =>
-      logger.warn(
-        { code: "store_corrupt" },
-        "the space in a damaged file of messages cannot be freed until it is repaired",
-      ),
-    onRetained: () => feeds.retained(),
-    onFailed: lifecycle.fail,
   });
 }

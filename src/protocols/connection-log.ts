@@ -1,5 +1,5 @@
 /**
- * One log line and one event for each client that arrives or leaves, on every edge. In a crowd the lines past a limit are only counted.
+ * One log line and one event for each client that arrives or leaves, in every protocol. In a crowd the lines past a limit are only counted.
  */
 
 import type { Cancel, Clock } from "../base/runtime/clock.js";
@@ -49,7 +49,7 @@ export class ConnectionLog {
     this.#edge = edge;
   }
 
-  /** `facts` are those that only this edge knows. */
+  /** `facts` are those that only this protocol server knows. */
   arrived(client: LoggedClient, facts: object): void {
     this.#note(client, { kind: "connected" });
     if (this.#takeLine()) this.#write(client, facts, "client connected");
@@ -62,7 +62,7 @@ export class ConnectionLog {
     else this.#departuresLeftOut[code] = (this.#departuresLeftOut[code] ?? 0) + 1;
   }
 
-  /** Logs the counts of the lines that were left out, if any. Runs by itself at the end of the period; an edge calls it when it stops. */
+  /** Logs the counts of the lines that were left out, if any. Runs by itself at the end of the period; a protocol server calls it when it stops. */
   report(): void {
     if (this.#cancelReport === null) return;
     this.#cancelReport();

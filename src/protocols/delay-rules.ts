@@ -1,4 +1,4 @@
-/** The rules for a delay, its key and its schedule, which are the same on every edge. */
+/** The rules for a delay, its key and its schedule, which are the same in every protocol. */
 
 import { JangadaError } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";

@@ -1,4 +1,4 @@
-/** What the edges do about a doubtful duration where they do not warn. */
+/** What the protocol servers do about a doubtful duration where they do not warn. */
 
 import { JangadaError } from "../base/errors.js";
 import type { Warn } from "../config/units.js";

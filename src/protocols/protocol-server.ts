@@ -1,4 +1,4 @@
-/** Port: an edge is a listener that turns bytes into commands and batches into bytes. */
+/** Port: a protocol server is a listener that turns bytes into commands and batches into bytes. */
 import type { MqttFacts } from "../services/overview/clients/own-clients.js";
 import type { Subscriber } from "../services/overview/lags.js";
 

@@ -1,12 +1,12 @@
 /**
- * Limits the sockets of all edges together. A node that has no file descriptor left for its log must stop, so clients
+ * Limits the sockets of all protocol servers together. A node that has no file descriptor left for its log must stop, so clients
  * get the process's limit minus a reserve for the node's own files.
  */
 export class SocketBudget {
   readonly socketsMax: number;
   #open = 0;
 
-  /** `Infinity` leaves only the edges' own limits. */
+  /** `Infinity` leaves only the protocol servers' own limits. */
   constructor(socketsMax: number) {
     this.socketsMax = socketsMax;
   }

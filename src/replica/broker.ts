@@ -1,7 +1,7 @@
 /** The protocol servers' interface to their node. They hold sockets, and decide nothing durable. */
 
 import type { Login } from "../base/access/model.js";
-import type { Command, Retention, RetentionChange, RetentionRule } from "../state-machine/command.js";
+import type { Command } from "../state-machine/command.js";
 import type { CommandResult, Effect } from "../state-machine/effects.js";
 import type { Queries } from "../state-machine/features.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
@@ -135,104 +135,10 @@ export interface Broker {
 
   readiness(): Readiness;
   status(): NodeStatus;
-  retention(): RetentionControl;
   /** The log's time, in which all times are stored. A client gives and gets dates, so `state.calendar` has to convert them. */
   nowMs(): number;
   /** The date that a message would get now. */
   dateMs(): number;
   /** The log's time at which a request that is read now may have arrived: earlier than `nowMs` if the process has just stood still. */
   arrivalMs(): number;
-}
-
-/** The retention in force for a topic, which need not exist. */
-export interface TopicRetention {
-  /** Infinity means forever. */
-  readonly ageMs: number;
-  readonly ageFrom: "topic" | "rule" | "node";
-  /** The topic's own limit on its payload bytes. */
-  readonly bytes: number | undefined;
-  /** From the rule, unless the topic has a retention of its own. */
-  readonly last: number | undefined;
-  /** The most specific rule that matches. If it has bytes, the topic counts against them instead of `nodeBytes`. */
-  readonly rule: RetentionRule | undefined;
-  /** The other rules that match and have no effect, the most specific first. */
-  readonly overridden: readonly RetentionRule[];
-  /** `--retention-bytes` of this member. */
-  readonly nodeBytes: number;
-  readonly isRefusing: boolean;
-}
-
-/**
- * "filling": at the rate so far, the budget will be full before the age is reached. "cut_short": in the last hour, the budget or the
- * node's limit removed messages that the rule asks to keep.
- */
-export const RULE_STATES = ["ok", "filling", "cut_short", "refusing"] as const;
-
-/** A rule with what it keeps on this member. */
-export interface RuleView {
-  readonly rule: RetentionRule;
-  readonly state: (typeof RULE_STATES)[number];
-  /** Those with messages. */
-  readonly topics: number;
-  readonly messages: number;
-  /** On disk. */
-  readonly usedBytes: number;
-  /** The age of its oldest message; `null` without one. */
-  readonly reachMs: number | null;
-  /** How far back a full budget would reach at the rate so far; `null` without a budget or a message. */
-  readonly budgetReachMs: number | null;
-}
-
-/** What a change of a rule does on this member. */
-export interface RetentionPreview {
-  /** The rule that is replaced or removed. */
-  readonly previous: RetentionRule | undefined;
-  /** The present topics for which the rule will hold, or held until its removal. */
-  readonly topics: number;
-  /** The messages that those topics have now. */
-  readonly messages: number;
-  /** Beyond what is due anyway, in any topic. `bytes` are of payloads. Messages that a session or a consumer needs go later. */
-  readonly removes: { readonly topics: number; readonly messages: number; readonly bytes: number };
-  /** Whole sentences, each with its remedy. */
-  readonly warnings: readonly string[];
-}
-
-/** The messages that a member keeps for a day, although its settings or the clock have made them due. */
-export interface PostponedRemoval {
-  readonly messages: number;
-  /** Of payloads. */
-  readonly bytes: number;
-  /** Of running time. */
-  readonly leftMs: number;
-  readonly cause: string;
-}
-
-export interface PostponedRemovals {
-  readonly members: readonly (PostponedRemoval & { readonly node: string })[];
-  /** Members that are down, or of an older release. */
-  readonly unanswered: readonly string[];
-}
-
-/** How far the members are with erasing the topics that were deleted up to an entry of the log. */
-export interface ErasureProgress {
-  readonly through: number;
-  readonly done: boolean;
-  /** `pending` says what the member is doing about it; `null` once it is done. */
-  readonly members: readonly { readonly node: string; readonly pending: string | null }[];
-  /** Members that are down, or of an older release. */
-  readonly unanswered: readonly string[];
-}
-
-export interface RetentionControl {
-  /** `--retention-age` and `--retention-bytes` of this member. */
-  readonly defaults: { readonly ageMs: number; readonly bytes: number };
-  of(topic: string): TopicRetention;
-  /** In the order of their filters. */
-  rules(): Promise<readonly RuleView[]>;
-  /** Changes nothing. Rejects with the `JangadaError` with which the command would fail. */
-  preview(change: RetentionChange): Promise<RetentionPreview>;
-  /** What that retention of its own would remove from a topic. */
-  previewOwn(topic: string, own: Retention): Promise<RetentionPreview["removes"]>;
-  /** Of all members. With `goAhead` they remove those messages now. */
-  postponed(goAhead: boolean): Promise<PostponedRemovals>;
 }

@@ -1,5 +1,5 @@
 /**
- * Notifies the edges of changes to the access rules and to their connected sessions, whether an entry or a snapshot
+ * Notifies the protocol servers of changes to the access rules and to their connected sessions, whether an entry or a snapshot
  * made them.
  */
 import type { AccessRules } from "../base/access/rules.js";

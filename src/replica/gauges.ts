@@ -4,12 +4,9 @@ import type { LogStore } from "../../cluster/log/log-store.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { Metrics } from "../base/runtime/metrics.js";
 import type { LogClock } from "../commands/log-clock.js";
-import type { Housekeeping } from "../services/retention/housekeeping.js";
-import type { RuleKeeper } from "../services/retention/rule-keeper.js";
 import { FEATURES } from "../state-machine/features.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
-import type { RuleView } from "./broker.js";
 import type { DiskWatch } from "./disk-watch.js";
 import type { MemoryWatch } from "./memory-watch.js";
 import type { Replica } from "./replica.js";
@@ -17,8 +14,6 @@ import type { Submitter } from "./submitter.js";
 
 export interface GaugeSources {
   readonly raft: RaftNode;
-  readonly housekeeping: Housekeeping;
-  readonly rules: Pick<RuleKeeper, "latest">;
   readonly disk: DiskWatch;
   readonly memory: MemoryWatch;
   readonly log: Pick<LogStore, "bytes">;
@@ -63,7 +58,6 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
     () => store.figures?.cacheBytes ?? 0,
   );
   registerDiskGauges(metrics, sources);
-  registerRuleGauges(metrics, sources);
   registerServingGauges(metrics, sources);
 }
 
@@ -130,16 +124,7 @@ function registerCatchUpGauges(metrics: Metrics, raft: RaftNode): void {
   );
 }
 
-function registerDiskGauges(metrics: Metrics, { disk, raft, housekeeping }: GaugeSources): void {
-  metrics.gauges("store_held_bytes", "Bytes of message files, by the reason they stay", "reason", () =>
-    Object.entries(housekeeping.report().held),
-  );
-  for (const unit of ["messages", "bytes"] as const) {
-    const help = `The ${unit} that --retention-bytes or a budget removed within the node's, a topic's or a rule's retention`;
-    metrics.totals(`retention_early_${unit}`, help, "retention", () =>
-      Object.entries(housekeeping.report().early).map(([retention, count]) => [retention, count[unit]]),
-    );
-  }
+function registerDiskGauges(metrics: Metrics, { disk, raft }: GaugeSources): void {
   metrics.gauge(
     "disk_free_bytes",
     "Free bytes on the data directory's disk",
@@ -152,25 +137,6 @@ function registerDiskGauges(metrics: Metrics, { disk, raft, housekeeping }: Gaug
   );
   metrics.gauge("disk_paused", "1 while this member is behind for lack of room", () =>
     Number(raft.diskPressure.isPaused),
-  );
-}
-
-function registerRuleGauges(metrics: Metrics, { rules }: GaugeSources): void {
-  const gauge = (name: string, help: string, figure: (view: RuleView) => number | undefined): void =>
-    metrics.gauges(name, help, "filter", () =>
-      rules.latest().flatMap((view) => {
-        const value = figure(view);
-        return value === undefined ? [] : [[view.rule.filter, value] as const];
-      }),
-    );
-  gauge("retention_rule_used_bytes", "Bytes on disk that a retention rule keeps", (it) => it.usedBytes);
-  gauge("retention_rule_budget_bytes", "A rule's budget, if it has one", (it) => it.rule.bytes);
-  gauge("retention_rule_reach_seconds", "Age of a rule's oldest message", (it) => (it.reachMs ?? 0) / 1000);
-  gauge("retention_rule_filling", "1 while a rule's budget is going to be too small", (it) =>
-    Number(it.state === "filling"),
-  );
-  gauge("retention_rule_refusing", "1 while a rule refuses new messages", (it) =>
-    Number(it.state === "refusing"),
   );
 }
 

@@ -74,7 +74,7 @@ export class GroupControl implements ClusterControl {
   }
 }
 
-/** Turns a `ClusterError` into a `JangadaError` for the edges. */
+/** Turns a `ClusterError` into a `JangadaError` for the protocol servers. */
 async function translated<Result>(work: Promise<Result>): Promise<Result> {
   try {
     return await work;

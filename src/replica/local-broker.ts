@@ -1,7 +1,6 @@
 /** The `Broker` of a node. It refuses what this node has no room for, completes the other commands, and hands them to the submitter. */
 
 import type { Login } from "../base/access/model.js";
-import { assertInvariant } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
 import type { StallSensor } from "../base/runtime/stall-sensor.js";
 import { clientTopicOf } from "../base/topic-names/topic-name.js";
@@ -17,15 +16,7 @@ import type { Machine } from "../state-machine/machine.js";
 import type { Needs } from "../state-machine/needs.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
-import type {
-  AccessListener,
-  Broker,
-  NodeStatus,
-  Readiness,
-  RetentionControl,
-  SessionListener,
-  StateView,
-} from "./broker.js";
+import type { AccessListener, Broker, NodeStatus, Readiness, SessionListener, StateView } from "./broker.js";
 import type { SessionEvents } from "./client-events.js";
 import type { DiskShares } from "./disk-shares.js";
 import type { EventIds } from "./event-id.js";
@@ -55,8 +46,6 @@ export interface LocalBrokerOptions extends MessageReaderOptions {
   /** Throws while the stream has no identity yet; readiness keeps clients away until then. */
   readonly eventIds: () => EventIds;
   readonly readiness: () => Readiness;
-  /** Only a member has it. */
-  readonly retention?: (() => RetentionControl) | undefined;
   readonly status: () => NodeStatus;
   /** This node's wall clock; `nowMs` is the log's time. */
   readonly wallMs: () => number;
@@ -157,12 +146,6 @@ export class LocalBroker implements Broker {
 
   readiness(): Readiness {
     return this.#options.readiness();
-  }
-
-  retention(): RetentionControl {
-    const { retention } = this.#options;
-    assertInvariant(retention !== undefined, "only a member is asked about retention");
-    return retention();
   }
 
   status(): NodeStatus {

@@ -57,7 +57,7 @@ const FAIR_AT_ONCE_SHARE = 0.08;
 const OWN_CLIENTS_SHARE_MIN = 0.025;
 
 export class MemoryWatch {
-  /** The memory of this node's clients; set when the edges exist. */
+  /** The memory of this node's clients; set when the protocol servers exist. */
   clientBytes: () => number = () => 0;
   clientBytesOf: (user: string) => number = () => 0;
   readonly #options: MemoryWatchOptions;
@@ -144,7 +144,7 @@ export class MemoryWatch {
     };
   }
 
-  /** Commands in flight may take half of the room that is left: edges stop reading from publishers, instead of meeting `overloaded`. */
+  /** Commands in flight may take half of the room that is left: protocol servers stop reading from publishers, instead of meeting `overloaded`. */
   get saturated(): boolean {
     return this.#saturation !== null;
   }

@@ -15,12 +15,11 @@ import { limits } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { threadProgram } from "../base/runtime/package.js";
-import type { RetentionReport } from "../services/retention/housekeeping.js";
 import type { Command } from "../state-machine/command.js";
 import { needsRoom } from "../state-machine/disk-space.js";
 import { ChoresThread } from "../store/chores-thread.js";
 import { diskSpace } from "../store/file-system.js";
-import type { MessageStore } from "../store/message-store.js";
+import type { HeldBytes, MessageStore } from "../store/message-store.js";
 import { PACK_SIZES } from "../store/retention/packer.js";
 import { SegmentStore } from "../store/segment-store.js";
 import { LmdbStateStore } from "../store/state/lmdb-state-store.js";
@@ -202,7 +201,7 @@ export function roomRefusal(
 export function diskNotice(
   { disk, log }: Pick<FileStorage, "disk" | "log">,
   { isPaused, isGroupFull }: Pick<DiskPressure, "isPaused" | "isGroupFull">,
-  { held, early }: RetentionReport,
+  { held, early }: { held: HeldBytes; early: Record<"node" | "topic", { readonly messages: number }> },
 ): DiskNotice | null {
   const unlessFull = disk.leftBytes === null ? "ok" : "low";
   const unlessPaused = disk.full ? "full" : unlessFull;

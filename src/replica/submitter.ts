@@ -196,7 +196,7 @@ export class Submitter {
     return clock.monotonicMs() - last.proposedMs >= this.#spacingMs;
   }
 
-  /** The queue is more than half full, or too long for the link: edges stop reading from publishers. */
+  /** The queue is more than half full, or too long for the link: protocol servers stop reading from publishers. */
   get saturated(): boolean {
     const { submitBytesMax, submitCommandsMax } = this.#options.limits;
     return (

@@ -84,7 +84,7 @@ export class Holdings {
 }
 
 /** The messages that retention must keep for a share or a consumer: all that match the filter, from the position on. */
-export interface BacklogHold {
+export interface BacklogCursor {
   readonly filter: string;
   readonly position: number;
   /** The number of the share or the consumer; no two of them have the same. */

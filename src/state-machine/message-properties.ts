@@ -43,7 +43,7 @@ const FIELD_BYTES_MAX = 0xffff;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Parses the wire form. Throws `JangadaError` `internal` for bytes that no edge could have produced. */
+/** Parses the wire form. Throws `JangadaError` `internal` for bytes that no protocol server could have produced. */
 export function readMessageProperties(bytes: Uint8Array): MessageProperties {
   if (bytes.length === 0) return EMPTY_PROPERTIES;
   let at = 0;

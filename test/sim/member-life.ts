@@ -19,6 +19,7 @@ import type { Done } from "../../src/replica/submitter.js";
 import type { ConsumerPort } from "../../src/services/consumers/consumers.js";
 import type { Presences } from "../../src/services/presences.js";
 import type { Requests } from "../../src/services/requests/requests.js";
+import type { RetentionControl } from "../../src/services/retention/control.js";
 import type { Command } from "../../src/state-machine/command.js";
 import type { MessageStore, ReadPage } from "../../src/store/message-store.js";
 import { seededRandom } from "../support/seeded-random.js";
@@ -53,6 +54,7 @@ export class MemberLife implements Life {
   /** By topic id, how far it had trimmed when one of its pages last showed a gap. Kept only for edges. */
   readonly shownFloors = new Map<number, number>();
   readonly #host: Host;
+  readonly retention: RetentionControl;
   readonly #core: Core;
   readonly #mqtt: MqttServer;
   /** The first error with which the node stopped by itself. */
@@ -72,6 +74,7 @@ export class MemberLife implements Life {
     });
     this.#core = createCore(ports);
     const { member, serving } = this.#core;
+    this.retention = member.upkeep.retention.rules;
     this.replica = member.replica;
     this.store = ports.storage.store;
     this.raft = member.raft;

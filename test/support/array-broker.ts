@@ -34,6 +34,7 @@ export abstract class ArrayBroker extends LocalBroker {
   readonly machine: Machine;
   readonly store: ArrayMessageStore;
   readonly brokers: TopicBrokers;
+  readonly retention: RuleKeeper;
   /** The answers of `otherNode` and `readiness`. */
   elsewhere: string | null = null;
   ready: Readiness = { ready: true };
@@ -68,7 +69,6 @@ export abstract class ArrayBroker extends LocalBroker {
     });
     super({
       scheduler: clock.scheduler,
-      retention: () => rules,
       replica: { machine, accessEvents },
       store,
       brokers,
@@ -86,6 +86,7 @@ export abstract class ArrayBroker extends LocalBroker {
     this.machine = machine;
     this.store = store;
     this.brokers = brokers;
+    this.retention = rules;
     this.#accessEvents = accessEvents;
   }
 

@@ -6,6 +6,7 @@
 import { systemClock } from "../../src/base/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/base/runtime/logger.js";
 import { createMetrics } from "../../src/base/runtime/metrics.js";
+import type { MemberServices, Monitoring } from "../../src/protocols/http/context.js";
 import {
   createHttpServer,
   type HttpServer,
@@ -43,9 +44,11 @@ export interface HttpHost {
   close(): Promise<void>;
 }
 
+type HostOptions = Partial<HttpServerOptions & Monitoring & Pick<MemberServices, "damage">>;
+
 /** Starts an edge; `overrides` change its options. */
 export async function startHttpHost(
-  overrides: Partial<HttpServerOptions> = {},
+  overrides: HostOptions = {},
   broker = new HttpTestBroker(),
   metrics = createMetrics(),
 ): Promise<HttpHost> {
@@ -87,37 +90,47 @@ export async function startHttpHost(
   });
   const edge: HttpServer = createHttpServer({
     clientEvents,
-    clientFinder,
-    nodeClients,
     meters,
-    overview,
     consumers: NO_CONSUMERS,
     presences: new Presences({ broker, autoCreate: true, clock, logger }),
     requests: new Requests(broker, clock),
     waitingRequestsMax: 100,
     checkDestination: async () => undefined,
     gate: plainGate(broker, clock),
-    backup: async () => undefined,
-    erase: async () => ({ through: 1, done: true, members: [], unanswered: [] }),
-    damage: () => ({
-      damagedFiles: 0,
-      report: () => ({ nodeId: "1", files: [], checking: false, checkedAt: null, repairedAt: null }),
-      check: () => undefined,
-      giveUp: async () => ({ messages: 0, holes: [] }),
+    ofMember: () => ({
+      retention: broker.retention,
+      allEdges: async () => [],
+      backup: async () => undefined,
+      eraser: { askAll: async () => ({ through: 1, done: true, members: [], unanswered: [] }) },
+      damage: overrides.damage ?? {
+        damagedFiles: 0,
+        report: () => ({ nodeId: "1", files: [], checking: false, checkedAt: null, repairedAt: null }),
+        check: () => undefined,
+        giveUp: async () => ({ messages: 0, holes: [] }),
+      },
     }),
-    node: () => ({
-      nodeId: "1",
-      version: "0.0.0",
-      mqttPort: 1883,
-      mqttAdvertise: null,
-      durability: "fsync",
-      sysIntervalMs: 0,
-      diskFull: false,
-    }),
+    monitoring: {
+      overview,
+      clientFinder,
+      nodeClients,
+      clients,
+      kick: (id) => edge.kick(id),
+      expose: metrics.expose,
+      memberFacts: async () => null,
+      facts: () => ({
+        nodeId: "1",
+        version: "0.0.0",
+        mqttPort: 1883,
+        mqttAdvertise: null,
+        durability: "fsync",
+        sysIntervalMs: 0,
+        diskFull: false,
+      }),
+      ...overrides,
+    },
     broker,
     cluster,
     metrics: metrics.edge("http"),
-    expose: metrics.expose,
     logger,
     clock: systemClock,
     host: "127.0.0.1",
@@ -129,8 +142,6 @@ export async function startHttpHost(
     corsOrigins: [],
     // Tests call it what they like.
     httpHosts: ["*"],
-    clients: () => edge.clients(),
-    kick: (id) => edge.kick(id),
     serveMqtt: (stream) => stream.destroy(),
     ...overrides,
   });

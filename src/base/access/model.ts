@@ -89,7 +89,7 @@ export interface Login {
   readonly issuer: string;
   /** The revision of the rules that the proof was checked against. A later password, block or issuer ends the login. */
   readonly revision: number;
-  /** 0 for never. The edges watch it; it is not replicated. */
+  /** 0 for never. The protocol servers watch it; it is not replicated. */
   readonly expiresAtMs: number;
   /** The key that signed the token, if it came from a JWKS address. Its withdrawal ends the login. Not replicated either. */
   readonly keyId?: string;

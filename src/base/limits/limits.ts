@@ -415,7 +415,7 @@ export const limits = Object.freeze({
   /** Unsent bytes on the link between an edge and its member. */
   feedQueueBytesMax: 4 * MIB,
 
-  /** Connections by edge (`--max-connections`). */
+  /** Connections by protocol server (`--max-connections`). */
   connectionsMax: 20_000,
   /** Connections that the operating system may queue; it has a cap of its own. Further clients retry after a second or more. */
   acceptBacklog: 65_535,

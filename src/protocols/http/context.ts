@@ -8,7 +8,7 @@ import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics, ProtocolMetrics } from "../../base/runtime/metrics.js";
-import type { Broker, DiskNotice, EdgeView, ErasureProgress } from "../../replica/broker.js";
+import type { Broker, DiskNotice, EdgeView } from "../../replica/broker.js";
 import type { ClusterControl } from "../../replica/cluster-control.js";
 import type { ConsumerPort } from "../../services/consumers/consumers.js";
 import type { ClientEvents } from "../../services/overview/clients/events.js";
@@ -19,6 +19,8 @@ import type { Meters } from "../../services/overview/meters.js";
 import type { Overview } from "../../services/overview/overview.js";
 import type { Presences } from "../../services/presences.js";
 import type { Requests } from "../../services/requests/requests.js";
+import type { RetentionControl } from "../../services/retention/control.js";
+import type { Eraser } from "../../services/retention/eraser.js";
 import type { Gate } from "../../services/security/gate.js";
 import type { Command } from "../../state-machine/command.js";
 import type { CommandResult } from "../../state-machine/effects.js";
@@ -73,52 +75,64 @@ export interface EdgeGate {
   close(): void;
 }
 
-/** What the node gives to the HTTP edge. */
+/** What operators and probes ask of a process. */
+export interface Monitoring {
+  readonly overview: Overview;
+  readonly clientFinder: ClientFinder;
+  readonly nodeClients: NodeClients;
+  /** This process's clients, of both protocols. */
+  clients(): readonly ConnectedClient[];
+  kick(id: string): boolean;
+  expose(): ReturnType<Metrics["expose"]>;
+  facts(): NodeFacts;
+  /** A member's own, or what an edge or a worker has last heard from its member; `null` before that. */
+  memberFacts(): Promise<MemberFacts | null>;
+}
+
+/** What needs a member's disk or its peers. */
+export interface MemberServices {
+  readonly retention: RetentionControl;
+  readonly damage: DamageControl;
+  readonly eraser: Pick<Eraser, "askAll">;
+  /** The edges and workers of the whole cluster. */
+  allEdges(): Promise<readonly EdgeView[]>;
+  /** Streams a backup of the applied state, whose newest message has `eventId`. The state is pinned before the first `send`. */
+  backup(eventId: string, send: (bytes: Uint8Array) => Promise<void>): Promise<void>;
+}
+
+/** What the node gives to the HTTP server. */
 export interface NodeServices {
-  readonly diskNotice?: () => DiskNotice | null;
-  readonly damagedFiles?: () => number;
-  readonly damage: () => DamageControl;
-  /** See `Eraser.askAll`. */
-  readonly erase: (through?: number) => Promise<ErasureProgress>;
-  readonly node: () => NodeFacts;
-  /** See `spareHeapBytesOf`. */
-  readonly spareHeapBytes?: () => number;
   readonly broker: Broker;
+  readonly cluster: ClusterControl;
+  readonly gate: Gate;
   readonly consumers: ConsumerPort;
   readonly presences: Pick<Presences, "hold">;
   readonly requests: Pick<Requests, "send" | "abandon">;
-  readonly waitingRequestsMax: number;
-  /** Rejects with `invalid_request` for an address that is malformed or may not be pushed to. A name that has no address now passes. */
-  readonly checkDestination: (url: string, field: string) => Promise<void>;
-  readonly gate: Gate;
-  readonly cluster: ClusterControl;
+  readonly monitoring: Monitoring;
+  /** Throws at an edge or a worker, which passes the routes that need it on to its member. */
+  readonly ofMember: () => MemberServices;
+
   readonly metrics: ProtocolMetrics;
   readonly meters: Meters;
-  readonly overview: Overview;
   readonly clientEvents?: ClientEvents;
-  readonly clientFinder: ClientFinder;
-  readonly nodeClients: NodeClients;
-  readonly expose: () => ReturnType<Metrics["expose"]>;
-  /** What an edge or a worker has last heard from its member; `null` before that. */
-  readonly memberFacts?: (() => Promise<MemberFacts | null>) | undefined;
-  /** The edges and workers of the whole cluster. Only a member has it. */
-  readonly allEdges?: (() => Promise<readonly EdgeView[]>) | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
+
   readonly payloadBytesMax: number;
+  readonly waitingRequestsMax: number;
   readonly autoCreate: boolean;
-  /** Clients of all edges. */
-  readonly clients: () => readonly ConnectedClient[];
-  readonly kick: (id: string) => boolean;
-  /** Streams a backup of the applied state, whose newest message has `eventId`. The state is pinned before the first `send`. */
-  readonly backup: (eventId: string, send: (bytes: Uint8Array) => Promise<void>) => Promise<void>;
+  /** See `spareHeapBytesOf`. */
+  readonly spareHeapBytes?: () => number;
+  /** Rejects with `invalid_request` for an address that is malformed or may not be pushed to. A name that has no address now passes. */
+  readonly checkDestination: (url: string, field: string) => Promise<void>;
+
   /** Only an edge or a worker has it. */
   readonly member?: MemberAccess;
   /** Takes the connections of edges. An edge has none. */
   readonly edgeGate?: EdgeGate;
 }
 
-/** The node's services, and what the edge makes for its routes. */
+/** The node's services, and what the server makes for its routes. */
 export interface HttpContext extends NodeServices {
   readonly cors: Cors;
   readonly hostNames: HostNames;
@@ -133,7 +147,7 @@ export interface HttpContext extends NodeServices {
   readonly bodies: BodyReader;
   /** Large responses that clients have not read yet. */
   readonly answers: AnswerBudget;
-  /** True once the edge is stopping; responses then close their connections. */
+  /** True once the server is stopping; responses then close their connections. */
   readonly isStopping: () => boolean;
 }
 

@@ -13,8 +13,6 @@ const NODE_REMEDIES = {
   "HTTP connections": "Move clients to other nodes, or raise `--max-connections`.",
   sockets: "Raise the limit of open files (`LimitNOFILE`, `ulimit -n`), and restart the node.",
   "commands waiting for commit": "Publish in batches, spread publishers over the nodes, and check the disks.",
-  "bytes held for sessions":
-    "Remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`), or raise `--session-backlog-bytes`.",
 };
 
 export function nodeCeiling(subject: keyof typeof NODE_REMEDIES, used: number, max: number): Ceiling {

@@ -4,8 +4,6 @@ import { systemScheduler } from "../../../common/scheduler.js";
 import type { MemoryUse } from "../../base/limits/limits.js";
 import type { NodeStatus } from "../../replica/broker.js";
 import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
-import { overbookedProblem, ruleProblems, ruleRows } from "../retention/problems.js";
-import type { RuleKeeper } from "../retention/rule-keeper.js";
 import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
 import { type LagSources, Lags, NO_LAG } from "./lags.js";
@@ -28,6 +26,7 @@ import {
   clientKey,
   type NodeReport,
   type OverviewReport,
+  type OverviewSection,
   type Problem,
 } from "./report.js";
 import { StoppedDelays } from "./stopped-delays.js";
@@ -36,8 +35,8 @@ export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
   readonly disks: () => ReadonlyMap<string, DiskUse>;
   readonly memories: () => readonly MemoryUse[];
-  /** Only a member has it. */
-  readonly rules?: Pick<RuleKeeper, "latest" | "overbooked">;
+  /** Those of a member's services. */
+  readonly sections?: (mayRead: (name: string) => boolean) => readonly OverviewSection[];
   /** The problems that only this node can see. */
   readonly ownProblems: (history: History) => Iterable<Problem>;
   /** The `nodeReport` of a member, an edge or a worker, this one's too; `null` without an answer. */
@@ -74,7 +73,7 @@ export class Overview {
     mayRead: (name: string) => boolean,
     isAdmin: boolean,
   ): Promise<OverviewReport> {
-    const { clock, disks, machine, memories, reportAt, rules } = this.#sources;
+    const { clock, disks, machine, memories, reportAt } = this.#sources;
     const status = this.#sources.status();
     const fed = [...machine().nodes.up()].map(({ node }) => node).filter(isEdge);
     const edges = fed.filter((name) => nodeOfWorker(name) === null);
@@ -95,15 +94,14 @@ export class Overview {
     const unnamed = highest(waiting, 1, ({ name, lag }) => (name === "" ? lag : 0));
     const consumerLags = await this.lags.ofAllConsumers();
     const consumers = [...machine().consumers.all()];
-    const ruled = rules?.latest().filter(({ rule }) => mayRead(rule.filter)) ?? [];
+    const sections = this.#sources.sections?.(mayRead) ?? [];
     const problems = [
       ...memberProblems(status),
       ...silenceProblems(given.flatMap(([name, report]) => (report === null ? [name] : []))),
       ...diskProblems(disks()),
       ...memoryProblems(memories()),
       ...reports.flatMap((report) => report.problems),
-      ...ruleProblems(ruled),
-      ...(rules?.overbooked().map(overbookedProblem) ?? []),
+      ...sections.flatMap((section) => section.problems),
       ...floodProblems(reports),
       ...slowProblems(slow, [...shares, ...unnamed]),
       ...(await this.#stoppedDelays.problems(machine())),
@@ -133,7 +131,7 @@ export class Overview {
       slow,
       shares,
       consumers: consumerRows(consumers, consumerLags, ROWS),
-      retention: ruleRows(ruled),
+      retention: sections.flatMap((section) => section.retention ?? []),
       topics: await this.#busiestTopics(mayRead),
     };
   }

@@ -11,7 +11,6 @@ import { ANONYMOUS } from "../../base/access/model.js";
 import { limits, type MemoryUse } from "../../base/limits/limits.js";
 import type { NodeStatus } from "../../replica/broker.js";
 import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
-import type { EarlyTopic } from "../retention/housekeeping.js";
 import type { ClientRow, Lag, NodeReport, Problem } from "./report.js";
 
 /** The part of a ceiling, a disk or the memory above which its use is a problem. */
@@ -235,31 +234,6 @@ export function* loginServiceProblems(
   });
 }
 
-/** The names of topics stay out of the text, because a user may not be allowed to see them. */
-export function* removalProblems(
-  node: string,
-  { latest, lost, nowMs }: { latest: readonly EarlyTopic[]; lost: number; nowMs: number },
-): Iterable<Problem> {
-  const recent = latest.filter(({ atMs }) => nowMs - atMs < HOUR_MS);
-  const own = recent.filter(({ isProtected }) => isProtected);
-  const limit = own.length > 0 ? "their topics' own retention or rule" : "`--retention-age`";
-  if (recent.length > 0)
-    yield problem("removed_early", own.length > 0, {
-      node,
-      topics: (own.length > 0 ? own : recent).map(({ topic }) => topic),
-      cause: `In the last hour node ${node} reached \`--retention-bytes\` and removed messages within ${limit}.`,
-      remedy:
-        "Raise `--retention-bytes`, give topics a budget (`jangada retention set`), or shorten the retention of large topics (`jangada topics ls --sort bytes`).",
-    });
-  if (lost > 0)
-    yield problem("messages_lost", true, {
-      node,
-      cause: `In the last hour node ${node} removed up to ${whole(lost)} messages that sessions, shares or consumers still needed.`,
-      remedy:
-        "Raise `--session-backlog-bytes`, or remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`).",
-    });
-}
-
 const EDGE_NAMES = { mqtt: "MQTT client", sse: "Stream", http: "HTTP publisher" };
 
 function nameOf({ edge, id, node }: ClientRow): string {
@@ -319,4 +293,14 @@ export function* slowProblems(
       cause: `${whole(share.lag)} messages wait in ${share.name || "a share"}${trendOf(share)}. Beyond ${whole(limits.sharedBacklogMax)} the oldest are lost.`,
       remedy: "Start more members of the share, or find out why its members acknowledge slowly.",
     });
+}
+
+/** The problem of a node that knows a leader, and cannot serve all the same (src/replica/contact-watch.ts). */
+export function cutOffProblem(node: string): Problem {
+  return problem("cut_off", true, {
+    node,
+    cause: `Node ${node} does not reach the leader, or is far behind it, and sends its clients away.`,
+    remedy:
+      "Check the network from this node to the members, and whether its disk or its processor is overloaded.",
+  });
 }

@@ -1,6 +1,5 @@
 /** The shapes of GET /overview. They check the answers of peers, and describe the route in /openapi.json. */
 import * as z from "zod";
-import { RULE_STATES } from "../../replica/broker.js";
 
 export const rates = z
   .object({ messagesIn: z.number(), bytesIn: z.number(), messagesOut: z.number(), bytesOut: z.number() })
@@ -56,6 +55,12 @@ const nodeReport = z.object({
   /** With the HTTP publishers. */
   clientCount: z.number(),
 });
+
+/**
+ * "filling": at the rate so far, the budget will be full before the age is reached. "cut_short": in the last hour, the budget or the
+ * node's limit removed messages that the rule asks to keep.
+ */
+export const RULE_STATES = ["ok", "filling", "cut_short", "refusing"] as const;
 
 export const CONSUMER_STATES = ["active", "paused", "down", "unauthorized"] as const;
 
@@ -163,3 +168,6 @@ export function addedRates(one: Rates, other: Rates): Rates {
 export function clientKey({ id, edge }: Pick<ClientName, "id" | "edge">): string {
   return `${id}\n${edge}`;
 }
+
+/** What a service adds to the overview. */
+export type OverviewSection = Pick<OverviewReport, "problems"> & Partial<Pick<OverviewReport, "retention">>;

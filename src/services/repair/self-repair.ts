@@ -2,6 +2,7 @@
  * A member's answer to damaged files, whichever read has found them: it reports them, hands over the leadership and replaces them.
  * Messages come from the other members. A damaged snapshot is taken again, and a damaged part of the log is cut off behind one.
  */
+
 import { basename } from "node:path";
 import { ClusterError } from "../../../cluster/base/errors.js";
 import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
@@ -13,6 +14,7 @@ import { JangadaError } from "../../base/errors.js";
 import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
+import type { Metrics } from "../../base/runtime/metrics.js";
 import { GROUP, NAMES } from "../../replica/data-directory.js";
 import { EventIds } from "../../replica/event-id.js";
 import type { Replica } from "../../replica/replica.js";
@@ -26,7 +28,10 @@ import {
   type DamagedFileRow,
   type DamageReport,
   type DamageState,
+  damageProblems,
 } from "../overview/damage.js";
+import type { Problem } from "../overview/report.js";
+import type { Service } from "../service.js";
 import { RepairPeers } from "./repair-peers.js";
 import { Scrubber, type ScrubLimits } from "./scrubber.js";
 
@@ -58,7 +63,7 @@ const STATES: Readonly<Record<RepairOutcome["kind"], DamageState>> = {
   removed: "no-copy",
 };
 
-export class SelfRepair implements DamageControl {
+export class SelfRepair implements DamageControl, Service {
   readonly scrubber: Scrubber;
   /** Damaged files that have been replaced since the start, by whether messages were given up. */
   readonly totals = { repaired: 0, given_up: 0 };
@@ -103,6 +108,22 @@ export class SelfRepair implements DamageControl {
       this.#damagedSnapshot = null;
     });
     storage.log.repairs?.onDamage(() => this.#wake());
+  }
+
+  metrics(metrics: Metrics): void {
+    metrics.gauge("damaged_files", "Damaged files that are not repaired yet", () => this.damagedFiles);
+    metrics.totals("damaged_files_replaced", "Damaged files that were replaced", "outcome", () =>
+      Object.entries(this.totals),
+    );
+    metrics.gauge(
+      "files_checked_timestamp_seconds",
+      "When the node last finished reading its files; 0 before that",
+      () => (this.scrubber.checkedAt ?? 0) / 1000,
+    );
+  }
+
+  problems(): Iterable<Problem> {
+    return damageProblems(this.report(), this.#options.clock.nowMs());
   }
 
   start(): void {

@@ -9,7 +9,6 @@ import { JangadaError } from "../../base/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import { askingMembers } from "../../replica/ask-members.js";
-import type { ErasureProgress } from "../../replica/broker.js";
 import type { Replica } from "../../replica/replica.js";
 import type { Storage } from "../../replica/storage.js";
 import type { Housekeeping } from "./housekeeping.js";
@@ -17,6 +16,16 @@ import type { Housekeeping } from "./housekeeping.js";
 export interface ErasureLimits {
   readonly afterMs: number;
   readonly lookPeriodMs: number;
+}
+
+/** How far the members are with erasing the topics that were deleted up to an entry of the log. */
+export interface ErasureProgress {
+  readonly through: number;
+  readonly done: boolean;
+  /** `pending` says what the member is doing about it; `null` once it is done. */
+  readonly members: readonly { readonly node: string; readonly pending: string | null }[];
+  /** Members that are down, or of an older release. */
+  readonly unanswered: readonly string[];
 }
 
 export interface EraserOptions {

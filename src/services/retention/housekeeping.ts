@@ -4,7 +4,6 @@ import { asError } from "../../../common/errors.js";
 import { asJob } from "../../../common/job-notes.js";
 import { RestingTimer } from "../../../common/resting-timer.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { PostponedRemoval } from "../../replica/broker.js";
 import type { Replica } from "../../replica/replica.js";
 import { PACKING_SINCE, SPARSE_FILES_SINCE } from "../../state-machine/behaviour.js";
 import type {
@@ -18,7 +17,8 @@ import type {
   RewriteOutcome,
   RewritePolicy,
 } from "../../store/message-store.js";
-import { SessionHolds } from "./needed-messages.js";
+import type { PostponedRemoval } from "./control.js";
+import { NeededMessages } from "./needed-messages.js";
 import type { Postponement } from "./postponement.js";
 import { asksForMore } from "./rule-advice.js";
 import { REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
@@ -233,12 +233,12 @@ export class Housekeeping {
 
   /** What sessions, shares and consumers need, for one round or survey. */
   #holders(): {
-    readonly needed: SessionHolds;
+    readonly needed: NeededMessages;
     readonly policy: Pick<RetentionPolicy, "holds" | "rankHeld">;
   } {
     const { replica, clock } = this.#options;
     const { machine } = replica;
-    const needed = new SessionHolds(() => replica.machine, clock.scheduler);
+    const needed = new NeededMessages(() => replica.machine, clock.scheduler);
     const holds = async (wouldGo: ReadonlyMap<number, number>): Promise<HoldAbove> => {
       await needed.gather(wouldGo);
       return (topicId) => needed.above(topicId);

@@ -1,29 +1,29 @@
 /**
  * Finds the messages that retention would remove but kept sessions, shares or consumers still need. Sessions are scanned once a
- * round, a few each turn. Subscriptions with QoS 0 hold nothing.
+ * round, a few each turn. Subscriptions with QoS 0 need nothing.
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
 import { isWildcard } from "../../base/topic-names/topic-name.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import type { BacklogHold } from "../../state-machine/holdings.js";
+import type { BacklogCursor } from "../../state-machine/holdings.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { RetainedPass, Session } from "../../state-machine/sessions/session-view.js";
 import type { HeldTable } from "../../store/message-store.js";
 import { BacklogRanks, type Need } from "./backlog-ranks.js";
 
-type HoldSource = Pick<Machine, "sessions" | "shares" | "consumers" | "topics">;
+type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics">;
 
 const SESSIONS_PER_PAGE = 256;
 
 /** The session number that stands for a share or a consumer. */
 const SHARE = 0;
 
-/** A session, or the holds of one share or consumer. */
-type Reader = Session | BacklogHold[];
+/** A session, or the cursors of one share or consumer. */
+type Reader = Session | BacklogCursor[];
 
 /** The sessions that need messages of one topic or filter. Optimised for a single session. */
-class SessionCursors {
+class Cursors {
   /** The lowest cursor of these sessions. */
   above: number;
   /** Its place in `BacklogRanks`; -1 if it keeps no bytes. */
@@ -57,20 +57,20 @@ class SessionCursors {
 }
 
 /** For one round of retention. */
-export class SessionHolds {
-  readonly #machine: () => HoldSource;
+export class NeededMessages {
+  readonly #machine: () => Source;
   readonly #scheduler: Scheduler;
   #wouldGo: ReadonlyMap<number, number> = new Map();
   /** The highest position that retention would remove. */
   #through = 0;
-  readonly #byTopic = new Map<number, SessionCursors>();
-  readonly #byWildcard = new Map<string, SessionCursors>();
-  readonly #trie = new TopicTrie<SessionCursors>();
+  readonly #byTopic = new Map<number, Cursors>();
+  readonly #byWildcard = new Map<string, Cursors>();
+  readonly #trie = new TopicTrie<Cursors>();
   /** Caches `above` by topic. */
   readonly #aboves = new Map<number, number>();
 
   /** `machine` is a getter because a snapshot replaces the machine. */
-  constructor(machine: () => HoldSource, scheduler: Scheduler) {
+  constructor(machine: () => Source, scheduler: Scheduler) {
     this.#machine = machine;
     this.#scheduler = scheduler;
   }
@@ -83,7 +83,7 @@ export class SessionHolds {
     await this.#eachSession((session) =>
       eachFilter(session, (filter, above) => this.#add(session.number, filter, above)),
     );
-    await this.#scheduler.each(this.#otherHolds(), ({ filter, position }) =>
+    await this.#scheduler.each(this.#otherCursors(), ({ filter, position }) =>
       this.#add(SHARE, filter, position - 1),
     );
   }
@@ -93,7 +93,7 @@ export class SessionHolds {
     let above = this.#aboves.get(topicId);
     if (above === undefined) {
       above = Number.POSITIVE_INFINITY;
-      for (const hold of this.#holdsOf(topicId)) above = Math.min(above, hold.above);
+      for (const cursors of this.#cursorsOf(topicId)) above = Math.min(above, cursors.above);
       this.#aboves.set(topicId, above);
     }
     return above;
@@ -101,15 +101,15 @@ export class SessionHolds {
 
   /** How many sessions need something of these topics up to these positions. */
   sessionsThatLose(lost: ReadonlyMap<number, number>): number {
-    const through = new Map<SessionCursors, number>();
+    const through = new Map<Cursors, number>();
     for (const [topicId, position] of lost) {
-      for (const hold of this.#holdsOf(topicId)) {
-        through.set(hold, Math.max(position, through.get(hold) ?? 0));
+      for (const cursors of this.#cursorsOf(topicId)) {
+        through.set(cursors, Math.max(position, through.get(cursors) ?? 0));
       }
     }
     const sessions = new Set<number>();
-    for (const [hold, position] of through) {
-      for (const session of hold.sessionsBelow(position)) sessions.add(session);
+    for (const [cursors, position] of through) {
+      for (const session of cursors.sessionsBelow(position)) sessions.add(session);
     }
     return sessions.size;
   }
@@ -118,18 +118,18 @@ export class SessionHolds {
   async rank({ topicIds, ends, bytes }: HeldTable): Promise<Float64Array> {
     const eachMatch = async (
       cells: Float64Array,
-      visit: (hold: SessionCursors, spans: Float64Array) => void,
+      visit: (cursors: Cursors, spans: Float64Array) => void,
     ): Promise<void> => {
       for (const [at, topicId] of topicIds.entries()) {
-        for (const hold of this.#holdsOf(topicId)) {
-          visit(hold, cells.subarray(at * ends.length, (at + 1) * ends.length));
+        for (const cursors of this.#cursorsOf(topicId)) {
+          visit(cursors, cells.subarray(at * ends.length, (at + 1) * ends.length));
           if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
         }
       }
     };
     let rows = 0;
-    await eachMatch(bytes, (hold) => {
-      if (hold.row === -1) hold.row = rows++;
+    await eachMatch(bytes, (cursors) => {
+      if (cursors.row === -1) cursors.row = rows++;
     });
     const backlogs = new BacklogRanks(rows, ends);
     await eachMatch(bytes, ({ row }, spans) => backlogs.addTopic(row, spans));
@@ -154,13 +154,13 @@ export class SessionHolds {
       else readers.push(reader);
     };
     await this.#eachSession((session) => session.isKept && add(session.login.user, session));
-    // The holds of one reader come together.
-    let holds: BacklogHold[] = [];
-    for (const hold of this.#otherHolds()) {
-      if (holds[0]?.reader === hold.reader) holds.push(hold);
+    // The cursors of one reader come together.
+    let cursors: BacklogCursor[] = [];
+    for (const cursor of this.#otherCursors()) {
+      if (cursors[0]?.reader === cursor.reader) cursors.push(cursor);
       else {
-        holds = [hold];
-        add(hold.user, holds);
+        cursors = [cursor];
+        add(cursor.user, cursors);
       }
       if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
     }
@@ -170,20 +170,20 @@ export class SessionHolds {
   #needsOf(reader: Reader): readonly Need[] {
     const needs: Need[] = [];
     const add = (filter: string, above: number): void => {
-      const hold = isWildcard(filter)
+      const cursors = isWildcard(filter)
         ? this.#byWildcard.get(filter)
         : this.#byTopic.get(this.#machine().topics.byName(filter)?.id ?? 0);
-      if (hold !== undefined && hold.row !== -1 && above < this.#through)
-        needs.push({ row: hold.row, above });
+      if (cursors !== undefined && cursors.row !== -1 && above < this.#through)
+        needs.push({ row: cursors.row, above });
     };
     if (Array.isArray(reader)) for (const { filter, position } of reader) add(filter, position - 1);
     else eachFilter(reader, add);
     return needs;
   }
 
-  *#otherHolds(): Iterable<BacklogHold> {
-    yield* this.#machine().shares.holds();
-    yield* this.#machine().consumers.holds();
+  *#otherCursors(): Iterable<BacklogCursor> {
+    yield* this.#machine().shares.cursors();
+    yield* this.#machine().consumers.cursors();
   }
 
   /** Visits the sessions whose cursors are below a message that would go. */
@@ -207,20 +207,20 @@ export class SessionHolds {
       present.add(session, above);
       return;
     }
-    const hold = new SessionCursors(session, above);
-    this.#byWildcard.set(filter, hold);
-    this.#trie.add(filter, hold);
+    const cursors = new Cursors(session, above);
+    this.#byWildcard.set(filter, cursors);
+    this.#trie.add(filter, cursors);
   }
 
   #addExact(session: number, name: string, above: number): void {
     const topicId = this.#machine().topics.byName(name)?.id ?? 0;
     if ((this.#wouldGo.get(topicId) ?? 0) <= above) return;
     const present = this.#byTopic.get(topicId);
-    if (present === undefined) this.#byTopic.set(topicId, new SessionCursors(session, above));
+    if (present === undefined) this.#byTopic.set(topicId, new Cursors(session, above));
     else present.add(session, above);
   }
 
-  *#holdsOf(topicId: number): Iterable<SessionCursors> {
+  *#cursorsOf(topicId: number): Iterable<Cursors> {
     const exact = this.#byTopic.get(topicId);
     if (exact !== undefined) yield exact;
     const topic = this.#machine().topics.byId(topicId);
@@ -228,7 +228,7 @@ export class SessionHolds {
   }
 }
 
-/** Visits each filter by which a session holds messages, with the position after which it needs them. */
+/** Visits each filter by which a session needs messages, with the position after which it needs them. */
 function eachFilter(
   { live, subscriptions, passes }: Session,
   visit: (filter: string, above: number) => void,

@@ -1,8 +1,9 @@
 /** Each member postpones removals on its own disk. An operator, and the leader before it ends topics, have to ask them all. */
+
 import * as z from "zod";
 import type { RaftNode } from "../../../cluster/node.js";
 import { askingMembers } from "../../replica/ask-members.js";
-import type { PostponedRemovals } from "../../replica/broker.js";
+import type { PostponedRemovals } from "./control.js";
 import type { Postponement } from "./postponement.js";
 
 const answer = z.object({

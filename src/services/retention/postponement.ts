@@ -2,13 +2,14 @@
  * A way back from one wrong start. Where stricter settings or a leap of the log's time would remove many messages, retention goes on
  * for a day as if neither had happened. Rules and topics are replicated, and changing them is never postponed.
  */
+
 import * as z from "zod";
 import { formatBytes, formatSpan } from "../../../common/format.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import type { PostponedRemoval } from "../../replica/broker.js";
 import type { DataDirectory } from "../../replica/data-directory.js";
 import type { Machine } from "../../state-machine/machine.js";
+import type { PostponedRemoval } from "./control.js";
 import { POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
 
 const HOUR_MS = 3_600_000;

@@ -1,8 +1,11 @@
-/** The retention rules in the overview: their rows and their problems. Pure. */
+/** Retention in the overview: the rows of its rules, and its problems. Pure. */
+
 import { formatBytes, formatSpan } from "../../../common/format.js";
-import { type PostponedRemoval, RULE_STATES, type RuleView } from "../../replica/broker.js";
-import { problem } from "../overview/problems.js";
+import { HOUR_MS, problem, whole } from "../overview/problems.js";
 import type { Problem, RuleRow } from "../overview/report.js";
+import { RULE_STATES } from "../overview/report.js";
+import type { PostponedRemoval, RuleView } from "./control.js";
+import type { EarlyTopic } from "./housekeeping.js";
 import { type Overbooked, POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
 
 /** A cluster may have a rule for each tenant. The rows show the state of all. */
@@ -66,4 +69,29 @@ export function overbookedProblem({ node, neededBytes, roomBytes }: Overbooked):
     remedy:
       "Lower the budgets (`jangada retention ls`) or enlarge the disk, because a full disk refuses all publishes.",
   });
+}
+
+/** The names of topics stay out of the text, because a user may not be allowed to see them. */
+export function* removalProblems(
+  node: string,
+  { latest, lost, nowMs }: { latest: readonly EarlyTopic[]; lost: number; nowMs: number },
+): Iterable<Problem> {
+  const recent = latest.filter(({ atMs }) => nowMs - atMs < HOUR_MS);
+  const own = recent.filter(({ isProtected }) => isProtected);
+  const limit = own.length > 0 ? "their topics' own retention or rule" : "`--retention-age`";
+  if (recent.length > 0)
+    yield problem("removed_early", own.length > 0, {
+      node,
+      topics: (own.length > 0 ? own : recent).map(({ topic }) => topic),
+      cause: `In the last hour node ${node} reached \`--retention-bytes\` and removed messages within ${limit}.`,
+      remedy:
+        "Raise `--retention-bytes`, give topics a budget (`jangada retention set`), or shorten the retention of large topics (`jangada topics ls --sort bytes`).",
+    });
+  if (lost > 0)
+    yield problem("messages_lost", true, {
+      node,
+      cause: `In the last hour node ${node} removed up to ${whole(lost)} messages that sessions, shares or consumers still needed.`,
+      remedy:
+        "Raise `--session-backlog-bytes`, or remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`).",
+    });
 }

@@ -1,8 +1,9 @@
 /** Judges a retention rule by its figures, and words the warnings about a change. Pure. */
+
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
-import type { PostponedRemoval, RetentionControl, RuleView } from "../../replica/broker.js";
 import type { RetentionRule } from "../../state-machine/command.js";
 import type { RuleFigures } from "../../store/message-store.js";
+import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js";
 
 /** A forecast counts from this part of a budget on. Before that, the newest messages weigh too much, because they are not packed yet. */
 const FORECAST_FROM = 0.5;

@@ -7,13 +7,6 @@ import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import type {
-  PostponedRemovals,
-  RetentionControl,
-  RetentionPreview,
-  RuleView,
-  TopicRetention,
-} from "../../replica/broker.js";
-import type {
   BudgetUse,
   Command,
   Retention,
@@ -31,6 +24,13 @@ import type {
   Survey,
   TopicLimits,
 } from "../../store/message-store.js";
+import type {
+  PostponedRemovals,
+  RetentionControl,
+  RetentionPreview,
+  RuleView,
+  TopicRetention,
+} from "./control.js";
 import type { Excess, Terms } from "./postponement.js";
 import {
   diskWarning,

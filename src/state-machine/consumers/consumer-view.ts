@@ -1,4 +1,4 @@
-/** A consumer as the rest of the node may read it, and the rules about it that edges and the machine share. */
+/** A consumer as the rest of the node may read it, and the rules about it that protocol servers and the machine share. */
 
 import { ADMINS, type Login } from "../../base/access/model.js";
 import type { Rights } from "../../base/access/rights.js";
@@ -12,7 +12,7 @@ import {
   isTopicFilter,
 } from "../../base/topic-names/topic-name.js";
 import type { SessionOwner } from "../effects.js";
-import type { BacklogHold } from "../holdings.js";
+import type { BacklogCursor } from "../holdings.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
 /**
@@ -233,7 +233,7 @@ export function problemOfFilter(filter: string): string | null {
   return null;
 }
 
-/** The machine's own check. An edge checks first, with the names that its users know. */
+/** The machine's own check. A protocol server checks first, with the names that its users know. */
 export function problemOfSettings(settings: ConsumerSettings): string | null {
   const { filters, maxOpen, ackWaitMs, maxAttempts, backoffMs, destination } = settings;
   // A bridge may only bring messages in.
@@ -258,5 +258,5 @@ export interface ConsumersView {
   /** Oldest first. */
   all(): Iterable<Consumer>;
   /** The messages that retention must keep for them. */
-  holds(): Iterable<BacklogHold>;
+  cursors(): Iterable<BacklogCursor>;
 }

@@ -8,7 +8,7 @@ import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import { LASTING_PROBES_SINCE, SET_ASIDE_SINCE } from "../behaviour.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner, StoredMessage, TopicRef } from "../effects.js";
-import type { BacklogHold } from "../holdings.js";
+import type { BacklogCursor } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { writeAllOf, writeChangesOf } from "./consumer-records.js";
 import { ConsumerState } from "./consumer-state.js";
@@ -186,7 +186,7 @@ export class Consumers {
   }
 
   /** The messages that retention must keep: all that match the filter, from the position on. */
-  *holds(): Iterable<BacklogHold> {
+  *cursors(): Iterable<BacklogCursor> {
     for (const consumer of this.all()) {
       let position = consumer.backlog === null ? Number.POSITIVE_INFINITY : consumer.cursor + 1;
       let dead = consumer.letters.cursor + 1;

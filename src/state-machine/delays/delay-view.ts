@@ -1,4 +1,4 @@
-/** A delayed publish that waits, as the edges see it. */
+/** A delayed publish that waits, as the protocol servers see it. */
 import type { AccessRules } from "../../base/access/rules.js";
 import type { Schedule } from "./commands.js";
 

@@ -8,7 +8,7 @@ import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import { FAIR_SHARES_SINCE, SHARE_WINDOWS_SINCE } from "../behaviour.js";
 import type { EffectList, StoredMessage, TopicRef } from "../effects.js";
 import { COSTS } from "../footprint.js";
-import type { BacklogHold } from "../holdings.js";
+import type { BacklogCursor } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { SessionProgress, SubscriptionOptions } from "../sessions/commands.js";
 import type { SessionState } from "../sessions/session-state.js";
@@ -218,7 +218,7 @@ export class SharedGroups {
   }
 
   /** For retention: each group's lowest position that is held or waiting. */
-  *holds(): Iterable<BacklogHold> {
+  *cursors(): Iterable<BacklogCursor> {
     for (const group of this.#byNumber.values()) {
       const position = group.lowest();
       if (position !== Number.POSITIVE_INFINITY)

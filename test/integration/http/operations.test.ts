@@ -1,4 +1,3 @@
-/** For operators: health, readiness, metrics, clients; pages of other origins; starting and stopping. */
 import { createServer } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";

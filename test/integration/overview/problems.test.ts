@@ -1,7 +1,9 @@
 /** The thresholds at which figures become problems. */
+
 import { expect, it, test } from "vitest";
 import * as rules from "../../../src/services/overview/problems.js";
 import type { NodeReport, Problem } from "../../../src/services/overview/report.js";
+import { removalProblems } from "../../../src/services/retention/problems.js";
 
 const told = (problems: Iterable<Problem>): string =>
   [...problems].map(({ severity, kind, node }) => `${severity} ${kind} ${node}`).join();
@@ -52,7 +54,7 @@ test.each([
 
 it("an early removal is told for an hour, with its topics apart from the text", () => {
   const latest = [{ topic: "audit", isProtected: true, atMs: 0, messages: 1, bytes: 1 }];
-  const at = (nowMs: number) => [...rules.removalProblems("1", { latest, lost: 0, nowMs })];
+  const at = (nowMs: number) => [...removalProblems("1", { latest, lost: 0, nowMs })];
   const cause = expect.not.stringContaining("audit");
   expect(at(3_599_000)).toMatchObject([{ severity: "critical", topics: ["audit"], cause }]);
   expect(at(3_600_000)).toEqual([]);

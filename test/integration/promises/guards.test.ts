@@ -106,12 +106,12 @@ async function tryGuards(place: Place, operation: Operation, change: Change): Pr
 async function damagedPlace(): Promise<Place> {
   const givenUp: string[] = [];
   const host = await startHttpHost({
-    damage: () => ({
+    damage: {
       damagedFiles: 1,
       report: () => ({ nodeId: "1", files: [], checking: false, checkedAt: null, repairedAt: null }),
       check: () => undefined,
       giveUp: async (path) => ({ messages: givenUp.push(path), holes: [] }),
-    }),
+    },
   });
   onTestFinished(() => host.close());
   return { send: (...request) => ask(host.url, ...request), state: async () => [...givenUp] };

@@ -16,7 +16,7 @@ export const RETENTION: readonly Mutant[] = [
     rule: "a member removes nothing that a newer rule keeps",
     nodes: 3,
     conditions: withRules({ files: null, strokeMs: 1_000, hostileMs: 5_000 }),
-    edits: edit("dist/src/node/upkeep.js", "contact.currentAtMs", "clock.nowMs()"),
+    edits: edit("dist/src/services/retention/service.js", "contact.currentAtMs", "clock.nowMs()"),
     shows: REMOVED,
   },
   {

@@ -2,10 +2,10 @@
 
 import { JangadaError } from "../../../src/base/errors.js";
 import type { RetentionChange } from "../../../src/state-machine/command.js";
-import { isEdge } from "../../../src/state-machine/effects.js";
 import type { Chance } from "../chance.js";
 import { contentTypeOf, payloadOf } from "../ledger.js";
 import type { Life } from "../life.js";
+import { MemberLife } from "../member-life.js";
 import type { Setting } from "../setting.js";
 import { RULE_FILTERS } from "./rule-book.js";
 
@@ -40,7 +40,7 @@ export class RuleOperator {
       const change = this.#change();
       this.#setting.world.tell("rules", JSON.stringify(change));
       life.submit(change, () => undefined);
-    } else if (what < 0.4 && !isEdge(life.id)) this.#preview(life);
+    } else if (what < 0.4 && life instanceof MemberLife) this.#preview(life);
     else for (let left = this.#chance.whole(1, 3); left > 0 && life.scope.alive; left -= 1) this.#audit(life);
   }
 
@@ -62,14 +62,11 @@ export class RuleOperator {
   }
 
   /** The book notices if a preview removes anything. */
-  #preview(life: Life): void {
-    life.broker
-      .retention()
-      .preview(this.#change())
-      .catch((error: unknown) => {
-        if (life.scope.alive && life.isServing && !(error instanceof JangadaError) && !life.explains(error))
-          this.#setting.world.fail(`retention: a preview at node ${life.id} fails: ${error}`);
-      });
+  #preview(life: MemberLife): void {
+    life.retention.preview(this.#change()).catch((error: unknown) => {
+      if (life.scope.alive && life.isServing && !(error instanceof JangadaError) && !life.explains(error))
+        this.#setting.world.fail(`retention: a preview at node ${life.id} fails: ${error}`);
+    });
   }
 
   #audit(life: Life): void {

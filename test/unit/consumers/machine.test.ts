@@ -239,7 +239,7 @@ describe("a backlog", () => {
 
   it("is held from retention, from the oldest unfinished job on", () => {
     const { driver, send, pull, ack } = setUp({}, { jobsMax: 2 });
-    const held = () => [...driver.machine.consumers.holds()].map((it) => `${it.filter} ${it.position}`);
+    const held = () => [...driver.machine.consumers.cursors()].map((it) => `${it.filter} ${it.position}`);
     expect(held()).toEqual(["jobs/# Infinity", "$dead/c 1"]);
     send("a", "a", "a");
     const [first, second] = pull();

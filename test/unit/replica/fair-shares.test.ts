@@ -6,7 +6,7 @@ import { chargedBytesOf } from "../../../src/base/limits/limits.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { MemoryWatch } from "../../../src/replica/memory-watch.js";
 import { PoolWatch } from "../../../src/replica/pool-watch.js";
-import { SessionHolds } from "../../../src/services/retention/needed-messages.js";
+import { NeededMessages } from "../../../src/services/retention/needed-messages.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
 import { delayOf } from "../state-machine/delay-script.js";
@@ -172,7 +172,7 @@ describe("held messages", () => {
     driver.apply(...readers.map(([user, filter], n) => consumerOf(`c${n}`, { user, filters: [filter] })));
     driver.apply(...[...names, ...names].map((name) => publish(name)));
     const topicIds = names.map((name) => driver.machine.topics.byName(name)!.id);
-    const holds = new SessionHolds(() => driver.machine, systemScheduler);
+    const holds = new NeededMessages(() => driver.machine, systemScheduler);
     await holds.gather(new Map(topicIds.map((id) => [id, driver.machine.head])));
     const ends = [names.length, 2 * names.length];
     return [...(await holds.rank({ topicIds, ends, bytes: Float64Array.from(Object.values(bytes).flat()) }))];

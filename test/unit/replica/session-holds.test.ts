@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { Scheduler, systemScheduler } from "../../../common/scheduler.js";
-import { SessionHolds } from "../../../src/services/retention/needed-messages.js";
+import { NeededMessages } from "../../../src/services/retention/needed-messages.js";
 import { PAST_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Command, SubscriptionOptions } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -40,8 +40,8 @@ class Story {
   }
 
   /** What is held when of these topics everything would go up to these positions. */
-  async holds(wouldGo: Record<string, number>): Promise<SessionHolds> {
-    const holds = new SessionHolds(() => this.driver.machine, systemScheduler);
+  async holds(wouldGo: Record<string, number>): Promise<NeededMessages> {
+    const holds = new NeededMessages(() => this.driver.machine, systemScheduler);
     await holds.gather(this.byId(wouldGo));
     return holds;
   }
@@ -185,7 +185,7 @@ it("goes through many sessions in turns, with the present machine after each", a
   }
   story.publish("t/499/9");
   let nowMs = 0;
-  const holds = new SessionHolds(
+  const holds = new NeededMessages(
     () => story.driver.machine,
     new Scheduler({
       monotonicMs: () => (nowMs += 0.01),

@@ -59,7 +59,7 @@ describe("records of shares, version 2", () => {
     const loaded = Machine.load(goldenRecords().reverse());
     expect(loaded.stateHash()).toBe(machine.stateHash());
     expect(sharedCounts(loaded)).toMatchObject({ shares: 2, held: 3, waiting: 11 });
-    expect([...loaded.shares.holds()]).toEqual([...machine.shares.holds()]);
+    expect([...loaded.shares.cursors()]).toEqual([...machine.shares.cursors()]);
     expect(loaded.sessions.page(0, 9).map(({ shared }) => shared)).toEqual(
       machine.sessions.page(0, 9).map(({ shared }) => shared),
     );

@@ -185,7 +185,7 @@ describe("acknowledgements", () => {
 describe("what has to be kept for shares", () => {
   it("everything from the lowest position on that a member holds or that waits", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a", "b");
-    const holds = (): unknown[] => [...script.driver.machine.shares.holds()];
+    const holds = (): unknown[] => [...script.driver.machine.shares.cursors()];
     expect(holds()).toEqual([]);
     script.publish(1, 4);
     script.done("a", 1);

@@ -1,4 +1,4 @@
-/** Explains one decision. The answer comes from the rights that the edges use; only the reason is worked out here. */
+/** Explains one decision. The answer comes from the rights that the protocol servers use; only the reason is worked out here. */
 import { expand, overlap } from "../../../base/access/filters.js";
 import { type AccessGrant, ADMINS, type Login, NO_LOGIN, type Right } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";

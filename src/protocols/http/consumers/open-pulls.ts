@@ -1,4 +1,4 @@
-/** The pulls that this edge is serving. Each ends when its client leaves, its right ends or the node stops. */
+/** The pulls that this server is serving. Each ends when its client leaves, its right ends or the node stops. */
 import type { ServerResponse } from "node:http";
 import type { Login } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";

@@ -55,7 +55,7 @@ async function sendBackup(
   const { broker, guard, logger } = context;
   const isStranger = guard.isOpenTo(request) && !(await guard.hasLocalSecret(request));
   try {
-    await context.backup(broker.eventId(broker.head), async (bytes) => {
+    await context.ofMember().backup(broker.eventId(broker.head), async (bytes) => {
       if (!reply.sent) {
         // Checked once the state is pinned: the first user may have been added meanwhile.
         if (isStranger && broker.state.access.key !== "")

@@ -38,7 +38,7 @@ export const clientSearchRoutes: readonly Route[] = [
     answer: { status: 200, description: "The first matches.", body: clientList.meta({ id: "ClientList" }) },
     async handle({ query: { search, state, sort, limit }, request }, context) {
       const rights = await rightsOf(context, request);
-      return context.clientFinder.search({ text: search, state, sort, limit }, (name) =>
+      return context.monitoring.clientFinder.search({ text: search, state, sort, limit }, (name) =>
         mayName(rights(), name),
       );
     },
@@ -68,9 +68,10 @@ export const clientSearchRoutes: readonly Route[] = [
     },
     async handle({ params: { id }, query: { edge, node }, request }, context) {
       const rights = await rightsOf(context, request);
-      const ofStream = (): string => nodeOf(context.nodeClients.ownerOfStream(id) ?? context.node().nodeId);
+      const ofStream = (): string =>
+        nodeOf(context.monitoring.nodeClients.ownerOfStream(id) ?? context.monitoring.facts().nodeId);
       const at = node ?? (edge === "sse" ? ofStream() : undefined);
-      return context.clientFinder.report({ id, edge }, at, (name) => mayName(rights(), name));
+      return context.monitoring.clientFinder.report({ id, edge }, at, (name) => mayName(rights(), name));
     },
   }),
 ];

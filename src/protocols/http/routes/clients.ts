@@ -58,7 +58,8 @@ async function disconnectStream(
   id: string,
   node: string | undefined,
 ): Promise<boolean> {
-  const { nodeClients, streams } = context;
+  const { streams } = context;
+  const { nodeClients } = context.monitoring;
   const at = nodeClients.ownerOfStream(id) ?? node;
   if (at === undefined) return streams.kick(id);
   const isEnded = await nodeClients.kickAt(at, { id, edge: "sse" });
@@ -79,10 +80,11 @@ async function disconnectMqtt(
   // Without such a client here, `kick` would end a stream of the same id.
   const mayKick =
     !context.streams.has(clientId) ||
-    context.clients().some(({ id, edge }) => id === clientId && edge === "mqtt");
-  if (mayKick && context.kick(clientId)) return true;
+    context.monitoring.clients().some(({ id, edge }) => id === clientId && edge === "mqtt");
+  if (mayKick && context.monitoring.kick(clientId)) return true;
   // A worker of this node can be reached without a leader too.
-  const { nodeClients, broker } = context;
+  const { broker } = context;
+  const { nodeClients } = context.monitoring;
   const owner = broker.state.sessions.byClientId(clientId)?.owner?.node ?? "";
   if (nodeClients.processes().has(owner) && (await nodeClients.kickAt(owner, { id: clientId, edge: "mqtt" })))
     return true;
@@ -110,7 +112,8 @@ export const clientRoutes: readonly Route[] = [
         .meta({ id: "ClientPage" }),
     },
     async handle({ query, request }, context) {
-      const { nodeClients, rankings } = context;
+      const { rankings } = context;
+      const { nodeClients } = context.monitoring;
       const { sort } = query;
       const rights = await rightsOf(context, request);
       const processes = nodeClients.processes();
@@ -124,7 +127,11 @@ export const clientRoutes: readonly Route[] = [
         ...row,
         subscriptions: row.subscriptions.filter((name) => mayName(rights(), name)),
       }));
-      return { clients, next, ...(processes.size < asked && { unanswered: [context.node().nodeId] }) };
+      return {
+        clients,
+        next,
+        ...(processes.size < asked && { unanswered: [context.monitoring.facts().nodeId] }),
+      };
     },
   }),
 

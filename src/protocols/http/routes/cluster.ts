@@ -85,10 +85,10 @@ export const clusterRoutes: readonly Route[] = [
         .meta({ id: "Cluster" }),
     },
     errors: ["no_leader"],
-    async handle({ query }, { cluster, allEdges }) {
-      const [status, fed = []] = await Promise.all([
+    async handle({ query }, { cluster, ofMember }) {
+      const [status, fed] = await Promise.all([
         cluster.status(query.consistency === "local"),
-        allEdges?.(),
+        ofMember().allEdges(),
       ]);
       const workersOf = (id: string): number => fed.filter((it) => it.isWorker && it.member === id).length;
       const edges = fed.filter(({ isWorker }) => !isWorker);

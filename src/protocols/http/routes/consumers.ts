@@ -100,7 +100,7 @@ async function changed(
   { secret }: Settled,
 ): Promise<ConsumerJson> {
   const consumer = existing(context.consumers.byName(name), name);
-  const lags = await context.overview.lags.ofConsumers([consumer]);
+  const lags = await context.monitoring.overview.lags.ofConsumers([consumer]);
   const json = consumerJson(context, await loginOf(context, request), consumer, lags);
   return secret === null ? json : { ...json, secret };
 }
@@ -125,7 +125,7 @@ export const consumerRoutes: readonly Route[] = [
       await awaitConsistency(context, query);
       const later = [...context.consumers.all()].filter(({ number }) => number > after);
       const { rows, next } = pageOf(later, query.limit, ({ number }) => String(number));
-      const lags = await context.overview.lags.ofConsumers(rows);
+      const lags = await context.monitoring.overview.lags.ofConsumers(rows);
       const login = await loginOf(context, request);
       return { consumers: rows.map((consumer) => consumerJson(context, login, consumer, lags)), next };
     },
@@ -149,7 +149,7 @@ export const consumerRoutes: readonly Route[] = [
         mayMonitor(context.gate, login)
           ? existing(context.consumers.byName(name), name)
           : consumerOfWorker(context, login, name, "see");
-      const lags = await context.overview.lags.ofConsumers([find()]);
+      const lags = await context.monitoring.overview.lags.ofConsumers([find()]);
       // The right may have ended while the lag was counted.
       return consumerJson(context, login, find(), lags);
     },

@@ -18,7 +18,7 @@ export const damageRoutes: readonly Route[] = [
     requires: "admin",
     answer: { status: 200, description: "What the node has found so far.", body: reportSchema },
     errors: ["no_leader"],
-    handle: (_call, { damage }) => damage().report(),
+    handle: (_call, { ofMember }) => ofMember().damage.report(),
   }),
 
   route({
@@ -34,9 +34,9 @@ export const damageRoutes: readonly Route[] = [
       body: reportSchema,
     },
     errors: ["no_leader"],
-    handle(_call, { damage }) {
-      damage().check();
-      return damage().report();
+    handle(_call, { ofMember }) {
+      ofMember().damage.check();
+      return ofMember().damage.report();
     },
   }),
 
@@ -61,12 +61,12 @@ export const damageRoutes: readonly Route[] = [
       body: damagedFile.pick({ messages: true, holes: true }).meta({ id: "GivenUp" }),
     },
     errors: ["give_up_refused", "upgrade_pending", "no_leader"],
-    handle({ body: { nodeId, path, messages }, request }, { audit, damage }) {
+    handle({ body: { nodeId, path, messages }, request }, { audit, ofMember }) {
       audit.note(request, [`give up ${messages} messages of ${path} at node ${nodeId}`]);
       // Behind a load balancer, another node may have a file of the same name.
-      if (nodeId !== damage().report().nodeId)
+      if (nodeId !== ofMember().damage.report().nodeId)
         throw new JangadaError("give_up_refused", "this is another node: use the damaged node's own address");
-      return damage().giveUp(path, messages);
+      return ofMember().damage.giveUp(path, messages);
     },
   }),
 ];

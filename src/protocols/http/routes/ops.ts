@@ -49,7 +49,7 @@ export const operatorRoutes: readonly Route[] = [
     answer: { status: 200, description: "The overview.", body: overviewSchema },
     async handle({ query: { since = 0 }, request }, context) {
       const rights = await rightsOf(context, request);
-      return context.overview.report(since, (name) => mayName(rights(), name), rights().isAdmin);
+      return context.monitoring.overview.report(since, (name) => mayName(rights(), name), rights().isAdmin);
     },
   }),
 
@@ -90,10 +90,11 @@ export const operatorRoutes: readonly Route[] = [
     },
     errors: ["not_ready"],
     async handle(_call, context) {
-      const ofNode = context.member?.isWorker ? await context.memberFacts?.() : null;
+      // A worker speaks for its node's disk, but an edge does not speak for its member's.
+      const ofNode = context.member?.isWorker === false ? null : await context.monitoring.memberFacts();
       const readiness = context.broker.readiness();
-      const disk = context.diskNotice?.() ?? ofNode?.disk ?? null;
-      const damagedFiles = context.damagedFiles?.() ?? ofNode?.damagedFiles ?? 0;
+      const disk = ofNode?.disk ?? null;
+      const damagedFiles = ofNode?.damagedFiles ?? 0;
       if (readiness.ready)
         return { status: "ready", ...(disk && { disk }), ...(damagedFiles > 0 && { damagedFiles }) };
       throw new JangadaError("not_ready", readiness.reason + (disk === null ? "" : inWords(disk)));
@@ -110,8 +111,8 @@ export const operatorRoutes: readonly Route[] = [
     requires: "admission",
     answer: { status: 200, description: "The node that answers; it needs no leader.", body: nodeSchema },
     async handle(_call, context) {
-      const ofMember = await context.memberFacts?.();
-      return { ...context.node(), ...(ofMember && { durability: ofMember.durability }) };
+      const ofMember = await context.monitoring.memberFacts();
+      return { ...context.monitoring.facts(), ...(ofMember && { durability: ofMember.durability }) };
     },
   }),
 
@@ -125,7 +126,7 @@ export const operatorRoutes: readonly Route[] = [
     requires: "monitor",
     answer: { status: 200, description: "Metrics.", body: { "text/plain": z.string() } },
     async handle({ reply }, context) {
-      const { text, contentType } = await context.expose();
+      const { text, contentType } = await context.monitoring.expose();
       reply.type(contentType);
       return text;
     },

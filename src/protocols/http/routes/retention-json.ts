@@ -1,8 +1,9 @@
 /** Retention rules as requests write them and as answers show them. */
+
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { formatDurationMs, parseBytes, readDuration } from "../../../config/units.js";
-import type { TopicRetention } from "../../../replica/broker.js";
+import type { TopicRetention } from "../../../services/retention/control.js";
 import type { RetentionRule } from "../../../state-machine/command.js";
 import { refuseDoubt } from "../../duration-rules.js";
 import { type Json, positive } from "./route.js";

@@ -1,6 +1,7 @@
 /** Retention rules: set, list, remove, and explain what holds for a topic. */
+
 import * as z from "zod";
-import { RULE_STATES } from "../../../replica/broker.js";
+import { RULE_STATES } from "../../../services/overview/report.js";
 import type { RetentionChange } from "../../../state-machine/command.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { type HttpContext, managed } from "../context.js";
@@ -57,12 +58,12 @@ async function carryOut(
   context: HttpContext,
   change: RetentionChange,
 ): Promise<Json<typeof changeSchema>> {
-  const { audit, broker, cluster } = context;
+  const { audit, ofMember, cluster } = context;
   const rule = change.kind === "set-retention" ? ruleJson(change.rule) : null;
   const act = `${dryRun ? "dry run: " : ""}${rule ? "set" : "remove"} retention ${JSON.stringify(rule ?? filter)}`;
   audit.note(request, [act]);
   await cluster.readBarrier();
-  const { previous, topics, messages, removes, warnings } = await broker.retention().preview(change);
+  const { previous, topics, messages, removes, warnings } = await ofMember().retention.preview(change);
   audit.note(request, [act, `removes ${JSON.stringify(removes)}`]);
   if (!dryRun) await managed(context, request, change);
   return {
@@ -110,7 +111,7 @@ export const retentionRoutes: readonly Route[] = [
     errors: ["no_leader"],
     async handle({ query }, context) {
       await awaitConsistency(context, query);
-      const retention = context.broker.retention();
+      const { retention } = context.ofMember();
       const rules = (await retention.rules())
         .filter(({ rule }) => query.filter === undefined || rule.filter === query.filter)
         .map(({ rule, ...figures }) => ({ ...ruleJson(rule), ...figures }));
@@ -160,11 +161,11 @@ export const retentionRoutes: readonly Route[] = [
       body: z.object({ removes: removesSchema }).meta({ id: "RetentionPreview" }),
     },
     errors: ["invalid_topic", "topic_not_found", "not_ready", "no_leader"],
-    async handle({ query: { topic, ageMs, bytes } }, { broker, cluster }) {
+    async handle({ query: { topic, ageMs, bytes } }, { ofMember, cluster }) {
       assertStored(topic);
       await cluster.readBarrier();
       const own = { ...(ageMs && { ageMs }), ...(bytes && { bytes }) };
-      return { removes: await broker.retention().previewOwn(topic, own) };
+      return { removes: await ofMember().retention.previewOwn(topic, own) };
     },
   }),
 
@@ -196,9 +197,9 @@ export const retentionRoutes: readonly Route[] = [
         })
         .meta({ id: "PostponedRemovals" }),
     },
-    async handle({ query: { dryRun }, request }, { audit, broker }) {
+    async handle({ query: { dryRun }, request }, { audit, ofMember }) {
       audit.note(request, [`${dryRun ? "dry run: " : ""}apply retention`]);
-      return { dryRun, ...(await broker.retention().postponed(!dryRun)) };
+      return { dryRun, ...(await ofMember().retention.postponed(!dryRun)) };
     },
   }),
 
@@ -225,7 +226,7 @@ export const retentionRoutes: readonly Route[] = [
       const { topic } = query;
       assertStored(topic);
       await awaitConsistency(context, query);
-      const retention = context.broker.retention().of(topic);
+      const retention = context.ofMember().retention.of(topic);
       return { topic, ...inForceJson(retention), overridden: retention.overridden.map(ruleJson) };
     },
   }),

@@ -47,7 +47,7 @@ import type { LastValues } from "../tree/last-values.js";
 import type { Selections } from "../tree/selections.js";
 import type { Ranking } from "./ranking.js";
 
-/** The edge's context, and the state that routes keep between requests. */
+/** The server's context, and the state that routes keep between requests. */
 export interface RouteContext extends HttpContext {
   readonly streams: EventStreams;
   readonly pulls: OpenPulls;

@@ -89,10 +89,10 @@ function filterJson(subscription: SessionSubscription): Json<typeof filterSchema
 const listQuery = { ...pageQuery, sort: sortBy(["created", "lag"]), consistency };
 
 async function pageByLag(context: RouteContext, query: ValuesOf<typeof listQuery>): Promise<Page<Session>> {
-  const { broker, overview, rankings } = context;
+  const { broker, monitoring, rankings } = context;
   await awaitConsistency(context, query);
   const { rows, next } = await rankings.sessions.page(query, async (visit) => {
-    const all = await overview.lags.ofAllSessions();
+    const all = await monitoring.overview.lags.ofAllSessions();
     const sessions = broker.state.sessions.page(0, Number.POSITIVE_INFINITY);
     await systemScheduler.each(sessions, ({ clientId }) => visit(clientId, all.get(clientId)?.lag ?? 0));
   });
@@ -126,7 +126,7 @@ export const sessionRoutes: readonly Route[] = [
     async handle({ query }, context) {
       const isByLag = query.sort === "lag";
       const { rows, next } = await (isByLag ? pageByLag : pageByAge)(context, query);
-      const counted = await context.overview.lags.ofSessions(rows);
+      const counted = await context.monitoring.overview.lags.ofSessions(rows);
       const sessions = rows.map((session) => sessionJson(counted, session, context.broker.state.calendar));
       // A page is counted later and more exactly than the whole list.
       return { sessions: isByLag ? sessions.sort((one, other) => other.lag - one.lag) : sessions, next };
@@ -155,7 +155,7 @@ export const sessionRoutes: readonly Route[] = [
       await awaitConsistency(context, query);
       const session = context.broker.state.sessions.byClientId(params.id);
       if (session === undefined) throw new JangadaError("session_not_found");
-      const counted = await context.overview.lags.ofSessions([session]);
+      const counted = await context.monitoring.overview.lags.ofSessions([session]);
       const named = session.subscriptions.filter((one) => isStanding(one) && mayName(rights(), one.filter));
       return {
         ...sessionJson(counted, session, context.broker.state.calendar),

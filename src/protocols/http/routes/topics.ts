@@ -31,11 +31,11 @@ const topicSchema = z
   })
   .meta({ id: "Topic" });
 
-function topicJson({ broker, meters }: HttpContext, topic: TopicView): Json<typeof topicSchema> {
+function topicJson({ broker, meters, ofMember }: HttpContext, topic: TopicView): Json<typeof topicSchema> {
   const { name, messages, bytes, nextOffset, newestPosition, createdAtMs, retention } = topic;
   const newestId = newestPosition === 0 ? null : broker.eventId(newestPosition);
   const rates = meters.topicRates(topic.id);
-  const retentionInForce = inForceJson(broker.retention().of(name));
+  const retentionInForce = inForceJson(ofMember().retention.of(name));
   return {
     name,
     messages,
@@ -115,7 +115,7 @@ export const topicRoutes: readonly Route[] = [
         const shown = (name: string): boolean => name.startsWith(prefix) && rights().mayRead(name);
         const { rows, next } = await context.rankings.topics.page(
           query,
-          (visit) => context.overview.measureTopics(sort, visit),
+          (visit) => context.monitoring.overview.measureTopics(sort, visit),
           shown,
         );
         const topics = rows.filter(shown).flatMap((name) => broker.topics.get(name) ?? []);
@@ -212,10 +212,10 @@ export const topicRoutes: readonly Route[] = [
         .meta({ id: "Erasure" }),
     },
     errors: ["no_leader"],
-    async handle({ query: { through }, request }, { audit, cluster, erase }) {
+    async handle({ query: { through }, request }, { audit, cluster, ofMember }) {
       await cluster.readBarrier();
       if (through === undefined) audit.note(request, ["erase deleted topics"]);
-      return erase(through);
+      return ofMember().eraser.askAll(through);
     },
   }),
 ];

@@ -3,7 +3,7 @@ import type { Clock } from "../../../base/runtime/clock.js";
 import { type ClientName, clientKey } from "../report.js";
 import type { ClientEvent } from "./shapes.js";
 
-/** An edge must never put a password, or a name that could be one, into any field. */
+/** A protocol server must never put a password, or a name that could be one, into any field. */
 export type Happening = Pick<ClientEvent, "kind"> & {
   readonly [Field in "code" | "cause" | "detail" | "topic"]?: string | undefined;
 };

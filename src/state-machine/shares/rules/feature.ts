@@ -4,7 +4,7 @@ import type { SharedGroups } from "../shared-groups.js";
 import { SharedLoader } from "./load.js";
 
 interface ShareQueries {
-  readonly shares: Pick<SharedGroups, "size" | "byNumber" | "counts" | "holds">;
+  readonly shares: Pick<SharedGroups, "size" | "byNumber" | "counts" | "cursors">;
 }
 
 const MORE_MEMBERS = "Start more members of the shares that lag.";

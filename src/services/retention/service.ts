@@ -1,0 +1,223 @@
+/** A member's part of retention. The rules themselves are replicated (state-machine/retention/). */
+
+import type { RaftNode } from "../../../cluster/node.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import type { Metrics } from "../../base/runtime/metrics.js";
+import type { ServeConfig } from "../../config/config.js";
+import type { Replica } from "../../replica/replica.js";
+import type { Storage } from "../../replica/storage.js";
+import type { Submitter } from "../../replica/submitter.js";
+import { ceilingProblems } from "../overview/problems.js";
+import type { Service } from "../service.js";
+import type { RetentionControl, RuleView } from "./control.js";
+import { Housekeeping, type HousekeepingOptions } from "./housekeeping.js";
+import { Postponement, type PostponementOptions } from "./postponement.js";
+import { postponedByMembers } from "./postponement-peers.js";
+import { overbookedProblem, postponedProblem, removalProblems, ruleProblems, ruleRows } from "./problems.js";
+import { RuleKeeper } from "./rule-keeper.js";
+
+export interface RetentionParts
+  extends Pick<PostponementOptions, "directory">,
+    Pick<HousekeepingOptions, "onFailed"> {
+  readonly config: Pick<ServeConfig, "nodeId" | "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes">;
+  readonly limits: Pick<HousekeepingOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs">;
+  readonly storage: Storage;
+  readonly raft: RaftNode;
+  readonly replica: Replica;
+  readonly submitter: Pick<Submitter, "submit">;
+  readonly contact: { readonly currentAtMs: number };
+  readonly feeds: { retained(): void };
+  /** `nowMs` is the log's time. */
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Pick<Metrics, "sessionMessagesLost">;
+}
+
+export interface RetentionService extends Service {
+  readonly rules: RetentionControl;
+  readonly housekeeping: Pick<Housekeeping, "report" | "erase">;
+}
+
+const SHRINK_BACKLOG =
+  "Remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`), or raise `--session-backlog-bytes`.";
+
+export function createRetention(parts: RetentionParts): RetentionService {
+  const { nodeId, sessionBacklogBytes: max } = parts.config;
+  const postponement = createPostponement(parts);
+  const rules = createRuleKeeper(parts, postponement);
+  const housekeeping = createHousekeeping(parts, rules, postponement);
+  return {
+    rules,
+    housekeeping,
+    open: () => postponement.open(),
+    start: () => housekeeping.start(),
+    applied() {
+      postponement.saw(parts.replica.machine.timeMs);
+      housekeeping.applied();
+    },
+    stop: () => housekeeping.stop(),
+    metrics: (metrics) => registerMetrics(metrics, rules, housekeeping),
+    *problems({ lost }) {
+      const { latest, held, postponed } = housekeeping.report();
+      if (postponed !== null) yield postponedProblem(nodeId, postponed);
+      yield* removalProblems(nodeId, { latest, lost, nowMs: parts.clock.nowMs() });
+      yield* ceilingProblems(nodeId, [
+        { subject: "bytes held for sessions", used: held.sessions, max, remedy: SHRINK_BACKLOG },
+      ]);
+    },
+    overview(mayRead) {
+      const views = rules.latest().filter(({ rule }) => mayRead(rule.filter));
+      const problems = [...ruleProblems(views), ...rules.overbooked().map(overbookedProblem)];
+      return { problems, retention: ruleRows(views) };
+    },
+  };
+}
+
+function createPostponement({
+  config,
+  directory,
+  storage: { store, space },
+  logger,
+  raft,
+  replica,
+  clock,
+  contact,
+}: RetentionParts): Postponement {
+  return new Postponement({
+    settings: {
+      ageMs: config.retentionAgeMs,
+      bytes: config.retentionBytes,
+      heldBytes: config.sessionBacklogBytes,
+    },
+    directory,
+    machine: () => replica.machine,
+    currentAtMs: () =>
+      raft.diskPressure.isPausedAndNeeded
+        ? clock.nowMs()
+        : Math.max(replica.machine.timeMs, contact.currentAtMs),
+    storedBytes: () => store.bytes(),
+    // A little before publishes are refused.
+    needsRoom: () => space.bytesAbove("resume") < 0,
+    clock,
+    logger,
+  });
+}
+
+function createRuleKeeper(
+  { config, storage, raft, replica, submitter, clock }: RetentionParts,
+  postponement: Postponement,
+): RuleKeeper {
+  return new RuleKeeper({
+    machine: () => replica.machine,
+    store: storage.store,
+    clock,
+    terms: () => postponement.terms(),
+    postponed: postponedByMembers(config.nodeId, raft, postponement),
+    defaults: { ageMs: config.retentionAgeMs, bytes: config.retentionBytes },
+    disks: () => raft.diskPressure.disks(),
+    isLeader: () => raft.isLeader,
+    submit: (command) => submitter.submit(command, () => undefined),
+  });
+}
+
+function createHousekeeping(
+  {
+    limits,
+    storage: { store, space },
+    onFailed,
+    logger,
+    metrics,
+    raft,
+    replica,
+    clock,
+    feeds,
+  }: RetentionParts,
+  rules: RuleKeeper,
+  postponement: Postponement,
+): Housekeeping {
+  return new Housekeeping({
+    replica,
+    store,
+    clock,
+    checkpointPeriodMs: limits.checkpointPeriodMs,
+    checkpointAt: limits.checkpointAt,
+    retentionPeriodMs: limits.retentionPeriodMs,
+    rules,
+    postponement,
+    // The other half is for the log, and for the snapshot that lets go of the old files.
+    roomBytes: () => space.freeBytes() / 2,
+    // A paused peer waits for this node's messages to fit on its disk.
+    isEager: () => [...raft.diskPressure.disks().values()].some(({ state }) => state !== "ok"),
+    isTight: () => space.leftBytes() !== null,
+    onSessionLoss: (loss) => {
+      metrics.sessionMessagesLost.inc(loss.messages);
+      logger.warn(
+        loss,
+        "sessions or consumers lost messages, because their backlog exceeded --session-backlog-bytes",
+      );
+    },
+    onEarlyLoss: (loss) => {
+      if (loss.retention === "node")
+        logger.info(
+          loss,
+          "messages were removed before their --retention-age, because all messages together exceeded --retention-bytes",
+        );
+      else if (loss.retention === "rule")
+        logger.warn(
+          loss,
+          "the budget of a retention rule is full, so its topics lost their oldest messages early; see jangada retention ls",
+        );
+      else
+        logger.warn(
+          loss,
+          "topics with their own retention, or a rule without bytes, exceed --retention-bytes, so the largest of them lost messages; raise --retention-bytes, or shorten their retention",
+        );
+    },
+    onDamaged: () =>
+      logger.warn(
+        { code: "store_corrupt" },
+        "the space in a damaged file of messages cannot be freed until it is repaired",
+      ),
+    onRetained: () => feeds.retained(),
+    onFailed,
+  });
+}
+
+function registerMetrics(metrics: Metrics, rules: RuleKeeper, housekeeping: Housekeeping): void {
+  metrics.gauges("store_held_bytes", "Bytes of message files, by the reason they stay", "reason", () =>
+    Object.entries(housekeeping.report().held),
+  );
+  for (const unit of ["messages", "bytes"] as const) {
+    const help = `The ${unit} that --retention-bytes or a budget removed within the node's, a topic's or a rule's retention`;
+    metrics.totals(`retention_early_${unit}`, help, "retention", () =>
+      Object.entries(housekeeping.report().early).map(([retention, count]) => [retention, count[unit]]),
+    );
+  }
+  metrics.gauge(
+    "retention_postponed_messages",
+    "Messages whose removal is postponed, because the settings or the clock have changed",
+    () => housekeeping.report().postponed?.messages ?? 0,
+  );
+  metrics.gauge(
+    "retention_postponed_seconds",
+    "The running time after which they are removed",
+    () => (housekeeping.report().postponed?.leftMs ?? 0) / 1000,
+  );
+  const gauge = (name: string, help: string, figure: (view: RuleView) => number | undefined): void =>
+    metrics.gauges(name, help, "filter", () =>
+      rules.latest().flatMap((view) => {
+        const value = figure(view);
+        return value === undefined ? [] : [[view.rule.filter, value] as const];
+      }),
+    );
+  gauge("retention_rule_used_bytes", "Bytes on disk that a retention rule keeps", (it) => it.usedBytes);
+  gauge("retention_rule_budget_bytes", "A rule's budget, if it has one", (it) => it.rule.bytes);
+  gauge("retention_rule_reach_seconds", "Age of a rule's oldest message", (it) => (it.reachMs ?? 0) / 1000);
+  gauge("retention_rule_filling", "1 while a rule's budget is going to be too small", (it) =>
+    Number(it.state === "filling"),
+  );
+  gauge("retention_rule_refusing", "1 while a rule refuses new messages", (it) =>
+    Number(it.state === "refusing"),
+  );
+}
