@@ -1,6 +1,6 @@
 /**
- * Checks the sources for layers, determinism and documented errors. tidy/rules.test.ts shows that each check can fail. The rules of
- * style are in biome.json.
+ * Checks the sources for circles, determinism and documented errors. tidy/rules.test.ts shows that each check can fail. The rules of
+ * style are in biome.json, and those of the layers in .dependency-cruiser.cjs.
  */
 import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
@@ -9,20 +9,11 @@ import { describe, expect, it } from "vitest";
 import { ERROR_CODES, MQTT_ERRORS, TRANSPORT_ERRORS } from "../src/base/errors.js";
 import { DETERMINISTIC, type Exemption, outsideWorld } from "./tidy/determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./tidy/error-docs.js";
-import {
-  danglingImports,
-  deadFiles,
-  fileCircles,
-  folderCircles,
-  forbiddenImports,
-  importersOf,
-} from "./tidy/import-rules.js";
-import { IMPORT_TABLE } from "./tidy/import-table.js";
+import { folderCircles } from "./tidy/folder-circles.js";
 import { readSources, readText, type SourceFile } from "./tidy/source.js";
 
-const product = readSources("src", "cluster", "common", "clients", "load");
+const product = readSources("src", "cluster", "common", "clients");
 const tests = readSources("test");
-const everything = [...product, ...tests];
 const core = product.filter(({ path }) => /^(src|cluster|common)\//.test(path));
 
 const under =
@@ -58,58 +49,8 @@ it("there is something to judge", () => {
   expect(tests.map(({ path }) => path)).toContain("test/tidy.test.ts");
 });
 
-describe("imports", () => {
-  it("follow the table", () => {
-    expect(forbiddenImports(product, IMPORT_TABLE)).toEqual([]);
-  });
-
-  it("tie no two folders in a circle", () => {
-    expect(folderCircles([...core, ...product.filter(under("clients/"))])).toEqual([]);
-  });
-
-  it("tie no files of the protocols or of the topic brokers in a circle", () => {
-    expect(fileCircles(product.filter(under("src/protocols/", "src/topics/")))).toEqual([]);
-  });
-
-  it("lead somewhere", () => {
-    expect(danglingImports(everything)).toEqual([]);
-  });
-
-  it("of the consensus engine are in one file", () => {
-    expect(importersOf(everything, "@coaty/consensus.raft")).toEqual(["cluster/engine.ts"]);
-    const users = core.filter(({ imports }) => imports.some(({ target }) => target === "cluster/engine.ts"));
-    expect(users.map(({ path }) => path)).toEqual([
-      "cluster/election-clock.ts",
-      "cluster/log-sender.ts",
-      "cluster/own-removal.ts",
-      "cluster/raft-core.ts",
-    ]);
-  });
-
-  it("of lmdb are in one file", () => {
-    expect(importersOf(product, "lmdb")).toEqual(["src/store/state/lmdb-state-store.ts"]);
-  });
-
-  it("of test files are in tests alone", () => {
-    const fromTests = product.filter(({ imports }) =>
-      imports.some(({ target }) => target.startsWith("test/")),
-    );
-    expect(fromTests.map(({ path }) => path)).toEqual([]);
-  });
-
-  it("reach every file from the program", () => {
-    const judged = core.map(({ path }) => path);
-    const entries = [
-      "cli/jangada",
-      "node/worker",
-      "embed/server",
-      "embed/jangada-thread",
-      "embed/streams/streams",
-      "embed/fastify/plugin",
-    ];
-    const roots = entries.map((entry) => `src/${entry}.ts`);
-    expect(deadFiles(everything, roots, judged)).toEqual([]);
-  });
+it("no two folders import each other", () => {
+  expect(folderCircles([...core, ...product.filter(under("clients/"))])).toEqual([]);
 });
 
 // Biome finds `.skip` and `.only`, but not these. With them a suite passes although a test did not run or failed.

@@ -4,8 +4,7 @@ import { relative } from "node:path";
 import { describe, expect, it, test } from "vitest";
 import { outsideWorld } from "./determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./error-docs.js";
-import { danglingImports, deadFiles, folderCircles, forbiddenImports, importersOf } from "./import-rules.js";
-import type { Row } from "./import-table.js";
+import { folderCircles } from "./folder-circles.js";
 import { parseSource, type SourceFile } from "./source.js";
 
 const source = (text: string, path = "src/a.ts"): SourceFile => parseSource(path, text);
@@ -32,64 +31,6 @@ describe("the scanner", () => {
     const text =
       '// import "./b.js";\nconst a = \'import "./c.js"\';\nnew URL("./d.js", base);\nnew URL("..", import.meta.url);';
     expect(source(text).imports).toEqual([]);
-  });
-});
-
-describe("imports", () => {
-  const table: Row[] = [
-    { files: "src/", may: ["node:"] },
-    { files: "src/pure/", may: ["src/base/errors.ts"] },
-    { files: "src/pure/door.ts", may: ["npm:lmdb"] },
-    { files: "src/pure/*/values.ts", may: ["src/pure/*/values.ts"] },
-  ];
-
-  test.each([
-    ["src/x.ts", 'import "node:fs";', true],
-    ["src/x.ts", 'import "./y.js";', true],
-    ["src/x.ts", 'import "zod";', false],
-    ["src/x.ts", 'import "../cluster/y.js";', false],
-    ["src/pure/a.ts", 'import "../errors.js";', true],
-    ["src/pure/a.ts", 'import "./b.js";', true],
-    ["src/pure/a.ts", 'import "node:fs";', false],
-    ["src/pure/a.ts", 'import "../x.js";', false],
-    ["src/pure/door.ts", 'import "lmdb";', true],
-    ["src/pure/door.ts", 'import "./b.js";', false],
-    ["src/pure/a/values.ts", 'import "../b/values.js";', true],
-    ["src/pure/a/values.ts", 'import "../b/c/values.js";', false],
-    ["src/pure/a/values.ts", 'import "./b.js";', false],
-    ["other/a.ts", "", false],
-  ])("%s with %s is allowed: %s", (path, text, allowed) => {
-    expect(forbiddenImports([source(text, path)], table)).toHaveLength(allowed ? 0 : 1);
-  });
-
-  it("names everybody who imports a package", () => {
-    const files = [
-      source('import "lmdb";', "a.ts"),
-      source('import "zod";', "b.ts"),
-      source('import "lmdb/x";', "c.ts"),
-    ];
-    expect(importersOf(files, "lmdb")).toEqual(["a.ts", "c.ts"]);
-  });
-
-  it("finds files that nobody reaches, also when they import each other", () => {
-    const files = [
-      source('import "./used.js";', "src/main.ts"),
-      source("", "src/used.ts"),
-      source('import "./island.js";', "src/island-too.ts"),
-      source('import "./island-too.js";', "src/island.ts"),
-    ];
-    expect(
-      deadFiles(
-        files,
-        ["src/main.ts"],
-        files.map(({ path }) => path),
-      ),
-    ).toEqual(["src/island-too.ts", "src/island.ts"]);
-    expect(danglingImports(files)).toEqual([]);
-  });
-
-  it("finds imports of what is not there", () => {
-    expect(danglingImports([source('import "./gone.js";')])).toEqual(["src/a.ts:1: there is no src/gone.ts"]);
   });
 });
 

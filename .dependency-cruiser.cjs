@@ -1,0 +1,92 @@
+/** Who may import whom, types included. ARCHITECTURE.md describes the layers, and `npm run check` applies these rules. */
+
+/** From the bottom up. A layer imports only those before it. */
+const LAYERS = [
+  "common",
+  "cluster",
+  ...["base", "config", "state-machine", "commands", "store", "topics", "replica"].map((it) => `src/${it}`),
+  ...["services", "protocols", "node", "embed", "cli"].map((it) => `src/${it}`),
+];
+const OURS = "^(src|cluster|common|clients|load|test)/";
+const PRODUCT = "^(src|cluster|common)/";
+const PURE = "^src/(state-machine|base/(access|codec|fields|limits|topic-names))/";
+
+const under = (folders) => `^(${folders.join("|")})/`;
+const rule = (name, from, to) => ({ name, severity: "error", from, to });
+
+module.exports = {
+  forbidden: [
+    ...LAYERS.map((layer, at) =>
+      rule(
+        "only-lower-layers",
+        { path: under([layer]) },
+        { path: PRODUCT, pathNot: under(LAYERS.slice(0, at + 1)) },
+      ),
+    ),
+    rule("every-folder-is-a-layer", { path: PRODUCT, pathNot: under(LAYERS) }, {}),
+    // A share and its members refer to each other, and so do its backlog and the records of that.
+    rule("no-circle-of-files", { path: PRODUCT, pathNot: "/shares/shared-" }, { circular: true }),
+
+    // A result must be the same on every node and every version of Node. Features name the type of the metrics.
+    rule(
+      "the-machine-is-pure",
+      { path: PURE },
+      { pathNot: [PURE, "^common/", "^src/base/(errors|runtime/metrics)\\.ts"] },
+    ),
+    rule(
+      "a-feature's-data-knows-no-rules",
+      { path: "^src/state-machine/[^/]+/[^/]+$" },
+      { path: "^src/state-machine/([^/]+/rules/|(state|features|machine)\\.ts)" },
+    ),
+    rule(
+      "raft-is-behind-the-replica",
+      { path: "^src/", pathNot: "^src/(replica|services|node|cli)/" },
+      { path: "^cluster/" },
+    ),
+    rule(
+      "protocols-use-the-broker",
+      { path: "^src/protocols/" },
+      {
+        path: "^src/(replica|store|commands)/|^src/state-machine/(machine|state)\\.ts|/rules/",
+        pathNot: "^src/(replica/(broker|cluster-control)\\.ts|store/(message-store\\.ts|series/))",
+      },
+    ),
+    rule(
+      "mqtt-and-http-are-apart",
+      { path: "^src/protocols/(mqtt|http)/" },
+      { path: "^src/protocols/(mqtt|http)/", pathNot: "^src/protocols/$1/" },
+    ),
+    rule(
+      "only-its-thread-loads-an-embedded-node",
+      { path: "^src/embed/", pathNot: "jangada-thread" },
+      { path: "^src/", pathNot: "^src/(embed|base|config)/|login-question" },
+    ),
+
+    // Clients and load programs see a node as its users do, over the network.
+    rule(
+      "clients-stand-alone",
+      { path: "^clients/" },
+      { path: OURS, pathNot: "^(clients|common|src/embed)/" },
+    ),
+    rule("load-stands-alone", { path: "^load/" }, { path: OURS, pathNot: "^(load|clients/js|src/embed)/" }),
+    rule("the-node-needs-no-client", { path: PRODUCT, pathNot: "^src/(cli|embed)/" }, { path: "^clients/" }),
+    rule("the-product-needs-no-test", { path: PRODUCT }, { path: "^(load|test)/" }),
+
+    rule("one-file-knows-the-engine", { pathNot: "^cluster/engine\\.ts" }, { path: "@coaty/consensus" }),
+    rule(
+      "the-engine-is-behind-raft-core",
+      { pathNot: "^cluster/(raft-core|election-clock|log-sender|own-removal)\\.ts" },
+      { path: "^cluster/engine\\.ts" },
+    ),
+    rule("one-file-knows-lmdb", { pathNot: "/lmdb-state-store\\.ts" }, { path: "^(node_modules/)?lmdb" }),
+    // An import that is not resolved would escape all other rules.
+    rule("imports-lead-somewhere", { path: "\\.ts$" }, { couldNotResolve: true, path: "^\\." }),
+  ],
+  options: {
+    // TypeScript 7.0 has no parser that a program can call. This one does not read JSX.
+    parser: "swc",
+    doNotFollow: { path: "node_modules" },
+    exclude: { path: "^clients/(js/dist|examples)/|\\.tsx$" },
+    skipAnalysisNotInRules: true,
+  },
+};
