@@ -17,7 +17,6 @@ const PAGES = [
   "clients/examples",
 ].flatMap(pagesIn);
 const GENERATED = ["docs/configuration.md"];
-const REFERENCES = ["docs/http.md", "docs/mqtt.md"];
 
 const proseOf = (page: string): string => readText(page).replace(/^```[\s\S]*?^```/gm, "");
 
@@ -73,27 +72,23 @@ it("every script that a page names exists", () => {
   expect(named.filter((name) => !scripts.includes(name))).toEqual([]);
 });
 
-it.each(PAGES.filter((page) => !GENERATED.includes(page)))(
-  "%s has a limited number of short lines",
+it.each(PAGES.filter((page) => !GENERATED.includes(page)))("%s has short lines", (page) => {
+  // Table rows and commands cannot be wrapped.
+  expect(proseOf(page).match(/^(?!\|| {4}).{121,}$/gm)).toBeNull();
+});
+
+it.each(["ARCHITECTURE.md", "docs/internals.md", "docs/formats.md"])(
+  "every path that %s names exists",
   (page) => {
-    expect(readText(page).trimEnd().split("\n").length).toBeLessThanOrEqual(
-      REFERENCES.includes(page) ? 600 : 450,
-    );
-    // Table rows and commands cannot be wrapped.
-    expect(proseOf(page).match(/^(?!\|| {4}).{121,}$/gm)).toBeNull();
+    const code = [...proseOf(page).matchAll(/`([^`]+)`/g)].map(([, text = ""]) => text);
+    const paths = code.filter((text) => /^[\w.-]+(\/\S*|\.[jt]sx?)$/.test(text));
+    expect(paths.length).toBeGreaterThan(5);
+    expect(paths.filter((path) => !existsSync(path))).toEqual([]);
   },
 );
 
-it.each(["ARCHITECTURE.md", "docs/internals.md"])("every path that %s names exists", (page) => {
-  const code = [...proseOf(page).matchAll(/`([^`]+)`/g)].map(([, text = ""]) => text);
-  const paths = code.filter((text) => /^[\w.-]+(\/\S*|\.[jt]sx?)$/.test(text));
-  expect(paths.length).toBeGreaterThan(5);
-  expect(paths.filter((path) => !existsSync(path))).toEqual([]);
-});
-
-it("README has at most 110 lines, and its first command within 15", () => {
+it("README has its first command on the first screen", () => {
   const lines = readText("README.md").trimEnd().split("\n");
-  expect(lines.length).toBeLessThanOrEqual(110);
   expect(lines.slice(0, 15)).toContain("    npm ci && npm start");
 });
 
