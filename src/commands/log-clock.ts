@@ -53,7 +53,7 @@ export class LogClock implements Clock {
   #offsets: TimeBounds | null = null;
   #isAlone = false;
   /** How much of the cluster's downtime may be missing from the log's time. */
-  #doubtMs = 0;
+  #uncertaintyMs = 0;
   /** The clocks have disagreed with each other or with the log since the start, so the downtime is not known yet. */
   #mayStep = true;
   /** The date of the last entry, and the part of its lag that this clock is known to share. */
@@ -158,7 +158,7 @@ export class LogClock implements Clock {
       return;
     }
     this.#timeMs = Math.max(this.#options.applied().timeMs, timeMs);
-    this.#doubtMs = Math.min(lagMs, SLEWED_LAG_MS_MAX);
+    this.#uncertaintyMs = Math.min(lagMs, SLEWED_LAG_MS_MAX);
     this.#isSet = true;
   }
 
@@ -168,7 +168,7 @@ export class LogClock implements Clock {
     const { lagMs } = this.#options.applied();
     this.#advance();
     this.#isSet = true;
-    this.#doubtMs = SLEWED_LAG_MS_MAX;
+    this.#uncertaintyMs = SLEWED_LAG_MS_MAX;
     const timeMs = earliestMs - this.#offsetMs - (lagMs > SLEWED_LAG_MS_MAX ? 0 : lagMs);
     // Clocks that were behind have been put right during the stop. How much of the step is downtime cannot be told.
     const backMs = this.#options.setBackMs?.() ?? 0;
@@ -189,7 +189,7 @@ export class LogClock implements Clock {
     const stepMs = mayStep && behindMs > SLEWED_LAG_MS_MAX + SLACK_MS ? this.#stepTo(earliestMs) : 0;
     if (behindMs >= -SLACK_MS && latestMs - earliestMs <= SLEWED_LAG_MS_MAX) this.#mayStep = false;
     const missingMs = latestMs + Math.max(0, this.#errorMs()) - this.#timeMs;
-    this.#doubtMs = Math.max(0, Math.min(this.#doubtMs, Math.floor(missingMs)));
+    this.#uncertaintyMs = Math.max(0, Math.min(this.#uncertaintyMs, Math.floor(missingMs)));
     return stepMs;
   }
 
@@ -222,7 +222,7 @@ export class LogClock implements Clock {
   /** The true date as of the last `#advance`. Until a majority has answered, the log's own is the best guess. */
   #dates(): TimeBounds {
     if (this.#offsets !== null) return shifted(this.#offsets, this.#monotonicMs);
-    return shifted({ earliestMs: 0, latestMs: this.#doubtMs }, this.#timeMs + this.#offsetMs);
+    return shifted({ earliestMs: 0, latestMs: this.#uncertaintyMs }, this.#timeMs + this.#offsetMs);
   }
 
   /** How far the true date is ahead of the log's, if that is left to a correction; else 0. */
@@ -241,7 +241,7 @@ export class LogClock implements Clock {
   /** How much the log's time may have to gain. A lag that was once noticed is slewed away to its end. */
   #lagMs(): number {
     const { earliestMs, latestMs } = this.#bounds();
-    const knownMs = Math.max(this.#doubtMs, this.#options.applied().lagMs);
+    const knownMs = Math.max(this.#uncertaintyMs, this.#options.applied().lagMs);
     const behindMs = earliestMs - this.#timeMs;
     if (knownMs === 0 && behindMs <= SLACK_MS) return 0;
     return Math.max(0, behindMs, Math.min(knownMs, latestMs - this.#timeMs));
@@ -252,7 +252,7 @@ export class LogClock implements Clock {
    * over it, and its time would cut the running durations short.
    */
   #unsettledMs(): number {
-    return Math.max(this.#lagMs(), Math.min(this.#doubtMs, this.#errorMs()));
+    return Math.max(this.#lagMs(), Math.min(this.#uncertaintyMs, this.#errorMs()));
   }
 
   /** `heardMs` is a time that the caller is about to take. */

@@ -13,7 +13,7 @@ import { Holdings, type MemoryParts } from "./holdings.js";
 import { Presences } from "./presence/presences.js";
 import type { FormerTag } from "./records/records.js";
 import { RetentionRules } from "./retention/retention-rules.js";
-import { LastWords } from "./sessions/last-words.js";
+import { EndedConnections } from "./sessions/ended-connections.js";
 import { Nodes, Origins } from "./sessions/nodes.js";
 import { OpenPasses } from "./sessions/open-passes.js";
 import type { SessionState } from "./sessions/session-state.js";
@@ -65,7 +65,7 @@ export class State {
   readonly origins = new Origins();
   readonly sessions = new Sessions(this.holdings, this.topics);
   readonly passes = new OpenPasses(this.sessions);
-  readonly lastWords = new LastWords();
+  readonly endedConnections = new EndedConnections();
   readonly nodes = new Nodes();
   readonly access = new AccessRules();
   readonly accessRecords = new AccessRecords(this.access);

@@ -11,8 +11,8 @@ import type { Filter } from "../../topics/filter-set.js";
 import { type NodeLinks, roleOf } from "./inquiry.js";
 import { highest } from "./leaders.js";
 import { type Metered, rounded } from "./meters.js";
-import { rationed } from "./rationed.js";
 import { clientKey, type Lag } from "./report.js";
+import { throttled } from "./throttled.js";
 import { type Cursors, UnreadCounter, type UnreadSources } from "./unread.js";
 import { UnreadAtMember } from "./unread-at-member.js";
 
@@ -91,9 +91,9 @@ export class Lags {
     };
     const atMember = links && new UnreadAtMember(links, () => machine().head, countHere);
     this.#countUnread = atMember && roleOf(links) !== "member" ? atMember.count : countHere;
-    this.ofConnections = rationed(clock, () => this.#countConnections());
-    this.ofAllConsumers = rationed(clock, () => this.ofConsumers([...machine().consumers.all()]));
-    this.ofAllSessions = rationed(clock, () =>
+    this.ofConnections = throttled(clock, () => this.#countConnections());
+    this.ofAllConsumers = throttled(clock, () => this.ofConsumers([...machine().consumers.all()]));
+    this.ofAllSessions = throttled(clock, () =>
       this.ofSessions(machine().sessions.page(0, Number.POSITIVE_INFINITY)),
     );
   }
@@ -295,7 +295,7 @@ export function forScrapes<Result>(
   const note = async (): Promise<void> => {
     latest = await count();
   };
-  const recount = rationed(clock, note, SCRAPE_REST_FACTOR);
+  const recount = throttled(clock, note, SCRAPE_REST_FACTOR);
   return async () => {
     await new Promise<void>((resolve) => {
       const cancel = clock.after(PATIENCE_MS, resolve);

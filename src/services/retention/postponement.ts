@@ -125,7 +125,7 @@ export class Postponement {
     // Another slip gets a day of its own.
     if (KEYS.some((key) => now[key] < note.granted[key])) note.spentMs = 0;
     note.granted = each(Math.min, note.granted, now);
-    if (this.isInDoubt) note.spentMs += START_MS;
+    if (this.isLenient) note.spentMs += START_MS;
     if (timeMs > 0) await this.#save();
   }
 
@@ -140,7 +140,7 @@ export class Postponement {
   }
 
   /** Retention is more lenient than the settings and the clock ask for. */
-  get isInDoubt(): boolean {
+  get isLenient(): boolean {
     return this.#leap() !== null || this.#lowered().length > 0;
   }
 
@@ -170,7 +170,7 @@ export class Postponement {
   async review(compare: Compare): Promise<void> {
     const { clock, currentAtMs } = this.#options;
     const monotonicMs = clock.monotonicMs();
-    if (this.#excess !== null || this.isInDoubt)
+    if (this.#excess !== null || this.isLenient)
       this.#note.spentMs += Math.round(monotonicMs - (this.#countedAtMs ?? monotonicMs));
     this.#countedAtMs = monotonicMs;
     this.wantsRound = false;
@@ -178,7 +178,7 @@ export class Postponement {
     await this.#checkGuess(compare);
     const { leap } = this.#note;
     const nowMs = currentAtMs();
-    const excess = this.isInDoubt ? await compare(this.#strict(nowMs), this.terms()) : null;
+    const excess = this.isLenient ? await compare(this.#strict(nowMs), this.terms()) : null;
     // The answer says nothing of a leap that has come meanwhile.
     if (leap === this.#note.leap) this.#decide(excess);
     await this.#save();
@@ -189,7 +189,7 @@ export class Postponement {
     const { notice } = this;
     if (notice !== null)
       this.#options.logger.warn(notice, "the postponed removal goes ahead, as an operator has asked");
-    this.wantsRound ||= this.isInDoubt;
+    this.wantsRound ||= this.isLenient;
     this.#settle();
     await this.#save();
     return notice;
@@ -210,7 +210,7 @@ export class Postponement {
 
   #decide(excess: Excess | null): void {
     const { logger, needsRoom } = this.#options;
-    if (!this.isInDoubt || (excess !== null && !this.#isMuch(excess))) {
+    if (!this.isLenient || (excess !== null && !this.#isMuch(excess))) {
       if (this.#note.messages > 0)
         logger.info({}, "no removal is postponed any more, because retention would no longer remove much");
       this.#settle();

@@ -1,7 +1,7 @@
 /**
  * The records of alarms. All take their numbers from one counter, and a byte after the version tells their kind.
  *
- *     w/0        0 turn hearing                  while there is a rule
+ *     w/0        0 turn uptime                  while there is a rule
  *     w/NUMBER   1 name settings revision isComplete setMs mutedUntilMs
  *                2 rule topic user phase sinceMs heardMs turn value isUnreadable
  *                3 topic user count [payload]...
@@ -12,7 +12,7 @@ import { AlarmRule, PHASES, Watch } from "./alarm-rule.js";
 import { readSettings, writeSettings } from "./codec.js";
 
 export const ALARM_RECORD_VERSION = 8;
-export const RECORD_KINDS = ["hearing", "rule", "watch", "unsent"] as const;
+export const RECORD_KINDS = ["uptime", "rule", "watch", "unsent"] as const;
 
 /** The messages for one topic under `$alarms/` that wait for their turn or for room, oldest first. */
 export interface Unsent {

@@ -15,7 +15,7 @@ export class Watch {
   readonly user: string;
   /** Changed by `AlarmRule.move`. */
   phase: Phase = "normal";
-  /** When the silence or the condition began, by the log's time and by `Hearing`. */
+  /** When the silence or the condition began, by the log's time and by `Uptime`. */
   sinceMs = 0;
   heardMs = 0;
   /** Orders those that began at the same time; 0 if it began before its rule. */

@@ -16,7 +16,7 @@ import { AlarmRule, inQueue, Watch } from "./alarm-rule.js";
 import type { AlarmSettings, LastReading, Reading } from "./commands.js";
 import { raisedCost, ruleCost, unsentCost, WATCH_BYTES, watchCost } from "./costs.js";
 import { Criteria, isSameKind, keptValue, NO_READING } from "./criteria.js";
-import { GRACE_MS, Hearing } from "./hearing.js";
+import { GRACE_MS, Uptime } from "./uptime.js";
 
 /** A topic remembers its rules. Topics with the same rules share one of these. */
 export interface AlarmMatch {
@@ -66,11 +66,11 @@ export class Alarms {
   readonly #unsent = new Map<string, records.Unsent>();
   /** The last deciding reading of each watch that has flapped in this envelope. Its further changes would cost time, and cancel out. */
   readonly #flapping = new Map<Watch, Reading>();
-  #hearing = new Hearing();
+  #uptime = new Uptime();
   #turn = 0;
   readonly #changed = new Set<records.Stored>();
   readonly #removed: number[] = [];
-  #isHearingChanged = false;
+  #isUptimeChanged = false;
   #loading = {
     rules: [] as AlarmRule[],
     watches: [] as records.WatchRecord[],
@@ -119,7 +119,7 @@ export class Alarms {
 
   /** A rule that is replaced keeps the alarms which it could have raised itself, so that a new threshold does not repeat them. */
   set(name: string, settings: AlarmSettings): void {
-    if (this.size === 0) this.#hearing.lastMs = this.#host.timeMs;
+    if (this.size === 0) this.#uptime.lastMs = this.#host.timeMs;
     const rule = this.get(name) ?? new AlarmRule(this.#host.takeSource(), name, settings);
     const old = rule.settings;
     const [isKept, criteria] = [isSameKind(old, settings), new Criteria(settings)];
@@ -145,7 +145,7 @@ export class Alarms {
     this.#rules.delete(rule.name);
     this.#drop(rule);
     if (this.size > 0) return;
-    this.#hearing = new Hearing();
+    this.#uptime = new Uptime();
     this.#turn = 0;
   }
 
@@ -205,19 +205,19 @@ export class Alarms {
     const { timeMs, slew } = this.#host;
     if (timeMs - this.#seenMs > 2 * BEATS.msMax) this.troubleMs = timeMs;
     this.#seenMs = timeMs;
-    if (this.size > 0) this.#hear().advance(timeMs, this.nextDueMs, slew);
+    if (this.size > 0) this.#touchUptime().advance(timeMs, this.nextDueMs, slew);
   }
 
   /** The cluster takes no messages from now until the next envelope. */
-  deafened(): void {
+  noteOutage(): void {
     this.#seenMs = 0;
-    if (this.size > 0) this.#hear().isDeaf = true;
+    if (this.size > 0) this.#touchUptime().isOutage = true;
   }
 
   /** Some clients have had to come back since then. */
-  disturbed(atMs = this.#host.timeMs): void {
+  beginGrace(atMs = this.#host.timeMs): void {
     this.troubleMs = Math.max(this.troubleMs, atMs);
-    if (this.size > 0) this.#hear().disturbed(GRACE_MS, atMs);
+    if (this.size > 0) this.#touchUptime().beginGrace(GRACE_MS, atMs);
   }
 
   /** Raises the alarms that are due, until so many topics have unsent messages. */
@@ -246,15 +246,15 @@ export class Alarms {
     for (const { first, settings } of this.#rules.values()) {
       if (first === null) continue;
       const beatMs = settings.forMs === 0 ? BEATS.msMax : Math.floor(settings.forMs / BEATS.perWait);
-      const nextBeatMs = this.#hearing.lastMs + Math.min(Math.max(beatMs, BEATS.msMin), BEATS.msMax);
+      const nextBeatMs = this.#uptime.lastMs + Math.min(Math.max(beatMs, BEATS.msMin), BEATS.msMax);
       dueMs = Math.min(dueMs, this.#dueMsOf(first), nextBeatMs);
     }
     this.nextDueMs = Number.isFinite(dueMs) ? dueMs : 0;
   }
 
   writeChanges(out: RecordBatch): void {
-    if (this.#isHearingChanged) this.#writeHearing(out);
-    this.#isHearingChanged = false;
+    if (this.#isUptimeChanged) this.#writeUptime(out);
+    this.#isUptimeChanged = false;
     out.drain(this.#removed, (number) => out.remove(recordKey("w", number)));
     for (const item of this.#changed) {
       if (out.isFull) return;
@@ -264,7 +264,7 @@ export class Alarms {
   }
 
   writeAll(out: RecordBatch): void {
-    if (this.size > 0) this.#writeHearing(out);
+    if (this.size > 0) this.#writeUptime(out);
     for (const rule of this.all()) for (const item of [rule, ...rule.watches.values()]) write(out, item);
     for (const unsent of this.#unsent.values()) write(out, unsent);
   }
@@ -280,7 +280,7 @@ export class Alarms {
     else if (kind === "unsent") this.#loading.unsent.push(records.readUnsent(number, reader));
     else {
       this.#turn = reader.varint();
-      this.#hearing.read(reader);
+      this.#uptime.read(reader);
     }
     reader.end();
     waits(WATCH_BYTES + value.length);
@@ -314,7 +314,7 @@ export class Alarms {
       for (const payload of one.payloads) this.memoryBytes += unsentCost(payload);
     }
     this.#changed.clear();
-    this.#isHearingChanged = false;
+    this.#isUptimeChanged = false;
     this.schedule();
   }
 
@@ -364,7 +364,7 @@ export class Alarms {
     const { settings, mutedUntilMs } = watch.rule;
     const { timeMs } = this.#host;
     watch.sinceMs = past?.sinceMs ?? timeMs;
-    watch.heardMs = Math.max(0, this.#hearing.nowMs - Math.max(0, timeMs - (past?.countedFromMs ?? timeMs)));
+    watch.heardMs = Math.max(0, this.#uptime.nowMs - Math.max(0, timeMs - (past?.countedFromMs ?? timeMs)));
     watch.turn = past === undefined ? ++this.#turn : 0;
     this.#move(watch, "waiting");
     if (settings.forMs === 0 && mutedUntilMs <= timeMs) this.#raise(watch);
@@ -384,7 +384,7 @@ export class Alarms {
   }
 
   #dueMsOf({ rule, heardMs }: Watch): number {
-    return Math.max(1, rule.mutedUntilMs, this.#hearing.endOf(heardMs, rule.settings.forMs, rule.setMs));
+    return Math.max(1, rule.mutedUntilMs, this.#uptime.endOf(heardMs, rule.settings.forMs, rule.setMs));
   }
 
   #send(watch: Watch, change: Change): void {
@@ -452,7 +452,7 @@ export class Alarms {
     this.memoryBytes += sign * ruleCost(rule.name, rule.settings);
     for (const match of this.#matches.values()) Object.assign(match, { rules: [], isStale: true });
     this.#matches.clear();
-    this.#isHearingChanged = true;
+    this.#isUptimeChanged = true;
   }
 
   #drop(item: records.Stored): void {
@@ -460,19 +460,19 @@ export class Alarms {
     this.#removed.push(item.number);
   }
 
-  #hear(): Hearing {
-    this.#isHearingChanged = true;
-    return this.#hearing;
+  #touchUptime(): Uptime {
+    this.#isUptimeChanged = true;
+    return this.#uptime;
   }
 
-  #writeHearing(out: RecordBatch): void {
+  #writeUptime(out: RecordBatch): void {
     if (this.size === 0) {
       out.remove(HEARING_KEY);
       return;
     }
-    records.writeKind(out.writer, "hearing");
+    records.writeKind(out.writer, "uptime");
     out.writer.varint(this.#turn);
-    this.#hearing.write(out.writer);
+    this.#uptime.write(out.writer);
     out.put(HEARING_KEY);
   }
 }

@@ -67,7 +67,7 @@ export class Lulls {
     world.tell("lull", `${name} at ${place.id}`);
     this.#setClock(luck.of(0.6) ? place : luck.pick(this.#serving()), luck);
     await this.#commits(place, ADD_CONSUMER, RECOVERY_MS);
-    await this.#lastWordsCount(`${name}last`, place, luck);
+    await this.#endedConnectionsCount(`${name}last`, place, luck);
     const waiters = new Waiters(`${name}-job`, setting, place, luck);
     await waiters.arrive();
     const sleepers = new Sleepers(`${name}a`, setting, place, luck);
@@ -119,7 +119,7 @@ export class Lulls {
   }
 
   /** A client publishes and hangs up at once. Its message counts, even if it is back elsewhere before that is committed. */
-  async #lastWordsCount(clientId: string, place: Life, luck: Chance): Promise<void> {
+  async #endedConnectionsCount(clientId: string, place: Life, luck: Chance): Promise<void> {
     const { world, ledger } = this.#setting;
     const connect = {
       clientId,

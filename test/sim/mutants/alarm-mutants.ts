@@ -37,7 +37,7 @@ export const ALARMS: readonly Mutant[] = [
   planted(
     "downtime counts as silence",
     "time in which the cluster could not hear is no silence",
-    edit(`${FEATURE}/hearing.js`, "this.#deafMs += timeMs - lastMs;", ""),
+    edit(`${FEATURE}/uptime.js`, "this.#downMs += timeMs - lastMs;", ""),
     /could not hear for [1-9]/,
     // A shorter wait begins anew after each outage.
     { alarmWaitMs: 360_000 },
@@ -46,7 +46,7 @@ export const ALARMS: readonly Mutant[] = [
     ...planted(
       "a new leader goes unnoticed",
       "time without a leader is no silence",
-      edit("dist/src/state-machine/machine.js", "this.#state.alarms.deafened();", ""),
+      edit(`${FEATURE}/rules/feature.js`, "alarms.noteOutage()", "undefined"),
       /ms (early|after trouble)/,
       { strokeMs: 1_000 },
     ),
@@ -55,14 +55,14 @@ export const ALARMS: readonly Mutant[] = [
   planted(
     "a frozen leader goes unnoticed",
     "time in which the cluster could not hear is no silence",
-    edit(`${FEATURE}/hearing.js`, "lateMs > LATE_MS", "false"),
+    edit(`${FEATURE}/uptime.js`, "lateMs > LATE_MS", "false"),
     /ms early/,
     { alarmWaitMs: 3_000 },
   ),
   planted(
     "the devices of a lost node get no time",
     "devices get time to come back",
-    edit(`${FEATURE}/alarms.js`, "this.#hear().disturbed(GRACE_MS, atMs);", ";"),
+    edit(`${FEATURE}/alarms.js`, "this.#touchUptime().beginGrace(GRACE_MS, atMs);", ";"),
     /after trouble/,
     { hasEdges: true },
   ),

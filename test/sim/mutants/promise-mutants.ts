@@ -48,7 +48,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: last words count after the next connection has published",
     rule: ORDER,
     nodes: 3,
-    edits: edit(`${MACHINE}/topics/rules/publish.js`, "lastWords.spoke(speaker);", ""),
+    edits: edit(`${MACHINE}/topics/rules/publish.js`, "endedConnections.spoke(speaker);", ""),
     conditions: struckBy("cut", "freeze"),
     shows: /^order: v\d\S+ is stored behind/,
   },
@@ -58,7 +58,7 @@ export const PROMISES: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       `${MACHINE}/sessions/rules/session-lifecycle.js`,
-      "state.lastWords.displaced(session, state.timeMs);",
+      "state.endedConnections.displaced(session, state.timeMs);",
       ";",
     ),
     conditions: struckBy("none"),

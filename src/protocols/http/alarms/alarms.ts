@@ -4,7 +4,7 @@ import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.js";
 import { isSameKind, isSameSettings } from "../../../state-machine/alarms/criteria.js";
-import { GRACE_MS } from "../../../state-machine/alarms/hearing.js";
+import { GRACE_MS } from "../../../state-machine/alarms/uptime.js";
 import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { managed } from "../context.js";

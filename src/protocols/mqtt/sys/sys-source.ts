@@ -5,8 +5,8 @@
 
 import type { Broker } from "../../../replica/broker.js";
 import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../../../services/overview/inquiry.js";
-import { rationed } from "../../../services/overview/rationed.js";
 import { sysQuestions as questions } from "../../../services/overview/report.js";
+import { rationed } from "../../../services/overview/throttled.js";
 import { WorkerTally } from "../../../services/overview/worker-tally.js";
 import type { SysBoardOptions, SysTopics } from "./sys-board.js";
 import { type Stored, SysFigures, type SysFiguresOptions } from "./sys-topics.js";

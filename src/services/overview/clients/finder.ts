@@ -8,9 +8,9 @@ import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { Inquiry, type NodeLinks } from "../inquiry.js";
 import { type Lags, type LagTable, NO_LAG } from "../lags.js";
 import { Leaders } from "../leaders.js";
-import { rationed } from "../rationed.js";
 import { addedRates, type ClientName, clientKey } from "../report.js";
 import { inFlightOf, standingFilters } from "../sessions.js";
+import { throttled } from "../throttled.js";
 import { adviceOn, diagnose } from "./advice.js";
 import { hostOf } from "./events.js";
 import {
@@ -62,7 +62,7 @@ export class ClientFinder {
     this.#search = new Inquiry(links, questions.search, (search) => own.search(search));
     this.#rows = new Inquiry(links, questions.rows, (ids) => own.rows(ids));
     this.#client = new Inquiry(links, questions.client, (name) => own.client(name));
-    this.#awayLags = rationed(clock, () => lags.ofOfflineSessions());
+    this.#awayLags = throttled(clock, () => lags.ofOfflineSessions());
   }
 
   async search(asked: Omit<Search, "recentSince">, mayRead: MayRead): Promise<ClientList> {

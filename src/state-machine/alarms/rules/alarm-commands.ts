@@ -54,7 +54,7 @@ export function applyWatch(
   command: WatchTopicsCommand,
 ): CommandResult {
   if (command.revision !== rule.revision || rule.isComplete) return DONE;
-  alarms.disturbed(Math.min(command.troubleMs, timeMs));
+  alarms.beginGrace(Math.min(command.troubleMs, timeMs));
   const { filter } = rule.settings;
   for (const reading of command.readings) {
     const topic = topics.byName(reading.topic);
@@ -99,7 +99,7 @@ export function applyForget(
 /** Runs after the commands, so that a message in this envelope still comes in time. A full disk refuses messages, which is no silence. */
 export function sendAlarms(state: State, effects: EffectList): void {
   const { alarms } = state;
-  if (effects.lacksRoom) alarms.deafened();
+  if (effects.lacksRoom) alarms.noteOutage();
   if (!alarms.isInUse) return;
   alarms.endFlapping();
   if (!effects.lacksRoom) alarms.raiseDue(SENT_PER_ENVELOPE_MAX);

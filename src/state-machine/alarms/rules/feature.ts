@@ -67,7 +67,7 @@ export const ALARMS = {
   dueNeedsRoom: true,
   expire: ({ alarms }) => alarms.advance(),
   settle: sendAlarms,
-  leaderChanged: ({ alarms }) => alarms.deafened(),
+  leaderChanged: ({ alarms }) => alarms.noteOutage(),
   queries: ({ alarms }): AlarmQueries => ({ alarms }),
   metrics(metrics, view) {
     const gauge = (name: string, help: string, read: (rule: AlarmRule) => number): void =>

@@ -138,13 +138,13 @@ export const SESSIONS = {
       apply: applyAdmitEdge,
     },
   },
-  stored: ["origins", "sessions", "lastWords", "nodes"],
+  stored: ["origins", "sessions", "endedConnections", "nodes"],
   loader: (state, loading) => new SessionLoader(state, loading),
-  memoryBytes: ({ sessions, passes, lastWords }) =>
-    sessions.memoryBytes + passes.memoryBytes + lastWords.memoryBytes,
+  memoryBytes: ({ sessions, passes, endedConnections }) =>
+    sessions.memoryBytes + passes.memoryBytes + endedConnections.memoryBytes,
   outsideBytes: ({ sessions }) => sessions.willBytes,
   nextDueMs: ({ sessions }) => sessions.nextDueMs(),
-  expire: ({ lastWords, timeMs }) => lastWords.expire(timeMs),
+  expire: ({ endedConnections, timeMs }) => endedConnections.expire(timeMs),
   runDue: settleDue,
   queries: ({ sessions, wills, nodes, origins }): SessionQueries => ({
     sessions,

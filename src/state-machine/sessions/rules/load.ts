@@ -2,7 +2,7 @@ import type { Loader, Loading } from "../../feature.js";
 import { corrupt, type Meta, numberOf, type StateRecord } from "../../records/records.js";
 import type { State } from "../../state.js";
 import { sessionCost, subscriptionsCost, willCost } from "../costs.js";
-import { LAST_WORDS_PREFIX } from "../last-words.js";
+import { ENDED_CONNECTIONS_PREFIX } from "../ended-connections.js";
 import { NODE_PREFIX, ORIGIN_PREFIX } from "../nodes.js";
 import {
   decodeNode,
@@ -28,10 +28,10 @@ export class SessionLoader implements Loader {
 
   take(record: StateRecord): boolean {
     const { key, value } = record;
-    const { lastWords, nodes, origins } = this.#state;
+    const { endedConnections, nodes, origins } = this.#state;
     if (key.startsWith("s/")) this.#takeSession(decodeSession(numberOf("s", key), value));
     else if (key.startsWith("p/")) this.#progress.set(numberOf("p", key), decodeProgress(value));
-    else if (key.startsWith(LAST_WORDS_PREFIX)) lastWords.load(record);
+    else if (key.startsWith(ENDED_CONNECTIONS_PREFIX)) endedConnections.load(record);
     else if (key.startsWith(NODE_PREFIX)) nodes.load(key.slice(NODE_PREFIX.length), decodeNode(value));
     else if (key.startsWith(ORIGIN_PREFIX))
       origins.load(key.slice(ORIGIN_PREFIX.length), decodeOrigin(value));

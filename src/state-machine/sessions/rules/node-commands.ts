@@ -27,7 +27,7 @@ export function applyNodeDown(state: State, command: NodeDownCommand, effects: E
   const sessions = sessionsOf(node);
   for (const session of sessions) displace(state, session, "node_down", effects);
   loseConnections(state, sessions, effects);
-  state.alarms.disturbed();
+  state.alarms.beginGrace();
   if (state.presences.releaseAll(command.node, state.timeMs) || hasPulls(state, command.node))
     effects.atEnd({ kind: "holds-released", of: node.owner });
   if (isEdge(command.node)) {
@@ -65,7 +65,7 @@ function endProcess(state: State, node: NodeState, effects: EffectList): void {
   for (const session of sessions) state.presences.noteClient(session, "node_down");
   loseConnections(state, sessions, effects);
   state.presences.releaseAll(node.owner.node, state.timeMs);
-  state.alarms.disturbed();
+  state.alarms.beginGrace();
 }
 
 /** Sorted by session number, because the order of connecting is not part of the state. */

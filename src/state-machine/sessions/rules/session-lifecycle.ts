@@ -69,7 +69,7 @@ export function displace(
   if (owner === null) return;
   state.presences.noteClient(session, DEPARTURES[reason]);
   if (state.behaviour >= DEADLINES_SINCE && reason !== "revoked")
-    state.lastWords.displaced(session, state.timeMs);
+    state.endedConnections.displaced(session, state.timeMs);
   effects.displaced({ session: number, epoch, clientId, owner, reason });
 }
 
@@ -140,7 +140,7 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
     state.wills.dropped += 1;
     return;
   }
-  state.lastWords.willPublished(session, will.topic);
+  state.endedConnections.willPublished(session, will.topic);
 }
 
 /** One small command, such as the start of a node, can make every will due. None overtakes another that waits. */

@@ -48,15 +48,18 @@ export function isOfSession({ publisher }: Pick<PublishCommand, "publisher">): b
 }
 
 /** Keeps a client's publishes in order across its connections. False for one that comes too late; see last-words.ts. */
-export function takesTurn({ sessions, lastWords }: State, command: Omit<PublishCommand, "kind">): boolean {
+export function takesTurn(
+  { sessions, endedConnections }: State,
+  command: Omit<PublishCommand, "kind">,
+): boolean {
   const { publisher, receipt, topic } = command;
   const epoch = receipt === null ? command.epoch : receipt.epoch;
   if (epoch === undefined) return true;
   const session = sessions.byNumber(publisher);
   const isConnected = session?.epoch === epoch && session.owner !== null;
-  const speaker = isConnected ? session : lastWords.speaker(publisher, epoch, topic);
+  const speaker = isConnected ? session : endedConnections.speaker(publisher, epoch, topic);
   if (speaker === undefined) return false;
-  lastWords.spoke(speaker);
+  endedConnections.spoke(speaker);
   return true;
 }
 

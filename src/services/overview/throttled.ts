@@ -5,7 +5,7 @@ import type { Clock } from "../../base/runtime/clock.js";
 const CHEAP_MS = 50;
 
 /** Callers share a running `work`, and the result of a long one is reused for `factor` times its duration: by default it takes a fifth of the time at most. */
-export function rationed<Result>(
+export function throttled<Result>(
   clock: Clock,
   work: () => Promise<Result>,
   factor = 4,

@@ -3,7 +3,7 @@ import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
 
-export const LAST_WORDS_PREFIX = "l/";
+export const ENDED_CONNECTIONS_PREFIX = "l/";
 
 /** Longer than a node can hold a publish: it takes them for a few seconds after it is cut off, and each has a deadline. */
 const KEPT_MS = 20_000;
@@ -24,7 +24,7 @@ interface Ended extends Connection {
   willTopic: string;
 }
 
-export class LastWords {
+export class EndedConnections {
   readonly #byKey = new Map<string, Ended>();
   /** Oldest first. */
   readonly #byClient = new Map<string, readonly Ended[]>();
@@ -128,7 +128,7 @@ export class LastWords {
 }
 
 function keyOf(session: number, epoch: number): string {
-  return `${LAST_WORDS_PREFIX}${session}/${epoch}`;
+  return `${ENDED_CONNECTIONS_PREFIX}${session}/${epoch}`;
 }
 
 function compare(one: Connection, other: Connection): number {
