@@ -143,7 +143,7 @@ export class Front {
     this.#localSecret = localSecret;
     this.#sharing = sharing;
     this.#clusterSecret = clusterSecret;
-    this.#httpMetrics = metrics.edge("http");
+    this.#httpMetrics = metrics.protocol("http");
     this.listener = new HttpListener({
       ...config,
       port: config.httpPort,
@@ -179,7 +179,7 @@ export class Front {
       port: config.mqttPort,
       tls: tls && { service: tls, port: config.mqttsPort, allowsPlain: config.allowPlainMqtt },
       sharing: this.#sharing,
-      metrics: metrics.edge("mqtt"),
+      metrics: metrics.protocol("mqtt"),
       random: systemRandom,
       sys: { intervalMs: config.sysIntervalMs, version: version(), links: backing.sources.links },
     });

@@ -1,6 +1,6 @@
 /** The rules for a delay, its key and its schedule, which are the same in every protocol. */
 
-import { JangadaError } from "../base/errors.js";
+import { invalid } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
 import { isPrintable, utf8Bytes } from "../base/topic-names/topic-name.js";
 import { DAY_MS, readDuration, type Warn } from "../config/units.js";
@@ -15,8 +15,6 @@ export const EVERY_RULE = `${DELAY_RULE}, and at least 1s`;
 const EVERY_MS_MIN = 1_000;
 
 export type Timing = Pick<DelayCommand, "delayMs" | "atMs" | "schedule">;
-
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 /** `undefined` for a text that breaks `DELAY_RULE`. */
 export function delayMsOf(text: string, label: string, warn: Warn): number | undefined {

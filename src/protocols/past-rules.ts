@@ -1,6 +1,6 @@
 /** How HTTP and MQTT name a point in time, and where a reader of the past begins. */
 
-import { JangadaError } from "../base/errors.js";
+import { invalid } from "../base/errors.js";
 import { readDuration, type Warn } from "../config/units.js";
 import type { Broker } from "../replica/broker.js";
 import type { FilterSet } from "../topics/filter-set.js";
@@ -16,8 +16,7 @@ export const TIME_RULE = "a time with its zone, such as 2030-01-31T18:00:00Z, or
 export function timeOf(label: string, text: string, rule = TIME_RULE): number {
   if (/^\d{1,15}$/.test(text)) {
     if (Number(text) >= MILLISECONDS_MIN) return Number(text);
-    throw new JangadaError(
-      "invalid_request",
+    throw invalid(
       `${label} counts milliseconds since 1970, and this number looks like seconds: multiply it by 1000`,
     );
   }
@@ -26,7 +25,7 @@ export function timeOf(label: string, text: string, rule = TIME_RULE): number {
   const wholeMs = Date.parse(`${local}${zone.replace(" ", "+").toUpperCase()}`);
   // Date.parse takes the 30th of February for a day in March.
   if (Number.isNaN(wholeMs) || !new Date(`${local}Z`).toISOString().startsWith(local))
-    throw new JangadaError("invalid_request", `${label} is ${rule}`);
+    throw invalid(`${label} is ${rule}`);
   // Rounded up, so that nothing counts from before the time.
   return Math.max(0, wholeMs + Math.ceil(Number(fraction.padEnd(9, "0")) / 1e6));
 }
@@ -44,8 +43,7 @@ export const SINCE_RULE = `a duration with a unit, such as 30s, 10m or 1h30m, or
 export function sinceOf(text: string, label: string, warn: Warn, rule = SINCE_RULE): Past["since"] {
   if (text === "0") return { atMs: 0 };
   // Too short even for seconds since 1970, so it is meant as a duration.
-  if (/^\d{1,8}$/.test(text))
-    throw new JangadaError("invalid_request", `${label} needs a unit, such as ${text}s or ${text}m`);
+  if (/^\d{1,8}$/.test(text)) throw invalid(`${label} needs a unit, such as ${text}s or ${text}m`);
   const agoMs = readDuration(text, {}, (doubt) => warn(`${label} ${doubt}`));
   return agoMs === undefined ? { atMs: timeOf(label, text, rule) } : { agoMs };
 }

@@ -1,6 +1,6 @@
 /** The rules for a presence's topic, info and grace, which are the same in every protocol. */
 
-import { JangadaError } from "../base/errors.js";
+import { invalid, JangadaError } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
 import { isTopicName, utf8Bytes } from "../base/topic-names/topic-name.js";
 import { readDuration } from "../config/units.js";
@@ -15,7 +15,6 @@ export function presenceOf(
   { presence: topic, info, grace }: PresenceTexts,
   named: (name: keyof PresenceTexts) => string,
 ): PresenceRequest | null {
-  const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
   if (topic === undefined) {
     if (info === undefined && grace === undefined) return null;
     throw invalid(

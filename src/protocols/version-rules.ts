@@ -1,6 +1,6 @@
 /** Conditions and their versions, as HTTP and MQTT clients write them. */
 
-import { JangadaError } from "../base/errors.js";
+import { invalid } from "../base/errors.js";
 import type { Version, VersionCondition } from "../state-machine/command.js";
 
 /** A proxy that compresses an answer marks its ETag: nginx with `W/`, Apache and Caddy with the coding. People leave out the quotes. */
@@ -27,8 +27,7 @@ export function conditionOf(
 export function versionOf(text: string, field: string): Version {
   const version = versionIn(text);
   if (version !== null) return version;
-  throw new JangadaError(
-    "invalid_request",
+  throw invalid(
     `${field} is not a version such as 17-0-k3x9: send the id of the retained message, or its ETag, as it came`,
   );
 }

@@ -130,7 +130,7 @@ export async function startHttpHost(
     },
     broker,
     cluster,
-    metrics: metrics.edge("http"),
+    metrics: metrics.protocol("http"),
     logger,
     clock: systemClock,
     host: "127.0.0.1",

@@ -44,7 +44,7 @@ export interface ProtocolMetrics {
 type Labelled = Iterable<readonly [string, number]>;
 
 export interface Metrics {
-  edge(name: ProtocolName): ProtocolMetrics;
+  protocol(name: ProtocolName): ProtocolMetrics;
   /** Seconds from submit to applied, per command. */
   readonly publishSeconds: Timing;
   /** Seconds from commit on this node to hand-over to live subscribers, per flush. */
@@ -162,7 +162,7 @@ export function createMetrics(): Metrics {
   };
   const droppedTotals = { mqtt: 0, http: 0 };
   return {
-    edge: (protocol) => ({
+    protocol: (protocol) => ({
       messagesIn: perProtocol.messagesIn(protocol),
       bytesIn: perProtocol.bytesIn(protocol),
       messagesOut: perProtocol.messagesOut(protocol),

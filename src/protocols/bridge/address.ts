@@ -1,5 +1,5 @@
 /** The addresses of a bridge as users write them. No error here repeats an address, which may hold a password or a token. */
-import { JangadaError } from "../../base/errors.js";
+import { invalid } from "../../base/errors.js";
 import { MASK, URL_LENGTH_MAX } from "../webhook/destination.js";
 
 const BROKER_SCHEME = /^\s*(mqtts?|wss?):/i;
@@ -45,7 +45,7 @@ export function parseBrokerAddress(
   present: readonly string[] = [],
 ): BrokerAddress {
   const refuse = (detail: string): never => {
-    throw new JangadaError("invalid_request", `${field}: ${detail}`);
+    throw invalid(`${field}: ${detail}`);
   };
   const text = written.trim();
   const problem = problemOfAddress(text);

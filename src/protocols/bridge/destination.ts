@@ -1,6 +1,6 @@
 /** Makes a bridge's settings from the fields of a request, and shows them. No error here repeats an address or a secret. */
 import { randomBytes } from "node:crypto";
-import { JangadaError } from "../../base/errors.js";
+import { invalid, JangadaError } from "../../base/errors.js";
 import { isTopicName } from "../../base/topic-names/topic-name.js";
 import {
   type BridgeSettings,
@@ -64,7 +64,7 @@ export type GivenBridge = {
 } & { readonly to?: string | null | undefined; readonly maxRate?: number | null | undefined };
 
 function refuse(field: string, detail: string): never {
-  throw new JangadaError("invalid_request", `${field}: ${detail}`);
+  throw invalid(`${field}: ${detail}`);
 }
 
 /** Throws `invalid_request`. The topics are checked by `checkTopics`. */

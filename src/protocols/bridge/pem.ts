@@ -1,11 +1,10 @@
 /** Checks the certificates and the key of a bridge, and rewrites them as plain PEM. */
-import { ConfigError, JangadaError } from "../../base/errors.js";
+import { ConfigError, invalid } from "../../base/errors.js";
 import { certificatesIn, pairOf, type TlsFile } from "../../services/security/certificate-files.js";
 
 function fileOf(field: string, text: string): TlsFile {
   if (!text.includes("-----BEGIN "))
-    throw new JangadaError(
-      "invalid_request",
+    throw invalid(
       `${field}: must be the text of a PEM file (-----BEGIN ...), not its name or its bare base64`,
     );
   return { place: field, bytes: Buffer.from(text), keySetting: "`key`" };
@@ -15,7 +14,7 @@ function asRequest<Result>(read: () => Result): Result {
   try {
     return read();
   } catch (error) {
-    throw error instanceof ConfigError ? new JangadaError("invalid_request", error.message) : error;
+    throw error instanceof ConfigError ? invalid(error.message) : error;
   }
 }
 

@@ -1,6 +1,6 @@
 /** Checks that the filters, prefixes and mappings of a bridge give valid filters on both sides. */
 
-import { JangadaError } from "../../base/errors.js";
+import { invalid, JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { isTopicFilter } from "../../base/topic-names/topic-name.js";
 import type { BridgeSettings, Mapping } from "../../services/consumers/bridge/bridge-settings.js";
@@ -45,13 +45,9 @@ export function checkTopics(filters: readonly string[], topics: BridgeSettings):
     incomingFilters(topics).length,
   ];
   if (Math.max(...counts) === 0)
-    throw new JangadaError(
-      "invalid_request",
-      "filters: a bridge needs filters that go out, `in` for those that come in, or `mappings`",
-    );
+    throw invalid("filters: a bridge needs filters that go out, `in` for those that come in, or `mappings`");
   if (Math.max(...counts) > limits.consumerFiltersMax)
-    throw new JangadaError(
-      "invalid_request",
+    throw invalid(
       `mappings: a bridge has up to ${limits.consumerFiltersMax} filters each way; use wildcards, or a second bridge`,
     );
 }

@@ -1,6 +1,6 @@
 /** From a destination's host to the IP addresses that may be dialled. */
 import { isIP } from "node:net";
-import { JangadaError } from "../../base/errors.js";
+import { invalid } from "../../base/errors.js";
 import { type Clock, systemClock } from "../../base/runtime/clock.js";
 import { type Resolve, systemResolve } from "../../base/runtime/resolver.js";
 import { type AddressCheck, createGuard } from "./guard.js";
@@ -51,6 +51,5 @@ export async function checkDestination(url: string, parts: AddressParts, field =
     const cancel = parts.clock.after(CHECK_MS_MAX, () => settle(null));
     allowedAddresses(host, parts).then(settle, settle).finally(cancel);
   });
-  if (error instanceof RefusedAddress)
-    throw new JangadaError("invalid_request", `${field}: ${error.message}`);
+  if (error instanceof RefusedAddress) throw invalid(`${field}: ${error.message}`);
 }

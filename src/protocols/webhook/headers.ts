@@ -1,5 +1,5 @@
 /** The headers that an operator adds to a webhook's requests. Their values are secrets, so no error here repeats one. */
-import { JangadaError } from "../../base/errors.js";
+import { invalid, type JangadaError } from "../../base/errors.js";
 
 export type OwnHeaders = Readonly<Record<string, string>>;
 
@@ -15,7 +15,7 @@ const RESERVED =
   /^(host|content-(length|type|encoding)|transfer-encoding|connection|keep-alive|upgrade|expect|te|trailer|user-agent|accept|webhook-(id|timestamp|signature)|jangada-.*)$/i;
 
 export function invalidHeaders(detail: string): JangadaError {
-  return new JangadaError("invalid_request", `headers: ${detail}`);
+  return invalid(`headers: ${detail}`);
 }
 
 export function valueIn(headers: OwnHeaders, name: string): string | undefined {

@@ -2,10 +2,12 @@
  * Takes the payloads of deleted topics off a member's disk. The order matters: the next snapshot links the files of messages and copies
  * the state, and only a snapshot lets the log go. A step may be repeated, so after a crash the erasure simply begins again.
  */
+
 import * as z from "zod";
 import type { RaftNode } from "../../../cluster/node.js";
 import { asError } from "../../../common/errors.js";
 import { JangadaError } from "../../base/errors.js";
+import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import { askingMembers } from "../../replica/ask-members.js";

@@ -23,7 +23,7 @@ const SHARE = 0;
 type Reader = Session | BacklogCursor[];
 
 /** The sessions that need messages of one topic or filter. Optimised for a single session. */
-class Cursors {
+class SessionCursors {
   /** The lowest cursor of these sessions. */
   above: number;
   /** Its place in `BacklogRanks`; -1 if it keeps no bytes. */
@@ -63,9 +63,9 @@ export class NeededMessages {
   #wouldGo: ReadonlyMap<number, number> = new Map();
   /** The highest position that retention would remove. */
   #through = 0;
-  readonly #byTopic = new Map<number, Cursors>();
-  readonly #byWildcard = new Map<string, Cursors>();
-  readonly #trie = new TopicTrie<Cursors>();
+  readonly #byTopic = new Map<number, SessionCursors>();
+  readonly #byWildcard = new Map<string, SessionCursors>();
+  readonly #trie = new TopicTrie<SessionCursors>();
   /** Caches `above` by topic. */
   readonly #aboves = new Map<number, number>();
 
@@ -101,7 +101,7 @@ export class NeededMessages {
 
   /** How many sessions need something of these topics up to these positions. */
   sessionsThatLose(lost: ReadonlyMap<number, number>): number {
-    const through = new Map<Cursors, number>();
+    const through = new Map<SessionCursors, number>();
     for (const [topicId, position] of lost) {
       for (const cursors of this.#cursorsOf(topicId)) {
         through.set(cursors, Math.max(position, through.get(cursors) ?? 0));
@@ -118,7 +118,7 @@ export class NeededMessages {
   async rank({ topicIds, ends, bytes }: HeldTable): Promise<Float64Array> {
     const eachMatch = async (
       cells: Float64Array,
-      visit: (cursors: Cursors, spans: Float64Array) => void,
+      visit: (cursors: SessionCursors, spans: Float64Array) => void,
     ): Promise<void> => {
       for (const [at, topicId] of topicIds.entries()) {
         for (const cursors of this.#cursorsOf(topicId)) {
@@ -207,7 +207,7 @@ export class NeededMessages {
       present.add(session, above);
       return;
     }
-    const cursors = new Cursors(session, above);
+    const cursors = new SessionCursors(session, above);
     this.#byWildcard.set(filter, cursors);
     this.#trie.add(filter, cursors);
   }
@@ -216,11 +216,11 @@ export class NeededMessages {
     const topicId = this.#machine().topics.byName(name)?.id ?? 0;
     if ((this.#wouldGo.get(topicId) ?? 0) <= above) return;
     const present = this.#byTopic.get(topicId);
-    if (present === undefined) this.#byTopic.set(topicId, new Cursors(session, above));
+    if (present === undefined) this.#byTopic.set(topicId, new SessionCursors(session, above));
     else present.add(session, above);
   }
 
-  *#cursorsOf(topicId: number): Iterable<Cursors> {
+  *#cursorsOf(topicId: number): Iterable<SessionCursors> {
     const exact = this.#byTopic.get(topicId);
     if (exact !== undefined) yield exact;
     const topic = this.#machine().topics.byId(topicId);

@@ -60,7 +60,7 @@ async function refuseTwice(port: number): Promise<void> {
     clock: systemClock,
     connectionsMax: 10,
     sockets: new SocketBudget(10),
-    metrics: createMetrics().edge("http"),
+    metrics: createMetrics().protocol("http"),
     corsOrigins: [],
   });
   let asked = 0;

@@ -48,7 +48,7 @@ async function startingNode(): Promise<number> {
     clock: new ManualClock(),
     connectionsMax: 10,
     sockets: new SocketBudget(10),
-    metrics: createMetrics().edge("http"),
+    metrics: createMetrics().protocol("http"),
     corsOrigins: [],
   });
   onTestFinished(() => listener.abandon());

@@ -107,7 +107,7 @@ it("the history has an hour, each point with its own rate and latency", async ()
   const clock = new ManualClock();
   const history = new History({ metrics, clock, meters: new Meters(clock), clientCount: () => 3 });
   for (let step = 1; step <= 730; step += 1) {
-    metrics.edge("mqtt").messagesIn.inc(5 * step);
+    metrics.protocol("mqtt").messagesIn.inc(5 * step);
     metrics.publishSeconds.observe(step === 730 ? 0.15 : 0.001);
     clock.advance(STEP_MS);
     await history.step();

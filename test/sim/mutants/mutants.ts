@@ -197,7 +197,7 @@ const DISKS: readonly Mutant[] = [
     rule: "ARCHITECTURE: a checkpoint makes the messages durable, then commits",
     nodes: 1,
     edits: edit(`${STORE}/messages/segment-writer.js`, "await this.#catalog.active?.handle.file.sync();", ""),
-    shows: /were made durable|was made durable|does not check|no group begins|the segment is/,
+    shows: /were made durable|was made durable|does not check|no group begins|the segment is|are damaged/,
   },
   {
     name: "disks: a new segment of messages has no durable name",

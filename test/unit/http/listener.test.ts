@@ -12,7 +12,7 @@ it("half a minute for the head of a request", () => {
     clock: systemClock,
     connectionsMax: 1,
     sockets: new SocketBudget(1),
-    metrics: createMetrics().edge("http"),
+    metrics: createMetrics().protocol("http"),
     corsOrigins: [],
   });
   expect(server.headersTimeout).toBe(30_000);

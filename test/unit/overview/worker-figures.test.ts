@@ -80,7 +80,7 @@ it("metrics are summed, taken at their highest or left to the node, and labels s
     metrics.gauge("topics", "Topics", () => value);
     metrics.totals("wills", "Wills", "outcome", () => [["published", value]]);
     metrics.deliverySeconds.observe(value);
-    if (name !== "1") metrics.edge("mqtt").refused("kicked");
+    if (name !== "1") metrics.protocol("mqtt").refused("kicked");
     running.add(name);
     return new NodeMetrics(metrics, linksOf(name), clock);
   };

@@ -4,7 +4,7 @@ import { createMetrics } from "../../../src/base/runtime/metrics.js";
 
 it("an edge's totals are its own, and are the ones that are exposed", async () => {
   const metrics = createMetrics();
-  const [mqtt, http] = [metrics.edge("mqtt"), metrics.edge("http")];
+  const [mqtt, http] = [metrics.protocol("mqtt"), metrics.protocol("http")];
   mqtt.connections.inc();
   mqtt.connections.inc();
   mqtt.dropped("offline", 3);

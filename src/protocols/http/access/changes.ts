@@ -2,7 +2,7 @@
 
 import { problemOfChange } from "../../../base/access/check.js";
 import { type AccessChange, LIMIT_NAMES, type User } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 
 /** Quoted where it could be misread. It searches, because matching all of a name of megabytes overflows the stack. */
 function word(text: string): string {
@@ -56,8 +56,7 @@ export function assertValid(changes: readonly AccessChange[]): void {
   for (const change of changes) {
     const problem = problemOfChange(change);
     if (problem === null) continue;
-    throw new JangadaError(
-      "invalid_request",
+    throw invalid(
       changes.length > 1 ? `${problem} (${wordsOf(change).slice(0, WORDS_LENGTH_MAX)})` : problem,
     );
   }

@@ -10,7 +10,7 @@ import {
   type UserLimits,
 } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits as accessLimits } from "../../../base/limits/limits.js";
 import { checkIssuer, type IssuerSettings, withoutSecrets } from "../../../services/security/issuers.js";
 import { isPasswordHash } from "../../../services/security/passwords.js";
@@ -82,7 +82,6 @@ export type AccessDocument = z.output<typeof documentSchema>;
 /** The keys of all issuers are checked in one turn of the event loop. */
 const ISSUERS_MAX = 10_000;
 
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 const quoted = (name: string): string => JSON.stringify(name.slice(0, accessLimits.accessNameBytesMax));
 const nameOf = ({ name }: { readonly name: string }): string => name;
 const keyOfGrant = ({ to, filter, right }: AccessGrant): string => `${to}\0${filter}\0${right}`;

@@ -2,7 +2,7 @@
 import { expand, overlap } from "../../../base/access/filters.js";
 import { type AccessGrant, ADMINS, type Login, NO_LOGIN, type Right } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { bridgeOf, isTopicFilter, isTopicName } from "../../../base/topic-names/topic-name.js";
 import type { Gate } from "../../../services/security/gate.js";
 import { grantRows } from "./document.js";
@@ -45,10 +45,7 @@ export function explain(rules: AccessRules, gate: Gate, question: Question): Exp
   if (right === "write" && !isTopicName(topic)) throw new JangadaError("invalid_topic");
   if (!isTopicFilter(topic)) throw new JangadaError("invalid_filter");
   if (user.startsWith("@"))
-    throw new JangadaError(
-      "invalid_request",
-      "ask about a user, not a group; leave the user out for a client without a login",
-    );
+    throw invalid("ask about a user, not a group; leave the user out for a client without a login");
   if (gate.isOpen)
     return { allowed: true, reason: "the node is open until the first user is added", grants: [] };
   if (rules.user(user)?.blocked === true) return { allowed: false, reason: `${user} is blocked`, grants: [] };

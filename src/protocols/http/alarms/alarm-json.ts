@@ -1,6 +1,6 @@
 /** Alarm rules as requests write them and as answers show them. */
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { formatDurationMs, readDuration } from "../../../config/units.js";
 import type { Broker } from "../../../replica/broker.js";
 import { jsonValueOf } from "../../../state-machine/alarms/alarm-message.js";
@@ -31,8 +31,6 @@ export const alarmBody = z
       .describe("Only messages that meet all of these count."),
   })
   .meta({ id: "AlarmSettings" });
-
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 /** Throws `invalid_request`. */
 export function durationMsOf(field: string, written: string): number {

@@ -3,7 +3,7 @@ import * as z from "zod";
 import { isGroupName, isUserName } from "../../../base/access/check.js";
 import { overlap } from "../../../base/access/filters.js";
 import type { AccessRules } from "../../../base/access/rules.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Broker } from "../../../replica/broker.js";
 import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.js";
@@ -208,10 +208,6 @@ type Course = Pick<ConsumerSettings, "destination" | "filters"> & Pick<Settled, 
 
 const ONLY_WEBHOOKS = "headers: only a webhook has them, whose `to` begins with http:// or https://";
 
-function invalid(detail: string): JangadaError {
-  return new JangadaError("invalid_request", detail);
-}
-
 function asBridge(name: string, before: ConsumerSettings, given: Given): Course {
   if (given.order === "topic")
     throw invalid("order: a bridge keeps the order of all its messages; leave it out");
@@ -260,11 +256,7 @@ function destinationOf(before: string, given: Given): { destination: string; sec
     );
   if (headers) throw invalid(ONLY_WEBHOOKS);
   if (isSet(maxRate)) throw invalid("maxRate: it needs `to`, since workers pull at their own pace");
-  if (body === "payload")
-    throw new JangadaError(
-      "invalid_request",
-      'body: "payload" needs `to`, since a pull always gives records',
-    );
+  if (body === "payload") throw invalid('body: "payload" needs `to`, since a pull always gives records');
   return { destination: "", secret: null };
 }
 

@@ -1,6 +1,6 @@
 /** The settings that decide when a message becomes a dead letter: their schemas, and how a request changes them. */
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { ConsumerSettings } from "../../../state-machine/command.js";
 import { DEFAULT_RETRIES } from "../../../state-machine/consumers/consumer-view.js";
@@ -61,8 +61,7 @@ export function retriesOf(
   const giveUpMs =
     giveUpSeconds === undefined ? before.giveUpMs : millisecondsOf(giveUpSeconds ?? GIVE_UP_SECONDS);
   if (way === "pulled" && typeof giveUpSeconds === "number" && giveUpSeconds !== GIVE_UP_SECONDS)
-    throw new JangadaError(
-      "invalid_request",
+    throw invalid(
       "giveUpSeconds: it needs `to`, since every failure of a worker counts; set maxAttempts instead",
     );
   const backoffMs =

@@ -1,6 +1,6 @@
 /** The parameter `before`, with which history and series end in the past. */
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import type { Warn } from "../../../config/units.js";
 import type { Broker } from "../../../replica/broker.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
@@ -39,8 +39,7 @@ export function endOf(broker: Broker, text: string | undefined, past: Past | nul
   const nowMs = broker.dateMs();
   const beforeMs = timeMsOf(sinceOf(text, "?before=", warn, BEFORE_RULE), nowMs);
   if (past !== null && timeMsOf(past.since, nowMs) > beforeMs)
-    throw new JangadaError(
-      "invalid_request",
+    throw invalid(
       "?before= is earlier than ?since=: a range runs from since to before, as in since=2h&before=1h",
     );
   return { ...open, text: String(beforeMs), beforeMs };

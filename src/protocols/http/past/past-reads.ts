@@ -3,7 +3,7 @@
  * time, so a turn of the event loop has a step of one reader and not of all.
  */
 import type { ServerResponse } from "node:http";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Broker } from "../../../replica/broker.js";
@@ -64,5 +64,5 @@ export class PastReads {
 
 /** Ends the work for a client that has left. */
 export function assertWanted(response: { readonly destroyed: boolean }): void {
-  if (response.destroyed) throw new JangadaError("invalid_request", "the client left before the answer");
+  if (response.destroyed) throw invalid("the client left before the answer");
 }

@@ -1,6 +1,6 @@
 /** What a request for a series asks, apart from its topics and fields. */
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import {
   CONDITION_RULE,
   type Condition,
@@ -71,8 +71,6 @@ export interface Asked {
   readonly local: LocalTime;
   readonly selection: Omit<Selection, "path">;
 }
-
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 /** Throws `invalid_request`. */
 export function askedOf(query: ValuesOf<typeof seriesQuery>, warn: Warn): Asked {

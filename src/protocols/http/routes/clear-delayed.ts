@@ -4,7 +4,7 @@ import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { ANONYMOUS, type Login } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { filterMatches, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
 import { assertMet, refusal } from "../access/requirement.js";
@@ -122,10 +122,7 @@ export const clearDelayedRoute: Route = route({
 /** A forgotten parameter would cancel everything. */
 function assertSelects({ url = "" }: IncomingMessage): void {
   if (!new Query(url).names().some((name) => name === "topic" || name === "user"))
-    throw new JangadaError(
-      "invalid_request",
-      "this route needs ?topic=FILTER, ?user=NAME or both; write # as %23",
-    );
+    throw invalid("this route needs ?topic=FILTER, ?user=NAME or both; write # as %23");
 }
 
 async function cancelAll(

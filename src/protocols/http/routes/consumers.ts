@@ -1,7 +1,7 @@
 /** /consumers: lists, makes, changes and removes consumers. The routes of workers are in pull.ts. */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { PutConsumerCommand } from "../../../state-machine/command.js";
 import { type Consumer, isBridge } from "../../../state-machine/consumers/consumer-view.js";
@@ -296,15 +296,9 @@ export const consumerRoutes: readonly Route[] = [
       const made = await change(context, request, name, (before) => {
         const { settings } = existing(before, name);
         if (settings.destination === "")
-          throw new JangadaError(
-            "invalid_request",
-            "workers pull this consumer, so it has no secret: only a consumer with `to` has one",
-          );
+          throw invalid("workers pull this consumer, so it has no secret: only a consumer with `to` has one");
         if (isBridge(settings.destination))
-          throw new JangadaError(
-            "invalid_request",
-            "a bridge signs nothing; to change its login, set `password`, or `cert` and `key`",
-          );
+          throw invalid("a bridge signs nothing; to change its login, set `password`, or `cert` and `key`");
         const { destination, secret } = rotateSecret(
           settings.destination,
           millisecondsOf(graceSeconds),

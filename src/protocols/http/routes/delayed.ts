@@ -3,7 +3,7 @@
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Login } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { isTopicName } from "../../../base/topic-names/topic-name.js";
 import { Leaders } from "../../../services/overview/leaders.js";
 import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.js";
@@ -146,7 +146,7 @@ export const delayedRoutes: readonly Route[] = [
     errors: ["invalid_topic", "not_authorized", "delayed_not_found", "upgrade_pending", ...WRITE_ERRORS],
     async handle({ query: { topic, key }, request }, context) {
       if (!isTopicName(topic)) throw new JangadaError("invalid_topic");
-      if (!isDelayKey(key)) throw new JangadaError("invalid_request", `?key= is ${KEY_RULE}`);
+      if (!isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);
       await context.guard.admit(request, (login) => {
         assertMet(context.gate, login, "write", topic);
         return submitted(context, { kind: "cancel-delay", topic, key }, login);

@@ -1,7 +1,7 @@
 /** Retention rules as requests write them and as answers show them. */
 
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { formatDurationMs, parseBytes, readDuration } from "../../../config/units.js";
 import type { TopicRetention } from "../../../services/retention/control.js";
 import type { RetentionRule } from "../../../state-machine/command.js";
@@ -28,8 +28,6 @@ export const ruleBody = z
     whenFull: whenFull.default("drop"),
   })
   .meta({ id: "RetentionLimits", description: "A limit that is left out or null does not apply." });
-
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 /** An age that could be meant otherwise is refused, since one that is too short removes messages for good. */
 function ageMsOf(age: string): number {

@@ -3,7 +3,7 @@
 import * as z from "zod";
 import { WHOLE } from "../../../../common/fields.js";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { FIELD_RULE, type FieldPath } from "../../../base/fields/syntax.js";
 import { limits, memoryBounds } from "../../../base/limits/limits.js";
 import { givenMemory } from "../../../base/runtime/given-memory.js";
@@ -91,8 +91,6 @@ const listQuery = {
   ...seriesQuery,
 };
 type AnyCall = Omit<Call<Record<never, never>, typeof seriesQuery>, "params" | "body">;
-
-const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
 function typeOf({ query: { format }, request }: AnyCall): string {
   if (format !== undefined) return format === "csv" ? CSV_TYPE : JSON_TYPE;

@@ -1,6 +1,6 @@
 /** POST /tickets: trades a login for the address of one stream, which a page of any site can open with `EventSource`. */
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { loginLimits } from "../../../base/limits/limits.js";
 import type { TicketScope } from "../../../services/security/tickets.js";
 import { TICKETS_SINCE } from "../../../state-machine/behaviour.js";
@@ -57,7 +57,7 @@ function scopeOf({ topics, presence }: z.output<typeof requestSchema>): TicketSc
     grace: presence?.grace?.toString(),
   };
   presenceOf(texts, (name) => (name === "presence" ? name : `presence.${name}`));
-  if (topics.length === 0 && !presence) throw new JangadaError("invalid_request", `topics: ${FILTERS}`);
+  if (topics.length === 0 && !presence) throw invalid(`topics: ${FILTERS}`);
   return { topics: [...new Set(topics)], ...texts };
 }
 

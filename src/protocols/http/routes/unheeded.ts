@@ -2,7 +2,7 @@
  * What narrows, guards or rehearses a change is obeyed or refused. A route obeys what it declares, and this refuses the rest:
  * `DELETE /topics/heat?before=30d` would otherwise delete the whole topic.
  */
-import { JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { isGuardName, isRehearsalName, versionIn } from "../../version-rules.js";
 import { isReading } from "../context.js";
 import { Query } from "../request/query.js";
@@ -30,7 +30,7 @@ const NO_BODY = /^\s*(?:\{\s*\}|null|""|)\s*$/;
 const NAME_LENGTH_MAX = 40;
 
 function refuse(cause: string, remedy: string): never {
-  throw new JangadaError("invalid_request", `${cause}, so nothing was changed: ${remedy}`);
+  throw invalid(`${cause}, so nothing was changed: ${remedy}`);
 }
 
 /** Throws `invalid_request`. `body` is that of a route that has read it. */

@@ -1,7 +1,7 @@
 /** /access/users: the users one by one. */
 import * as z from "zod";
 import type { User } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { generatePassword } from "../../../services/security/passwords.js";
 import { sortedGroups, wordsOf } from "../access/changes.js";
 import { blockedFlag, groupList, sortedBy } from "../access/document.js";
@@ -148,7 +148,7 @@ export const userRoutes: readonly Route[] = [
     async handle({ query: { name }, body, request }, context) {
       const { password, generatePassword = false, groups, blocked } = body;
       if (generatePassword && password !== undefined)
-        throw new JangadaError("invalid_request", "give either password or generatePassword");
+        throw invalid("give either password or generatePassword");
       const secret = generatePassword || password !== undefined ? await hashOf(context, password) : undefined;
       // The users of tokens have no record, and can be blocked all the same. On an open cluster a mistyped name would close it.
       if (blocked !== true || !context.broker.state.access.isClosed) userNamed(context, name);
@@ -158,7 +158,7 @@ export const userRoutes: readonly Route[] = [
         ...(blocked === undefined ? {} : { blocked }),
       };
       if (Object.keys(fields).length === 0)
-        throw new JangadaError("invalid_request", "give password, generatePassword, groups or blocked");
+        throw invalid("give password, generatePassword, groups or blocked");
       const { closed } = await commit(context, request, [{ op: "set-user", name, ...fields }]);
       return { ...userJson(userNamed(context, name)), password: secret?.password, closed };
     },

@@ -1,6 +1,6 @@
 /** /pins: the charts of a user's dashboard. They are the retained message of a topic that only this route writes. */
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
 import { PINS_SINCE } from "../../../state-machine/behaviour.js";
 import { NO_PROPERTIES } from "../../../state-machine/command.js";
@@ -48,8 +48,7 @@ export const pinRoutes: readonly Route[] = [
       if (login.user === "" && !context.gate.isOpen) throw refusal(login, "keep pins on the node");
       if (context.broker.state.behaviour < PINS_SINCE) throw new JangadaError("upgrade_pending");
       const payload = Buffer.from(JSON.stringify(body.pins));
-      if (payload.length > BYTES_MAX)
-        throw new JangadaError("invalid_request", `all pins together have at most ${BYTES_MAX} bytes`);
+      if (payload.length > BYTES_MAX) throw invalid(`all pins together have at most ${BYTES_MAX} bytes`);
       await withinRate(context, login, 1, payload.length);
       const message = { payload, contentType: "application/json", expiresAtMs: 0, properties: NO_PROPERTIES };
       await submitted(

@@ -4,7 +4,7 @@ import type { IncomingMessage } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
 import type { Login } from "../../../base/access/model.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Broker } from "../../../replica/broker.js";
 import type { TransactionCommand } from "../../../state-machine/command.js";
@@ -62,9 +62,7 @@ function assertPatch({ payloadBytesMax }: RouteContext, { headers }: IncomingMes
     if (typeof readPatch(body) !== "string" || headers["content-type"]?.toLowerCase().startsWith(PATCH_TYPE))
       return;
   } catch (error) {
-    throw error instanceof JsonFault
-      ? new JangadaError("invalid_request", `the patch ${error.message}`)
-      : error;
+    throw error instanceof JsonFault ? invalid(`the patch ${error.message}`) : error;
   }
   throw new JangadaError(
     "unsupported_media_type",
@@ -127,7 +125,7 @@ async function patch(
 ): Promise<unknown> {
   const { broker, gate } = context;
   const target = publishTargetOf(raw.url ?? "");
-  if (target.delay !== null) throw new JangadaError("invalid_request", "a patch cannot be delayed");
+  if (target.delay !== null) throw invalid("a patch cannot be delayed");
   const payload = Buffer.isBuffer(body) ? body : Buffer.alloc(0);
   const login = await loginOf(context, raw);
   // The whole result is stored and delivered, so that is what the patch costs.

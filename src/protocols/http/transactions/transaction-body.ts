@@ -3,7 +3,7 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { JangadaError } from "../../../base/errors.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isReplyTopic, isStoredName } from "../../../base/topic-names/topic-name.js";
 import type { Warn } from "../../../config/units.js";
@@ -114,7 +114,7 @@ export async function partsOf(
   for (const [nth, { topic, expires, expiresAt }] of (body.publish ?? []).entries()) {
     if (expiresAt === undefined || expires !== undefined) continue;
     const isLock = conditions.some((it) => "topic" in it && it.topic === topic && asksForAbsence(it));
-    if (isLock) throw new JangadaError("invalid_request", `publish[${nth}]: ${NO_EXPIRY}`);
+    if (isLock) throw invalid(`publish[${nth}]: ${NO_EXPIRY}`);
     warn(`publish[${nth}]: ${NO_EXPIRY}`);
   }
   return { conditions, writes, done: await each("done", body.done, jobOf) };
@@ -181,8 +181,7 @@ function writeOf(
   };
   const delay = delayIn(given, warn);
   if (delay === null) return immediateWrite(publish, expires ?? null);
-  if (isReplyTopic(topic))
-    throw new JangadaError("invalid_request", "a reply is sent at once: leave its delay or schedule out");
+  if (isReplyTopic(topic)) throw invalid("a reply is sent at once: leave its delay or schedule out");
   return { ...delayed(publish, expires ?? 0, delay, broker.dateMs()), idempotency: null };
 }
 
@@ -199,8 +198,7 @@ function delayIn(given: Readonly<Record<string, unknown>>, warn: Warn): Delay | 
     if (!(error instanceof JangadaError)) throw error;
     throw new JangadaError(error.code, withFieldNames(error.message));
   }
-  throw new JangadaError(
-    "invalid_request",
+  throw invalid(
     '"key" names a delayed message; to repeat a transaction safely, send the header Idempotency-Key',
   );
 }

@@ -6,7 +6,7 @@
 import type { Broker } from "../../../replica/broker.js";
 import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../../../services/overview/inquiry.js";
 import { sysQuestions as questions } from "../../../services/overview/report.js";
-import { rationed } from "../../../services/overview/throttled.js";
+import { throttled } from "../../../services/overview/throttled.js";
 import { WorkerTally } from "../../../services/overview/worker-tally.js";
 import type { SysBoardOptions, SysTopics } from "./sys-board.js";
 import { type Stored, SysFigures, type SysFiguresOptions } from "./sys-topics.js";
@@ -27,8 +27,8 @@ export function sysSourceOf(options: SysSourceOptions): Pick<SysBoardOptions, "s
   if (links === undefined) return alone;
   const workers = new WorkerTally({ links, clock, name: "figures-sys", read: async () => figures.own() });
   // Callers share a question that is on its way.
-  const ofNode = rationed(clock, () => workers.addTo(figures.own()), 0);
-  const storedHere = rationed(clock, async () => broker.topics.figures());
+  const ofNode = throttled(clock, () => workers.addTo(figures.own()), 0);
+  const storedHere = throttled(clock, async () => broker.topics.figures());
   const nodeTopics = new Inquiry<undefined, SysTopics>(links, questions.topics, async () => {
     const [counts, node] = await Promise.all([ofNode(), storedHere()]);
     return figures.topics(counts, node, node);

@@ -47,7 +47,7 @@ export function isOfSession({ publisher }: Pick<PublishCommand, "publisher">): b
   return publisher !== 0;
 }
 
-/** Keeps a client's publishes in order across its connections. False for one that comes too late; see last-words.ts. */
+/** Keeps a client's publishes in order across its connections. False for one that comes too late; see ended-connections.ts. */
 export function takesTurn(
   { sessions, endedConnections }: State,
   command: Omit<PublishCommand, "kind">,
