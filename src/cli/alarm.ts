@@ -1,14 +1,13 @@
 /** `jangada alarm`: the rules that tell when a topic falls silent or has a wrong value. */
-import { type Alarm, type AlarmRule, Alarms, type AlarmTopic } from "../../clients/js/src/alarms.js";
+
+import type { Alarm, AlarmRule, Alarms, AlarmTopic } from "../../clients/js/src/alarms.js";
 import { formatSpan, quoted } from "../../common/format.js";
 import { ConfigError } from "../base/errors.js";
 import { printable, toggle } from "../config/kinds.js";
-import { jsonOption, report } from "./access/api.js";
-import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "./base/command.js";
-import { counted, note, oneLine, print, table } from "./base/output.js";
-import { askedVerb, type Verbs } from "./base/verbs.js";
-import { explained } from "./consumers/api.js";
-import { askAt } from "./remote/http.js";
+import { type CliCommand, type Given, jsonOption, repeatable } from "./base/command.js";
+import { counted, note, noteWarning, print, report, table } from "./base/output.js";
+import { verbCommand } from "./base/verbs.js";
+import { clientOf } from "./remote/api.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
 
 const options = {
@@ -39,32 +38,23 @@ const options = {
 
 type AlarmOptions = Given<typeof options>;
 
-const verbs: Verbs<AlarmOptions, Alarms> = {
-  command: "alarm",
-  words: new Map([
-    ["set", { takes: ["ALARM", "FILTER"], run: set }],
-    ["ls", { takes: ["[ALARM]"], run: list }],
-    ["rm", { takes: ["ALARM"], run: remove }],
-    ["mute", { takes: ["ALARM"], run: mute }],
-    ["forget", { takes: ["ALARM", "TOPIC"], run: forget }],
-  ]),
-  onlyWith: {
-    silent: ["set"],
-    when: ["set"],
-    for: ["set", "mute"],
-    until: ["set"],
-    where: ["set"],
-    "dry-run": ["set"],
-  },
-};
-
-export const alarm: CliCommand = {
+export const alarm: CliCommand = verbCommand({
   name: "alarm",
   usage: "alarm set|ls|rm|mute|forget [ALARM]",
   summary: "be told of a silent topic or a wrong value",
   options,
-  verbs,
-  details: () => `Subcommands:
+  verbs: {
+    set: {
+      takes: ["ALARM", "FILTER"],
+      flags: ["silent", "when", "for", "until", "where", "dry-run"],
+      run: set,
+    },
+    ls: { takes: ["[ALARM]"], run: list },
+    rm: { takes: ["ALARM"], run: remove },
+    mute: { takes: ["ALARM"], flags: ["for"], run: mute },
+    forget: { takes: ["ALARM", "TOPIC"], run: forget },
+  },
+  help: `Subcommands:
   alarm set ALARM FILTER    add a rule for each topic of the filter, or replace it whole
   alarm ls [ALARM]          list the rules, and the topics that are raised or cannot be read
   alarm rm ALARM            remove a rule, and clear its alarms
@@ -75,34 +65,27 @@ Raising and clearing each publish one message to $alarms/ALARM/TOPIC. Follow the
 jangada sub '$alarms/#', or pass them on with a webhook: jangada consumer add --help.
 
   jangada alarm set quiet 'zigbee2mqtt/+' --silent 2h
-  jangada alarm set freezer 'shops/+/freezer' --when 'temperature > -15' --for 10m
-
-${optionsHelp(options)}`,
-  async run(argv) {
-    const { options: given, positionals } = readArguments(argv, options, [
-      [["if", "above", "below", "threshold"], "did you mean --when, as in --when 'temperature > 8'?"],
-      [["timeout", "absent", "quiet"], "did you mean --silent?"],
-      [
-        ["to", "notify", "webhook"],
-        "a webhook carries alarms on: jangada consumer add NAME '$alarms/#' --to URL --body payload",
-      ],
-    ]);
-    const { verb, args } = askedVerb(verbs, positionals, given);
-    if (verb.run === set && (given.silent ?? given.when) === undefined)
+  jangada alarm set freezer 'shops/+/freezer' --when 'temperature > -15' --for 10m`,
+  advice: [
+    [["if", "above", "below", "threshold"], "did you mean --when, as in --when 'temperature > 8'?"],
+    [["timeout", "absent", "quiet"], "did you mean --silent?"],
+    [
+      ["to", "notify", "webhook"],
+      "a webhook carries alarms on: jangada consumer add NAME '$alarms/#' --to URL --body payload",
+    ],
+  ],
+  check(verb, _args, given) {
+    if (verb === "set" && (given.silent ?? given.when) === undefined)
       throw new ConfigError("alarm set needs --silent or --when");
     if ([given.when, given.until].some((condition) => condition !== undefined && !/[<=>]/.test(condition)))
       throw new ConfigError(
         "a condition needs a comparison, in quotes so that the shell leaves it alone: --when 'temperature > -15'",
       );
-    if (verb.run === mute && given.for === undefined)
+    if (verb === "mute" && given.for === undefined)
       throw new ConfigError("alarm mute needs --for, such as --for 8h");
-    const base = await logIn(given);
-    await verb.run(new Alarms((asked) => askAt(base, asked)), args, given).catch((failure: unknown) => {
-      throw explained(failure, base, "alarms");
-    });
-    return 0;
   },
-};
+  target: async (given) => clientOf(await logIn(given)).alarms,
+});
 
 /** As the arguments of `alarm set` after the name, so that a replaced rule can be put back. */
 function ruleWords({ filter, silent, when, for: lasting, until, where }: AlarmRule): string {
@@ -136,7 +119,7 @@ async function set(
     ...raisedTopics.map((topic) => ["raised", topic]),
     ...(raised > raisedTopics.length ? [`and ${raised - raisedTopics.length} more`] : []),
   ]);
-  for (const warning of warnings) note(`warning: ${oneLine(warning)}`);
+  for (const warning of warnings) noteWarning(warning);
 }
 
 const ruleRow = (rule: Alarm): string[] => [

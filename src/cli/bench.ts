@@ -2,6 +2,8 @@
 
 import { Agent, request as send } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
+import { addressAt } from "../../clients/js/src/address.js";
+import type * as Wire from "../../clients/js/src/wire.js";
 import { formatNumber, formatSpan } from "../../common/format.js";
 import { ConfigError } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
@@ -11,7 +13,8 @@ import { type CliCommand, optionsHelp, readArguments } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";
 import { note, print } from "./base/output.js";
 import { ProgressLine } from "./base/progress.js";
-import { address, request, SILENCE_MS_MAX, topicPath } from "./remote/http.js";
+import { call } from "./remote/api.js";
+import { SILENCE_MS_MAX, topicPath } from "./remote/http.js";
 import { connectionFailure, problemOf, silenceOf } from "./remote/http-failure.js";
 import { isRefusal, type Proof, proofFor } from "./remote/identity.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
@@ -33,7 +36,7 @@ const options = {
 const DEFAULTS = { clients: 50, time: 5_000, size: 100 } as const;
 const TAG_LENGTH = 8;
 /** Short, so that a stopped node does not hold up the exit. */
-const CLOSING_MS_MAX = 5_000;
+const CLOSING = { answerMsMax: 5_000 } as const;
 /** Limits count by the second. */
 const LIMITED_WAIT_MS = 1_000;
 const BAR_WIDTH = 40;
@@ -61,12 +64,12 @@ ${optionsHelp(options)}`,
     let hasRun = false;
     try {
       const run = { ...DEFAULTS, ...given, signal: stopped.signal };
-      const measured = await measure(address(base, topicPath(topic, "/messages")), run);
-      const proof = run.signal.aborted ? UNCHECKED : await prove(address(base, path), measured.times.length);
+      const measured = await measure(addressAt(base, topicPath(topic, "/messages")), run);
+      const proof = run.signal.aborted ? UNCHECKED : await prove(base, path, measured.times.length);
       await print(report(run, measured, proof));
       hasRun = true;
     } finally {
-      await request(address(base, path), { method: "DELETE" }, CLOSING_MS_MAX).catch((failure: unknown) => {
+      await call(base, `DELETE ${path}`, {}, CLOSING).catch((failure: unknown) => {
         if (hasRun && isRefusal(failure)) note(`the topic ${topic} stays: only @admins delete topics`);
       });
     }
@@ -153,10 +156,9 @@ function publish({ url, headers: login }: Proof, payload: Buffer, agent: Agent):
 }
 
 /** Compares the topic's count with the answers. A user may have the right to write and not to read. */
-async function prove(topic: URL, acknowledged: number): Promise<string> {
+async function prove(base: URL, path: string, acknowledged: number): Promise<string> {
   try {
-    const { nextOffset } = JSON.parse(await request(topic, {}, CLOSING_MS_MAX)) as { nextOffset: number };
-    if (!Number.isInteger(nextOffset)) return UNCHECKED;
+    const { nextOffset } = await call<Wire.Topic>(base, `GET ${path}`, { nextOffset: "number" }, CLOSING);
     return nextOffset >= acknowledged ? "ok" : `LOST ${formatNumber(acknowledged - nextOffset)}`;
   } catch {
     return UNCHECKED;

@@ -1,5 +1,6 @@
 /** The list of commands and their help. Runs the command that the arguments name, and turns an error into one line and an exit code. */
 
+import { JangadaError } from "../../clients/js/src/errors.js";
 import { ConfigError, FatalError } from "../base/errors.js";
 import { version } from "../base/runtime/package.js";
 import { inColumns } from "../config/columns.js";
@@ -11,7 +12,6 @@ import { user } from "./access/user.js";
 import { alarm } from "./alarm.js";
 import { backup, recover, restore } from "./backup/commands.js";
 import type { CliCommand } from "./base/command.js";
-import { ClientFailure } from "./base/failure.js";
 import { note, noteFailure } from "./base/output.js";
 import { bench } from "./bench.js";
 import { certs } from "./certs/certs.js";
@@ -68,7 +68,7 @@ function failed(error: unknown): number {
     note(error.message);
     return 2;
   }
-  if (error instanceof ClientFailure) noteFailure(error);
+  if (error instanceof JangadaError) noteFailure(error);
   else if (error instanceof FatalError) note(`${error.code}: ${error.message}`);
   else note(`internal: ${error instanceof Error ? error.message.replaceAll("\n", " ") : String(error)}`);
   return 1;

@@ -1,4 +1,5 @@
 /** `jangada request`: publishes a request, and prints its reply. */
+
 import { isUtf8 } from "node:buffer";
 import { buffer } from "node:stream/consumers";
 import { publishOne } from "../../clients/js/src/publishing.js";
@@ -10,9 +11,8 @@ import { count, path, printable, seconds, text, toggle } from "../config/kinds.j
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";
 import { note, oneLine, print } from "./base/output.js";
-import { explained } from "./consumers/api.js";
 import { argumentAdvice, payloadOf, topicAndMessage } from "./pub/payload.js";
-import { address, open, SILENCE_MS_MAX, withRetryAfter } from "./remote/http.js";
+import { open, SILENCE_MS_MAX, withRetryAfter } from "./remote/http.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
 
 const options = {
@@ -67,7 +67,7 @@ ${optionsHelp(options)}`,
     const payload = await payloadOf("request", message, given.file);
     const reply = await replyTo(base, topic, payload, given).catch((failure: unknown) => {
       if (!(failure instanceof ClientFailure && mayBePublished(failure)) || failure.code === "no_reply")
-        throw explained(failure, base, "requests");
+        throw failure;
       throw new ClientFailure(
         failure.code,
         `${failure.message}; the request may have been carried out, so it was not repeated`,
@@ -90,10 +90,10 @@ async function replyTo(
 ): Promise<Reply> {
   const { timeout = REPLY_SECONDS, reply, match, client, qos, "content-type": contentType = "" } = given;
   const { method, headers = {} } = await publishOne(payload, { contentType });
-  const url = address(base, "topic/requests", { topic, timeout, reply, match, client, qos });
-  const { head, body } = await withRetryAfter(() =>
-    open(url, { method, headers, body: payload }, timeout * 1_000 + SILENCE_MS_MAX),
-  ).catch(orUnsupported("requests"));
+  const query = { topic, timeout, reply, match, client, qos };
+  const answerMsMax = timeout * 1_000 + SILENCE_MS_MAX;
+  const asked = { method, path: "topic/requests", query, headers, body: payload, answerMsMax };
+  const { head, body } = await withRetryAfter(() => open(base, asked)).catch(orUnsupported("requests"));
   return new Reply(new Uint8Array(await buffer(body)), (name) => head.headers[name]?.toString());
 }
 

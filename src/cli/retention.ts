@@ -1,25 +1,24 @@
 /** `jangada retention`: the rules that say how long the topics of a filter keep their messages. */
+
 import { createInterface } from "node:readline/promises";
 import * as z from "zod";
-import {
-  type ListedRule,
-  type RetentionInForce,
-  type RetentionRule,
-  RetentionRules,
-  type RuleChange,
+import type {
+  ListedRule,
+  RetentionInForce,
+  RetentionRule,
+  RuleChange,
 } from "../../clients/js/src/retention.js";
+import type * as Wire from "../../clients/js/src/wire.js";
 import { formatSpan, quoted } from "../../common/format.js";
 import { ConfigError } from "../base/errors.js";
 import { bytes, count, type Kind, oneOf, printable, toggle } from "../config/kinds.js";
 import { approximateBytes, formatBytes, formatDurationMs } from "../config/units.js";
 import { postponedText } from "../services/retention/rule-advice.js";
-import { call, jsonOption, report } from "./access/api.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
+import { type CliCommand, type Given, jsonOption } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";
-import { counted, note, oneLine, print, table } from "./base/output.js";
-import { askedVerb, type Verbs } from "./base/verbs.js";
-import { explained } from "./consumers/api.js";
-import { askAt } from "./remote/http.js";
+import { counted, note, noteWarning, oneLine, print, report, table } from "./base/output.js";
+import { verbCommand } from "./base/verbs.js";
+import { call, clientOf } from "./remote/api.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
 
 /** A budget of fewer bytes holds next to nothing, and these digits are the usual ones for MiB and GiB. */
@@ -55,39 +54,19 @@ const options = {
 
 type RetentionOptions = Given<typeof options>;
 
-interface Node {
-  readonly base: URL;
-  readonly rules: RetentionRules;
-}
-
-const CHANGES = ["set", "rm", "apply"];
-
-const verbs: Verbs<RetentionOptions, Node> = {
-  command: "retention",
-  words: new Map([
-    ["set", { takes: ["FILTER"], run: set }],
-    ["ls", { takes: [], run: list }],
-    ["rm", { takes: ["RULE"], run: remove }],
-    ["why", { takes: ["TOPIC"], run: why }],
-    ["apply", { takes: [], run: apply }],
-  ]),
-  onlyWith: {
-    age: ["set"],
-    bytes: ["set"],
-    last: ["set"],
-    "when-full": ["set"],
-    "dry-run": CHANGES,
-    yes: CHANGES,
-  },
-};
-
-export const retention: CliCommand = {
+export const retention: CliCommand = verbCommand({
   name: "retention",
   usage: "retention set|ls|rm|why|apply [FILTER]",
   summary: "set how long topics keep their messages",
   options,
-  verbs,
-  details: () => `Subcommands:
+  verbs: {
+    set: { takes: ["FILTER"], flags: ["age", "bytes", "last", "when-full", "dry-run", "yes"], run: set },
+    ls: { takes: [], run: list },
+    rm: { takes: ["RULE"], flags: ["dry-run", "yes"], run: remove },
+    why: { takes: ["TOPIC"], run: why },
+    apply: { takes: [], flags: ["dry-run", "yes"], run: apply },
+  },
+  help: `Subcommands:
   retention set FILTER   add the rule of a filter, or replace it whole
   retention ls           list the rules, with what each keeps and how far back it reaches
   retention rm RULE      remove a rule, which is named by its filter
@@ -99,27 +78,18 @@ A topic's own retention wins, then the most specific rule, then the node's limit
 rule leaves out does not apply. Both set and rm can remove messages for good. In a terminal they
 ask before they remove most of them; in a script, try --dry-run first.
 
-  jangada retention set 'dev/+/telemetry' --age 30d --bytes 20GiB
-
-${optionsHelp(options)}`,
-  async run(argv) {
-    const { options: given, positionals } = readArguments(argv, options, [
-      [["retention-age", "max-age", "ttl"], "did you mean --age?"],
-      [["retention-bytes", "max-bytes", "size"], "did you mean --bytes?"],
-      [["preview"], "did you mean --dry-run?"],
-    ]);
-    const { verb, args } = askedVerb(verbs, positionals, given);
-    if (verb.run === set && (given.age ?? given.bytes ?? given.last) === undefined)
+  jangada retention set 'dev/+/telemetry' --age 30d --bytes 20GiB`,
+  advice: [
+    [["retention-age", "max-age", "ttl"], "did you mean --age?"],
+    [["retention-bytes", "max-bytes", "size"], "did you mean --bytes?"],
+    [["preview"], "did you mean --dry-run?"],
+  ],
+  check(verb, _args, given) {
+    if (verb === "set" && (given.age ?? given.bytes ?? given.last) === undefined)
       throw new ConfigError("retention set needs --age, --bytes or --last");
-    const base = await logIn(given);
-    await verb
-      .run({ base, rules: new RetentionRules((asked) => askAt(base, asked)) }, args, given)
-      .catch((failure: unknown) => {
-        throw explained(failure, base, "retention rules");
-      });
-    return 0;
   },
-};
+  target: logIn,
+});
 
 /** As the arguments of `retention set`, so that a replaced rule can be put back. */
 function ruleWords({ filter, age, bytes, last, whenFull }: RetentionRule): string {
@@ -143,7 +113,7 @@ async function reportChange(given: RetentionOptions, change: RuleChange): Promis
     `this ${dryRun ? "would remove" : "removes"} ${removes.messages === 0 ? "no messages now" : lostWords(removes)}`,
   );
   await report(given, change, lines);
-  for (const warning of warnings) note(`warning: ${oneLine(warning)}`);
+  for (const warning of warnings) noteWarning(warning);
 }
 
 function lostWords({ messages, bytes, topics }: RuleChange["removes"]): string {
@@ -177,32 +147,24 @@ async function carryOut(
   await reportChange(given, await change({ dryRun: given["dry-run"] }));
 }
 
-function set({ rules }: Node, [filter = ""]: readonly string[], given: RetentionOptions): Promise<void> {
+function set(base: URL, [filter = ""]: readonly string[], given: RetentionOptions): Promise<void> {
   const { age, bytes, last, "when-full": whenFull } = given;
-  return carryOut(given, (how) => rules.set(filter, { age, bytes, last, whenFull }, how));
+  return carryOut(given, (how) => clientOf(base).retention.set(filter, { age, bytes, last, whenFull }, how));
 }
 
-function remove({ rules }: Node, [filter = ""]: readonly string[], given: RetentionOptions): Promise<void> {
-  return carryOut(given, (how) => rules.delete(filter, how));
+function remove(base: URL, [filter = ""]: readonly string[], given: RetentionOptions): Promise<void> {
+  return carryOut(given, (how) => clientOf(base).retention.delete(filter, how));
 }
 
-const postponed = z.looseObject({
-  members: z.array(
-    z.looseObject({
-      node: z.string(),
-      messages: z.number(),
-      bytes: z.number(),
-      leftMs: z.number(),
-      cause: z.string(),
-    }),
-  ),
-  unanswered: z.array(z.string()),
-});
-
-async function apply({ base }: Node, _args: readonly string[], given: RetentionOptions): Promise<void> {
-  const ask = (dryRun: boolean): Promise<z.infer<typeof postponed>> =>
-    call(base, "POST retention/apply", postponed, { query: { dryRun: String(dryRun) } });
-  const pending = ({ members }: z.infer<typeof postponed>): string[] =>
+async function apply(base: URL, _args: readonly string[], given: RetentionOptions): Promise<void> {
+  const ask = (dryRun: boolean): Promise<Wire.PostponedRemovals> =>
+    call(
+      base,
+      "POST retention/apply",
+      { members: "array", unanswered: "array" },
+      { query: { dryRun: String(dryRun) } },
+    );
+  const pending = ({ members }: Wire.PostponedRemovals): string[] =>
     members.map((member) => oneLine(postponedText(`Node ${member.node}`, member)));
   const asked = mayAsk(given) ? pending(await ask(true)) : [];
   if (asked.length > 0) await confirm([...asked, "Remove them now, for good?"].join("\n"));
@@ -231,8 +193,8 @@ const COLUMNS: Readonly<Record<string, (rule: ListedRule) => string | number | n
   filter: ({ filter }) => filter,
 };
 
-async function list({ rules }: Node, _args: readonly string[], given: RetentionOptions): Promise<void> {
-  const { rules: all, defaults } = await rules.list();
+async function list(base: URL, _args: readonly string[], given: RetentionOptions): Promise<void> {
+  const { rules: all, defaults } = await clientOf(base).retention.list();
   if (given.json === true) return print(all.map((rule) => `${JSON.stringify(rule)}\n`).join(""));
   const rows = all.map((rule) => Object.values(COLUMNS).map((cellOf) => String(cellOf(rule) ?? "-")));
   const limits = `${formatDurationMs(defaults.ageMs)}, and up to ${approximateBytes(defaults.bytes)} together`;
@@ -254,8 +216,8 @@ export function inForceLines(inForce: RetentionInForce): readonly string[] {
   ];
 }
 
-async function why({ rules }: Node, [topic = ""]: readonly string[], given: RetentionOptions): Promise<void> {
-  const reason = await rules.why(topic);
+async function why(base: URL, [topic = ""]: readonly string[], given: RetentionOptions): Promise<void> {
+  const reason = await clientOf(base).retention.why(topic);
   const others = reason.overridden.map((rule) => `less specific, so without effect: ${ruleWords(rule)}`);
   await report(given, reason, [...inForceLines(reason), ...others]);
 }

@@ -1,12 +1,12 @@
 /** `jangada ticket`: makes an address that streams some filters without any other login. */
+
 import { ticketBody } from "../../clients/js/src/tickets.js";
+import type * as Wire from "../../clients/js/src/wire.js";
 import { ConfigError } from "../base/errors.js";
 import { seconds } from "../config/kinds.js";
-import { jsonOption, report } from "./access/api.js";
-import { type CliCommand, optionsHelp, readArguments } from "./base/command.js";
-import { explained, withJson } from "./consumers/api.js";
-import { field } from "./pub/publisher.js";
-import { address, fieldsOf, jsonOf, request } from "./remote/http.js";
+import { type CliCommand, jsonOption, optionsHelp, readArguments, requireWith } from "./base/command.js";
+import { report } from "./base/output.js";
+import { call } from "./remote/api.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
 import { presenceFlags } from "./sub/presence-flags.js";
 
@@ -38,18 +38,10 @@ ${optionsHelp(options)}`,
       [["ttl", "expires-seconds"], "did you mean --expires?"],
     ]);
     if (filters.length === 0) throw new ConfigError("ticket needs a FILTER");
-    for (const flag of ["info", "grace"])
-      if (flag in given && !("presence" in given))
-        throw new ConfigError(`flag --${flag}: only with --presence`);
+    requireWith(given, ["info", "grace"], "presence");
     const body = ticketBody(filters, { ...given, expiresSeconds: given.expires });
-    const base = await logIn(given);
-    const answer = await request(address(base, "tickets"), withJson("POST", body)).catch(
-      (failure: unknown) => {
-        throw explained(failure, base, "tickets");
-      },
-    );
-    const made = fieldsOf(jsonOf(answer));
-    await report(given, made, [field(made, "url")]);
+    const made = await call<Wire.Ticket>(await logIn(given), "POST tickets", { url: "string" }, { body });
+    await report(given, made, [made.url]);
     return 0;
   },
 };

@@ -9,8 +9,8 @@ import { consumerPath } from "./pulling.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
 
-const CONSUMER = { name: "string", filters: "object", lag: "number" } as const;
-const JOB = { id: "string", topic: "string", attempts: "number" } as const;
+export const CONSUMER = { name: "string", filters: "object", lag: "number" } as const;
+export const JOB = { id: "string", topic: "string", attempts: "number" } as const;
 
 export class Consumers {
   readonly #send: Send;

@@ -1,7 +1,11 @@
 /** Validates the fields of an answer, so that a program does not meet `undefined` much later. */
 import { JangadaError } from "./errors.js";
 
-type Kind<Value> = Value extends string ? "string" : Value extends number ? "number" : "object" | "any";
+type Kind<Value> = Value extends string
+  ? "string"
+  : Value extends number
+    ? "number"
+    : (Value extends boolean ? "boolean" : "object" | "array") | "any";
 
 /** The type of each field; `any` for a field that may be null. */
 export type Shape<Result> = { readonly [Name in keyof Result]: Kind<Result[Name]> };
@@ -18,7 +22,9 @@ export function shaped<Result extends object>(
 function hasShape<Result extends object>(value: unknown, shape: Partial<Shape<Result>>): value is Result {
   if (typeof value !== "object" || value === null) return false;
   const fields: Readonly<Record<string, unknown>> = { ...value };
-  return Object.entries(shape).every(
-    ([name, kind]) => name in fields && (kind === "any" || typeof fields[name] === kind),
+  return Object.entries(shape).every(([name, kind]) =>
+    kind === "array"
+      ? Array.isArray(fields[name])
+      : name in fields && (kind === "any" || typeof fields[name] === kind),
   );
 }

@@ -2,6 +2,7 @@
  * The document of GET and PUT /access as a YAML file. The node checks its content. js-yaml builds values directly; the
  * parser of the settings keeps a syntax tree, which takes over fifty times the size of a file.
  */
+
 import yaml from "js-yaml";
 import { LIMIT_NAMES } from "../../base/access/model.js";
 import { documentEntriesMax, limits, VALUES_PER_ENTRY } from "../../base/limits/limits.js";
@@ -11,7 +12,6 @@ import { switchOf } from "../../config/kinds.js";
 import { parseBytes } from "../../config/units.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
-import type { Fields } from "../remote/http.js";
 
 const HEADER =
   "# Users and rights of a Jangada cluster. `jangada access apply FILE` also removes what is not listed here.\n";
@@ -26,7 +26,7 @@ function isDefault(value: unknown): boolean {
 }
 
 /** One line for each user, grant and limit, so that a diff shows whole rules. */
-export function accessFile(parts: Readonly<Record<string, readonly Fields[]>>): string {
+export function accessFile(parts: Readonly<Record<string, readonly object[]>>): string {
   const texts = Object.entries(parts).map(([part, rows]) => {
     const short = rows.map((row) =>
       Object.fromEntries(Object.entries(row).filter(([, value]) => !isDefault(value))),
@@ -186,7 +186,7 @@ export function parseAccessFile(text: string, file: string): ParsedFile {
   };
   const curly: object[] = [];
   const body = typed(root, valuesMax, refuse, curly);
-  const doubt =
+  const warning =
     'curly quotes are read as a part of the value; YAML and JSON have straight ones, as in "@devices"';
-  return { body, warnings: curly.map((entry) => placed(doubt, lines.get(entry))), located };
+  return { body, warnings: curly.map((entry) => placed(warning, lines.get(entry))), located };
 }

@@ -1,14 +1,16 @@
 /** `jangada access`: explains a decision, and reads and writes all rules at once. */
-import type * as z from "zod";
+
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { ANONYMOUS, EVERYONE } from "../../base/access/model.js";
 import { ConfigError } from "../../base/errors.js";
 import { path, text, toggle } from "../../config/kinds.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import { type CliCommand, type Given, jsonOption } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
-import { counted, note, oneLine, print } from "../base/output.js";
-import { askedVerb, type Verbs } from "../base/verbs.js";
+import { counted, note, noteWarning, oneLine, print, report } from "../base/output.js";
+import { verbCommand } from "../base/verbs.js";
+import { call, clientOf } from "../remote/api.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
-import { ANSWERS, call, grantWords, jsonOption, report } from "./api.js";
+import { grantWords, importAccess, offerText } from "./api.js";
 import { fileText } from "./given-input.js";
 import { groupOf, listOf, rightsOf } from "./names.js";
 import { noteClosed, ofOpenNode, ofStoppedDelays, warn } from "./warnings.js";
@@ -30,32 +32,18 @@ const options = {
 
 type AccessOptions = Given<typeof options>;
 
-const verbs: Verbs<AccessOptions> = {
-  command: "access",
-  words: new Map([
-    ["why", { takes: ["USER", "read|write", "TOPIC"], run: why }],
-    ["export", { takes: [], run: copyOut }],
-    ["apply", { takes: ["FILE"], run: apply }],
-    ["import", { takes: [], run: fromMosquitto }],
-  ]),
-  onlyWith: {
-    "client-id": ["why"],
-    groups: ["why"],
-    "no-hashes": ["export"],
-    "dry-run": ["apply", "import"],
-    passwords: ["import"],
-    acl: ["import"],
-    anonymous: ["import"],
-  },
-};
-
-export const access: CliCommand = {
+export const access: CliCommand = verbCommand({
   name: "access",
   usage: "access why|export|apply|import",
   summary: "explain, export and import the access rules",
   options,
-  verbs,
-  details: () => `Subcommands:
+  verbs: {
+    why: { takes: ["USER", "read|write", "TOPIC"], flags: ["client-id", "groups"], run: why },
+    export: { takes: [], flags: ["no-hashes"], run: copyOut },
+    apply: { takes: ["FILE"], flags: ["dry-run"], run: apply },
+    import: { takes: [], flags: ["dry-run", "passwords", "acl", "anonymous"], run: fromMosquitto },
+  },
+  help: `Subcommands:
   access why USER read|write TOPIC            explain why this is allowed or refused; give
                                               @anonymous as USER for a client without a login
   access export                               print all users, grants, limits and issuers as YAML
@@ -64,16 +52,9 @@ export const access: CliCommand = {
   access import --passwords FILE --acl FILE   add the users and rules of mosquitto's files
 
 apply and import make either all of their changes or none. import lists the lines that work
-differently in Jangada than in mosquitto, such as rules that a deny line restricts.
-
-${optionsHelp(options)}`,
-  async run(argv) {
-    const { options: given, positionals } = readArguments(argv, options);
-    const { verb, args } = askedVerb(verbs, positionals, given);
-    await verb.run(await logIn(given), args, given);
-    return 0;
-  },
-};
+differently in Jangada than in mosquitto, such as rules that a deny line restricts.`,
+  target: logIn,
+});
 
 async function why(
   base: URL,
@@ -86,7 +67,12 @@ async function why(
   const groups = given.groups && listOf(given.groups).map(groupOf).join(",");
   for (const right of rightsOf(rights)) {
     const query = { user, right, topic, clientId: given["client-id"], groups };
-    const answer = await call(base, "GET access/why", ANSWERS.why, { query });
+    const answer = await call<Wire.GrantReason>(
+      base,
+      "GET access/why",
+      { allowed: "boolean", grants: "array" },
+      { query },
+    );
     await report(given, answer, [
       `${answer.allowed ? "allowed" : "refused"}: ${answer.reason}`,
       ...answer.grants.map((grant) => `  ${answer.allowed ? "by" : "has"} ${grantWords(grant)}`),
@@ -95,8 +81,8 @@ async function why(
 }
 
 async function copyOut(base: URL, _args: readonly string[], given: AccessOptions): Promise<void> {
-  const parts = await call(base, "GET access", ANSWERS.document);
-  if (given["no-hashes"] === true) for (const row of parts["users"] ?? []) delete row["passwordHash"];
+  const parts = { ...(await clientOf(base).access.export()) };
+  if (given["no-hashes"] === true) parts.users = parts.users.map(({ passwordHash, ...user }) => user);
   // Loaded only here, so that other commands start without the YAML library.
   const { accessFile } = await import("./access-file.js");
   await print(given.json === true ? `${JSON.stringify(parts)}\n` : accessFile(parts));
@@ -110,8 +96,9 @@ async function apply(base: URL, [file = ""]: readonly string[], given: AccessOpt
   );
   await warn(warnings);
   const isDry = given["dry-run"] === true;
-  const query = { dryRun: isDry ? "true" : undefined };
-  const answer = await call(base, "PUT access", ANSWERS.applied, { query, body }).catch(
+  const asked = { query: { dryRun: isDry }, body };
+  const shape = { changes: "array", closed: "boolean" } as const;
+  const answer = await call<Wire.AccessChanges>(base, "PUT access", shape, asked).catch(
     (failure: unknown) => {
       const isOfFile = failure instanceof ClientFailure && failure.code === "invalid_request";
       throw isOfFile ? new ClientFailure(failure.code, located(failure.message)) : failure;
@@ -136,7 +123,7 @@ async function fromMosquitto(base: URL, _args: readonly string[], given: AccessO
     // In the body, which a node of an earlier release refuses. It would ignore a query, and import.
     dryRun: given["dry-run"] || undefined,
   };
-  const answer = await call(base, "POST access/import", ANSWERS.imported, { body });
+  const answer = await importAccess(base, body);
   await noteClosed(base, answer);
   await report(given, answer, [
     `${body.dryRun ? "would import" : "imported"} ${counted(answer.users, "user")} and ${counted(answer.grants, "grant")}`,
@@ -150,20 +137,10 @@ async function fromMosquitto(base: URL, _args: readonly string[], given: AccessO
   if (answer.users === 0) await warn(ofOpenNode(base));
 }
 
-function noteDifferences(
-  file: string,
-  { differences = [], differenceCount = 0 }: z.output<typeof ANSWERS.imported>,
-): void {
+function noteDifferences(file: string, { differences = [], differenceCount = 0 }: Wire.ImportedAccess): void {
   for (const { line, detail, offers } of differences) {
-    note(oneLine(`warning: ${file}, line ${line}: ${detail}`));
-    for (const { effect, to, rights, filter } of offers) {
-      const endOfFlags = to.startsWith("-") || filter.startsWith("-") ? "-- " : "";
-      note(
-        oneLine(
-          `  ${effect}: jangada grant ${endOfFlags}${grantWords({ to, right: rights.join(","), filter })}`,
-        ),
-      );
-    }
+    noteWarning(`${file}, line ${line}: ${detail}`);
+    for (const offer of offers) note(oneLine(`  ${offerText(offer)}`));
   }
   if (differenceCount > differences.length) note(`warning: and ${differenceCount - differences.length} more`);
 }

@@ -1,29 +1,25 @@
 /** `jangada grant` and `jangada revoke`. */
-import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
+
+import type { NewGrant } from "../../../clients/js/src/wire.js";
+import { type CliCommand, jsonOption, optionsHelp, readArguments } from "../base/command.js";
+import { report } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";
+import { clientOf } from "../remote/api.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
-import { ANSWERS, call, grantWords, jsonOption, report } from "./api.js";
+import { grantWords } from "./api.js";
 import { rightsOf } from "./names.js";
-import {
-  type GivenGrant,
-  ofFilter,
-  ofOpenNode,
-  ofRemainingGrants,
-  ofStoppedDelays,
-  ofUnknownName,
-  warn,
-} from "./warnings.js";
+import { ofFilter, ofOpenNode, ofRemainingGrants, ofStoppedDelays, ofUnknownName, warn } from "./warnings.js";
 
 const options = { json: jsonOption, ...nodeOptions };
 const takes = ["WHO", "read|write|read,write", "FILTER"];
 
-function grantOf(command: string, args: readonly string[]): GivenGrant {
+function grantOf(command: string, args: readonly string[]): NewGrant {
   checkCount(command, takes, args);
   const [to = "", rights = "", filter = ""] = args;
   return { to, rights: rightsOf(rights), filter };
 }
 
-function wordsOf(asked: GivenGrant): string {
+function wordsOf(asked: NewGrant): string {
   return grantWords({ ...asked, right: asked.rights.join(",") });
 }
 
@@ -50,7 +46,7 @@ ${optionsHelp(options)}`,
     const { options: given, positionals } = readArguments(argv, options);
     const asked = grantOf("grant", positionals);
     const base = await logIn(given);
-    const { warnings = [] } = await call(base, "POST access/grants", ANSWERS.grants, { body: asked });
+    const { warnings = [] } = await clientOf(base).grants.add(asked.to, asked.rights, asked.filter);
     await report(given, asked, [`granted ${wordsOf(asked)}`]);
     await warn(warnings, ofFilter(asked), ofOpenNode(base), ofUnknownName(base, asked.to));
     return 0;
@@ -72,9 +68,7 @@ ${optionsHelp(options)}`,
     const { options: given, positionals } = readArguments(argv, options);
     const asked = grantOf("revoke", positionals);
     const base = await logIn(given);
-    await call(base, "DELETE access/grants", ANSWERS.nothing, {
-      query: { ...asked, rights: asked.rights.join(",") },
-    });
+    await clientOf(base).grants.delete(asked.to, asked.rights, asked.filter);
     await report(given, asked, [`revoked ${wordsOf(asked)}`]);
     await warn(ofOpenNode(base), ofRemainingGrants(base, asked), ofStoppedDelays(base));
     return 0;

@@ -1,13 +1,14 @@
 /** `jangada issuer`: the services whose tokens (JWT) the cluster accepts. */
 
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { ConfigError, JangadaError } from "../../base/errors.js";
 import { path, printable } from "../../config/kinds.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import { type CliCommand, flagsOf, type Given, jsonOption } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
-import { oneLine } from "../base/output.js";
-import { askedVerb, type Verbs } from "../base/verbs.js";
+import { oneLine, report } from "../base/output.js";
+import { verbCommand } from "../base/verbs.js";
+import { call, clientOf } from "../remote/api.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
-import { ANSWERS, call, jsonOption, report } from "./api.js";
 import { fileBytes } from "./given-input.js";
 import { listOf } from "./names.js";
 import { noteClosed, ofStoppedDelays, warn } from "./warnings.js";
@@ -43,38 +44,25 @@ const options = { ...settings, json: jsonOption, ...nodeOptions };
 
 type IssuerOptions = Given<typeof options>;
 
-const verbs: Verbs<IssuerOptions> = {
-  command: "issuer",
-  words: new Map([
-    ["add", { takes: ["ISSUER"], run: add }],
-    ["ls", { takes: [], run: list }],
-    ["rm", { takes: ["ISSUER"], run: remove }],
-  ]),
-  onlyWith: Object.fromEntries(Object.keys(settings).map((flag) => [flag, ["add"]])),
-};
-
-export const issuer: CliCommand = {
+export const issuer: CliCommand = verbCommand({
   name: "issuer",
   usage: "issuer add|ls|rm [ISSUER]",
   summary: "accept the tokens (JWT) of a login service",
   options,
-  verbs,
-  details: () => `Subcommands:
+  verbs: {
+    add: { takes: ["ISSUER"], flags: flagsOf(settings), run: add },
+    ls: { takes: [], run: list },
+    rm: { takes: ["ISSUER"], run: remove },
+  },
+  help: `Subcommands:
   issuer add ISSUER   accept its tokens; needs --audience, --algorithms, and --keys or --jwks-url
   issuer ls           list the issuers
   issuer rm ISSUER    stop accepting its tokens
 
 ISSUER must equal the iss claim of the tokens. Adding an issuer again replaces its settings. Once
-the first issuer is added, clients must log in.
-
-${optionsHelp(options)}`,
-  async run(argv) {
-    const { options: given, positionals } = readArguments(argv, options);
-    const { verb, args } = askedVerb(verbs, positionals, given);
-    await verb.run(await logIn(given), args, given);
-    return 0;
-  },
-};
+the first issuer is added, clients must log in.`,
+  target: logIn,
+});
 
 /** Read here, so that the private part of a key never leaves this machine. */
 async function keysOf(file: string, algorithms: readonly string[]): Promise<unknown> {
@@ -104,20 +92,21 @@ async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptio
     groupsClaim: given["groups-claim"],
     userPrefix: given["user-prefix"],
   };
-  const answer = await call(base, "PUT access/issuers", ANSWERS.closed, { query: { name }, body });
+  const asked = { query: { name }, body };
+  const answer = await call<Wire.TrustedIssuer>(base, "PUT access/issuers", { closed: "boolean" }, asked);
   await noteClosed(base, answer);
   await report(given, { name, ...answer }, [`tokens of ${name} are accepted`]);
 }
 
 async function list(base: URL, _args: readonly string[], given: IssuerOptions): Promise<void> {
-  for (const row of (await call(base, "GET access/issuers", ANSWERS.issuers)).issuers) {
-    const keys = String(row["jwksUrl"] ?? (row["keys"] === undefined ? "shared secret" : "stored keys"));
+  for (const row of await clientOf(base).issuers.list()) {
+    const keys = row.jwksUrl ?? (row.keys === undefined ? "shared secret" : "stored keys");
     await report(given, row, [[row.name, row.audience, row.algorithms.join(","), keys]]);
   }
 }
 
 async function remove(base: URL, [name = ""]: readonly string[], given: IssuerOptions): Promise<void> {
-  await call(base, "DELETE access/issuers", ANSWERS.nothing, { query: { name } });
+  await clientOf(base).issuers.delete(name);
   await report(given, { name }, [`removed ${name}`]);
   await warn(ofStoppedDelays(base));
 }

@@ -1,25 +1,17 @@
 /** `jangada user`: users, their passwords, groups and limits. */
+
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { problemOfChange } from "../../base/access/check.js";
 import { ADMINS, LIMIT_NAMES, NO_LIMITS } from "../../base/access/model.js";
 import { ConfigError } from "../../base/errors.js";
 import { bytes, count, text, toggle } from "../../config/kinds.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import { type CliCommand, type Given, jsonOption } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
-import { note, oneLine } from "../base/output.js";
-import { askedVerb, type Verb, type Verbs } from "../base/verbs.js";
-import type { Fields } from "../remote/http.js";
+import { note, oneLine, report } from "../base/output.js";
+import { type Verb, verbCommand } from "../base/verbs.js";
+import { call, clientOf } from "../remote/api.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
-import {
-  ANSWERS,
-  call,
-  findUser,
-  grantsTo,
-  grantWords,
-  jsonOption,
-  report,
-  type UserRow,
-  usersOf,
-} from "./api.js";
+import { addUser, findUser, grantsTo, grantWords, usersOf } from "./api.js";
 import { chosenPassword } from "./given-input.js";
 import { groupOf, listOf, subjectsOf } from "./names.js";
 import {
@@ -64,39 +56,28 @@ const LIMIT_FLAGS = {
   bytesPerSecond: "bytes-per-second",
 } as const;
 
-const verbs: Verbs<UserOptions> = {
-  command: "user",
-  words: new Map([
-    ["add", { takes: ["NEW-USER"], run: add }],
-    ["ls", { takes: [], run: list }],
-    ["show", { takes: ["USER"], run: show }],
-    ["rm", { takes: ["USER"], run: remove }],
-    ["passwd", { takes: ["USER"], run: passwd }],
-    ["block", { takes: ["USER"], run: blocking(true) }],
-    ["unblock", { takes: ["USER"], run: blocking(false) }],
-    ["join", { takes: ["USER", "GROUP"], run: join }],
-    ["leave", { takes: ["USER", "GROUP"], run: leave }],
-    ["limit", { takes: ["WHO"], run: limit }],
-  ]),
-  onlyWith: {
-    ask: ["add", "passwd"],
-    "no-password": ["add", "passwd"],
-    groups: ["add"],
-    prefix: ["ls"],
-    ...Object.fromEntries(Object.values(LIMIT_FLAGS).map((flag) => [flag, ["limit"]])),
-  },
-};
-
 const PASSWORD_ADVICE =
   "other accounts can see a command line: --ask reads a new password, JANGADA_PASSWORD holds your own";
+const ONE_NAME = `takes one name; ${PASSWORD_ADVICE}`;
 
-export const user: CliCommand = {
+export const user: CliCommand = verbCommand({
   name: "user",
   usage: "user add|ls|show|rm|passwd|... [USER]",
   summary: "manage users, their passwords, groups and limits",
   options,
-  verbs,
-  details: () => `Subcommands:
+  verbs: {
+    add: { takes: ["NEW-USER"], flags: ["ask", "no-password", "groups"], run: add, tooMany: ONE_NAME },
+    ls: { takes: [], flags: ["prefix"], run: list },
+    show: { takes: ["USER"], run: show },
+    rm: { takes: ["USER"], run: remove },
+    passwd: { takes: ["USER"], flags: ["ask", "no-password"], run: passwd, tooMany: ONE_NAME },
+    block: { takes: ["USER"], run: blocking(true) },
+    unblock: { takes: ["USER"], run: blocking(false) },
+    join: { takes: ["USER", "GROUP"], run: join },
+    leave: { takes: ["USER", "GROUP"], run: leave },
+    limit: { takes: ["WHO"], flags: Object.values(LIMIT_FLAGS), run: limit },
+  },
+  help: `Subcommands:
   user add USER                 add a user, and print a generated password once; the first user
                                 joins @admins, and from then on clients must log in; with a
                                 login service, give --groups @admins for that
@@ -107,25 +88,16 @@ export const user: CliCommand = {
   user block|unblock USER       end and refuse all logins of a user, also by token, or allow them
   user join|leave USER @GROUP   add a user to a group, or remove the user from it
   user limit USER|@GROUP        set limits, or show them if no flag is given; a limit counts for
-                                each user on each node, and 0 removes it
-
-${optionsHelp(options)}`,
-  async run(argv) {
-    const { options: given, positionals } = readArguments(argv, options, [
-      [["P", "password"], PASSWORD_ADVICE],
-    ]);
-    // The usual complaint would repeat the password.
-    if (/^(add|passwd)$/.test(positionals[0] ?? "") && positionals.length > 2)
-      throw new ConfigError(`user ${positionals[0]} takes one name; ${PASSWORD_ADVICE}`);
-    const { verb, args } = askedVerb(verbs, positionals, given);
+                                each user on each node, and 0 removes it`,
+  advice: [[["P", "password"], PASSWORD_ADVICE]],
+  check(_verb, _args, given) {
     if (given.ask === true && given["no-password"] === true)
       throw new ConfigError("flag --ask: not together with --no-password");
-    await verb.run(await logIn(given), args, given);
-    return 0;
   },
-};
+  target: logIn,
+});
 
-async function existing(base: URL, name: string): Promise<UserRow> {
+async function existing(base: URL, name: string): Promise<Wire.User> {
   const found = await findUser(base, name);
   if (found !== undefined) return found;
   throw new ClientFailure(
@@ -134,10 +106,8 @@ async function existing(base: URL, name: string): Promise<UserRow> {
   );
 }
 
-type Changed = { readonly password?: string | undefined };
-
-function change(base: URL, name: string, body: object): Promise<Changed> {
-  return call(base, "PATCH access/users", ANSWERS.changedUser, { query: { name }, body });
+function change(base: URL, name: string, body: Wire.UserChange): Promise<Wire.ChangedUser> {
+  return call(base, "PATCH access/users", { name: "string", groups: "array" }, { query: { name }, body });
 }
 
 /** `undefined` lets the node generate one. */
@@ -147,7 +117,7 @@ async function passwordOf(name: string, given: UserOptions): Promise<string | nu
 }
 
 /** A generated password stands alone on standard output, for `$(jangada user add NAME)`. */
-function reportPassword(given: UserOptions, answer: Changed, done: string): Promise<void> {
+function reportPassword(given: UserOptions, answer: Wire.AddedUser, done: string): Promise<void> {
   if (answer.password !== undefined && given.json !== true)
     note(`${oneLine(done)}; the password is shown only this once`);
   return report(given, answer, [answer.password ?? done]);
@@ -157,8 +127,7 @@ async function add(base: URL, [name = ""]: readonly string[], given: UserOptions
   const groups = listOf(given.groups ?? "").map(groupOf);
   const problem = problemOfChange({ op: "set-user", name, groups });
   if (problem !== null) throw new ConfigError(oneLine(problem));
-  const body = { name, groups, password: await passwordOf(name, given) };
-  const answer = await call(base, "POST access/users", ANSWERS.changedUser, { body });
+  const answer = await addUser(base, { name, groups, password: await passwordOf(name, given) });
   await noteClosed(base, answer);
   await reportPassword(
     given,
@@ -180,7 +149,7 @@ async function passwd(base: URL, [name = ""]: readonly string[], given: UserOpti
   await warn(ofStoppedDelays(base));
 }
 
-function loginOf({ blocked, hasPassword }: UserRow): string {
+function loginOf({ blocked, hasPassword }: Wire.User): string {
   if (blocked) return "blocked";
   return hasPassword ? "password" : "token";
 }
@@ -206,7 +175,7 @@ async function show(base: URL, [name = ""]: readonly string[], given: UserOption
 
 async function remove(base: URL, [name = ""]: readonly string[], given: UserOptions): Promise<void> {
   const { hasPassword } = await existing(base, name);
-  await call(base, "DELETE access/users", ANSWERS.nothing, { query: { name } });
+  await call(base, "DELETE access/users", {}, { query: { name } });
   await report(given, { name }, [`removed ${name}`]);
   await warn(ofStoppedDelays(base));
   if (!hasPassword)
@@ -253,23 +222,20 @@ async function leave(
   await warn(ofStoppedDelays(base));
 }
 
-async function limitsTo(base: URL, subjects: readonly string[]): Promise<readonly Fields[]> {
-  const { limits } = await call(base, "GET access/limits", ANSWERS.limits);
-  return limits.filter(({ to }) => subjects.includes(to));
+async function limitsTo(base: URL, subjects: readonly string[]): Promise<readonly Wire.ListedLimits[]> {
+  return (await clientOf(base).limits.list()).filter(({ to }) => subjects.includes(to));
 }
 
-function limitsLine(row: Fields): string {
-  const set = LIMIT_NAMES.filter((name) => row[name]).map(
-    (name) => `${LIMIT_FLAGS[name]} ${String(row[name])}`,
-  );
-  return `limits of ${String(row["to"])}: ${set.join(", ") || "none"}`;
+function limitsLine(row: Wire.ListedLimits): string {
+  const set = LIMIT_NAMES.filter((name) => row[name]).map((name) => `${LIMIT_FLAGS[name]} ${row[name]}`);
+  return `limits of ${row.to}: ${set.join(", ") || "none"}`;
 }
 
 async function limit(base: URL, [to = ""]: readonly string[], given: UserOptions): Promise<void> {
   const body = Object.fromEntries(LIMIT_NAMES.map((name) => [name, given[LIMIT_FLAGS[name]]]));
   const isChange = Object.values(body).some((value) => value !== undefined);
   const row = isChange
-    ? await call(base, "PATCH access/limits", ANSWERS.limitsRow, { query: { to }, body })
+    ? await call<Wire.ListedLimits>(base, "PATCH access/limits", { to: "string" }, { query: { to }, body })
     : ((await limitsTo(base, [to]))[0] ?? { to, ...NO_LIMITS });
   await report(given, row, [limitsLine(row)]);
   if (isChange) await warn(ofOpenNode(base), ofUnknownName(base, to));

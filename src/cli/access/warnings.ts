@@ -1,30 +1,26 @@
 /** Warnings about changes that are valid but probably unintended. */
 
+import { JangadaError } from "../../../clients/js/src/errors.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { covers, expand, overlap } from "../../base/access/filters.js";
-import { ADMINS, ANONYMOUS, BUILT_IN_GROUPS, EVERYONE, type Right, USERS } from "../../base/access/model.js";
+import { ADMINS, ANONYMOUS, BUILT_IN_GROUPS, EVERYONE, USERS } from "../../base/access/model.js";
 import { suggestion } from "../../config/nearest.js";
-import { ClientFailure } from "../base/failure.js";
-import { note, oneLine } from "../base/output.js";
+import { note, noteWarning } from "../base/output.js";
 import { mayHaveLostItsDollar, QUOTING_HINT } from "../base/shell-slips.js";
+import { call } from "../remote/api.js";
 import { isRefusal } from "../remote/identity.js";
 import { isOpen } from "../remote/node-facts.js";
-import { ANSWERS, call, findUser, grantsTo, grantWords, usersOf } from "./api.js";
+import { findUser, grantsTo, grantWords, usersOf } from "./api.js";
 import { subjectsOf } from "./names.js";
 
 type Warnings = AsyncIterable<string> | readonly string[];
 
-export interface GivenGrant {
-  readonly to: string;
-  readonly rights: readonly Right[];
-  readonly filter: string;
-}
-
 /** The change is committed by now, so a check that fails does not fail the command. */
 export async function warn(...checks: readonly Warnings[]): Promise<void> {
   try {
-    for (const check of checks) for await (const text of check) note(`warning: ${oneLine(text)}`);
+    for (const check of checks) for await (const text of check) noteWarning(text);
   } catch (failure) {
-    if (!(failure instanceof ClientFailure)) throw failure;
+    if (!(failure instanceof JangadaError)) throw failure;
     note(`warning: done, but not checked for mistakes (${failure.code})`);
   }
 }
@@ -36,9 +32,8 @@ export async function* ofOpenNode(base: URL): AsyncIterable<string> {
 
 /** For each change that can take a right away. */
 export async function* ofStoppedDelays(base: URL): AsyncIterable<string> {
-  const { delayed } = await call(base, "GET delayed", ANSWERS.delayed, {
-    query: { stopped: "true", limit: 1 },
-  });
+  const query = { stopped: true, limit: 1 };
+  const { delayed } = await call<Wire.DelayedPage>(base, "GET delayed", { delayed: "array" }, { query });
   const first = delayed.find(({ stopped }) => stopped !== undefined);
   if (first !== undefined)
     yield `some schedules or delayed messages are stopped, such as ${first.key} of ${first.topic}; jangada delayed ls --stopped lists them with the cause`;
@@ -52,12 +47,12 @@ export async function noteClosed(base: URL, answer: { readonly closed: boolean }
   await warn(ofClosing(base));
 }
 
-/** A command that has closed the cluster from afar has no login for the question. */
+/** A command without a login may not list the delayed messages once it has closed the cluster. */
 async function* ofClosing(base: URL): AsyncIterable<string> {
   try {
     yield* ofStoppedDelays(base);
   } catch (failure) {
-    if (!(failure instanceof ClientFailure && isRefusal(failure))) throw failure;
+    if (!isRefusal(failure)) throw failure;
     yield "any schedules and delayed messages from before stop until you send them again with a login; jangada delayed ls --stopped lists them";
   }
 }
@@ -73,7 +68,7 @@ export async function* ofUnknownName(base: URL, name: string): AsyncIterable<str
   yield `${missing} yet; until you add one, this counts only for tokens, certificates and answers of a login service with that name${suggestion(name, [...known])}`;
 }
 
-export function ofFilter({ to, rights, filter }: GivenGrant): readonly string[] {
+export function ofFilter({ to, rights, filter }: Wire.NewGrant): readonly string[] {
   const mistakes: readonly (readonly [boolean, string])[] = [
     [mayHaveLostItsDollar(filter), QUOTING_HINT],
     [
@@ -92,7 +87,7 @@ export function ofFilter({ to, rights, filter }: GivenGrant): readonly string[] 
 /** Grants only add up, so revoking one does not forbid anything. */
 export async function* ofRemainingGrants(
   base: URL,
-  { to, rights, filter }: GivenGrant,
+  { to, rights, filter }: Wire.NewGrant,
 ): AsyncIterable<string> {
   const subjects = subjectsOf(to, (await findUser(base, to))?.groups);
   if (subjects.includes(ADMINS)) yield `${to} still may: ${ADMINS} have every right`;

@@ -1,4 +1,5 @@
 /** Backups as files and pipes: saves one from a node, and reads one. */
+
 import { randomBytes } from "node:crypto";
 import { createReadStream, rmSync } from "node:fs";
 import { open as openFile, realpath, rename, stat } from "node:fs/promises";
@@ -18,7 +19,7 @@ import {
 } from "../../services/backup/backup-file.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, print } from "../base/output.js";
-import { address, open, withRetryAfter } from "../remote/http.js";
+import { open, withRetryAfter } from "../remote/http.js";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 /** One sync of gigabytes would stall the log of a node on the same disk. */
@@ -44,7 +45,7 @@ export async function verify(file: string): Promise<void> {
 }
 
 export async function save(base: URL, file: string): Promise<void> {
-  const take = (write: WriteBytes): Promise<string> => checked(download(address(base, "backup"), write));
+  const take = (write: WriteBytes): Promise<string> => checked(download(base, write));
   if (file === "-") {
     if (process.stdout.isTTY)
       throw new ConfigError("a backup is binary: name a file, or pipe it into a program");
@@ -70,16 +71,20 @@ async function checked(chunks: AsyncIterable<Uint8Array>): Promise<string> {
   return `${described(reader, header)}, complete through event id ${header.eventId}`;
 }
 
-async function* download(url: URL, write: WriteBytes): AsyncIterable<Uint8Array> {
+async function* download(base: URL, write: WriteBytes): AsyncIterable<Uint8Array> {
   try {
-    const { body } = await withRetryAfter(() => open(url, { method: "POST" }, limits.backupStallMs));
+    const request = { method: "POST", path: "backup", answerMsMax: limits.backupStallMs } as const;
+    const { body } = await withRetryAfter(() => open(base, request));
     for await (const chunk of body) {
       await write(chunk);
       yield chunk;
     }
   } catch (failure) {
     if (systemCode(failure) === "not_found")
-      throw new ClientFailure("not_found", `${url.origin} has no backups: upgrade that node, or check --url`);
+      throw new ClientFailure(
+        "not_found",
+        `${base.origin} has no backups: upgrade that node, or check --url`,
+      );
     if (systemCode(failure) !== "connection_lost") throw failure;
     throw new ClientFailure(
       "connection_lost",

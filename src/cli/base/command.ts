@@ -3,10 +3,8 @@
 import { ConfigError } from "../../base/errors.js";
 import { inColumns } from "../../config/columns.js";
 import { type Advice, type FlagShape, parseFlags } from "../../config/flags.js";
-import type { Kind } from "../../config/kinds.js";
-import { checkValue, warningOf } from "../../config/kinds.js";
-import { note, oneLine } from "./output.js";
-import type { Verbs } from "./verbs.js";
+import { checkValue, type Kind, toggle, warningOf } from "../../config/kinds.js";
+import { note, noteWarning } from "./output.js";
 
 export interface CliCommand {
   readonly name: string;
@@ -16,12 +14,18 @@ export interface CliCommand {
   readonly summary: string;
   /** For completion: the flags, and either the subcommands or the names of the arguments. */
   readonly options?: Options;
-  readonly verbs?: Verbs<never, never>;
+  readonly verbs?: Verbs;
   readonly takes?: readonly string[];
   /** The help text after the usage and the summary. */
   details(): string;
   /** Resolves with the exit code. Throws `ConfigError` (exit 2) and `ClientFailure` (exit 1). */
   run(argv: readonly string[]): Promise<number>;
+}
+
+/** A command's subcommands with the names of their arguments, and the subcommands that take each flag. */
+export interface Verbs {
+  readonly words: ReadonlyMap<string, { readonly takes: readonly string[] }>;
+  readonly onlyWith: Readonly<Record<string, readonly string[]>>;
 }
 
 /** A flag of a client command. */
@@ -35,6 +39,11 @@ export interface Option<Value> {
   /** It narrows or guards a change, so a second value is refused: the first one would be dropped. */
   readonly isGuard?: boolean;
 }
+
+export const jsonOption: Option<boolean> = {
+  kind: toggle(),
+  help: "print lines of JSON, for use in programs",
+};
 
 /** A flag that may be given several times. */
 export function repeatable<Value>(kind: Kind<Value>, help: string): Option<readonly Value[]> {
@@ -95,9 +104,26 @@ export function readArguments<const Table extends Options>(
     }
     options[name] = option.isRepeatable ? [options[name] ?? [], checked].flat() : checked;
     const warning = warningOf(option.kind, value, `flag --${name}`);
-    if (warning !== undefined) note(`warning: ${oneLine(warning)}`);
+    if (warning !== undefined) noteWarning(warning);
   }
   return { options: options as Given<Table>, positionals };
+}
+
+export function flagsOf<Table extends Options>(table: Table): readonly (keyof Table & string)[] {
+  return Object.keys(table);
+}
+
+/** Throws `ConfigError` if one of `flags` was given together with `other`. */
+export function refuseTogether(given: object, flags: readonly string[], other: string): void {
+  const flag = flags.find((name) => name in given);
+  if (flag !== undefined && other in given)
+    throw new ConfigError(`flag --${flag}: not together with --${other}`);
+}
+
+/** Throws `ConfigError` if one of `flags` was given without `other`. */
+export function requireWith(given: object, flags: readonly string[], other: string): void {
+  const flag = flags.find((name) => name in given);
+  if (flag !== undefined && !(other in given)) throw new ConfigError(`flag --${flag}: only with --${other}`);
 }
 
 const FLAG_COLUMN = 27;

@@ -2,7 +2,9 @@
  * Standard output and standard error. Writing waits for a slow reader, also at exit. A closed pipe ends the
  * program quietly; any other write error is a failure.
  */
+
 import { once } from "node:events";
+import type { JangadaError } from "../../../clients/js/src/errors.js";
 import { escaped } from "../../../common/format.js";
 import { ClientFailure } from "./failure.js";
 
@@ -82,8 +84,23 @@ export function note(text: string): void {
   process.stderr.write(`jangada: ${escaped(text)}\n`);
 }
 
+export function noteWarning(text: string): void {
+  note(`warning: ${oneLine(text)}`);
+}
+
+/** Prints the value with `--json`, else the text or the lines; the cells of a line that is a list are separated by tabs. */
+export function report(
+  given: { readonly json?: boolean },
+  value: object,
+  lines: string | readonly (string | readonly string[])[],
+): Promise<void> {
+  if (given.json === true) return print(`${JSON.stringify(value)}\n`);
+  if (typeof lines === "string") return print(lines);
+  return print(lines.map((line) => `${[line].flat().map(oneLine).join("\t")}\n`).join(""));
+}
+
 /** The line about a command that failed. */
-export function noteFailure({ code, message }: ClientFailure): void {
+export function noteFailure({ code, message }: JangadaError): void {
   note(`${code}: ${message}`);
 }
 

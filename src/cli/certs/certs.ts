@@ -1,14 +1,15 @@
 /** `jangada certs`: a private CA in a folder. It needs no node. */
+
 import { generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
 import { join } from "node:path";
+import type { CliCommand, Given } from "../base/command.js";
+import { note, oneLine, print } from "../base/output.js";
+import { verbCommand } from "../base/verbs.js";
 // Unless this module is loaded first, `toLegacyObject` leaves it without `createSecureContext` for the whole process.
 import "node:tls";
 import { quoted } from "../../../common/format.js";
 import { ConfigError } from "../../base/errors.js";
 import { count, path, printable, text, toggle } from "../../config/kinds.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
-import { note, oneLine, print } from "../base/output.js";
-import { askedVerb, type Verbs } from "../base/verbs.js";
 import {
   certsFailure,
   readAuthority,
@@ -43,51 +44,33 @@ const options = {
 
 type CertsOptions = Given<typeof options>;
 
-const verbs: Verbs<CertsOptions, string> = {
-  command: "certs",
-  words: new Map([
-    ["init", { takes: [], run: init }],
-    ["client", { takes: ["CLIENT"], run: client }],
-    ["renew", { takes: ["[CLIENT]"], run: renew }],
-  ]),
-  onlyWith: {
-    names: ["init", "renew"],
-    groups: ["client", "renew"],
-    rsa: ["init"],
-    days: ["init", "client", "renew"],
-    dir: ["init", "client", "renew"],
-  },
-};
-
-export const certs: CliCommand = {
+export const certs: CliCommand = verbCommand({
   name: "certs",
   usage: "certs init|client|renew [CLIENT]",
   summary: "make a private CA, and certificates for nodes and clients",
   options,
-  verbs,
-  details: () => `Subcommands:
+  verbs: {
+    init: { takes: [], flags: ["names", "rsa", "days", "dir"], run: init },
+    client: { takes: ["CLIENT"], flags: ["groups", "days", "dir"], run: client },
+    renew: { takes: ["[CLIENT]"], flags: ["names", "groups", "days", "dir"], run: renew },
+  },
+  help: `Subcommands:
   certs init             create a CA (ca.pem, ca.key) and a certificate for the nodes (server.pem,
                          server.key)
   certs client CLIENT    create clients/CLIENT.pem and its key, which log in as the user CLIENT
   certs renew [CLIENT]   renew the nodes' certificate, or a client's, with the same CA and key
 
 A renewed certificate keeps its names or groups unless you give new ones. The command never
-overwrites a CA or a key.
-
-${optionsHelp(options)}`,
-  async run(argv) {
-    const { options: given, positionals } = readArguments(argv, options, [
-      [["host", "hosts", "hostname", "san", "domain", "ip", "address"], "did you mean --names?"],
-    ]);
-    const { verb, args } = askedVerb(verbs, positionals, given);
+overwrites a CA or a key.`,
+  advice: [[["host", "hosts", "hostname", "san", "domain", "ip", "address"], "did you mean --names?"]],
+  check(_verb, args, given) {
     if (args.length === 0 && (given.days ?? 0) > SERVER_DAYS_MAX)
       throw new ConfigError(
         `flag --days: at most ${SERVER_DAYS_MAX} for a server, or Apple's systems refuse it`,
       );
-    await verb.run(given.dir ?? DEFAULTS.dir, args, given);
-    return 0;
   },
-};
+  target: (given) => given.dir ?? DEFAULTS.dir,
+});
 
 /** Some devices that need RSA take no key above 2048 bits, not even the CA's. */
 function newKey(isRsa: boolean): KeyObject {

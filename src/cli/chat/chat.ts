@@ -4,13 +4,16 @@ import { userInfo } from "node:os";
 import { clearLine, createInterface, cursorTo, type Interface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { LAST_MESSAGES, People, type Said, Seen, saidIn, saidTopic } from "../../../clients/chat/words.js";
+import type { Query } from "../../../clients/js/src/address.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { escaped } from "../../../common/format.js";
 import { ConfigError } from "../../base/errors.js";
 import { systemRandom } from "../../base/runtime/random.js";
 import { text } from "../../config/kinds.js";
 import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
 import { note, oneLine } from "../base/output.js";
-import { address, type Fields, fieldsOf, jsonOf, request, topicPath, urlOption } from "../remote/http.js";
+import { call } from "../remote/api.js";
+import { topicPath, urlOption } from "../remote/http.js";
 import { actAs } from "../remote/identity.js";
 import { nodeOptions, targetOf } from "../remote/log-in.js";
 import { chooseTls } from "../tls/client-tls.js";
@@ -104,25 +107,17 @@ function mqttUrls(list: string): readonly string[] {
 
 /** The end of a room's history; empty if the room is new or the node does not answer. An older node gives all of it, in pages. */
 async function saidBefore(base: URL, room: string): Promise<readonly Said[]> {
-  const ask = async (rest: string, after?: string): Promise<Fields> => {
-    const url = address(
-      base,
-      topicPath(saidTopic(room), rest),
-      rest === ""
-        ? {}
-        : { limit: HISTORY_PAGE, after, last: after === undefined ? HISTORY_MESSAGES : undefined },
-    );
-    return fieldsOf(jsonOf(await request(url, {}, HISTORY_SILENCE_MS_MAX)));
-  };
+  const get = <Answer extends object>(rest: string, query: Query = {}): Promise<Answer> =>
+    call(base, `GET ${topicPath(saidTopic(room), rest)}`, {}, { query, answerMsMax: HISTORY_SILENCE_MS_MAX });
   try {
     // A linearizable read, so that the node has caught up: the history route does not wait for that.
-    await ask("");
+    await get("");
     let said: readonly Said[] = [];
     let after: string | undefined;
     do {
-      const { messages, next } = await ask("/messages", after);
-      const payloads = Array.isArray(messages) ? messages.map((message) => fieldsOf(message)["payload"]) : [];
-      const page = payloads.flatMap((payload) => saidIn(String(payload)) ?? []);
+      const query = { limit: HISTORY_PAGE, after, last: after === undefined ? HISTORY_MESSAGES : undefined };
+      const { messages, next }: Wire.HistoryPage = await get("/messages", query);
+      const page = messages.flatMap(({ payload }) => saidIn(String(payload)) ?? []);
       said = [...said.slice(-HISTORY_PAGE), ...page];
       after = typeof next === "string" ? next : undefined;
     } while (after !== undefined);

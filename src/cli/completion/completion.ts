@@ -4,6 +4,8 @@
  */
 
 import { parseArgs } from "node:util";
+import { rowsIn } from "../../../clients/js/src/managing.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { escaped } from "../../../common/format.js";
 import { BUILT_IN_GROUPS } from "../../base/access/model.js";
 import { ConfigError } from "../../base/errors.js";
@@ -11,7 +13,7 @@ import { limits } from "../../base/limits/limits.js";
 import { suggestion } from "../../config/nearest.js";
 import type { CliCommand } from "../base/command.js";
 import { print } from "../base/output.js";
-import { address, fieldsOf, jsonOf, request } from "../remote/http.js";
+import { call } from "../remote/api.js";
 import { logIn, type NodeOptions } from "../remote/log-in.js";
 import { escapedForBash, splitLine, type TypedLine } from "./shell-words.js";
 
@@ -225,12 +227,10 @@ async function namesAt(
 ): Promise<readonly string[]> {
   const all = { consistency: "local", limit: limits.listLimitMax, prefix: prefix || undefined };
   const query = Object.fromEntries(Object.entries(all).filter(([name]) => takes.includes(name)));
-  const page = fieldsOf(
-    jsonOf(await request(address(await logIn(given, false), path, query), {}, SILENCE_MS_MAX)),
-  );
-  const found = page[rows];
+  const asked = { query, answerMsMax: SILENCE_MS_MAX };
+  const page = await call<Pick<Wire.TopicPage, "next">>(await logIn(given, false), `GET ${path}`, {}, asked);
   // From a part of the names the shell would insert a common beginning that the others do not have.
-  if (!Array.isArray(found) || page["next"]) return [];
-  const names = found.map((row) => String(fieldsOf(row)[field]));
+  if (page.next) return [];
+  const names = rowsIn<Record<string, unknown>>(page, rows, {}).map((row) => String(row[field]));
   return adjust?.(names) ?? names;
 }

@@ -1,6 +1,8 @@
 /** The flags of a bridge, and the fields that they become. The files that they name are read here, and their text goes to the node. */
+
 import { readFile } from "node:fs/promises";
 import * as z from "zod";
+import type { ConsumerSettings } from "../../../clients/js/src/consumer-types.js";
 import { ConfigError } from "../../base/errors.js";
 import { yamlText } from "../../config/encoding.js";
 import { type Kind, oneOf, path, printable, seconds, text, toggle } from "../../config/kinds.js";
@@ -136,12 +138,12 @@ export const BRIDGE_FIELDS = {
   notifications: "notifications",
   "notification-topic": "notificationTopic",
   "no-round-robin": "roundRobin",
-} as const satisfies Record<keyof typeof bridgeSettings, string>;
+} as const satisfies Record<keyof typeof bridgeSettings, keyof ConsumerSettings>;
 
 type Flags = Given<typeof bridgeSettings>;
 
 /** Throws `ConfigError` for a file that cannot be used. */
-export async function bridgeBodyOf(given: Flags): Promise<Record<string, unknown>> {
+export async function bridgeBodyOf(given: Flags): Promise<ConsumerSettings> {
   const fields = Object.entries(BRIDGE_FIELDS).map(([flag, field]) => [field, given[flag as keyof Flags]]);
   const { "remote-password-file": passwordFile } = given;
   const [ca, cert, ownKey] = [

@@ -1,9 +1,10 @@
 /** What the commands say about a bridge: whether its link came up, its row in a list, and its settings without pages of PEM. */
+
 import { X509Certificate } from "node:crypto";
 import { setTimeout as wait } from "node:timers/promises";
-import { consumerPath } from "../../../clients/js/src/pulling.js";
-import { note, oneLine, print } from "../base/output.js";
-import { address, type Fields, fieldsOf, jsonOf, request } from "../remote/http.js";
+import type { Consumer } from "../../../clients/js/src/consumer-types.js";
+import { note, noteWarning, oneLine, print } from "../base/output.js";
+import { clientOf } from "../remote/api.js";
 
 /** A refusal comes sooner. A firewall that drops the packets takes longer, and the command does not wait for that. */
 const WAIT_SECONDS = 5;
@@ -11,64 +12,55 @@ const POLL_MS = 100;
 /** A bridge has no use for these. */
 const UNUSED: ReadonlySet<string> = new Set(["body", "order", "backoffSeconds", "waitingPulls"]);
 
-export function isBridge(consumer: Fields): boolean {
-  return typeof consumer["link"] === "object" && consumer["link"] !== null;
-}
+type Bridge = Consumer & Required<Pick<Consumer, "link">>;
 
-function linkOf(bridge: Fields): Fields {
-  return fieldsOf(bridge["link"]);
-}
-
-function isUndecided(bridge: Fields): boolean {
-  return bridge["state"] === "active" && linkOf(bridge)["connected"] !== true;
+export function isBridge(consumer: Consumer): consumer is Bridge {
+  return Boolean(consumer.link);
 }
 
 /** The bridge once its link is up or has failed, or after a few seconds. */
-export async function awaitLink(base: URL, changed: Fields): Promise<Fields> {
-  const url = address(base, consumerPath(String(changed["name"])));
+export async function awaitLink(base: URL, changed: Bridge): Promise<Bridge> {
   const deadline = performance.now() + WAIT_SECONDS * 1_000;
+  const { consumers } = clientOf(base);
   let bridge = changed;
-  while (isUndecided(bridge) && performance.now() < deadline) {
+  while (bridge.state === "active" && !bridge.link.connected && performance.now() < deadline) {
     await wait(POLL_MS);
     // The change is made, so a failure to look at it must not fail the command.
-    const now = await request(url).then(
-      (text) => fieldsOf(jsonOf(text)),
-      () => bridge,
-    );
+    const now = await consumers.get(changed.name).catch(() => bridge);
     if (isBridge(now)) bridge = now;
   }
   return bridge;
 }
 
 /** A link that is not up is no failure of the command: the other broker may start later, and the messages wait for it. */
-export async function noteLink(bridge: Fields, isJson: boolean): Promise<void> {
+export async function noteLink(bridge: Bridge, isJson: boolean): Promise<void> {
   const { name, state, to, lastError } = bridge;
-  const { connected, protocol, since } = linkOf(bridge);
-  const { message = "", at = 0 } = lastError === null ? {} : fieldsOf(lastError);
+  const { connected, protocol, since } = bridge.link;
+  const { message = "", at = 0 } = lastError ?? {};
   const show = `jangada consumer show ${name}`;
   if (state === "paused") note(`${name} is paused; jangada consumer resume ${name} connects it`);
   else if (state === "unauthorized") note(`the user of ${name} may read none of its filters; see ${show}`);
   else if (state === "down") {
-    note(`${name} is not connected: ${oneLine(String(message))}`);
+    note(`${name} is not connected: ${oneLine(message)}`);
     note(`it keeps trying, and its messages wait; jangada consumer set ${name} changes its settings`);
-  } else if (connected !== true)
+  } else if (!connected)
     note(
       `${name} has no answer from ${to} after ${WAIT_SECONDS} s; check the address and the firewall, and see ${show}`,
     );
   else {
     if (!isJson) await print(`connected over MQTT ${protocol}\n`);
     // A subscription that was refused leaves the link up.
-    if (Number(at) >= Number(since)) note(`warning: ${oneLine(String(message))}`);
+    if (at >= Number(since)) noteWarning(message);
   }
 }
 
 /** In `consumer ls`, after the filters that go out. */
-export function bridgeColumns(bridge: Fields): string[] {
-  const link = linkOf(bridge)["connected"] === true ? "connected" : "not connected";
-  return [`bridged to ${bridge["to"]}`, link, `received ${bridge["received"]}`];
+export function bridgeColumns(bridge: Bridge): string[] {
+  const link = bridge.link.connected ? "connected" : "not connected";
+  return [`bridged to ${bridge.to}`, link, `received ${bridge.received}`];
 }
 
-export function shownBridge(bridge: Fields): Fields {
+export function shownBridge(bridge: Bridge): object {
   const shown = Object.entries(bridge).filter(([field]) => !UNUSED.has(field));
   return Object.fromEntries(
     shown.map(([field, value]) => [field, field === "ca" || field === "cert" ? summaryOf(value) : value]),

@@ -1,28 +1,22 @@
 /** `jangada consumer`: manages the named cursors that workers pull from, or that the cluster pushes. */
 
+import type { Consumer } from "../../../clients/js/src/consumer-types.js";
+import { CONSUMER } from "../../../clients/js/src/consumers.js";
+import { json } from "../../../clients/js/src/managing.js";
 import { consumerPath } from "../../../clients/js/src/pulling.js";
+import { shaped } from "../../../clients/js/src/shape.js";
 import { ConfigError } from "../../base/errors.js";
 import { textOf } from "../../base/runtime/http-request.js";
 import type { Advice } from "../../config/flags.js";
 import { oneOf, text, time, toggle } from "../../config/kinds.js";
-import { jsonOption, report } from "../access/api.js";
-import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.js";
-import { note, print } from "../base/output.js";
+import { type CliCommand, flagsOf, type Given, jsonOption, repeatable } from "../base/command.js";
+import { described } from "../base/describe.js";
+import { note, print, report } from "../base/output.js";
 import { mayHaveLostItsDollar, QUOTING_HINT } from "../base/shell-slips.js";
-import { askedVerb, type Verb, type Verbs } from "../base/verbs.js";
-import { described, rowsOf } from "../remote/answers.js";
-import {
-  address,
-  type Fields,
-  fieldsOf,
-  jsonOf,
-  open,
-  request,
-  SILENCE_MS_MAX,
-  withRetryAfter,
-} from "../remote/http.js";
+import { type Verb, verbCommand } from "../base/verbs.js";
+import { call, clientOf, rowsOf } from "../remote/api.js";
+import { jsonOf, open, withRetryAfter } from "../remote/http.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
-import { explained, withJson } from "./api.js";
 import { BRIDGE_FIELDS, isBrokerAddress } from "./bridge-flags.js";
 import { awaitLink, bridgeColumns, isBridge, noteLink, shownBridge } from "./bridge-state.js";
 import { discard, listJobs, redrive, showJob } from "./jobs.js";
@@ -82,33 +76,6 @@ const ADVICE: Advice = [
   [["exec"], "a worker is started with jangada sub --consumer NAME --exec COMMAND"],
 ];
 
-const verbs: Verbs<ConsumerOptions> = {
-  command: "consumer",
-  words: new Map([
-    ["add", { takes: ["CONSUMER", "[FILTER...]"], run: add }],
-    ["set", { takes: ["CONSUMER", "[FILTER...]"], run: set }],
-    ["ls", { takes: [], run: list }],
-    ["show", { takes: ["CONSUMER"], run: show }],
-    ["pause", { takes: ["CONSUMER"], run: pausing(true) }],
-    ["resume", { takes: ["CONSUMER"], run: pausing(false) }],
-    ["seek", { takes: ["CONSUMER", "earliest|latest|ID"], run: seek }],
-    ["failing", { takes: ["CONSUMER"], run: listJobs("failing") }],
-    ["dead", { takes: ["CONSUMER"], run: listJobs("dead") }],
-    ["job", { takes: ["CONSUMER", "ID"], run: showJob }],
-    ["redrive", { takes: ["CONSUMER", "[ID...]"], run: redrive }],
-    ["discard", { takes: ["CONSUMER", "[ID...]"], run: discard }],
-    ["rotate", { takes: ["CONSUMER"], run: rotate }],
-    ["rm", { takes: ["CONSUMER"], run: remove }],
-  ]),
-  onlyWith: {
-    ...Object.fromEntries(Object.keys(settings).map((flag) => [flag, ["add", "set"]])),
-    from: ["add"],
-    unset: ["set"],
-    grace: ["rotate"],
-    all: ["discard"],
-  },
-};
-
 const USAGE = `A consumer hands each message that matches its filters to one worker, and retries it until it is
 acknowledged. Start a worker with jangada sub --consumer CONSUMER --exec COMMAND.
 
@@ -132,32 +99,38 @@ Subcommands:
   consumer rotate CONSUMER [--grace TIME]     make a new secret for signing its pushes
   consumer rm CONSUMER                        remove it`;
 
-export const consumer: CliCommand = {
+export const consumer: CliCommand = verbCommand({
   name: "consumer",
   usage: "consumer add|ls|show|rm|... [CONSUMER]",
   summary: "manage consumers: queues for workers, webhooks, and bridges to other brokers",
   options,
-  verbs,
-  details: () => `${USAGE}\n\n${optionsHelp(options)}`,
-  async run(argv) {
-    const { options: given, positionals } = readArguments(argv, options, ADVICE);
-    const { verb, args } = askedVerb(verbs, positionals, given);
-    if (positionals[0] === "add" && args.length === 1 && !isBrokerAddress(given.to?.[0]))
-      throw new ConfigError("consumer add needs CONSUMER FILTER...");
-    const base = await logIn(given);
-    await verb.run(base, args, given).catch((failure: unknown) => {
-      throw explained(failure, base, "consumers");
-    });
-    return 0;
+  verbs: {
+    add: { takes: ["CONSUMER", "[FILTER...]"], flags: [...flagsOf(settings), "from"], run: add },
+    set: { takes: ["CONSUMER", "[FILTER...]"], flags: [...flagsOf(settings), "unset"], run: set },
+    ls: { takes: [], run: list },
+    show: { takes: ["CONSUMER"], run: show },
+    pause: { takes: ["CONSUMER"], run: pausing(true) },
+    resume: { takes: ["CONSUMER"], run: pausing(false) },
+    seek: { takes: ["CONSUMER", "earliest|latest|ID"], run: seek },
+    failing: { takes: ["CONSUMER"], run: listJobs("failing") },
+    dead: { takes: ["CONSUMER"], run: listJobs("dead") },
+    job: { takes: ["CONSUMER", "ID"], run: showJob },
+    redrive: { takes: ["CONSUMER", "[ID...]"], run: redrive },
+    discard: { takes: ["CONSUMER", "[ID...]"], flags: ["all"], run: discard },
+    rotate: { takes: ["CONSUMER"], flags: ["grace"], run: rotate },
+    rm: { takes: ["CONSUMER"], run: remove },
   },
-};
-
-async function send(base: URL, method: string, path: string, body: object): Promise<Fields> {
-  return fieldsOf(jsonOf(await request(address(base, path), withJson(method, body))));
-}
+  help: USAGE,
+  advice: ADVICE,
+  check(verb, args, given) {
+    if (verb === "add" && args.length === 1 && !isBrokerAddress(given.to?.[0]))
+      throw new ConfigError("consumer add needs CONSUMER FILTER...");
+  },
+  target: logIn,
+});
 
 /** A new secret stands alone on standard output, so that a script can keep it. */
-async function reportChange(given: ConsumerOptions, answer: Fields, line: string): Promise<void> {
+async function reportChange(given: ConsumerOptions, answer: Consumer, line: string): Promise<void> {
   const { secret } = answer;
   if (typeof secret === "string" && given.json !== true)
     note(`${line}. Give this secret to the receiver; it is not shown again`);
@@ -168,7 +141,7 @@ async function reportChange(given: ConsumerOptions, answer: Fields, line: string
 async function reportSettings(
   base: URL,
   given: ConsumerOptions,
-  answer: Fields,
+  answer: Consumer,
   line: string,
 ): Promise<void> {
   if (!isBridge(answer)) return reportChange(given, answer, line);
@@ -184,10 +157,12 @@ async function add(
   given: ConsumerOptions,
 ): Promise<void> {
   if (filters.some(mayHaveLostItsDollar)) note(`warning: ${QUOTING_HINT}`);
-  const parts = withJson("PUT", { filters, from: given.from, ...(await bodyOf(given)) });
-  const url = address(base, consumerPath(name));
-  const { head, body } = await withRetryAfter(() => open(url, parts, SILENCE_MS_MAX));
-  const answer = fieldsOf(jsonOf(await textOf(body)));
+  const content = json({ filters, from: given.from, ...(await bodyOf(given)) });
+  // Only the status tells whether the consumer is new.
+  const { head, body } = await withRetryAfter(() =>
+    open(base, { method: "PUT", path: consumerPath(name), ...content }),
+  );
+  const answer = shaped<Consumer>(jsonOf(await textOf(body)), CONSUMER);
   const isNew = head.statusCode === 201;
   if (!isNew && given.from !== undefined)
     note(`${name} exists and keeps its place, whatever --from says; jangada consumer seek moves it`);
@@ -211,27 +186,26 @@ async function set(
   }
   if (Object.values(change).every((value) => value === undefined))
     throw new ConfigError("consumer set needs filters or a flag to change, such as --max-attempts 10");
-  await reportSettings(base, given, await send(base, "PATCH", consumerPath(name), change), `changed ${name}`);
+  await reportSettings(base, given, await clientOf(base).consumers.change(name, change), `changed ${name}`);
 }
 
 async function list(base: URL, _args: readonly string[], given: ConsumerOptions): Promise<void> {
-  for await (const row of rowsOf(base, "consumers")) {
+  for await (const row of rowsOf<Consumer>(base, { path: "consumers" }, CONSUMER)) {
     const { name, state, filters, to, lag, open: opened, dead } = row;
     const counts = [`lag ${lag}`, `open ${opened}`, `dead ${dead}`];
     const way = isBridge(row) ? bridgeColumns(row) : [typeof to === "string" ? `pushed to ${to}` : "pulled"];
-    await report(given, row, [[String(name), String(state), ...counts, [filters].flat().join(" "), ...way]]);
+    await report(given, row, [[name, state, ...counts, filters.join(" "), ...way]]);
   }
 }
 
 async function show(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
-  const answer = fieldsOf(jsonOf(await request(address(base, consumerPath(name)))));
-  if (given.json === true) await print(`${JSON.stringify(answer)}\n`);
-  else await print(described(isBridge(answer) ? shownBridge(answer) : answer, ""));
+  const answer = await clientOf(base).consumers.get(name);
+  await report(given, answer, described(isBridge(answer) ? shownBridge(answer) : answer));
 }
 
 function pausing(paused: boolean): Run {
   return async (base, [name = ""], given) => {
-    const answer = await send(base, "PATCH", consumerPath(name), { paused });
+    const answer = await clientOf(base).consumers.change(name, { paused });
     await report(given, answer, [`${paused ? "paused" : "resumed"} ${name}`]);
   };
 }
@@ -241,16 +215,17 @@ async function seek(
   [name = "", place = ""]: readonly string[],
   given: ConsumerOptions,
 ): Promise<void> {
-  const answer = await send(base, "PATCH", consumerPath(name), { seek: place });
+  const answer = await clientOf(base).consumers.change(name, { seek: place });
   await report(given, answer, [`moved ${name} to ${place}`]);
 }
 
 async function rotate(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
-  const answer = await send(base, "POST", consumerPath(name, "/rotate"), { graceSeconds: given.grace });
+  const body = { graceSeconds: given.grace };
+  const answer = await call<Consumer>(base, `POST ${consumerPath(name, "/rotate")}`, CONSUMER, { body });
   await reportChange(given, answer, `rotated the secret of ${name}`);
 }
 
 async function remove(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
-  await request(address(base, consumerPath(name)), { method: "DELETE" });
+  await clientOf(base).consumers.delete(name);
   await report(given, { name }, [`removed ${name}`]);
 }

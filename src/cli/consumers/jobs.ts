@@ -1,15 +1,17 @@
 /** The verbs of `jangada consumer` for jobs that have failed: lists, and acts on one job or on all dead letters. */
+
+import { JOB } from "../../../clients/js/src/consumers.js";
 import { consumerPath } from "../../../clients/js/src/pulling.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { ConfigError } from "../../base/errors.js";
-import { report } from "../access/api.js";
-import { print } from "../base/output.js";
+import { described, timeText } from "../base/describe.js";
+import { counted, report } from "../base/output.js";
 import type { Verb } from "../base/verbs.js";
-import { described, rowsOf, timeText } from "../remote/answers.js";
-import { address, type Fields, fieldsOf, jsonOf, request } from "../remote/http.js";
-import { explained, withJson } from "./api.js";
+import { call, clientOf, rowsOf } from "../remote/api.js";
 
 /** The node may have to read a million dead letters to find one by its message's id. */
-const SEARCH_MS_MAX = 120_000;
+const SEARCH = { answerMsMax: 120_000 } as const;
+const ACT = { ...SEARCH, body: {} } as const;
 
 type Run = Verb<{ readonly json?: boolean; readonly all?: boolean }>["run"];
 
@@ -20,54 +22,35 @@ function jobPath(name: string, id: string, act = ""): string {
   return consumerPath(name, `/jobs/${encodeURIComponent(id)}${act}`);
 }
 
-function tooOld(failure: unknown, base: URL): never {
-  throw explained(failure, base, "routes for single jobs");
-}
-
-async function ask(base: URL, path: string, method: "GET" | "POST"): Promise<Fields> {
-  const parts = method === "GET" ? {} : withJson(method, {});
-  const text = await request(address(base, path), parts, SEARCH_MS_MAX).catch((it) => tooOld(it, base));
-  return fieldsOf(jsonOf(text));
-}
-
-function whenText({ state, diedAt, nextAttemptAt }: Fields): string {
+function whenText({ state, diedAt, nextAttemptAt }: Wire.FailedJob): string {
   if (typeof diedAt === "number") return `died ${timeText(diedAt)}`;
-  return typeof nextAttemptAt === "number" ? `next ${timeText(nextAttemptAt)}` : String(state);
+  return typeof nextAttemptAt === "number" ? `next ${timeText(nextAttemptAt)}` : state;
 }
 
 export function listJobs(list: "failing" | "dead"): Run {
   return async (base, [name = ""], given) => {
-    try {
-      for await (const job of rowsOf(base, "jobs", {}, consumerPath(name, `/${list}`))) {
-        const { id, topic, attempts, reason } = job;
-        await report(given, job, [[id, topic, `attempts ${attempts}`, whenText(job), reason].map(String)]);
-      }
-    } catch (failure) {
-      tooOld(failure, base);
-    }
+    const path = consumerPath(name, `/${list}`);
+    for await (const job of rowsOf<Wire.FailedJob>(base, { path, field: "jobs" }, JOB))
+      await report(given, job, [[job.id, job.topic, `attempts ${job.attempts}`, whenText(job), job.reason]]);
   };
 }
 
 export const showJob: Run = async (base, [name = "", id = ""], given) => {
-  const job = await ask(base, jobPath(name, id), "GET");
-  if (given.json === true) return report(given, job, []);
+  const job = await call<Wire.JobWithMessage>(base, `GET ${jobPath(name, id)}`, JOB, SEARCH);
   const { message, preview: _part, ...rest } = job;
-  const { id: _id, topic: _topic, ...own } = fieldsOf(message);
+  const { id: _id, topic: _topic, ...own } = message;
   const set = Object.entries({ ...rest, ...own }).filter(([, value]) => value !== null);
-  await print(described(Object.fromEntries(set), ""));
+  await report(given, job, described(Object.fromEntries(set)));
 };
-
-const lettersText = (count: unknown): string => (count === 1 ? "1 dead letter" : `${count} dead letters`);
 
 export const redrive: Run = async (base, [name = "", ...ids], given) => {
   for (const path of ids.map((id) => jobPath(name, id, "/redrive"))) {
-    const job = await ask(base, path, "POST");
-    await report(given, job, [`offered ${job["id"]} again`]);
+    const job = await call<Wire.FailedJob>(base, `POST ${path}`, JOB, ACT);
+    await report(given, job, [`offered ${job.id} again`]);
   }
   if (ids.length > 0) return;
-  const text = await request(address(base, consumerPath(name, "/redrive")), withJson("POST", {}));
-  const answer = fieldsOf(jsonOf(text));
-  await report(given, answer, [`offered ${lettersText(answer["redriven"])} again`]);
+  const redriven = await clientOf(base).consumers.redriveAll(name);
+  await report(given, { redriven }, [`offered ${counted(redriven, "dead letter")} again`]);
 };
 
 export const discard: Run = async (base, [name = "", ...ids], given) => {
@@ -75,10 +58,11 @@ export const discard: Run = async (base, [name = "", ...ids], given) => {
   if (ids.length > 0 === (given.all === true))
     throw new ConfigError("consumer discard needs either ids, or --all for all dead letters");
   for (const path of ids.map((id) => jobPath(name, id, "/discard"))) {
-    const job = await ask(base, path, "POST");
-    await report(given, job, [`discarded ${job["id"]}`]);
+    const job = await call<Wire.FailedJob>(base, `POST ${path}`, JOB, ACT);
+    await report(given, job, [`discarded ${job.id}`]);
   }
   if (ids.length > 0) return;
-  const answer = await ask(base, consumerPath(name, "/discard"), "POST");
-  await report(given, answer, [`discarded ${lettersText(answer["discarded"])}`]);
+  const path = consumerPath(name, "/discard");
+  const answer = await call<Wire.Discarded>(base, `POST ${path}`, { discarded: "number" }, ACT);
+  await report(given, answer, [`discarded ${counted(answer.discarded, "dead letter")}`]);
 };

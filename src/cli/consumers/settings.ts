@@ -1,5 +1,7 @@
 /** A consumer's settings as flags, and as the body of a request. */
+
 import * as z from "zod";
+import type { ConsumerSettings } from "../../../clients/js/src/consumer-types.js";
 import { limits } from "../../base/limits/limits.js";
 import { count, type Kind, oneOf, printable, seconds, times } from "../../config/kinds.js";
 import { type Given, repeatable } from "../base/command.js";
@@ -79,7 +81,7 @@ export const settings = {
 };
 
 /** JSON leaves out the settings that were not given. */
-export async function bodyOf(given: Given<typeof settings>): Promise<Readonly<Record<string, unknown>>> {
+export async function bodyOf(given: Given<typeof settings>): Promise<ConsumerSettings> {
   const [to, ...fallbacks] = given.to ?? [];
   return {
     to,

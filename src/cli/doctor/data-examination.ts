@@ -2,36 +2,33 @@
 
 import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { JangadaError } from "../../../clients/js/src/errors.js";
 import { asError, systemCode } from "../../../common/errors.js";
-import { DAMAGE_ADVICE, damageReport, damageText } from "../../services/overview/damage.js";
+import { DAMAGE_ADVICE, damageText } from "../../services/overview/damage.js";
 import { loadLmdb } from "../../store/state/lmdb-binary.js";
-import { call } from "../access/api.js";
-import { ClientFailure } from "../base/failure.js";
 import { runningNode } from "../remote/local-nodes.js";
-import type { Finding } from "./examinations.js";
+import { damageOf } from "../remote/node-facts.js";
+import { bad, type Finding, good, warning } from "./examinations.js";
 
 const POLL_MS = 250;
 
 export async function* examineFilesAt(base: URL): AsyncGenerator<Finding> {
   try {
-    const begun = await call(base, "POST damage/check", damageReport);
+    const begun = await damageOf(base, true);
     let report = begun;
     while (report.checking && report.nodeId === begun.nodeId) {
       await sleep(POLL_MS);
-      report = await call(base, "GET damage", damageReport);
+      report = await damageOf(base);
     }
     const { nodeId, files, checkedAt } = report;
-    for (const file of files)
-      yield { verdict: "bad", text: `${damageText(file, nodeId)} ${DAMAGE_ADVICE[file.state]}` };
-    if (nodeId !== begun.nodeId)
-      yield { verdict: "bad", text: "several nodes answer at this address: check each at its own" };
+    for (const file of files) yield bad(`${damageText(file, nodeId)} ${DAMAGE_ADVICE[file.state]}`);
+    if (nodeId !== begun.nodeId) yield bad("several nodes answer at this address: check each at its own");
     else if (checkedAt === begun.checkedAt || checkedAt === null)
-      yield { verdict: "bad", text: `node ${nodeId} could not finish reading its files: its log says why` };
-    else if (files.length === 0)
-      yield { verdict: "good", text: `node ${nodeId} has read all its files, and they are sound` };
+      yield bad(`node ${nodeId} could not finish reading its files: its log says why`);
+    else if (files.length === 0) yield good(`node ${nodeId} has read all its files, and they are sound`);
   } catch (failure) {
-    if (!(failure instanceof ClientFailure)) throw failure;
-    yield { verdict: "bad", text: `the node's files were not checked: ${failure.code}: ${failure.message}` };
+    if (!(failure instanceof JangadaError)) throw failure;
+    yield bad(`the node's files were not checked: ${failure.code}: ${failure.message}`);
   }
 }
 
@@ -46,15 +43,15 @@ export async function* examineDirectory(
     const { checkDirectory } = await import("../../services/backup/check-directory.js");
     for await (const { part, faults } of checkDirectory(root)) {
       isEmpty = false;
-      if (faults.length === 0) yield { verdict: "good", text: `no damage in ${part}` };
-      for (const text of faults) yield { verdict: "bad", text };
+      if (faults.length === 0) yield good(`no damage in ${part}`);
+      for (const text of faults) yield bad(text);
     }
-    if (isEmpty) yield { verdict: "warning", text: `${root} has no data to check` };
+    if (isEmpty) yield warning(`${root} has no data to check`);
   } catch (error) {
     if (systemCode(error) === "") throw error;
     // A running node changes its files, so it has to read them itself.
     const node = systemCode(error) === "directory_locked" ? await runningNode(root, "") : undefined;
     if (node !== undefined) yield* examineFilesAt(await logInAt(`http://${node.http}`));
-    else yield { verdict: "bad", text: `${root} was not checked: ${asError(error).message}` };
+    else yield bad(`${root} was not checked: ${asError(error).message}`);
   }
 }

@@ -1,5 +1,6 @@
 /** `jangada doctor`: examines this machine for the settings that `serve` would have, and the node that is running. */
 
+import { hasCode } from "../../../clients/js/src/errors.js";
 import { ConfigError } from "../../base/errors.js";
 import type { ServeConfig } from "../../config/config.js";
 import { parseFlags } from "../../config/flags.js";
@@ -7,18 +8,18 @@ import { localAddress, plainHost } from "../../config/hosts.js";
 import { toggle } from "../../config/kinds.js";
 import { joinPeer } from "../../config/peer-address.js";
 import { type CliCommand, optionsHelp, readArguments, shapesOf } from "../base/command.js";
-import { ClientFailure } from "../base/failure.js";
 import { oneLine, print } from "../base/output.js";
 import { nodeUrl, urlOption } from "../remote/http.js";
 import { actAs, isRefusal } from "../remote/identity.js";
 import { runningNode } from "../remote/local-nodes.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
+import { clusterOf } from "../remote/node-facts.js";
 import { nodeConfig, serve } from "../serve/serve.js";
 import { caFile, tlsOptions } from "../tls/client-tls.js";
 import { endpointOf } from "../tls/endpoint.js";
 import { examineDirectory, examineFilesAt } from "./data-examination.js";
 import { EXAMINATIONS, type Finding } from "./examinations.js";
-import { examineNode, localGroup } from "./node-examination.js";
+import { examineNode } from "./node-examination.js";
 
 const SIGNS: Readonly<Record<Finding["verdict"], string>> = { good: "ok  ", warning: "hm  ", bad: "bad " };
 /** Another program on the port may never answer. */
@@ -86,13 +87,13 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     yield* await examineNode(base);
     return;
   }
-  const doubts: Finding[] = [];
+  const warnings: Finding[] = [];
   const config = await nodeConfig(
     words((name) => !(name in options)),
-    (text) => doubts.push({ verdict: "warning", text }),
+    (text) => warnings.push({ verdict: "warning", text }),
   );
   if (config === "help") return;
-  yield* doubts;
+  yield* warnings;
   // A password or a token is sent only once the port has shown itself to be a node's.
   actAs({ by: "directory", directory: config.dataDir });
   const own = await ownNode(config);
@@ -140,9 +141,8 @@ async function ownNode({ host, httpPort, nodeId, tlsCert }: ServeConfig): Promis
 
 /** A node that is still starting, or that asks for a login, does not give its id, and counts as the wanted one. */
 function runsAt(base: URL, nodeId?: string): Promise<boolean> {
-  return localGroup(base, PROBE_MS_MAX).then(
-    (group) => nodeId === undefined || group["nodeId"] === nodeId,
-    (failure: unknown) =>
-      (failure instanceof ClientFailure && failure.code === "not_ready") || isRefusal(failure),
+  return clusterOf(base, true, PROBE_MS_MAX).then(
+    (group) => nodeId === undefined || group.nodeId === nodeId,
+    (failure: unknown) => hasCode(failure, "not_ready") || isRefusal(failure),
   );
 }

@@ -1,11 +1,12 @@
 /** Examines a running node over HTTP for `jangada doctor`. It only reads. The thresholds are those of docker/alerts.yml. */
+
 import { type Figures, figuresOf, quantileOf, sumOf } from "../../../clients/figures.js";
+import { JangadaError } from "../../../clients/js/src/errors.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import { isLoopback } from "../../config/hosts.js";
-import { ClientFailure } from "../base/failure.js";
-import { address, type Fields, fieldsOf, jsonOf, request } from "../remote/http.js";
-import { isOpen, nodeFacts } from "../remote/node-facts.js";
-import type { Finding } from "./examinations.js";
+import { clusterOf, isOpen, metricsOf, nodeFacts } from "../remote/node-facts.js";
+import { bad, type Finding, good, warning } from "./examinations.js";
 
 const LAG_ENTRIES_MAX = 10_000;
 const APPEND_MS_MAX = 100;
@@ -14,30 +15,21 @@ const CLOCK_OFFSET_MS_MAX = 5_000;
 const FILES_SHARE_MAX = 0.8;
 const MEMORY_SHARE_MAX = 0.8;
 
-/** The group as the node sees it, also without a leader. Throws `ClientFailure`. */
-export async function localGroup(base: URL, silenceMsMax?: number): Promise<Fields> {
-  const group = fieldsOf(
-    jsonOf(await request(address(base, "cluster", { consistency: "local" }), {}, silenceMsMax)),
-  );
-  if (typeof group["nodeId"] === "string") return group;
-  throw new ClientFailure("bad_answer", `the server at ${base.origin} is not a Jangada node`);
-}
-
 /** A node that does not answer, or is still starting, is a finding too. `host` is the address on which it listens, where that is known. */
 export async function examineNode(
   base: URL,
   host = base.hostname.replace(/^\[|\]$/g, ""),
 ): Promise<readonly Finding[]> {
   try {
-    const group = await localGroup(base);
+    const group = await clusterOf(base, true);
     const facts = await nodeFacts(base);
-    const figures = figuresOf(await request(address(base, "metrics")), Date.now());
-    const version = facts["version"] === undefined ? "" : `, version ${String(facts["version"])}`;
+    const figures = await metricsOf(base);
+    const version = facts.version === undefined ? "" : `, version ${facts.version}`;
     // An edge has no disk, and its member has answered for the cluster.
     const isEdge = figures.sums.has("jangada_edge_has_member");
-    const name = String(isEdge ? facts["nodeId"] : group["nodeId"]);
+    const name = isEdge ? facts.nodeId : group.nodeId;
     return [
-      { verdict: "good", text: `${isEdge ? "edge" : "node"} ${name} runs at ${base.origin}${version}` },
+      good(`${isEdge ? "edge" : "node"} ${name} runs at ${base.origin}${version}`),
       ...groupFindings(group),
       accessFinding(await isOpen(base), host),
       ...(isEdge ? [] : [...storageFindings(facts, figures), ...damageFindings(figures)]),
@@ -45,8 +37,8 @@ export async function examineNode(
       ...loadFindings(figures),
     ];
   } catch (failure) {
-    if (!(failure instanceof ClientFailure)) throw failure;
-    return [{ verdict: "bad", text: `${failure.code}: ${failure.message}` }];
+    if (!(failure instanceof JangadaError)) throw failure;
+    return [bad(`${failure.code}: ${failure.message}`)];
   }
 }
 
@@ -56,11 +48,11 @@ function judged(
   advice: string,
   verdict: Finding["verdict"] = "warning",
 ): Finding {
-  return isWell ? { verdict: "good", text } : { verdict, text: `${text}: ${advice}` };
+  return isWell ? good(text) : { verdict, text: `${text}: ${advice}` };
 }
 
 function accessFinding(open: boolean, host: string): Finding {
-  if (!open) return { verdict: "good", text: "the node is closed: clients may do only what is granted" };
+  if (!open) return good("the node is closed: clients may do only what is granted");
   return judged(
     isLoopback(host),
     "the node is open, so every client that reaches it may do everything",
@@ -68,24 +60,20 @@ function accessFinding(open: boolean, host: string): Finding {
   );
 }
 
-function groupFindings({ leaderId, members, commitIndex, appliedIndex }: Fields): readonly Finding[] {
-  const all = Array.isArray(members) ? members.map(fieldsOf) : [];
-  const voters = all.filter(({ role }) => role !== "learner");
-  const heard = voters.filter(({ alive }) => alive === true).length;
+function groupFindings({ leaderId, members, commitIndex, appliedIndex }: Wire.Cluster): readonly Finding[] {
+  const voters = members.filter(({ role }) => role !== "learner");
+  const heard = voters.filter(({ alive }) => alive).length;
   const spare = heard - (Math.floor(voters.length / 2) + 1);
-  const leaderLine = `${leaderId === "" ? "no leader" : `node ${String(leaderId)} leads`}, voters in reach: ${heard} of ${voters.length}`;
-  const lag = Math.max(0, Number(commitIndex) - Number(appliedIndex));
+  const leaderLine = `${leaderId === "" ? "no leader" : `node ${leaderId} leads`}, voters in reach: ${heard} of ${voters.length}`;
+  const lag = Math.max(0, commitIndex - appliedIndex);
   return [
     leaderId === ""
-      ? { verdict: "bad", text: `${leaderLine}: writes are refused until a majority has elected a leader` }
+      ? bad(`${leaderLine}: writes are refused until a majority has elected a leader`)
       : judged(spare > 0 || voters.length === 1, leaderLine, "one more failure stops the writes"),
-    ...all
-      .filter(({ alive }) => alive !== true)
-      .map(
-        ({ id, peer }): Finding => ({
-          verdict: "warning",
-          text: `node ${String(id)} at ${String(peer)} does not answer: start it, or check the network`,
-        }),
+    ...members
+      .filter(({ alive }) => !alive)
+      .map(({ id, peer }) =>
+        warning(`node ${id} at ${peer} does not answer: start it, or check the network`),
       ),
     judged(
       lag <= LAG_ENTRIES_MAX,
@@ -95,7 +83,7 @@ function groupFindings({ leaderId, members, commitIndex, appliedIndex }: Fields)
   ];
 }
 
-function storageFindings({ diskFull, durability }: Fields, figures: Figures): readonly Finding[] {
+function storageFindings({ diskFull, durability }: Partial<Wire.Node>, figures: Figures): readonly Finding[] {
   const stored = `${formatBytes(sumOf(figures, "jangada_store_bytes"))} of messages stored`;
   const appendMs = quantileOf(figuresOf("", 0), figures, "jangada_log_append_seconds", 0.99) ?? 0;
   const lost = sumOf(figures, "jangada_session_messages_lost_total");
@@ -115,12 +103,12 @@ function storageFindings({ diskFull, durability }: Fields, figures: Figures): re
   const postponed = sumOf(figures, "jangada_retention_postponed_messages");
   const leftMs = sumOf(figures, "jangada_retention_postponed_seconds") * 1_000;
   if (postponed > 0)
-    findings.push({
-      verdict: "bad",
-      text: `the settings or the clock have changed, so the node removes ${formatNumber(postponed)} of its messages in ${formatSpan(leftMs)}: put that right to keep them, or run jangada retention apply to go ahead (--dry-run names the cause)`,
-    });
-  if (durability === "os")
-    findings.push({ verdict: "warning", text: "--durability os: a power cut loses acknowledged messages" });
+    findings.push(
+      bad(
+        `the settings or the clock have changed, so the node removes ${formatNumber(postponed)} of its messages in ${formatSpan(leftMs)}: put that right to keep them, or run jangada retention apply to go ahead (--dry-run names the cause)`,
+      ),
+    );
+  if (durability === "os") findings.push(warning("--durability os: a power cut loses acknowledged messages"));
   return findings;
 }
 
@@ -129,15 +117,9 @@ function damageFindings(figures: Figures): readonly Finding[] {
   const replaced = sumOf(figures, "jangada_damaged_files_replaced_total");
   const findings: Finding[] = [];
   if (damaged > 0)
-    findings.push({
-      verdict: "bad",
-      text: `damaged files: ${damaged}; jangada damage ls names them and the remedy`,
-    });
+    findings.push(bad(`damaged files: ${damaged}; jangada damage ls names them and the remedy`));
   if (replaced > 0)
-    findings.push({
-      verdict: "warning",
-      text: `damaged files replaced since the start: ${replaced}; check the disk`,
-    });
+    findings.push(warning(`damaged files replaced since the start: ${replaced}; check the disk`));
   return findings;
 }
 

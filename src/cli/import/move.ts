@@ -1,4 +1,5 @@
 /** The steps of `jangada import mosquitto`. Everything is read and checked before anything is changed. */
+
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { systemCode } from "../../../common/errors.js";
@@ -9,12 +10,12 @@ import { defaultConfig } from "../../config/config.js";
 import { isLoopback } from "../../config/hosts.js";
 import { withHome } from "../../config/paths.js";
 import { ClientFailure } from "../base/failure.js";
-import { counted, note, oneLine, print } from "../base/output.js";
+import { counted, note, noteWarning, oneLine, print } from "../base/output.js";
 import { DEFAULT_DIRECTORY, namedDirectory, runningNode } from "../remote/local-nodes.js";
 import { logIn } from "../remote/log-in.js";
 import { bringAccess } from "./bring/bring-access.js";
 import { bringBridges } from "./bring/bring-bridges.js";
-import { bringRetained, doubtsOf } from "./bring/bring-retained.js";
+import { bringRetained, warningsOf } from "./bring/bring-retained.js";
 import { diallingOf, oldAddress } from "./bring/old-broker.js";
 import { type Retained, readRetained } from "./bring/read-retained.js";
 import { Run } from "./bring/run.js";
@@ -94,7 +95,7 @@ async function retainedAt(from: URL, given: ImportOptions, plan: Plan): Promise<
   const dialling = await diallingOf(from, given, plan);
   const retained = await readRetained(dialling);
   await say(`read ${counted(retained.messages.length, "retained message")} from ${from.host}`);
-  for (const doubt of doubtsOf(plan, dialling.username, retained)) note(`warning: ${oneLine(doubt)}`);
+  for (const warning of warningsOf(plan, dialling.username, retained)) noteWarning(warning);
   return retained;
 }
 

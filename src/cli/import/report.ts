@@ -1,5 +1,5 @@
 /** The plan in words: each line of mosquitto.conf with what becomes of it. */
-import { grantWords } from "../access/api.js";
+import { offerText } from "../access/api.js";
 import { counted, oneLine } from "../base/output.js";
 import { type Line, VERDICTS, type Verdict } from "./conf/line.js";
 import { isShown, scopeOf } from "./conf/options.js";
@@ -39,10 +39,7 @@ function ofAcl({ logins: { acl }, rules }: Plan): readonly string[] {
     ...rules.differences.flatMap(({ line, detail, offers }) => [
       `${acl.path}:${line}:`,
       `    ${VERDICTS.differs}: ${detail.replace("--anonymous", "allow_anonymous true")}`,
-      ...offers.map(({ effect, to, rights, filter }) => {
-        const endOfFlags = to.startsWith("-") || filter.startsWith("-") ? "-- " : "";
-        return `    ${effect}: jangada grant ${endOfFlags}${grantWords({ to, right: rights.join(","), filter })}`;
-      }),
+      ...offers.map((offer) => `    ${offerText(offer)}`),
     ]),
     ...(more > 0 ? [`${acl.path}: and ${more} more lines that work differently`] : []),
   ];

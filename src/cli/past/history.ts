@@ -1,12 +1,13 @@
 /** `jangada history`: prints stored messages and ends. */
+
+import { hasCode } from "../../../clients/js/src/errors.js";
 import { historyRecords } from "../../../clients/js/src/history.js";
-import { ConfigError } from "../../base/errors.js";
 import { printable, text, toggle } from "../../config/kinds.js";
-import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
+import { type CliCommand, optionsHelp, readArguments, refuseTogether } from "../base/command.js";
 import { print } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";
-import { explained } from "../consumers/api.js";
-import { askAt } from "../remote/http.js";
+import { sendTo } from "../remote/api.js";
+import { missingFeature } from "../remote/http-failure.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { noteGap } from "../sub/stream.js";
 import { LETTERS_HELP, linesAs } from "../sub/sub-lines.js";
@@ -44,24 +45,19 @@ ${LETTERS_HELP}`,
       [["n", "tail", "limit", "count"], "did you mean --last?"],
     ]);
     checkCount("history", takes, filters);
-    for (const [flag, other] of [
-      ["since", "after"],
-      ["last", "after"],
-      ["json", "format"],
-    ] as const)
-      if (flag in given && other in given)
-        throw new ConfigError(`flag --${flag}: not together with --${other}`);
+    refuseTogether(given, ["since", "last"], "after");
+    refuseTogether(given, ["json"], "format");
     const lineOf = linesAs(given.format ?? (given.json ? "json" : "payload"), process.stdout.isTTY);
     const base = await logIn(given);
     const records = historyRecords(
-      (path, query) => askAt(base, { method: "GET", path, query }),
+      (path, query) => sendTo(base)({ method: "GET", path, query }),
       filters.length === 1 ? String(filters[0]) : filters,
       { ...given, onGap: noteGap },
     );
     try {
       for await (const record of records) await print(lineOf(record));
     } catch (failure) {
-      throw explained(failure, base, "history");
+      throw hasCode(failure, "not_found") ? missingFeature(base, "history") : failure;
     }
     return 0;
   },

@@ -1,4 +1,5 @@
 /** `jangada series`: topics' numbers by steps of time, as a table, CSV or JSON. */
+
 import { askList, askSeries, type Series, type SeriesList } from "../../../clients/js/src/series.js";
 import { ConfigError } from "../../base/errors.js";
 import { isWildcard } from "../../base/topic-names/topic-name.js";
@@ -10,8 +11,7 @@ import { KINDS } from "../../store/series/points.js";
 import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.js";
 import { counted, note, oneLine, print, table } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";
-import { explained } from "../consumers/api.js";
-import { askAt } from "../remote/http.js";
+import { sendTo } from "../remote/api.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { rangeFlags } from "./range-flags.js";
 
@@ -81,8 +81,8 @@ function notesOf({ names, points, skipped, hint, warnings = [] }: Line): readonl
 function ask(base: URL, topics: readonly string[], given: Flags): Promise<Series | SeriesList> {
   const [[topic = "", other], [field, otherField] = []] = [topics, given.field];
   if (other !== undefined || otherField !== undefined || isWildcard(topic))
-    return askList((request) => askAt(base, request), topics, given);
-  return askSeries((request) => askAt(base, request), topic, { ...given, field });
+    return askList(sendTo(base), topics, given);
+  return askSeries(sendTo(base), topic, { ...given, field });
 }
 
 export const series: CliCommand = {
@@ -106,15 +106,10 @@ ${optionsHelp(options)}`,
     ]);
     checkCount("series", takes, positionals);
     if (given.csv && given.json) throw new ConfigError("flag --csv: not together with --json");
-    const base = await logIn(given);
-    try {
-      const found = await ask(base, positionals, given);
-      await print(given.json ? `${JSON.stringify(found)}\n` : textOf(found, given));
-      const lines = linesOf(found);
-      for (const text of lines.length === 0 ? ["no topic matches"] : lines.flatMap(notesOf)) note(text);
-    } catch (failure) {
-      throw explained(failure, base, "series");
-    }
+    const found = await ask(await logIn(given), positionals, given);
+    await print(given.json ? `${JSON.stringify(found)}\n` : textOf(found, given));
+    const lines = linesOf(found);
+    for (const text of lines.length === 0 ? ["no topic matches"] : lines.flatMap(notesOf)) note(text);
     return 0;
   },
 };

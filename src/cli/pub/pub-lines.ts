@@ -2,15 +2,19 @@
  * `jangada pub` with a message or record on each line, published in order, one request at a time. After an
  * interruption the user is told how many lines are done and how to resume.
  */
+
 import { constants } from "node:os";
+import { JangadaError } from "../../../clients/js/src/errors.js";
+import { shaped } from "../../../clients/js/src/shape.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { limits } from "../../base/limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import { type Input, inputOf, type LineBatch, lineBatches } from "../base/input.js";
 import { note } from "../base/output.js";
 import { ProgressLine } from "../base/progress.js";
-import type { Fields } from "../remote/http.js";
+import { isWorthRetrying } from "../remote/http-failure.js";
 import { RECORDS_MAX, RecordRequests } from "./pub-records.js";
-import { field, type Publisher, type Step } from "./publisher.js";
+import { eventIdIn, type Publisher, type Step } from "./publisher.js";
 import { isUtf8Text, plainLines } from "./saved-lines.js";
 
 /** How the input's lines are interpreted. */
@@ -25,7 +29,7 @@ export interface LineKind {
     nextKey: () => string,
   ) => AsyncIterable<Step>;
   /** The output for one answer. */
-  readonly output: (answer: Fields) => string;
+  readonly output: (answer: object) => string;
 }
 
 /** A quarter of a node's limit, so that memory and answers stay small. */
@@ -57,7 +61,14 @@ export const PAYLOADS: LineKind = {
       yield { lines, answers: [await publisher.post({ body, headers }, nextKey())] };
     }
   },
-  output: (answer) => `${field(answer, "count")} ${field(answer, "firstId")} ${field(answer, "lastId")}`,
+  output(answer) {
+    const batch = shaped<Wire.PublishedBatch>(answer, {
+      count: "number",
+      firstId: "string",
+      lastId: "string",
+    });
+    return `${batch.count} ${batch.firstId} ${batch.lastId}`;
+  },
 };
 
 /** Every line is a record from `jangada topics export`. */
@@ -65,7 +76,7 @@ export const RECORDS: LineKind = {
   flag: "records",
   linesMax: RECORDS_MAX,
   publish: (publisher, batches, nextKey) => new RecordRequests(publisher, nextKey).publish(batches),
-  output: (answer) => field(answer, "id"),
+  output: eventIdIn,
 };
 
 export interface LinesRequest {
@@ -137,8 +148,8 @@ export async function publishLines(
       done.lines += step.lines;
     }
   } catch (failure) {
-    if (!(failure instanceof ClientFailure) || (done.lines === skip && !failure.mayBeDone)) throw failure;
-    const isRefused = underWay === 1 && !failure.mayBeDone && !failure.retryable;
+    if (!(failure instanceof JangadaError) || (done.lines === skip && !failure.mayBeDone)) throw failure;
+    const isRefused = underWay === 1 && !failure.mayBeDone && !isWorthRetrying(failure, false);
     const refused = isRefused
       ? `; line ${done.lines + 1} was refused, and --skip ${done.lines + 1} leaves it out`
       : "";

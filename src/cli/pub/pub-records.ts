@@ -3,10 +3,11 @@
  * refused one is halved. That finds a bad record, and also the size that an earlier run sent under the same key, however its input
  * arrived. A single record is an ordinary publish, which an older node takes too.
  */
+import { shaped } from "../../../clients/js/src/shape.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { limits } from "../../base/limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import type { LineBatch } from "../base/input.js";
-import type { Fields } from "../remote/http.js";
 import type { Publisher, Step } from "./publisher.js";
 import { type Post, postOf, type Unpublishable, withOwnTime } from "./records.js";
 
@@ -74,7 +75,7 @@ export class RecordRequests {
   }
 
   /** An answer for each published record. */
-  async #postMost(first: Post): Promise<readonly Fields[]> {
+  async #postMost(first: Post): Promise<readonly object[]> {
     const unfit = this.#waiting.findIndex(({ post }) => !("body" in post));
     const sizes = SIZES.filter((size) => size <= (unfit === -1 ? this.#waiting.length : unfit));
     if (this.#singles > 0) sizes.reverse();
@@ -100,14 +101,13 @@ export class RecordRequests {
     throw refusal;
   }
 
-  async #postMany(size: number): Promise<readonly Fields[]> {
+  async #postMany(size: number): Promise<readonly object[]> {
     const body = Buffer.concat(this.#waiting.slice(0, size).map(({ bytes }) => bytes));
     const headers = { "content-type": "application/x-ndjson" };
     const answer = await this.#publisher.post({ body, headers }, this.#nextKey(), "/records");
-    const { topic, ids, firstOffset, timestamp } = answer;
-    if (!Array.isArray(ids) || ids.length !== size)
-      throw new ClientFailure("bad_answer", `the answer does not have ${size} ids`);
-    return ids.map((id: unknown, nth) => ({ topic, id, offset: Number(firstOffset) + nth, timestamp }));
+    const { topic, ids, firstOffset, timestamp } = shaped<Wire.PublishedRecords>(answer, { ids: "array" });
+    if (ids.length !== size) throw new ClientFailure("bad_answer", `the answer does not have ${size} ids`);
+    return ids.map((id, nth) => ({ topic, id, offset: firstOffset + nth, timestamp }));
   }
 }
 

@@ -1,5 +1,6 @@
 /** `jangada pub`: publishes over HTTP, with an Idempotency-Key so that it may try again without publishing twice. */
 
+import type { Query } from "../../../clients/js/src/address.js";
 import { checkDelays, checkMarks, delayedIn, isScheduled } from "../../../clients/js/src/delays.js";
 import {
   commit,
@@ -12,12 +13,10 @@ import { ConfigError } from "../../base/errors.js";
 import { systemRandom } from "../../base/runtime/random.js";
 import type { Advice } from "../../config/flags.js";
 import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
+import { timeText } from "../base/describe.js";
 import { ClientFailure } from "../base/failure.js";
 import { deferOutputErrors, oneLine, print } from "../base/output.js";
-import { explained } from "../consumers/api.js";
 import { cancelDelayed } from "../consumers/delayed.js";
-import { timeText } from "../remote/answers.js";
-import { address, type Fields, fieldsOf, topicPath } from "../remote/http.js";
 import { logIn } from "../remote/log-in.js";
 import { argumentAdvice, payloadOf, topicAndMessage } from "./payload.js";
 import {
@@ -30,7 +29,7 @@ import {
   type PubOptions,
 } from "./pub-flags.js";
 import { publishLines, resumeAdvice } from "./pub-lines.js";
-import { askingAgain, field, Publisher } from "./publisher.js";
+import { askingAgain, eventIdIn, Publisher } from "./publisher.js";
 import { NDJSON, type Post } from "./records.js";
 
 const ADVICE: Advice = [
@@ -75,48 +74,33 @@ ${optionsHelp(options)}`,
       throw new ConfigError(`flag --${lines.flag}: reads standard input or --file, so there is no MESSAGE`);
     const givenKey = idempotencyKeyOf(given, lines);
     const base = await logIn(given);
-    const publisher = new Publisher((part) =>
-      targetOf(base, topicPath(topic, part), lines === null ? given : { ...given, end: false }),
-    );
+    const publisher = new Publisher(base, topic, queryOf(lines === null ? given : { ...given, end: false }));
     const key = givenKey ?? systemRandom.tag(KEY_LENGTH);
     deferOutputErrors();
     if (given.event !== undefined || given.end === true)
-      await checkMarks((unused) => cancelDelayed(base, topic, unused)).catch((failure: unknown) => {
-        throw explained(failure, base, "delays");
-      });
+      await checkMarks((unused) => cancelDelayed(base, topic, unused));
     if (lines !== null) {
       await publishLines(publisher, lines, { ...given, key, isAgain: givenKey !== undefined });
       // A line of a pipe is published before it is known to be the last.
-      const ending = new Publisher((part) => address(base, topicPath(topic, part), { end: true }));
+      const ending = new Publisher(base, topic, { end: true });
       if (given.end === true) await publishOne(ending, Buffer.alloc(0), `${key}-end`, given);
     } else if (given.patch || conditionOf(given) || isScheduled(given)) {
       const payload = await payloadOf("pub", message, given.file);
       if (given.patch && !isPatch(payload))
         throw new ConfigError(`flag --patch: ${PATCH_RULE}; --retain without --patch replaces it`);
-      await report(patchOrCommit(base, topic, payload, key, given), key, given).catch((failure: unknown) => {
-        throw explained(failure, base, "transactions");
-      });
+      await report(patchOrCommit(base, topic, payload, key, given), key, given);
     } else if (isDelayed(given)) {
       const payload = await payloadOf("pub", message, given.file);
-      await checkDelays((unused) => cancelDelayed(base, topic, unused))
-        .then(() => publishOne(publisher, payload, key, given))
-        .catch((failure: unknown) => {
-          throw explained(failure, base, "delays");
-        });
+      await checkDelays((unused) => cancelDelayed(base, topic, unused));
+      await publishOne(publisher, payload, key, given);
     } else await publishOne(publisher, await payloadOf("pub", message, given.file), key, given);
     return 0;
   },
 };
 
-function targetOf(base: URL, route: string, given: PubOptions): URL {
-  return address(base, route, {
-    retain: given.retain === true ? "true" : undefined,
-    expires: given.expires,
-    qos: given.qos,
-    event: given.event,
-    end: given.end,
-    ...(isDelayed(given) && { delay: given.delay, at: given.at, key: given.key }),
-  });
+function queryOf(given: PubOptions): Query {
+  const { retain, expires, qos, event, end, delay, at, key } = given;
+  return { retain, expires, qos, event, end, ...(isDelayed(given) && { delay, at, key }) };
 }
 
 /** An older node would ignore a condition or a schedule in a publish, but it refuses these two routes. */
@@ -126,7 +110,7 @@ async function patchOrCommit(
   payload: Uint8Array,
   idempotencyKey: string,
   given: PubOptions,
-): Promise<Fields> {
+): Promise<object> {
   const ask = askingAgain(base);
   const { expires: expiresSeconds, "content-type": contentType } = given;
   const shared = {
@@ -134,12 +118,12 @@ async function patchOrCommit(
     ...(expiresSeconds !== undefined && { expiresSeconds }),
     idempotencyKey,
   };
-  if (given.patch) return fieldsOf(await sendPatch(ask, topic, new Uint8Array(payload), shared));
+  if (given.patch) return await sendPatch(ask, topic, new Uint8Array(payload), shared);
   const { retain, qos, event, end, delay, at, every, cron, zone, key } = given;
   const flags = { retain, qos, event, end, delay, at, every, cron, zone, key, contentType };
   // `checkCombination` has refused what this type rules out.
   const message = { ...flags, ...shared, topic, payload } as TransactionMessage;
-  return fieldsOf(onlyResult(await commit(ask, await transactionRequest({ publish: [message] }, shared))));
+  return onlyResult(await commit(ask, await transactionRequest({ publish: [message] }, shared)));
 }
 
 async function publishOne(
@@ -154,7 +138,7 @@ async function publishOne(
 }
 
 /** Prints the answer, or says how to repeat a publish whose outcome is unknown. */
-async function report(publishing: Promise<Fields>, key: string, given: PubOptions): Promise<void> {
+async function report(publishing: Promise<object>, key: string, given: PubOptions): Promise<void> {
   const answer = await publishing.catch((failure: unknown) => {
     if (!(failure instanceof ClientFailure && failure.mayBeDone)) throw failure;
     const advice = isDelayed(given)
@@ -164,6 +148,5 @@ async function report(publishing: Promise<Fields>, key: string, given: PubOption
   });
   const waiting = isDelayed(given) ? delayedIn(answer) : undefined;
   if (given.json === true) await print(`${JSON.stringify(answer)}\n`);
-  else
-    await print(`${waiting ? `${oneLine(waiting.key)}\t${timeText(waiting.due)}` : field(answer, "id")}\n`);
+  else await print(`${waiting ? `${oneLine(waiting.key)}\t${timeText(waiting.due)}` : eventIdIn(answer)}\n`);
 }

@@ -1,35 +1,40 @@
 /** Posts to one topic, for `jangada pub`: one request after another, each tried again under its key until it is known to be committed. */
+
+import type { Query } from "../../../clients/js/src/address.js";
 import { retrying } from "../../../clients/js/src/retry.js";
+import { shaped } from "../../../clients/js/src/shape.js";
 import type { Ask } from "../../../clients/js/src/transactions.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { type Clock, systemClock } from "../../base/runtime/clock.js";
 import { ClientFailure } from "../base/failure.js";
 import { note } from "../base/output.js";
-import { ATTEMPTS_MAX, askOnce, type Fields, fieldsOf, jsonOf, requestOnce } from "../remote/http.js";
+import { ATTEMPTS_MAX, askOnce, topicPath } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 import type { Post, Unpublishable } from "./records.js";
 
 /** Lines that were published, or one that was left out. `wasRetained`: that of any `Post` among them. */
 export type Step =
-  | { readonly lines: number; readonly answers: readonly Fields[]; readonly wasRetained?: boolean }
+  | { readonly lines: number; readonly answers: readonly object[]; readonly wasRetained?: boolean }
   | Unpublishable;
 
 export class Publisher {
-  readonly #target: (part: string) => URL;
+  readonly #base: URL;
+  readonly #topic: string;
+  readonly #query: Query;
   readonly #retries = new Retries(systemClock, noteAway);
 
-  /** `target` gives the address of a route below the topic. */
-  constructor(target: (part: string) => URL) {
-    this.#target = target;
+  constructor(base: URL, topic: string, query: Query) {
+    this.#base = base;
+    this.#topic = topic;
+    this.#query = query;
   }
 
-  /** Resolves with the node's answer once the body is committed. Throws `ClientFailure`. */
-  async post({ body, headers }: Post, key: string, part = "/messages"): Promise<Fields> {
-    const init = {
-      method: "POST",
-      body,
-      headers: headersOf({ ...headers, "idempotency-key": key }),
-    };
-    return fieldsOf(await this.#retries.run(async () => jsonOf(await requestOnce(this.#target(part), init))));
+  /** Resolves with the node's answer once the body is committed. `part` is the route below the topic. Throws `JangadaError`. */
+  async post({ body, headers: texts }: Post, key: string, part = "/messages"): Promise<object> {
+    const path = topicPath(this.#topic, part);
+    const headers = headersOf({ ...texts, "idempotency-key": key });
+    const request = { method: "POST", path, query: this.#query, headers, body } as const;
+    return shaped(await this.#retries.run(() => askOnce(this.#base, request)), {});
   }
 }
 
@@ -72,7 +77,7 @@ export class Retries {
     const result = await retrying(task, {
       waitMs: (failure, attempt) => {
         const nowMs = this.#clock.monotonicMs();
-        // A node that holds the user to a rate is not away, however long a large batch takes to pay for.
+        // A rate limit is no outage, so the wait for it does not count, however long it is.
         if (firstFailureMs === undefined || failure.code === "rate_limited") firstFailureMs = nowMs;
         const isInTime = this.#hasAnswered
           ? nowMs - firstFailureMs < AWAY_MS_MAX
@@ -89,9 +94,7 @@ export class Retries {
   }
 }
 
-/** A field of a node's answer, to be printed. Throws `ClientFailure` `bad_answer` when it is not there. */
-export function field(answer: Fields, name: string): string {
-  const value = answer[name];
-  if (typeof value === "string" || typeof value === "number") return String(value);
-  throw new ClientFailure("bad_answer", `the answer has no ${name}`);
+/** Throws `bad_answer` unless this is the answer to a publish. */
+export function eventIdIn(answer: object): string {
+  return shaped<Wire.Published>(answer, { id: "string" }).id;
 }

@@ -1,30 +1,28 @@
 /** Messages as records, a JSON line each: as `jangada topics export` takes them out of a topic, and how they are published again. */
 
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { limits } from "../../base/limits/limits.js";
 import { isPrintable } from "../../base/topic-names/topic-name.js";
 import { TIME_PROPERTY } from "../../state-machine/message-properties.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";
-import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "../remote/http.js";
+import { rowsOf } from "../remote/api.js";
+import { jsonOf, topicPath } from "../remote/http.js";
 import { isUtf8Text } from "./saved-lines.js";
 
 /**
  * A topic's stored messages, oldest first. Reports messages that retention removes meanwhile. Throws
  * `ClientFailure`.
  */
-export async function* recordsOf(base: URL, topic: string): AsyncGenerator<Fields> {
-  let after: string | undefined;
-  do {
-    const asked = { limit: limits.historyLimitMax, after };
-    const page = fieldsOf(jsonOf(await request(address(base, topicPath(topic, "/messages"), asked))));
-    const { messages, next, gap } = page;
-    if (!Array.isArray(messages)) throw new ClientFailure("bad_answer", "the answer has no messages");
-    if (gap !== undefined)
-      note(`gap: retention removed messages before they could be exported: ${oneLine(JSON.stringify(gap))}`);
-    for (const message of messages) yield fieldsOf(message);
-    after = typeof next === "string" ? next : undefined;
-  } while (after !== undefined);
+export function recordsOf(base: URL, topic: string): AsyncIterable<Wire.Envelope> {
+  const onGap = (gap: Wire.Gap): void =>
+    note(`gap: retention removed messages before they could be exported: ${oneLine(JSON.stringify(gap))}`);
+  const list = { field: "messages", cursorName: "after", limit: limits.historyLimitMax, onGap };
+  return rowsOf<Wire.Envelope>(base, { path: topicPath(topic, "/messages"), ...list }, { id: "string" });
 }
+
+/** A record from the user's input, whose fields may have any type. */
+type InputRecord = { readonly [Name in keyof Wire.Envelope]?: unknown };
 
 /** Control characters that JSON leaves as they are within strings. */
 const BARE_CONTROLS = /[\u007f-\u009f]/g;
@@ -36,7 +34,7 @@ export function recordLine(record: string): string {
 }
 
 /** The payload's own bytes; `null` where a record has none. */
-function payloadOf({ payload, payloadBase64 }: Fields): Buffer | null {
+export function payloadIn({ payload, payloadBase64 }: InputRecord): Buffer | null {
   if (typeof payload === "string") return Buffer.from(payload);
   return typeof payloadBase64 === "string" ? Buffer.from(payloadBase64, "base64") : null;
 }
@@ -78,10 +76,10 @@ export function withOwnTime(line: Uint8Array): Uint8Array {
 export function postOf(line: Uint8Array): Post | Unpublishable {
   if (!isUtf8Text(line)) throw notOne("it is not UTF-8; save the input as UTF-8");
   const record = recordIn(Buffer.from(line).toString());
-  const body = payloadOf(record);
+  const body = payloadIn(record);
   if (body === null) throw notOne("it has no payload");
   const { contentType, userProperties, responseTopic, correlationData } = record;
-  const wasRetained = record["retain"] === true;
+  const wasRetained = record.retain === true;
   if ((contentType ?? userProperties ?? responseTopic ?? correlationData) === undefined)
     return { body, headers: {}, wasRetained };
   if (typeof contentType === "string" && NDJSON.test(contentType))
@@ -102,9 +100,9 @@ export function postOf(line: Uint8Array): Post | Unpublishable {
   return { body, headers: Object.fromEntries(headers), wasRetained };
 }
 
-function recordIn(line: string): Fields {
+function recordIn(line: string): InputRecord {
   try {
-    return fieldsOf(jsonOf(line));
+    return jsonOf(line);
   } catch {
     throw notOne("it is no JSON object");
   }

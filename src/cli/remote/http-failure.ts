@@ -1,6 +1,7 @@
 /** Turns HTTP and connection errors into a `ClientFailure` in the words of the command line, and says when to try again. */
 
 import {
+  hasCode,
   NEVER_ARRIVED,
   problemIn,
   RETRYABLE_STATUSES,
@@ -64,6 +65,30 @@ export async function problemOf({ head, body }: HttpAnswer): Promise<ClientFailu
   return withRemedy(
     new ClientFailure(code, oneLine(inCommandWords(detail, retryAfterMs)), { retryable, retryAfterMs }),
   );
+}
+
+/** The routes that older nodes lack, with their name in a message. The first match counts. */
+const LATER_ROUTES: readonly (readonly [path: RegExp, feature: string])[] = [
+  [/^consumers/, "consumers"],
+  [/^delayed\/all/, "`delayed clear`"],
+  [/^delayed/, "delays"],
+  [/^presence/, "presence"],
+  [/^retention/, "retention rules"],
+  [/^(topic\/|topics\/[^/]+\/)?series/, "series"],
+  [/^tickets/, "tickets"],
+];
+
+export function missingFeature({ origin }: URL, feature: string, remedy = "upgrade it"): ClientFailure {
+  return new ClientFailure("not_found", `the node at ${origin} has no ${feature}: ${remedy}, or check --url`);
+}
+
+/** Gives the `not_found` of a route that older nodes lack its remedy. Any other failure is returned unchanged. */
+export function withUpgradeAdvice(failure: unknown, base: URL, path: string): unknown {
+  if (!hasCode(failure, "not_found")) return failure;
+  if (/^(access|damage|erasure|retained)/.test(path))
+    return missingFeature(base, `/${path}`, "upgrade it to a release with users");
+  const feature = LATER_ROUTES.find(([pattern]) => pattern.test(path))?.[1];
+  return feature === undefined ? failure : missingFeature(base, feature);
 }
 
 /** Headers, queries and routes in error texts, with their command-line equivalents. */

@@ -1,9 +1,10 @@
-/** HTTP for the client commands: the node's address, requests with timeouts, and parsing of answers. */
+/** Carries the requests of `@jangada/client` over `node:http`, with this run's login and TLS options. */
 
 import {
   addressAt,
   ESCAPED_SLASH_ERRORS,
   topicPath as pathOfTopic,
+  withoutSlashes,
 } from "../../../clients/js/src/address.js";
 import type { Request } from "../../../clients/js/src/exchange.js";
 import { retrying } from "../../../clients/js/src/retry.js";
@@ -12,12 +13,10 @@ import { type HttpAnswer, type HttpRequest, sendRequest, textOf } from "../../ba
 import { checkValue, httpUrl } from "../../config/kinds.js";
 import type { Option } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
-import { note, oneLine } from "../base/output.js";
+import { note, noteWarning } from "../base/output.js";
 import { clientTls } from "../tls/client-tls.js";
-import { connectionFailure, problemOf, retryWaitMs } from "./http-failure.js";
+import { connectionFailure, problemOf, retryWaitMs, withUpgradeAdvice } from "./http-failure.js";
 import { proofFor } from "./identity.js";
-
-export { addressAt as address } from "../../../clients/js/src/address.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
 /** Above a node's own deadlines: 10 s for a request, 14 s for a change of members. */
@@ -49,27 +48,13 @@ export function topicPath(topic: string, rest = ""): string {
   return pathOfTopic(topic, rest);
 }
 
-/** The parts of a request that a command chooses. */
-export type RequestParts = Pick<HttpRequest, "method" | "headers" | "body" | "signal">;
+/** A request of the client, whose body may also be a `Buffer`. */
+export type NodeRequest = Omit<Request, "body"> & Pick<HttpRequest, "body">;
 
-/** As `requestOnce`, but waits while the node asks for that. A caller with a time limit of its own does not wait. */
-export function request(url: URL, parts: RequestParts = {}, silenceMsMax?: number): Promise<string> {
-  return silenceMsMax === undefined
-    ? withRetryAfter(() => requestOnce(url, parts))
-    : requestOnce(url, parts, silenceMsMax);
-}
-
-/** As `askOnce`, but waits while the node asks for that. */
-export function askAt(base: URL, asked: Request): Promise<unknown> {
-  return withRetryAfter(() => askOnce(base, asked));
-}
-
-/** Sends a request of `@jangada/client` with this run's login and TLS, and gives the JSON of its answer. */
-export async function askOnce(base: URL, asked: Request): Promise<unknown> {
-  const { method, path, query, headers = {}, body, answerMsMax } = asked;
-  const parts: RequestParts = { method, headers, ...(body !== undefined && { body }) };
-  const answer = await requestOnce(addressAt(base, path, query), parts, answerMsMax);
-  return answer.length === 0 && method !== "GET" ? undefined : jsonOf(answer);
+/** As `open`, and gives the JSON of the answer; `undefined` if a change is answered without a body. */
+export async function askOnce(base: URL, request: NodeRequest): Promise<unknown> {
+  const text = await textOf((await open(base, request)).body);
+  return text === "" && request.method !== "GET" ? undefined : jsonOf(text);
 }
 
 /** Runs any request, and again after the wait that the node asks for. Throws the last failure. */
@@ -84,34 +69,19 @@ export function withRetryAfter<Result>(task: () => Promise<Result>): Promise<Res
   });
 }
 
-/** As `open`, and gives the answer's whole text. */
-export async function requestOnce(
-  url: URL,
-  parts: RequestParts,
-  silenceMsMax = SILENCE_MS_MAX,
-): Promise<string> {
-  return await textOf((await open(url, parts, silenceMsMax)).body);
-}
-
-/** The same address with its topic in the query alone; `null` where it has none in the path, or none that a proxy would mind. */
-function withoutTopicInPath(url: URL): URL | null {
-  const other = new URL(url);
-  other.pathname = url.pathname.replace(/\/topics\/[^/]*%2F[^/]*/i, "/topic");
-  return other.pathname !== url.pathname && url.searchParams.has("topic") ? other : null;
-}
-
 /**
- * Sends a request with this run's login, and resolves when a successful answer begins. The request and the body throw
- * `ClientFailure`, which is `no_answer` when nothing comes for `silenceMsMax` milliseconds.
+ * Sends a request once, and resolves when a successful answer begins. The request and the body throw `ClientFailure`,
+ * which is `no_answer` when nothing comes for `answerMsMax`.
  */
-export async function open(url: URL, parts: RequestParts, silenceMsMax: number): Promise<HttpAnswer> {
+export async function open(base: URL, request: NodeRequest): Promise<HttpAnswer> {
+  const { path, query, signal, answerMsMax: silenceMsMax = SILENCE_MS_MAX, ...parts } = request;
   try {
-    return await openAt(url, { ...parts, silenceMsMax });
+    return await openAt(addressAt(base, path, query), { ...parts, ...(signal && { signal }), silenceMsMax });
   } catch (failure) {
-    const other = withoutTopicInPath(url);
-    const isLost = failure instanceof ClientFailure && ESCAPED_SLASH_ERRORS.test(failure.code);
-    if (!isLost || other === null) throw failure;
-    return await openAt(other, { ...parts, silenceMsMax });
+    const other = withoutSlashes(path);
+    if (other !== path && failure instanceof ClientFailure && ESCAPED_SLASH_ERRORS.test(failure.code))
+      return await open(base, { ...request, path: other });
+    throw withUpgradeAdvice(failure, base, path);
   }
 }
 
@@ -128,7 +98,7 @@ async function openAt(url: URL, asked: HttpRequest): Promise<HttpAnswer> {
   }).catch(fail);
   const { statusCode = 0, headers } = answer.head;
   const warning = headers[WARNING_HEADER]?.toString();
-  if (isNewWarning(warning)) note(`warning: ${oneLine(warning)}`);
+  if (isNewWarning(warning)) noteWarning(warning);
   if (statusCode < 300) return { head: answer.head, body: withFailures(answer.body, url) };
   const problem = await problemOf(answer).catch(fail);
   // The node has started, and written a new secret, while the request was on its way.
@@ -145,22 +115,14 @@ async function* withFailures(body: AsyncIterable<Buffer>, url: URL): AsyncGenera
   }
 }
 
-/** The JSON of an answer. Throws `ClientFailure` when there is none. */
-export function jsonOf(answer: string): unknown {
+/** The JSON object of an answer. Throws `ClientFailure` when there is none. */
+export function jsonOf(answer: string): object {
+  let value: unknown;
   try {
-    return JSON.parse(answer);
+    value = JSON.parse(answer);
   } catch {
     throw new ClientFailure("bad_answer", "the answer is not JSON");
   }
-}
-
-/** An object of an answer. */
-export type Fields = Readonly<Record<string, unknown>>;
-
-/** Throws `ClientFailure` `bad_answer` unless the value is an object. */
-export function fieldsOf(value: unknown): Fields {
-  if (typeof value === "object" && value !== null && !Array.isArray(value)) {
-    return Object.fromEntries(Object.entries(value));
-  }
+  if (typeof value === "object" && value !== null && !Array.isArray(value)) return value;
   throw new ClientFailure("bad_answer", "the answer is no object");
 }

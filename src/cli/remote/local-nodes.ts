@@ -6,19 +6,16 @@ import { join } from "node:path";
 import { asError } from "../../../common/errors.js";
 import { ConfigError } from "../../base/errors.js";
 import { isLoopback } from "../../config/hosts.js";
-import { readUpTo, withHome } from "../../config/paths.js";
+import { readUpTo } from "../../config/paths.js";
 import { SETTINGS } from "../../config/settings.js";
 import {
   LOCAL_SECRET_FILE,
   type LocalSecret,
   readLocalSecret,
 } from "../../services/security/local-secret.js";
+import { pathIn } from "../tls/client-tls.js";
 
 export const DEFAULT_DIRECTORY: string = SETTINGS.dataDir.defaultValue;
-
-function pathIn(variable: string): string | undefined {
-  return withHome(process.env[variable] ?? "") || undefined;
-}
 
 /** The data directory that a flag, a variable or the config file names, in the order of `serve`. Throws `ConfigError` for a bad `--config`. */
 export async function namedDirectory(flag?: string, configFlag?: string): Promise<string | undefined> {

@@ -1,4 +1,5 @@
 /** `jangada sub --consumer --exec`: a worker that runs a command for each job, and answers by its exit status. */
+
 import { setMaxListeners } from "node:events";
 import { Crew } from "../../../clients/js/src/crew.js";
 import { GIVE_BACK } from "../../../clients/js/src/leases.js";
@@ -104,10 +105,10 @@ export class Worker {
 
   /** With no job left that could show that the command works, the worker stops. */
   readonly #onEmpty = (): void => {
-    if (!this.#notStarted.isInDoubt) return;
+    if (!this.#notStarted.hasKeptJobs) return;
     clearTimeout(this.#verdict);
     this.#verdict = setTimeout(() => {
-      if (this.#notStarted.isInDoubt && this.#command.running === 0) this.#stopping.abort();
+      if (this.#notStarted.hasKeptJobs && this.#command.running === 0) this.#stopping.abort();
     }, OTHER_PULLS_MS);
   };
 

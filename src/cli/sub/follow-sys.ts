@@ -2,10 +2,11 @@
 
 import { once } from "node:events";
 import mqtt, { type IClientOptions } from "mqtt";
+import { addressAt } from "../../../clients/js/src/address.js";
 import { isTopicFilter } from "../../base/topic-names/topic-name.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
-import { address, SILENCE_MS_MAX } from "../remote/http.js";
+import { SILENCE_MS_MAX } from "../remote/http.js";
 import { mqttRefusal, proofFor } from "../remote/identity.js";
 import { nodeFacts } from "../remote/node-facts.js";
 import { clientTls } from "../tls/client-tls.js";
@@ -23,11 +24,11 @@ export async function followSys(
   const invalid = filters.find((filter) => !isTopicFilter(filter));
   if (invalid !== undefined)
     throw new ClientFailure("invalid_filter", `${JSON.stringify(invalid)} is not a topic filter`);
-  if ((await nodeFacts(base))["sysIntervalMs"] === 0) {
+  if ((await nodeFacts(base)).sysIntervalMs === 0) {
     throw new ClientFailure("invalid_topic", "the node has no $SYS topics: it runs with --sys-interval 0");
   }
   if (signal.aborted) return;
-  const asked = address(base, "mqtt");
+  const asked = addressAt(base, "mqtt");
   const { url, headers, mqtt: login, isLocal } = proofFor(asked);
   const client = mqtt.connect({
     // The library would read an address in a string with `url.parse()`, of which Node 24 warns on standard error.

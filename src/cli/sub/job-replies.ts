@@ -7,7 +7,8 @@ import type { HeldJob } from "../../../clients/js/src/pulling.js";
 import { ReplyTopics } from "../../../clients/js/src/reply-topics.js";
 import { ERROR_PROPERTY } from "../../../clients/js/src/requesting.js";
 import { note, oneLine } from "../base/output.js";
-import { askAt, topicPath } from "../remote/http.js";
+import { sendTo } from "../remote/api.js";
+import { topicPath } from "../remote/http.js";
 import { nameOf } from "./jobs.js";
 
 export class JobReplies {
@@ -18,7 +19,7 @@ export class JobReplies {
   constructor(base: URL, allowed: readonly string[] | undefined) {
     this.#base = base;
     this.#allowed = allowed;
-    this.#topics = new ReplyTopics((asked) => askAt(base, asked));
+    this.#topics = new ReplyTopics(sendTo(base));
   }
 
   /** Why the request must not be run; `null` if it can be answered. The caller chooses the topic, but the worker's rights write it. */
@@ -56,7 +57,7 @@ export class JobReplies {
         userProperties,
         ...(correlationData && { correlationData }),
       });
-      await askAt(this.#base, { ...publish, path: topicPath(responseTopic, "/messages") });
+      await sendTo(this.#base)({ ...publish, path: topicPath(responseTopic, "/messages") });
       return true;
     } catch (failure) {
       note(

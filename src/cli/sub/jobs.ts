@@ -1,11 +1,12 @@
 /** A consumer's jobs with the loop of `@jangada/client`, over the command line's own requests. */
+
 import type { JangadaError } from "../../../clients/js/src/errors.js";
 import { type Answer, GIVE_BACK } from "../../../clients/js/src/leases.js";
+import { json } from "../../../clients/js/src/managing.js";
 import { consumerPath, type HeldJob, type JobSource, pulling } from "../../../clients/js/src/pulling.js";
 import { retrying } from "../../../clients/js/src/retry.js";
 import { note, oneLine } from "../base/output.js";
-import { withJson } from "../consumers/api.js";
-import { address, jsonOf, requestOnce, SILENCE_MS_MAX } from "../remote/http.js";
+import { askOnce, SILENCE_MS_MAX } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 
 /** How long one round of tries for an answer takes. Once the user has asked to stop, it is brief, and the last. */
@@ -31,12 +32,14 @@ export function jobsOf(
   const source: JobSource = {
     ...shared,
     async pull(wait) {
-      const url = address(base, `${path}/pull`, { max: max(), wait });
-      return jsonOf(await requestOnce(url, { method: "POST", signal }, wait * 1_000 + SILENCE_MS_MAX));
+      const query = { max: max(), wait };
+      const answerMsMax = wait * 1_000 + SILENCE_MS_MAX;
+      return askOnce(base, { method: "POST", path: `${path}/pull`, query, signal, answerMsMax });
     },
     async ack(acks, extension) {
       const startMs = performance.now();
-      const parts = { ...withJson("POST", acks), ...(extension && { signal: extension.signal }) };
+      const { signal: ackSignal, answerMsMax = SILENCE_MS_MAX } = extension ?? {};
+      const request = { path: `${path}/ack`, ...json(acks), signal: ackSignal, answerMsMax };
       const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
         const isInTime =
           performance.now() - startMs < (signal.aborted ? STOPPING_ANSWER_MS_MAX : ANSWER_MS_MAX);
@@ -44,9 +47,7 @@ export function jobsOf(
           ? Math.min(retryWaitMs(attempt, failure.retryAfterMs), extension?.pauseMsMax ?? ANSWER_MS_MAX)
           : undefined;
       };
-      const send = (): Promise<string> =>
-        requestOnce(address(base, `${path}/ack`), parts, extension?.answerMsMax);
-      return jsonOf(await retrying(send, { waitMs }, extension?.signal));
+      return retrying(() => askOnce(base, { method: "POST", ...request }), { waitMs }, ackSignal);
     },
     onOpen() {
       hasAnswered = true;

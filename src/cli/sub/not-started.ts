@@ -25,7 +25,7 @@ export class NotStarted<Job> {
   #blamed: Set<string> | undefined;
   readonly #kept: Job[] = [];
 
-  get isInDoubt(): boolean {
+  get hasKeptJobs(): boolean {
     return this.#kept.length > 0;
   }
 

@@ -1,5 +1,7 @@
 /** Follows stored topics with the parser and the resume loop of `@jangada/client`, over the command line's own requests. */
+
 import { StringDecoder } from "node:string_decoder";
+import type { Query } from "../../../clients/js/src/address.js";
 import { resuming } from "../../../clients/js/src/follow.js";
 import type { MessageRecord } from "../../../clients/js/src/message.js";
 import {
@@ -25,9 +27,8 @@ import {
   type StreamOptions,
   streamQuery,
 } from "../../../clients/js/src/stream-options.js";
-import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";
-import { address, open, topicPath } from "../remote/http.js";
+import { open, topicPath } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 
 /** A `$SYS` message has no id and no offset. */
@@ -42,6 +43,12 @@ export interface Subscriber {
   readonly onDrop: (reason: string, lossless: boolean) => void;
 }
 
+export interface StreamRoute {
+  readonly base: URL;
+  readonly path: string;
+  readonly query: Query;
+}
+
 export interface Asked {
   readonly from: string | undefined;
   readonly retained: boolean;
@@ -53,7 +60,7 @@ export interface Asked {
  * when the node refuses for good.
  */
 export async function followStream(
-  url: URL,
+  route: StreamRoute,
   asked: Asked,
   { signal, onMessage, onDrop }: Subscriber,
 ): Promise<void> {
@@ -64,15 +71,14 @@ export async function followStream(
     cursorOf(from),
     { retained: asked.retained, signal },
     {
-      connect: async (cursor, retained) => connection(url, { ...asked, retained }, cursor, signal),
+      connect: async (cursor, retained) => connection(route, { ...asked, retained }, cursor, signal),
       onOpen() {
         hasAnswered = true;
       },
       onLost(attempt, failure) {
         // Behind a proxy, during an upgrade, the next node may be a new one again.
         const isOneOld = hasAnswered && failure?.code === "unsupported";
-        if (failure !== undefined && !isOneOld && !isWorthRetrying(failure, hasAnswered))
-          throw new ClientFailure(failure.code, failure.message);
+        if (failure !== undefined && !isOneOld && !isWorthRetrying(failure, hasAnswered)) throw failure;
         const reason = failure?.code === "no_answer" ? "the node has gone silent" : failure?.message;
         onDrop(reason ?? "the node ended the stream", lossless);
         return retryWaitMs(attempt + 1, failure?.retryAfterMs);
@@ -88,15 +94,15 @@ export async function followStream(
 }
 
 /** One filter has a stream of its own, which ends when its topic is deleted; records keep every byte and the id. */
-export function streamAddress(base: URL, filters: readonly string[]): URL {
+export function streamRoute(base: URL, filters: readonly string[]): StreamRoute {
   const [only] = filters;
   return only !== undefined && filters.length === 1
-    ? address(base, topicPath(only, "/stream"), { format: "json" })
-    : address(base, "stream", { format: "json", topic: filters });
+    ? { base, path: topicPath(only, "/stream"), query: { format: "json" } }
+    : { base, path: "stream", query: { format: "json", topic: filters } };
 }
 
 async function* connection(
-  url: URL,
+  route: StreamRoute,
   { from, retained, more }: Asked,
   cursor: Cursor,
   signal: AbortSignal,
@@ -110,12 +116,15 @@ async function* connection(
   const end = (): void => over.abort();
   signal.addEventListener("abort", end);
   try {
-    const { head, body } = await open(
-      address(url, "", query),
-      { headers, signal: over.signal },
-      SILENCE_MS_MAX,
-    ).catch((failure: unknown) => {
-      throw url.searchParams.has("ticket") ? ticketFailure(failure) : failure;
+    const { head, body } = await open(route.base, {
+      method: "GET",
+      path: route.path,
+      query: { ...route.query, ...query },
+      headers,
+      signal: over.signal,
+      answerMsMax: SILENCE_MS_MAX,
+    }).catch((failure: unknown) => {
+      throw "ticket" in route.query ? ticketFailure(failure) : failure;
     });
     if (head.statusCode === NOTHING_FOLLOWS) return yield { kind: "end" };
     checkApplied(query, head.headers[APPLIED_HEADER]?.toString());

@@ -3,7 +3,7 @@
 import { eventOf } from "../../../clients/js/src/message.js";
 import { ConfigError } from "../../base/errors.js";
 import { oneLine } from "../base/output.js";
-import { recordLine } from "../pub/records.js";
+import { payloadIn, recordLine } from "../pub/records.js";
 import type { PrintedRecord } from "./stream.js";
 
 export type LineOf = (record: PrintedRecord) => string | Uint8Array;
@@ -65,6 +65,6 @@ function harmlessPayloadLine(record: PrintedRecord): string {
   return `${name}${bytesOf(record).toString().replace(TERMINAL_CONTROLS, "\u{fffd}")}\n`;
 }
 
-function bytesOf({ payload, payloadBase64 = "" }: PrintedRecord): Buffer {
-  return payload === undefined ? Buffer.from(payloadBase64, "base64") : Buffer.from(payload);
+function bytesOf(record: PrintedRecord): Buffer {
+  return payloadIn(record) ?? Buffer.alloc(0);
 }

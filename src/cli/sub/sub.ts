@@ -5,11 +5,17 @@ import { ConfigError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Advice } from "../../config/flags.js";
 import { count, printable, text, toggle, topicFilters } from "../../config/kinds.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import {
+  type CliCommand,
+  type Given,
+  optionsHelp,
+  readArguments,
+  refuseTogether,
+  requireWith,
+} from "../base/command.js";
 import { endWithin, note, oneLine, print } from "../base/output.js";
 import { mayHaveLostItsDollar, QUOTING_HINT } from "../base/shell-slips.js";
-import { explained } from "../consumers/api.js";
-import { address, nodeUrl } from "../remote/http.js";
+import { nodeUrl } from "../remote/http.js";
 import { actAs } from "../remote/identity.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { chooseTls } from "../tls/client-tls.js";
@@ -18,7 +24,7 @@ import { checkSyntax, environmentOf, JobCommand } from "./job-command.js";
 import { JobReplies } from "./job-replies.js";
 import { presenceFlags } from "./presence-flags.js";
 import { printJobs } from "./print-jobs.js";
-import { followStream, type Subscriber, streamAddress } from "./stream.js";
+import { followStream, type StreamRoute, type Subscriber, streamRoute } from "./stream.js";
 import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
 
 /** Each command that runs, or waits for a job, has a connection. */
@@ -116,7 +122,7 @@ ${optionsHelp(options)}
 ${LETTERS_HELP}`,
   async run(argv) {
     const { options: given, positionals: filters } = readArguments(argv, options, ADVICE);
-    checkCompany(given);
+    checkCombination(given);
     if (given.consumer !== undefined) return await consume(given.consumer, filters, given);
     checkFilters(filters, given);
     if (WORD.test(given.from ?? "") && given.from !== "earliest")
@@ -135,7 +141,8 @@ ${LETTERS_HELP}`,
     // A column of bare numbers tells a person nothing.
     const defaultFormat = process.stdout.isTTY && sys.length > 0 ? "%t %p" : "payload";
     const lineOf = linesAs(given.format ?? defaultFormat, process.stdout.isTTY);
-    const base = given.ticket === undefined ? await logIn(given) : await ticketAddress(given.ticket, given);
+    const ticket = given.ticket === undefined ? undefined : await ticketRoute(given.ticket, given);
+    const base = ticket?.base ?? (await logIn(given));
     const subscriber: Subscriber = {
       signal: ended.signal,
       onMessage: printer(lineOf, given.count ?? Number.POSITIVE_INFINITY),
@@ -143,18 +150,10 @@ ${LETTERS_HELP}`,
     };
     const sources: Promise<void>[] = [];
     const { from, last, since, presence, info, grace, retained = false } = given;
-    const more = {
-      last,
-      since,
-      presence,
-      info,
-      grace,
-      until: given["until-end"] ? ("end" as const) : undefined,
-    };
-    if (stored.length > 0 || sys.length === 0) {
-      const url = given.ticket === undefined ? streamAddress(base, stored) : base;
-      sources.push(followStream(url, { from, retained, more }, subscriber));
-    }
+    const until = given["until-end"] ? "end" : undefined;
+    const more = { last, since, presence, info, grace, until } as const;
+    if (stored.length > 0 || sys.length === 0)
+      sources.push(followStream(ticket ?? streamRoute(base, stored), { from, retained, more }, subscriber));
     // Loaded only here, so that other subscriptions start without the MQTT client.
     if (sys.length > 0)
       sources.push(import("./follow-sys.js").then(({ followSys }) => followSys(base, sys, subscriber)));
@@ -189,40 +188,25 @@ function checkFilters(filters: readonly string[], given: SubOptions): void {
 }
 
 /** The ticket's stream, at its own node or that of `--url`. The ticket is the only login. */
-async function ticketAddress(ticket: string, given: SubOptions): Promise<URL> {
+async function ticketRoute(ticket: string, given: SubOptions): Promise<StreamRoute> {
   if (!/^https?:.*[?&]ticket=/.test(ticket) || !URL.canParse(ticket))
     throw new ConfigError("flag --ticket: the whole address that jangada ticket prints, in quotes");
   const { secret, node } = partsOf(ticket);
   const base = given.url === undefined ? node : nodeUrl(given.url);
   await chooseTls(given, base.protocol === "https:");
   actAs({ by: "ticket" });
-  return address(base, "stream", { ticket: secret, format: "json" });
+  return { base, path: "stream", query: { ticket: secret, format: "json" } };
 }
 
 /** Throws `ConfigError` for a flag that would have no effect. */
-function checkCompany(given: SubOptions): void {
-  const needs = [
-    ["exec", "consumer"],
-    ["concurrency", "exec"],
-    ["pass-login", "exec"],
-    ["respond", "exec"],
-    ["reply-topics", "respond"],
-  ] as const;
-  for (const [flag, other] of needs)
-    if (flag in given && !(other in given)) throw new ConfigError(`flag --${flag}: only with --${other}`);
-  const apart = [
-    ["consumer", STREAM_FLAGS],
-    ["from", ["last", "since"]],
-    ["ticket", ["presence", "user"]],
-  ] as const;
-  for (const [other, flags] of apart) {
-    const flag = flags.find((name) => name in given);
-    if (flag !== undefined && other in given)
-      throw new ConfigError(`flag --${flag}: not together with --${other}`);
-  }
-  for (const flag of ["info", "grace"])
-    if (flag in given && (given.presence ?? given.ticket) === undefined)
-      throw new ConfigError(`flag --${flag}: only with --presence`);
+function checkCombination(given: SubOptions): void {
+  requireWith(given, ["exec"], "consumer");
+  requireWith(given, ["concurrency", "pass-login", "respond"], "exec");
+  requireWith(given, ["reply-topics"], "respond");
+  refuseTogether(given, STREAM_FLAGS, "consumer");
+  refuseTogether(given, ["last", "since"], "from");
+  refuseTogether(given, ["presence", "user"], "ticket");
+  if (given.ticket === undefined) requireWith(given, ["info", "grace"], "presence");
   if (given.consumer !== undefined && given.from !== undefined)
     throw new ConfigError("flag --from: a consumer has its own place, which jangada consumer seek moves");
   if (given.exec !== undefined && given.format !== undefined)
@@ -240,20 +224,16 @@ async function consume(consumer: string, filters: readonly string[], given: SubO
   const base = await logIn(given);
   const work = { base, consumer, count: given.count ?? Number.POSITIVE_INFINITY };
   const ended = new AbortController();
-  try {
-    if (exec !== undefined) {
-      const command = new JobCommand(exec, environmentOf(base, consumer, given["pass-login"] === true));
-      const replies = given.respond ? new JobReplies(base, given["reply-topics"]) : null;
-      return await new Worker(work, command, replies).run(given.concurrency ?? 1);
-    }
-    for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => ended.abort());
-    const code = await printJobs(work, lineOf, ended.signal);
-    // A line that is still unread is no loss: its job was given back.
-    if (ended.signal.aborted) setTimeout(() => process.exit(code), STOP_MS_MAX);
-    return code;
-  } catch (failure) {
-    throw explained(failure, base, "consumers");
+  if (exec !== undefined) {
+    const command = new JobCommand(exec, environmentOf(base, consumer, given["pass-login"] === true));
+    const replies = given.respond ? new JobReplies(base, given["reply-topics"]) : null;
+    return await new Worker(work, command, replies).run(given.concurrency ?? 1);
   }
+  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => ended.abort());
+  const code = await printJobs(work, lineOf, ended.signal);
+  // A line that is still unread is no loss: its job was given back.
+  if (ended.signal.aborted) setTimeout(() => process.exit(code), STOP_MS_MAX);
+  return code;
 }
 
 function dropNote(reason: string, lossless: boolean): string {

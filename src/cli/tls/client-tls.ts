@@ -1,4 +1,5 @@
 /** The CA that the client commands trust and the certificate that they show, for this run of the program. */
+
 import type { Agent } from "node:https";
 import type { SecureContext } from "node:tls";
 import { ConfigError } from "../../base/errors.js";
@@ -67,6 +68,7 @@ export async function chooseTls(given: TlsOptions, isEncrypted: boolean): Promis
   };
 }
 
-function pathIn(variable: string): string | undefined {
+/** The path in an environment variable, unless that is empty. */
+export function pathIn(variable: string): string | undefined {
   return withHome(process.env[variable] ?? "") || undefined;
 }

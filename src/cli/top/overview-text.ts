@@ -1,18 +1,22 @@
 /** GET /overview as text for `jangada top`, and lag as text. */
+
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { formatBytes, formatNumber } from "../../../common/format.js";
-import type { ClientRow, OverviewReport, Problem } from "../../services/overview/report.js";
 import { oneLine, table } from "../base/output.js";
-import type { Fields } from "../remote/http.js";
 
 /** Such as `~1200 (+30/s)`, for an estimate that grows. */
-export function lagText({ lag, lagExact, lagTrend }: Fields): string {
+export function lagText({
+  lag,
+  lagExact,
+  lagTrend,
+}: Pick<Wire.Session, "lag" | "lagExact" | "lagTrend">): string {
   const trend = typeof lagTrend === "number" && Math.abs(lagTrend) >= 0.05 ? lagTrend : 0;
   const change = trend === 0 ? "" : ` (${trend > 0 ? "+" : ""}${formatNumber(trend)}/s)`;
-  return `${lagExact === false ? "~" : ""}${String(lag)}${change}`;
+  return `${lagExact === false ? "~" : ""}${lag}${change}`;
 }
 
-export function problemsText({ problems, nodes }: OverviewReport): string {
-  const linesOf = ({ severity, cause, remedy, topics }: Problem): string[] => [
+export function problemsText({ problems, nodes }: Wire.Overview): string {
+  const linesOf = ({ severity, cause, remedy, topics }: Wire.Overview["problems"][number]): string[] => [
     `${severity}: ${cause}`,
     ...(topics.length === 0 ? [] : [`  Topics: ${topics.join(", ")}`]),
     `  ${remedy}`,
@@ -25,7 +29,7 @@ export function problemsText({ problems, nodes }: OverviewReport): string {
   return `${lines.map(oneLine).join("\n")}\n\n`;
 }
 
-export function clientTable(clients: readonly ClientRow[]): string {
+export function clientTable(clients: readonly Wire.OverviewClient[]): string {
   return table(
     ["in/s", "bytes in/s", "out/s", "lag", "node", "edge", "client"],
     clients.map(({ rates, node, edge, id, user, ...lag }) => [
@@ -40,7 +44,7 @@ export function clientTable(clients: readonly ClientRow[]): string {
   );
 }
 
-export function topicTable(topics: OverviewReport["topics"]): string {
+export function topicTable(topics: Wire.Overview["topics"]): string {
   return table(
     ["in/s", "bytes in/s", "topic"],
     topics.map(({ name, rates }) => [formatNumber(rates.messagesIn), formatBytes(rates.bytesIn), name]),
@@ -48,7 +52,7 @@ export function topicTable(topics: OverviewReport["topics"]): string {
 }
 
 /** A node of an older release reports no consumers. */
-export function consumerTable(consumers: OverviewReport["consumers"] = []): string {
+export function consumerTable(consumers: Wire.Overview["consumers"] = []): string {
   return table(
     ["lag", "open", "dead", "state", "consumer"],
     consumers.map(({ name, state, open, dead, ...lag }) => [

@@ -1,17 +1,17 @@
 /** `jangada top`: a refreshing view of the cluster and one node, until Ctrl-C. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Figures, figuresOf, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
+import { type Figures, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import { ConfigError } from "../../base/errors.js";
 import { count, duration, oneOf } from "../../config/kinds.js";
-import { type OverviewReport, shapes } from "../../services/overview/report.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
-import { ClientFailure } from "../base/failure.js";
 import { print } from "../base/output.js";
 import { edgeTable, leaderLine, memberTable } from "../cluster.js";
-import { address, fieldsOf, jsonOf, request } from "../remote/http.js";
+import { call } from "../remote/api.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
+import { clusterOf, metricsOf, unlessOlder } from "../remote/node-facts.js";
 import { clientTable, consumerTable, problemsText, topicTable } from "./overview-text.js";
 
 const options = {
@@ -43,10 +43,10 @@ ${optionsHelp(options)}`,
     const { options: given, positionals } = readArguments(argv, options);
     if (positionals.length > 0) throw new ConfigError("top takes flags alone");
     const base = await logIn(given);
-    let before = await look(base);
+    let before = await metricsOf(base);
     for (let looks = given.count ?? Number.POSITIVE_INFINITY; looks > 0; looks -= 1) {
       await sleep(given.every ?? EVERY_MS);
-      const now = await look(base);
+      const now = await metricsOf(base);
       const screen = await screenText(base, given, before, now);
       if (process.stdout.isTTY) process.stdout.write(HOME_AND_CLEAR);
       await print(`${screen}\n`);
@@ -56,21 +56,12 @@ ${optionsHelp(options)}`,
   },
 };
 
-async function look(base: URL): Promise<Figures> {
-  return figuresOf(await request(address(base, "metrics")), Date.now());
-}
-
 /** `null` from a release without the route. */
-async function overviewOf(base: URL): Promise<OverviewReport | null> {
-  try {
-    const answer = await request(address(base, "overview", { since: Date.now() }));
-    const { data } = shapes.overview.safeParse(jsonOf(answer));
-    if (data === undefined) throw new ClientFailure("bad_answer", "the answer is no overview");
-    return data;
-  } catch (error) {
-    if (error instanceof ClientFailure && error.code === "not_found") return null;
-    throw error;
-  }
+function overviewOf(base: URL): Promise<Wire.Overview | null> {
+  const shape = { problems: "array", nodes: "array", topics: "array", publishers: "array" } as const;
+  return call<Wire.Overview>(base, "GET overview", shape, { query: { since: Date.now() } }).catch(
+    unlessOlder,
+  );
 }
 
 async function screenText(
@@ -79,7 +70,7 @@ async function screenText(
   before: Figures,
   now: Figures,
 ): Promise<string> {
-  const group = fieldsOf(jsonOf(await request(address(base, "cluster", { consistency: "local" }))));
+  const group = await clusterOf(base, true);
   const lines = rowsOf(before, now).map(
     ([name, ...values]) => `${name.padEnd(NAME_WIDTH)}${values.join("   ")}\n`,
   );
@@ -88,7 +79,7 @@ async function screenText(
   const clients = clientTable(overview?.[LISTS[sort]].slice(0, rows) ?? []);
   const topics = topicTable(overview?.topics.slice(0, rows) ?? []);
   const consumers = consumerTable(overview?.consumers?.slice(0, rows));
-  return `${leaderLine(group)}\n\n${problems}${lines.join("")}\n${clients}${topics}${consumers}${memberTable(group, group["nodeId"] === group["leaderId"])}${edgeTable(group)}`;
+  return `${leaderLine(group)}\n\n${problems}${lines.join("")}\n${clients}${topics}${consumers}${memberTable(group, group.nodeId === group.leaderId)}${edgeTable(group)}`;
 }
 
 const NAME_WIDTH = 16;

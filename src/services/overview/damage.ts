@@ -54,7 +54,10 @@ export interface DamageControl {
 
 const FILES_NAMED_MAX = 10;
 
-export function damageText({ path, messages }: DamagedFileRow, node: string): string {
+export function damageText(
+  { path, messages }: Pick<DamagedFileRow, "path" | "messages">,
+  node: string,
+): string {
   const effect = messages > 0 ? `, and up to ${whole(messages)} of its messages cannot be read there` : "";
   return `The file ${path} of node ${node} is damaged${effect}.`;
 }

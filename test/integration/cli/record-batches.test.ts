@@ -22,7 +22,7 @@ async function stored(topic: string): Promise<{ id: string }[]> {
 
 /** The records arrive `atOnce` at a time. The topic is also the key. */
 async function publish(topic: string, records: readonly object[], atOnce = records.length) {
-  const publisher = new Publisher((part) => new URL(`${node.url}/topics/${topic}${part}?retain=true`));
+  const publisher = new Publisher(new URL(node.url), topic, { retain: true });
   const post = vi.spyOn(publisher, "post");
   async function* batches() {
     for (let at = 0; at < records.length; at += atOnce) {

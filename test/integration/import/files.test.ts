@@ -279,7 +279,7 @@ describe("a bridge's lines", () => {
     ["topic $one in 1", "one", "$one"],
   ])("gives a line that can stand for %j", (line, local, remote) => {
     const [, offered = ""] = /write the line as: (.*)/.exec(bridgeOf(line).said) ?? [];
-    const { pattern, localPrefix, prefix } = bridgeOf(offered).plan.bridges[0]?.body.mappings[0] ?? {};
+    const { pattern, localPrefix, prefix } = bridgeOf(offered).plan.bridges[0]?.body.mappings?.[0] ?? {};
     expect([`${localPrefix}${pattern}`, `${prefix}${pattern}`]).toEqual([local, remote]);
   });
 });

@@ -1,34 +1,21 @@
 /** Gives a node the users and grants that it lacks. */
-import * as z from "zod";
+
 import { ADMINS } from "../../../base/access/model.js";
-import { ANSWERS, call } from "../../access/api.js";
+import { addUser, importAccess } from "../../access/api.js";
 import { noteClosed } from "../../access/warnings.js";
-import { counted } from "../../base/output.js";
+import { counted, noteWarning } from "../../base/output.js";
+import { clientOf } from "../../remote/api.js";
 import { isOpen } from "../../remote/node-facts.js";
 import type { Logins } from "../plan/logins.js";
 import { ADMINISTRATOR, filesOf, passwordLines, translated } from "../plan/rules.js";
 import { type Run, some } from "./run.js";
 
-const RULES = z.object({
-  users: z
-    .array(
-      z.object({
-        name: z.string(),
-        passwordHash: z.string().optional(),
-        groups: z.array(z.string()).default([]),
-      }),
-    )
-    .default([]),
-  grants: z.array(z.object({ to: z.string(), right: z.string(), filter: z.string() })).default([]),
-  issuers: z.array(z.unknown()).default([]),
-});
-
 export async function bringAccess(run: Run, logins: Logins): Promise<void> {
   const { base, isDry } = run;
-  const present = await call(base, "GET access", RULES);
+  const present = await clientOf(base).access.export();
   if (logins.isOpen) {
     if (present.users.length > 0 && !(await isOpen(base)))
-      run.warn(
+      noteWarning(
         "mosquitto let every client in, but this cluster has users; jangada grant @everyone read,write '#' opens its topics to clients without a name",
       );
     return;
@@ -52,21 +39,21 @@ export async function bringAccess(run: Run, logins: Logins): Promise<void> {
     (one) => one.op === "grant" && !granted.has(key(one)),
   );
   if (kept.length > 0)
-    run.warn(
+    noteWarning(
       `the node has another password for ${some(kept.map(([name]) => name))}, which stays; --replace takes mosquitto's`,
     );
   if (logins.acl === undefined && hasGrants && fresh.length > 0)
-    run.warn(
+    noteWarning(
       "mosquitto has no ACL file and this cluster has grants, so the new users get only those; jangada grant gives more",
     );
   if (fresh.length + grants.length > 0) {
-    if (!isDry) await noteClosed(base, await call(base, "POST access/import", ANSWERS.imported, { body }));
+    if (!isDry) await noteClosed(base, await importAccess(base, body));
     await run.did(
       `${isDry ? "would import" : "imported"} ${counted(fresh.length, "user")} and ${counted(grants.length, "grant")}`,
     );
   }
   if (present.users.length + fresh.length === 0) await close(run);
-  else if (fresh.length > 0 && !present.users.some(({ groups }) => groups.includes(ADMINS)))
+  else if (fresh.length > 0 && !present.users.some(({ groups }) => groups?.includes(ADMINS)))
     await run.say(
       `commands that can read the node's data directory administer it; for the dashboard or another machine: jangada user add NAME --groups ${ADMINS}`,
     );
@@ -75,8 +62,7 @@ export async function bringAccess(run: Run, logins: Logins): Promise<void> {
 /** Until it has a user, a node on loopback lets every client do everything, and certificates are no logins. */
 async function close(run: Run): Promise<void> {
   const body = { name: ADMINISTRATOR, password: null };
-  if (!run.isDry)
-    await noteClosed(run.base, await call(run.base, "POST access/users", ANSWERS.changedUser, { body }));
+  if (!run.isDry) await noteClosed(run.base, await addUser(run.base, body));
   await run.did(
     `${run.isDry ? "would add" : "added"} the administrator ${ADMINISTRATOR}, because rights count only once there is a user; jangada user passwd ${ADMINISTRATOR} gives it a password`,
   );

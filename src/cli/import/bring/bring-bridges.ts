@@ -2,27 +2,15 @@
  * Makes the bridges. While mosquitto runs they stay paused: two brokers with one client id would throw each other out at
  * the other side, and each would get a part of the messages.
  */
+
 import { setTimeout as delay } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import * as z from "zod";
-import { ANSWERS, call } from "../../access/api.js";
-import { ClientFailure } from "../../base/failure.js";
-import type { Mapping } from "../plan/bridge-topics.js";
+import type { Consumer } from "../../../../clients/js/src/consumer-types.js";
+import { hasCode, JangadaError } from "../../../../clients/js/src/errors.js";
+import type { BridgeMapping } from "../../../../clients/js/src/wire.js";
+import { noteWarning } from "../../base/output.js";
 import type { PlannedBridge } from "../plan/bridges.js";
 import type { Run } from "./run.js";
-
-const CONSUMER = z.looseObject({
-  paused: z.boolean(),
-  filters: z.array(z.string()),
-  lag: z.number(),
-  done: z.number(),
-  received: z.number().optional(),
-  to: z.string().nullish(),
-  lastError: z.object({ message: z.string(), at: z.number() }).nullish(),
-  link: z.looseObject({ connected: z.boolean() }).nullish(),
-});
-
-export type Consumer = z.output<typeof CONSUMER>;
 
 const LINK_WAIT = { looks: 50, everyMs: 100 } as const;
 /** A node shows these as `***`. */
@@ -37,15 +25,11 @@ const UNSET = {
   roundRobin: true,
 } as const;
 
-export function findConsumer({ base }: Run, name: string): Promise<Consumer | undefined> {
-  return call(base, `GET consumers/${name}`, CONSUMER).catch((failure: unknown) => {
-    if (failure instanceof ClientFailure && failure.code === "consumer_not_found") return undefined;
+export function findConsumer({ consumers }: Run, name: string): Promise<Consumer | undefined> {
+  return consumers.get(name).catch((failure: unknown) => {
+    if (hasCode(failure, "consumer_not_found")) return undefined;
     throw failure;
   });
-}
-
-export async function change({ base }: Run, method: string, name: string, body?: object): Promise<void> {
-  await call(base, `${method} consumers/${name}`, ANSWERS.nothing, body && { body });
 }
 
 /** A paused bridge that has never carried a message. One that has was paused by the user. */
@@ -58,7 +42,7 @@ function differingFields({ body }: PlannedBridge, present: Consumer): readonly s
     if (SECRETS.includes(field)) return Boolean(value);
     if (field !== "mappings" || !Array.isArray(value))
       return typeof value === "string" ? value.trim() : value;
-    return value.map((one: Mapping) => [
+    return value.map((one: BridgeMapping) => [
       one.pattern,
       one.direction,
       one.localPrefix || "",
@@ -69,7 +53,8 @@ function differingFields({ body }: PlannedBridge, present: Consumer): readonly s
   const unset = Object.entries(UNSET).filter(([field]) => field in present);
   const wanted: Readonly<Record<string, unknown>> = { ...Object.fromEntries(unset), ...body };
   return Object.keys(wanted).filter(
-    (field) => !isDeepStrictEqual(plain(field, wanted[field]), plain(field, present[field])),
+    (field) =>
+      !isDeepStrictEqual(plain(field, wanted[field]), plain(field, present[field as keyof Consumer])),
   );
 }
 
@@ -88,7 +73,7 @@ export async function bringBridges(
       if (outcome === "started" && !run.isDry) started.set(bridge.name, present === undefined);
       isAnyWaiting ||= outcome === "waiting";
     } catch (failure) {
-      if (!(failure instanceof ClientFailure) || failure.mayBeDone || failure.code === "unreachable")
+      if (!(failure instanceof JangadaError) || failure.mayBeDone || failure.code === "unreachable")
         throw failure;
       run.fail(`${failure.code}: the node refuses the bridge of ${bridge.line.place}: ${failure.message}`);
     }
@@ -105,16 +90,16 @@ async function bringBridge(
 ): Promise<"started" | "waiting" | "left"> {
   const { name, body } = bridge;
   if (present === undefined) {
-    if (!run.isDry) await (waits ? makePaused(run, bridge) : change(run, "PUT", name, body));
+    if (!run.isDry) await (waits ? makePaused(run, bridge) : run.consumers.set(name, body));
     await run.did(
-      `${run.isDry ? "would make" : "made"} the bridge ${name} to ${body["to"]}${waits ? ", paused" : ""}`,
+      `${run.isDry ? "would make" : "made"} the bridge ${name} to ${body.to}${waits ? ", paused" : ""}`,
     );
     return waits ? "waiting" : "started";
   }
   const isReplaced = await update(run, bridge, present);
   if (!isWaiting(present)) return isReplaced && !present.paused ? "started" : "left";
   if (waits) return "waiting";
-  if (!run.isDry) await change(run, "PATCH", name, { paused: false });
+  if (!run.isDry) await run.consumers.change(name, { paused: false });
   await run.did(`${run.isDry ? "would start" : "started"} the bridge ${name}`);
   return "started";
 }
@@ -124,26 +109,26 @@ async function update(run: Run, bridge: PlannedBridge, present: Consumer): Promi
   const fields = differingFields(bridge, present);
   if (!run.replaces) {
     if (fields.length > 0)
-      run.warn(
+      noteWarning(
         `the node's consumer ${name} stays, though it differs from ${bridge.line.place} in ${fields.join(", ")}; --replace takes mosquitto's`,
       );
     return false;
   }
   // Secrets cannot be compared.
   if (fields.length === 0 && !SECRETS.some((field) => field in body)) return false;
-  if (!run.isDry) await change(run, "PUT", name, body);
+  if (!run.isDry) await run.consumers.set(name, body);
   await run.did(`${run.isDry ? "would give" : "gave"} the bridge ${name} mosquitto's settings`);
   return true;
 }
 
 /** A new bridge would connect at once. So the consumer is paused before it gets its destination. */
 async function makePaused(run: Run, { name, body }: PlannedBridge): Promise<void> {
-  await change(run, "PUT", name, { filters: [`jangada-import/${name}`] });
+  await run.consumers.set(name, { filters: [`jangada-import/${name}`] });
   try {
-    await change(run, "PATCH", name, { paused: true });
-    await change(run, "PUT", name, body);
+    await run.consumers.change(name, { paused: true });
+    await run.consumers.set(name, body);
   } catch (failure) {
-    await change(run, "DELETE", name).catch(() => undefined);
+    await run.consumers.delete(name).catch(() => undefined);
     throw failure;
   }
 }
@@ -158,10 +143,10 @@ async function sayOfLink(run: Run, name: string, isFresh: boolean): Promise<void
     // An error of the earlier settings stays until the next attempt, and is not renewed if that fails alike.
     const isNew = lastError?.at !== before?.lastError?.at || look === LINK_WAIT.looks - 1;
     if (lastError && isNew)
-      return run.warn(
+      return noteWarning(
         `the bridge ${name} is down, and keeps trying: ${lastError.message}. Correct mosquitto.conf and import with --replace, or use jangada consumer set ${name}`,
       );
     await delay(LINK_WAIT.everyMs);
   }
-  run.warn(`the bridge ${name} is not connected yet; jangada consumer show ${name} tells how it goes on`);
+  noteWarning(`the bridge ${name} is not connected yet; jangada consumer show ${name} tells how it goes on`);
 }

@@ -1,16 +1,17 @@
 /** Gives a node the retained messages that it lacks, and keeps them from going out over the bridges a second time. */
+
 import { ANONYMOUS, EVERYONE, USERS } from "../../../base/access/model.js";
 import { filterMatches } from "../../../base/topic-names/topic-name.js";
-import { counted } from "../../base/output.js";
+import { counted, noteWarning } from "../../base/output.js";
 import type { Plan } from "../plan/plan.js";
-import { change, findConsumer, isWaiting } from "./bring-bridges.js";
+import { findConsumer, isWaiting } from "./bring-bridges.js";
 import type { Retained } from "./read-retained.js";
 import { type Run, some } from "./run.js";
 import type { Message } from "./wire.js";
 import { sortRetained, writeRetained } from "./write-retained.js";
 
 /** Why the messages that `user` has read may not be all. */
-export function doubtsOf(
+export function warningsOf(
   { logins, rules }: Plan,
   user: string | undefined,
   { isComplete }: Retained,
@@ -19,16 +20,16 @@ export function doubtsOf(
   const readsAll = rules?.changes.some(
     (one) => one.op === "grant" && one.right === "read" && one.filter === "#" && subjects.includes(one.to),
   );
-  const doubts: string[] = [];
+  const warnings: string[] = [];
   if (logins.hasUnknownRules || (logins.acl !== undefined && !readsAll))
-    doubts.push(
+    warnings.push(
       `mosquitto's ACL may hide retained messages from ${user === undefined ? "a client without a name" : JSON.stringify(user)}; to bring all, name a user with "topic read #" and no deny line in --from`,
     );
   if (!isComplete)
-    doubts.push(
+    warnings.push(
       "mosquitto's lists of retained messages did not agree, so some may be missing: clients keep adding topics, or it drops what the link cannot take; set max_queued_messages 0 there, reload it, and run the import again",
     );
-  return doubts;
+  return warnings;
 }
 
 export async function bringRetained(
@@ -38,7 +39,7 @@ export async function bringRetained(
 ): Promise<void> {
   const { fresh, kept } = await sortRetained(run.base, messages, run.replaces);
   if (kept.length > 0)
-    run.warn(
+    noteWarning(
       `the node has another retained message in ${some(kept)}, which stays; --replace takes mosquitto's`,
     );
   if (fresh.length === 0) return;
@@ -49,7 +50,7 @@ export async function bringRetained(
   );
   if (run.isDry) return await run.did(`would bring ${counted(fresh.length, "retained message")}`);
   const refused = await writeRetained(run.base, fresh).finally(async () => {
-    for (const name of idle) await change(run, "PATCH", name, { seek: "latest" });
+    for (const name of idle) await run.consumers.change(name, { seek: "latest" });
   });
   if (fresh.length > refused.size)
     await run.did(`brought ${counted(fresh.length - refused.size, "retained message")}`);
@@ -74,7 +75,7 @@ async function idleBridges(
     if (present === undefined || sent.length === 0) continue;
     if (isWaiting(present) && present.lag === 0) idle.push(name);
     else
-      run.warn(
+      noteWarning(
         `the bridge ${name} is in use already, so it sends ${sent.length} of the retained messages to the other side again`,
       );
   }

@@ -1,5 +1,8 @@
 /** What the steps of an import against a node share. */
+
+import type { Consumers } from "../../../../clients/js/src/consumers.js";
 import { note, oneLine, print } from "../../base/output.js";
+import { clientOf } from "../../remote/api.js";
 
 const NAMED_MAX = 5;
 
@@ -11,6 +14,7 @@ export function some(names: readonly string[]): string {
 
 export class Run {
   readonly base: URL;
+  readonly consumers: Consumers;
   readonly isDry: boolean;
   /** mosquitto's passwords, bridges and retained messages replace those that the node has. */
   readonly replaces: boolean;
@@ -20,6 +24,7 @@ export class Run {
 
   constructor(base: URL, isDry: boolean, replaces: boolean) {
     this.base = base;
+    this.consumers = clientOf(base).consumers;
     this.isDry = isDry;
     this.replaces = replaces;
   }
@@ -31,10 +36,6 @@ export class Run {
   did(text: string): Promise<void> {
     this.hasChanged = true;
     return this.say(text);
-  }
-
-  warn(text: string): void {
-    note(`warning: ${oneLine(text)}`);
   }
 
   fail(text: string): void {

@@ -1,13 +1,14 @@
 /** Stores retained messages in a node. They go by MQTT over WebSocket, because HTTP cannot set every QoS and property. */
+
 import { randomBytes } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
-import * as z from "zod";
+import { addressAt } from "../../../../clients/js/src/address.js";
+import type { Envelope } from "../../../../clients/js/src/wire.js";
 import { asError } from "../../../../common/errors.js";
-import { limits } from "../../../base/limits/limits.js";
 import { isTopicName } from "../../../base/topic-names/topic-name.js";
-import { call } from "../../access/api.js";
 import { ClientFailure } from "../../base/failure.js";
-import { address } from "../../remote/http.js";
+import { payloadIn } from "../../pub/records.js";
+import { rowsOf } from "../../remote/api.js";
 import { mqttRefusal, proofFor } from "../../remote/identity.js";
 import { clientTls } from "../../tls/client-tls.js";
 import { type Message, Wire } from "./wire.js";
@@ -18,12 +19,6 @@ export interface Sorted {
   readonly kept: readonly string[];
 }
 
-const PAGE = z.object({
-  messages: z.array(
-    z.object({ topic: z.string(), payload: z.string().optional(), payloadBase64: z.string().optional() }),
-  ),
-  next: z.string().nullish(),
-});
 const BATCH = { messages: 1_000, bytes: 2 * 1024 * 1024 } as const;
 const FIRST_FAILURE_CODE = 0x80;
 /** QoS 0 has no acknowledgement, so the last of such messages may be committed after the connection has ended. */
@@ -33,17 +28,11 @@ const COMMIT_WAIT_MS = 500;
 async function presentOf(base: URL, messages: readonly Message[]): Promise<ReadonlyMap<string, boolean>> {
   const wanted = new Map(messages.map(({ topic, payload }) => [topic, payload]));
   const present = new Map<string, boolean>();
-  let cursor: string | undefined;
-  do {
-    const page = await call(base, "GET retained", PAGE, {
-      query: { topic: "#", limit: limits.listLimitMax, cursor },
-    });
-    for (const { topic, payload, payloadBase64 = "" } of page.messages) {
-      const bytes = payload === undefined ? Buffer.from(payloadBase64, "base64") : Buffer.from(payload);
-      present.set(topic, wanted.has(topic) && bytes.equals(wanted.get(topic) as Uint8Array));
-    }
-    cursor = page.next ?? undefined;
-  } while (cursor !== undefined);
+  const list = { path: "retained", query: { topic: "#" }, field: "messages" };
+  for await (const record of rowsOf<Envelope>(base, list, { topic: "string" })) {
+    const payload = wanted.get(record.topic);
+    present.set(record.topic, payload !== undefined && payloadIn(record)?.equals(payload) === true);
+  }
   return present;
 }
 
@@ -93,7 +82,7 @@ async function publishAll(
   messages: readonly Message[],
   refused: Map<string, string>,
 ): Promise<void> {
-  const { url, headers, mqtt, isLocal } = proofFor(address(base, "mqtt"));
+  const { url, headers, mqtt, isLocal } = proofFor(addressAt(base, "mqtt"));
   url.protocol = url.protocol === "https:" ? "wss:" : "ws:";
   let wire: Wire | undefined;
   try {

@@ -1,27 +1,20 @@
 /** A bridge's `topic` lines as its mappings, with the lines that decide what becomes of the messages of an outage. */
+import type { BridgeMapping } from "../../../../clients/js/src/wire.js";
 import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
 import type { Line, Section } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
 
 type Way = "out" | "in";
 
-export interface Mapping {
-  readonly pattern: string;
-  readonly direction: Way | "both";
-  readonly localPrefix?: string;
-  readonly prefix?: string;
-  readonly outage?: "drop" | "keep";
-}
-
 interface Topics {
-  readonly mappings: readonly Mapping[];
+  readonly mappings: readonly BridgeMapping[];
   readonly cleanSession?: true;
 }
 
 /** A `topic` line in its parts. */
 interface Written {
   readonly pattern: string;
-  readonly direction: Mapping["direction"];
+  readonly direction: BridgeMapping["direction"];
   readonly qos: string;
   readonly localPrefix: string;
   readonly prefix: string;
@@ -65,7 +58,7 @@ function mappingsOf(
   { pattern, direction, localPrefix, prefix }: Written,
   drops: Drops,
   isClean: boolean,
-): Mapping[] {
+): BridgeMapping[] {
   const ways = direction === "both" && drops.in !== drops.out ? (["out", "in"] as const) : [direction];
   return ways.map((way) => ({
     pattern,

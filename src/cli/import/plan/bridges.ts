@@ -1,18 +1,17 @@
 /** The `connection` blocks as the bodies of `PUT /consumers/NAME`. */
 import { hostname } from "node:os";
+import type { ConsumerSettings } from "../../../../clients/js/src/consumer-types.js";
 import { isConsumerName, isTopicName } from "../../../base/topic-names/topic-name.js";
 import type { Line, Section } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
-import { type Mapping, planTopics } from "./bridge-topics.js";
+import { planTopics } from "./bridge-topics.js";
 import { authoritiesOfLine, pairOfLines } from "./tls-files.js";
 
 export interface PlannedBridge {
   readonly name: string;
   readonly line: Line;
-  readonly body: Readonly<Record<string, unknown>> & { readonly mappings: readonly Mapping[] };
+  readonly body: ConsumerSettings;
 }
-
-type Fields = Record<string, unknown>;
 
 const KEEP_ALIVE_SECONDS = { usual: 60, least: 5, most: 65_535 } as const;
 const NAME_LENGTH_MAX = 120;
@@ -32,7 +31,7 @@ export function planBridges(conf: Conf): readonly PlannedBridge[] {
       continue;
     }
     const name = nameOf(line.word, bridges);
-    line.say("carried", `the consumer ${name}, with the client id ${body["clientId"]}`);
+    line.say("carried", `the consumer ${name}, with the client id ${body.clientId}`);
     bridges.push({ name, line, body });
   }
   return bridges;
@@ -47,7 +46,7 @@ function nameOf(written: string, others: readonly PlannedBridge[]): string {
 }
 
 /** The body, or why there is none. */
-function bodyOf(conf: Conf, section: Section, connection: Line): PlannedBridge["body"] | string {
+function bodyOf(conf: Conf, section: Section, connection: Line): ConsumerSettings | string {
   if (section.all("bridge_psk", "bridge_identity").length > 0)
     return "a bridge has no TLS with pre-shared keys; give it bridge_cafile and a password or a certificate";
   const address = section.get("address", "addresses");
@@ -86,7 +85,7 @@ function addressesOf(line: Line, scheme: string): readonly string[] {
   return urls;
 }
 
-function fallbacksOf(section: Section, fallbacks: readonly string[]): Fields {
+function fallbacksOf(section: Section, fallbacks: readonly string[]): ConsumerSettings {
   const line = section.get("round_robin");
   if (fallbacks.length === 0) {
     line?.say("unneeded", "the bridge has one address");
@@ -99,14 +98,14 @@ function fallbacksOf(section: Section, fallbacks: readonly string[]): Fields {
   return { fallbacks, ...(!line?.isTrue && { roundRobin: false }) };
 }
 
-function retainOf(section: Section): Fields {
+function retainOf(section: Section): ConsumerSettings {
   const line = section.get("bridge_outgoing_retain");
   line?.say("carried", `messages go out ${line.isTrue ? "with" : "without"} their retain flag`);
   return line?.isTrue === false ? { outgoingRetain: false } : {};
 }
 
 /** mosquitto sends them unless it is told not to. */
-function notificationsOf(section: Section, connection: Line, clientId: string): Fields {
+function notificationsOf(section: Section, connection: Line, clientId: string): ConsumerSettings {
   const [wanted, localOnly, named] = ["notifications", "notifications_local_only", "notification_topic"].map(
     (option) => section.get(option),
   );
@@ -134,7 +133,7 @@ function notificationsOf(section: Section, connection: Line, clientId: string): 
   return { notifications: isLocal ? "local" : "both", ...(named && { notificationTopic: topic }) };
 }
 
-function loginOf(section: Section, connection: Line): Fields & { readonly clientId: string } {
+function loginOf(section: Section, connection: Line): ConsumerSettings & { readonly clientId: string } {
   const id = section.get("remote_clientid", "clientid");
   const user = section.get("remote_username", "username");
   const password = section.get("remote_password", "password");
@@ -154,7 +153,7 @@ function loginOf(section: Section, connection: Line): Fields & { readonly client
   };
 }
 
-function protocolOf(section: Section): Fields {
+function protocolOf(section: Section): ConsumerSettings {
   const [version, keepAlive] = [section.get("bridge_protocol_version"), section.get("keepalive_interval")];
   // mosquitto's default is kept: some brokers do not resume a session under another version.
   const protocol = version?.word === "mqttv50" ? "5.0" : "3.1.1";
@@ -169,7 +168,7 @@ function protocolOf(section: Section): Fields {
 }
 
 /** `undefined` for a bridge without TLS. */
-function tlsOf(conf: Conf, section: Section): Fields | undefined {
+function tlsOf(conf: Conf, section: Section): ConsumerSettings | undefined {
   const system = section.get("bridge_tls_use_os_certs");
   const lines = ["bridge_cafile", "bridge_capath"].flatMap((option) => section.get(option) ?? []);
   if (lines.length === 0 && !system?.isTrue) return undefined;

@@ -1,0 +1,106 @@
+/**
+ * How a command calls a node: by a method of `@jangada/client`, or by `call` and `rowsOf` where the client lacks the
+ * route, a parameter, or a part of the answer that `--json` prints. The types of the answers are the client's.
+ */
+
+import { Access, Grants, Issuers, Limits } from "../../../clients/js/src/access.js";
+import type { Query } from "../../../clients/js/src/address.js";
+import { Alarms } from "../../../clients/js/src/alarms.js";
+import type { Jangada } from "../../../clients/js/src/client.js";
+import { Consumers } from "../../../clients/js/src/consumers.js";
+import type { Request } from "../../../clients/js/src/exchange.js";
+import { paged, type Send } from "../../../clients/js/src/managing.js";
+import { RetentionRules } from "../../../clients/js/src/retention.js";
+import { type Shape, shaped } from "../../../clients/js/src/shape.js";
+import { Topics } from "../../../clients/js/src/topics.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
+import { limits } from "../../base/limits/limits.js";
+import { approximateBytes } from "../../config/units.js";
+import { ClientFailure } from "../base/failure.js";
+import { askOnce, withRetryAfter } from "./http.js";
+
+/** The client's way to this node. A request waits, and is sent again, while the node asks for that. */
+export function sendTo(base: URL): Send {
+  return (request) => withRetryAfter(() => askOnce(base, request));
+}
+
+type Client = Pick<
+  Jangada,
+  "access" | "alarms" | "consumers" | "grants" | "issuers" | "limits" | "retention" | "topics"
+>;
+
+export function clientOf(base: URL): Client {
+  const send = sendTo(base);
+  return {
+    access: new Access(send),
+    alarms: new Alarms(send),
+    consumers: new Consumers(send),
+    grants: new Grants(send),
+    issuers: new Issuers(send),
+    limits: new Limits(send),
+    retention: new RetentionRules(send),
+    topics: new Topics(send),
+  };
+}
+
+interface CallOptions {
+  readonly query?: Query;
+  readonly body?: object;
+  /** A call with a time limit of its own is sent only once, even if the node asks it to wait. */
+  readonly answerMsMax?: number | undefined;
+}
+
+/** `shape` names fields that every release answers with, and so tells a node from another server. Throws `JangadaError`. */
+export async function call<Answer extends object>(
+  base: URL,
+  route: `${Request["method"]} ${string}`,
+  shape: NoInfer<Partial<Shape<Answer>>> = {},
+  { query = {}, body, answerMsMax }: CallOptions = {},
+): Promise<Answer> {
+  const [method, path] = route.split(" ") as [Request["method"], string];
+  const request = { method, path, query, ...(body && contentOf(body)) };
+  const answer =
+    answerMsMax === undefined ? sendTo(base)(request) : askOnce(base, { ...request, answerMsMax });
+  const withoutBody = method === "DELETE" ? {} : undefined;
+  return shaped<Answer>((await answer) ?? withoutBody, shape);
+}
+
+/** As bytes, which keep a large access document off the heap. */
+function contentOf(value: object): Pick<Request, "headers" | "body"> {
+  const body = Buffer.from(JSON.stringify(value));
+  if (body.length > limits.accessDocumentBytesMax)
+    throw new ClientFailure(
+      "payload_too_large",
+      `as JSON the input has ${approximateBytes(body.length)}, and a node takes ${approximateBytes(limits.accessDocumentBytesMax)} at once`,
+    );
+  return { headers: { "content-type": "application/json" }, body };
+}
+
+interface List {
+  readonly path: string;
+  readonly query?: Query;
+  /** The field of a page that has the rows, if it is not named like the path. */
+  readonly field?: string;
+  readonly cursorName?: string;
+  readonly limit?: number;
+  readonly onGap?: (gap: Wire.Gap) => void;
+}
+
+/** The rows of a list, from its largest pages. A page without a cursor is the last. Throws `JangadaError`. */
+export function rowsOf<Row extends object>(
+  base: URL,
+  { path, query, field = path, cursorName, limit = limits.listLimitMax, onGap }: List,
+  shape: NoInfer<Partial<Shape<Row>>>,
+): AsyncGenerator<Row, void, void> {
+  const send: Send = async (request) => {
+    const page = shaped<Pick<Wire.HistoryPage, "next" | "gap">>(await sendTo(base)(request), {});
+    if (page.gap !== undefined) onGap?.(page.gap);
+    return { ...page, next: typeof page.next === "string" && page.next !== "" ? page.next : null };
+  };
+  return paged<Row>(send, { path, query: { ...query, limit } }, field, shape, cursorName);
+}
+
+/** The query of the flag `--local`. */
+export function consistencyOf({ local }: { readonly local?: boolean }): Query {
+  return { consistency: local === true ? "local" : undefined };
+}
