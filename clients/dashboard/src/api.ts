@@ -12,9 +12,7 @@ export const jangada = new Jangada(HOME);
 export type Rates = Api.Client["rates"];
 export type Lagging = Pick<Api.Client, "lag" | "lagTrend"> & Partial<Pick<Api.Client, "lagExact">>;
 export type Client = Pick<Api.Client, "id" | "user" | "edge" | "address" | "rates"> & Lagging;
-export type ConnectedClient = Api.Client;
 export type RatedTopic = Later<Api.Topic, "retentionInForce">;
-export type Session = Api.Session;
 
 /** A balancer may pick a node of an older release, which leaves these fields out. */
 type Later<Answer, Field extends keyof Answer> = Omit<Answer, Field> & Partial<Pick<Answer, Field>>;
@@ -67,15 +65,6 @@ export function unlessOlder(error: unknown): null {
   throw error;
 }
 
-async function firstRows<Row, List extends string>(
-  list: List,
-  query: Readonly<Record<string, string>>,
-): Promise<readonly Row[]> {
-  return (
-    await read<Record<List, readonly Row[]>>(`${list}?limit=${ROWS_MAX}&${new URLSearchParams(query)}`)
-  )[list];
-}
-
 export const node = {
   mqttPlace: (): Promise<MqttPlace> => read("node"),
   /** As this node sees it when there is no leader. */
@@ -87,12 +76,7 @@ export const node = {
       return { ...seen, knowsAll: seen.nodeId === seen.leaderId };
     }
   },
-  clients: (sort: string): Promise<readonly ConnectedClient[]> => firstRows("clients", { sort }),
-  sessions: (): Promise<readonly Session[]> => firstRows("sessions", { sort: "lag" }),
-  topics: (sort: string, prefix: string): Promise<readonly RatedTopic[]> =>
-    firstRows("topics", { sort, prefix }),
-  disconnect: ({ id, edge }: Client): Promise<unknown> =>
-    ask("DELETE", `client?${new URLSearchParams({ id, edge })}`),
-  forget: (id: string): Promise<unknown> => ask("DELETE", `session?${new URLSearchParams({ id })}`),
+  topics: async (sort: string, prefix: string): Promise<readonly RatedTopic[]> =>
+    (await read<Api.TopicPage>(`topics?limit=${ROWS_MAX}&${new URLSearchParams({ sort, prefix })}`)).topics,
   lead: (id: string): Promise<unknown> => ask("POST", "cluster/leader", { id }),
 };
