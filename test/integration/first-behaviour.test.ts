@@ -1,7 +1,8 @@
 /** A script that has waited until a new node is ready can use every feature at once. */
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, it, vi } from "vitest";
 import { limits } from "../../src/base/limits/limits.js";
 import { BehaviourKeeper } from "../../src/replica/behaviour-keeper.js";
+import { autoClose } from "../support/cleanup.js";
 import { startTestNode } from "../support/test-node.js";
 import { Api } from "./consumers/api.js";
 
@@ -12,7 +13,6 @@ it("a new node is ready only with the newest behaviour, also when that comes wit
   ) {
     setTimeout(() => start.call(this), limits.behaviourLookPeriodMs);
   });
-  const node = await startTestNode().finally(() => late.mockRestore());
-  onTestFinished(() => node.close());
+  const node = await autoClose(startTestNode().finally(() => late.mockRestore()));
   expect((await new Api(node.url).ask("PUT /consumers/jobs", { filters: ["jobs"] })).outcome).toBe(201);
 });

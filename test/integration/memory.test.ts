@@ -1,4 +1,4 @@
-/** A real node with a small heap, on both edges: from the first refusal, over a kill, to deleting. `load/campaigns/memory/main.ts` does it at full size. */
+/** A real node with a small heap, over both protocols: from the first refusal, over a kill, to deleting. `load/campaigns/memory/main.ts` does it at full size. */
 import { connect } from "node:net";
 import { generate } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,4 @@
-/** What the HTTP edge answers, as tests read it. */
+/** What the HTTP server answers, as tests read it. */
 import { expect } from "vitest";
 
 /** A record of history. */

@@ -6,6 +6,7 @@ import { buffer } from "node:stream/consumers";
 import { Webhook } from "standardwebhooks";
 import { onTestFinished } from "vitest";
 import { TcpProxy } from "../../load/lib/tcp-proxy.js";
+import { autoClose } from "./cleanup.js";
 
 export interface Call {
   readonly path: string;
@@ -37,9 +38,7 @@ export async function listening(server: Server, port = 0): Promise<Endpoint> {
 
 /** A proxy for the server at `host:port`. */
 export async function proxyTo(authority: string): Promise<TcpProxy> {
-  const proxy = await TcpProxy.to(authority);
-  onTestFinished(() => proxy.close());
-  return proxy;
+  return autoClose(TcpProxy.to(authority));
 }
 
 /** Answers with the status that `answer` returns. Without one, `answer` writes the response itself, or leaves it open. */

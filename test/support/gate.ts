@@ -1,4 +1,4 @@
-/** A gate for edges in tests: the stored "hash" of a password is the password itself. */
+/** A gate for protocol servers in tests: the stored "hash" of a password is the password itself. */
 import { NO_LOGIN } from "../../src/base/access/model.js";
 import { JangadaError } from "../../src/base/errors.js";
 import type { Clock } from "../../src/base/runtime/clock.js";

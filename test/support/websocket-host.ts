@@ -1,5 +1,5 @@
 /**
- * The HTTP edge with what it serves on WebSockets in the test's hand, and clients of it: raw bytes, or another implementation. Everything
+ * The HTTP server with what it serves on WebSockets in the test's hand, and clients of it: raw bytes, or another implementation. Everything
  * is closed by `closeAll`.
  */
 import { once } from "node:events";

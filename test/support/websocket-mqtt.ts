@@ -1,4 +1,4 @@
-/** MQTT on WebSockets as a node wires it, both edges over brokers of tests; what a client has to say is put into frames byte by byte. */
+/** MQTT on WebSockets as a node wires it, both protocol servers over brokers of tests; what a client has to say is put into frames byte by byte. */
 import type { Clock } from "../../src/base/runtime/clock.js";
 import { startMqtt, type TestServer } from "../integration/mqtt/support/server.js";
 import type { RawConnection } from "./raw-http.js";
@@ -12,10 +12,12 @@ export interface WebSocketMqtt {
   close(): Promise<void>;
 }
 
-/** Starts both edges; `clock` is that of MQTT. */
+/** Starts both protocol servers; `clock` is that of MQTT. */
 export async function startWebSocketMqtt(overrides: { readonly clock?: Clock } = {}): Promise<WebSocketMqtt> {
   const mqtt = await startMqtt(overrides);
-  const { host } = await startServing({ serveMqtt: (stream, address) => mqtt.edge.attach(stream, address) });
+  const { host } = await startServing({
+    serveMqtt: (stream, address) => mqtt.mqttServer.attach(stream, address),
+  });
   return { mqtt, open: () => openUpgraded(host), close: () => mqtt.close() };
 }
 

@@ -1,11 +1,13 @@
 /** The client in a real browser: ten tabs that follow one topic, through one connection, and what becomes of them when tabs and nodes go. */
 import type { Server as HttpServer } from "node:http";
 import type { BrowserContext, Page } from "playwright-core";
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada, type SubscribeOptions } from "../../../clients/js/src/index.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { addConsumer } from "../../integration/clients/consumer-admin.js";
+import { autoClose } from "../../support/cleanup.js";
+import { urlOf } from "../../support/http-calls.js";
 import { serveClientPage } from "./client-page.js";
 import { launchBrowser } from "./support.js";
 
@@ -36,8 +38,6 @@ afterAll(async () => {
   pages.server.close();
   for (const directory of directories) removeDirectory(directory);
 });
-
-const urlOf = ({ http }: Server): string => `http://${http.host}:${http.port}`;
 
 /** A tab that keeps the texts of all messages in `texts`; `before` runs in it ahead of everything else. */
 async function openTab(
@@ -158,8 +158,7 @@ it("a page publishes a job with a delay, and works it off", async () => {
 it("50 tabs that update one value at once lose no change", async () => {
   const tabs: Page[] = [];
   for (let count = 0; count < 50; count += 1) {
-    const tab = await browser.newPage();
-    onTestFinished(() => tab.close());
+    const tab = await autoClose(browser.newPage());
     await tab.goto(pages.origin);
     await tab.evaluate(
       `import("@jangada/client").then(({ Jangada }) => { globalThis.jangada = new Jangada("${urlOf(server)}"); })`,

@@ -7,6 +7,7 @@ import { type Account, Administrator, basic } from "../../../load/lib/accounts.j
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import {
   brokenRules,
@@ -108,8 +109,7 @@ it("finds the reason of a refused device by a part of its name", async () => {
 });
 
 it("finds the reason of a device that another node refused", async () => {
-  const first = await startTestNode({ peerPort: await freePort() });
-  onTestFinished(() => first.close());
+  const first = await autoClose(startTestNode({ peerPort: await freePort() }));
   const second = await startTestNode({ nodeId: "2", joinUrl: first.url, peerPort: await freePort() });
   onTestFinished(() => second.close());
   const admin = await Administrator.first({ host: "127.0.0.1", port: first.httpPort });

@@ -8,6 +8,7 @@ import { LoopbackTerrain } from "../../../load/lib/terrain.js";
 import { type Account, Admin } from "../../integration/clients/closed-node.js";
 import { as, ask } from "../../integration/http/access/closed-host.js";
 import { startTlsNode } from "../../integration/tls/support.js";
+import { urlOf } from "../../support/http-calls.js";
 import { readText } from "../../tidy/source.js";
 import { Front } from "../recipes/front.js";
 import { PROXIES } from "../recipes/proxies.js";
@@ -28,8 +29,6 @@ let cluster: Cluster;
 let front: Front;
 let root: Account;
 let shop: Account;
-
-const urlOf = ({ http }: ClusterNode): string => `http://${http.host}:${http.port}`;
 
 beforeAll(async () => {
   pages = await servePage();

@@ -15,6 +15,7 @@ import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { Admin } from "../../integration/clients/closed-node.js";
+import { urlOf } from "../../support/http-calls.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { serveClientPage } from "./client-page.js";
 import type { Browser, Tab } from "./engines/browser.js";
@@ -43,8 +44,6 @@ afterAll(async () => {
   pages?.server.close();
   removeDirectory(directory);
 });
-
-const urlOf = ({ http }: ClusterNode): string => `http://${http.host}:${http.port}`;
 
 /** A node that does not lead, so that publishing goes on without it, and a client of the others. */
 async function oneAndOthers(): Promise<{ readonly node: ClusterNode; readonly others: Jangada }> {

@@ -7,6 +7,7 @@ import { repositoryRoot } from "../../../load/lib/paths.js";
 import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { jangada } from "../../integration/cli/in-process.js";
 import { commandsIn } from "../../integration/docs/doc-commands.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 import { brokenRules, launchBrowser, newPage, PATIENCE, PHONE, pixelsTooWide, servePage } from "./support.js";
@@ -46,9 +47,7 @@ async function start(name: string): Promise<Started> {
 
 /** A browser with cookies of its own. */
 async function browserOf(profile: string): Promise<BrowserContext> {
-  const browser = await launchBrowser(join(directory, profile));
-  onTestFinished(() => browser.close());
-  return browser;
+  return autoClose(launchBrowser(join(directory, profile)));
 }
 
 async function open(browser: BrowserContext, url: string): Promise<Page> {
@@ -243,8 +242,7 @@ it("an answer goes on after a reload, and its stream ends for good", async () =>
 it("the scripts of the guide do what it says", async () => {
   const { server, origin } = await servePage();
   onTestFinished(() => void server.close());
-  const node = await startTestNode({ corsOrigins: [origin] });
-  onTestFinished(() => node.close());
+  const node = await autoClose(startTestNode({ corsOrigins: [origin] }));
   const url = `http://localhost:${node.httpPort}`;
   const { page, said } = await newPage(await browserOf("guide"));
   const publish = (query: string, body: string) =>

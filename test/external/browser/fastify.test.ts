@@ -1,8 +1,9 @@
 /** A plain `EventSource` of each engine on a route of `jangada/fastify`. */
 import { streamTopics } from "jangada/fastify";
 import { startBroker } from "jangada/server";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 import { type App, SSE, serve } from "../../integration/embed/fastify-app.js";
+import { autoClose } from "../../support/cleanup.js";
 import { ENGINES, startBrowser } from "./engines/engines.js";
 import { PATIENCE } from "./support.js";
 
@@ -16,8 +17,7 @@ const PAGE = `<script>
 it.each(ENGINES)(
   "%s resumes before its first message, reads text as text, and stops at the end",
   async (engine) => {
-    const broker = await startBroker();
-    onTestFinished(broker.close);
+    const broker = await autoClose(startBroker());
     let logout = new AbortController();
     let connections = 0;
     const routes = (app: App) => {
@@ -34,8 +34,7 @@ it.each(ENGINES)(
       app.get("/events", { ...SSE, preHandler }, events);
     };
     const { url } = await serve({ url: broker.url }, routes);
-    const browser = await startBrowser(engine);
-    onTestFinished(() => browser.close());
+    const browser = await autoClose(startBrowser(engine));
     const tab = await browser.open(url);
     await expect.poll(() => tab.run("shown"), PATIENCE).toEqual(["position"]);
     logout.abort();

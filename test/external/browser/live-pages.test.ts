@@ -2,9 +2,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.js";
 import { Shell } from "../../integration/docs/shell.js";
+import { autoClose } from "../../support/cleanup.js";
 import { readText } from "../../tidy/source.js";
 import { launchBrowser, newPage, PATIENCE } from "./support.js";
 
@@ -22,8 +23,7 @@ it("the app shows who is online and each user's own notifications, at an open an
   const shell = await Shell.open();
   writeFileSync(join(shell.folder, "server.mjs"), shell.localised(firstBlock("js")));
   writeFileSync(join(shell.folder, "index.html"), firstBlock("html"));
-  const browser = await launchBrowser(join(shell.folder, "profile"));
-  onTestFinished(() => browser.close());
+  const browser = await autoClose(launchBrowser(join(shell.folder, "profile")));
   const [{ page: ana }, { page: bia }] = [await newPage(browser), await newPage(browser)];
 
   for (const [section, notification] of [

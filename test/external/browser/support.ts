@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { createRequire } from "node:module";
 import type { BrowserContext, Page } from "playwright-core";
-import { onTestFinished } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { PATIENCE_MS } from "../../support/until.js";
 
 export { DESK, launchBrowser, PHONE } from "../../../load/lib/browser.js";
@@ -20,8 +20,7 @@ export async function newPage(
   browser: BrowserContext,
 ): Promise<{ readonly page: Page; readonly said: readonly string[] }> {
   const said: string[] = [];
-  const page = await browser.newPage();
-  onTestFinished(() => page.close());
+  const page = await autoClose(browser.newPage());
   page.on("console", (message) => said.push(message.text()));
   page.on("pageerror", (error) => said.push(error.message));
   return { page, said };

@@ -2,11 +2,12 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BrowserContext, Locator, Page } from "playwright-core";
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { Child } from "../../../load/lib/children.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { commandsIn } from "../../integration/docs/doc-commands.js";
+import { autoClose } from "../../support/cleanup.js";
 import { readText } from "../../tidy/source.js";
 import { startBrowser } from "./engines/engines.js";
 import { brokenRules, launchBrowser, newPage, PATIENCE, PHONE, pixelsTooWide } from "./support.js";
@@ -175,8 +176,7 @@ it("one customer sees nothing of the other, even by asking the broker", async ()
 });
 
 it("runs in Firefox", async () => {
-  const browser = await startBrowser("firefox");
-  onTestFinished(() => browser.close());
+  const browser = await autoClose(startBrowser("firefox"));
   const tab = await browser.open(site);
   await expect.poll(() => tab.run(`document.querySelector("#login").hidden`), PATIENCE).toBe(false);
   await tab.type("User", "rui");

@@ -7,6 +7,7 @@ import { beforeAll, expect, it, onTestFinished } from "vitest";
 import { Child } from "../../../load/lib/children.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { freePort } from "../../../load/lib/support.js";
+import { autoClose } from "../../support/cleanup.js";
 import { PATIENCE_MS } from "../../support/until.js";
 import { readText } from "../../tidy/source.js";
 import { launchBrowser, newPage } from "../browser/support.js";
@@ -84,8 +85,7 @@ async function expectSafeStreams(cwd: string, script: string, env = {}): Promise
   let app = await start();
   const before = await note("ana", "before her stream");
 
-  const browser = await launchBrowser(emptyFolder());
-  onTestFinished(() => browser.close());
+  const browser = await autoClose(launchBrowser(emptyFolder()));
   await browser.addCookies([{ name: "user", value: "ana", url }]);
   const { page, said } = await newPage(browser);
   const body = `<script>${/```js\n(.*?)```/s.exec(INTRODUCTION)?.[1]}

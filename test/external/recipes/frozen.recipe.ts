@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
 import type { ClusterNode } from "../../../load/lib/cluster-node.js";
 import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { publishMessage, urlOf } from "../../support/http-calls.js";
 import { readText } from "../../tidy/source.js";
 import { Front } from "./front.js";
 import { PROXIES } from "./proxies.js";
@@ -58,11 +59,8 @@ async function subscriptionsAt({ http }: ClusterNode): Promise<number> {
   return Number(/^jangada_subscriptions (\d+)/m.exec(metrics)?.[1]);
 }
 
-async function publish(topic: string, body: string): Promise<void> {
-  const { http } = await cluster.leader();
-  const url = `http://${http.host}:${http.port}/topics/${topic}/messages?retain=true`;
-  expect((await fetch(url, { method: "POST", body })).status).toBe(201);
-}
+const publish = async (topic: string, body: string) =>
+  publishMessage(urlOf(await cluster.leader()), topic, body, "?retain=true");
 
 it.each([
   ["recipe", readText("docs/recipes/haproxy.cfg")],

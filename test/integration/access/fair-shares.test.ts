@@ -1,9 +1,11 @@
 /** On a whole node, a greedy user takes all it can of something that users share, and another user does not notice. */
-import { connectAsync, type IClientOptions, type MqttClient } from "mqtt";
+import type { IClientOptions } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { ClusterNode } from "../../../load/lib/cluster-node.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { autoClose } from "../../support/cleanup.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { jangada } from "../cli/in-process.js";
 import { Api, payloadsOf, receiptsOf } from "../consumers/api.js";
@@ -21,21 +23,11 @@ async function usersAt(url: string): Promise<Users> {
 }
 
 async function started(overrides: Parameters<typeof startTestNode>[0] = {}): Promise<TestNode> {
-  const node = await startTestNode(overrides);
-  onTestFinished(() => node.close());
-  return node;
+  return autoClose(startTestNode(overrides));
 }
 
-async function greedyClient(
-  port: number,
-  options: IClientOptions = {},
-  host = "127.0.0.1",
-): Promise<MqttClient> {
-  const login = { username: "greedy", password: PASSWORD, protocolVersion: 5, reconnectPeriod: 0 } as const;
-  const client = await connectAsync({ host, port, ...login, ...options });
-  onTestFinished(() => client.endAsync(true));
-  return client;
-}
+const greedyClient = (port: number, options: IClientOptions = {}, host = "127.0.0.1") =>
+  connectMqttJs(`mqtt://${host}:${port}`, { username: "greedy", password: PASSWORD, ...options });
 
 const typed = (url: string, line: string) =>
   jangada(line, { JANGADA_URL: url, JANGADA_USER: "root", JANGADA_PASSWORD: PASSWORD });

@@ -3,15 +3,14 @@ import { existsSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import mqtt from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { startNode } from "../../../src/node/node.js";
 import { readLocalSecret } from "../../../src/services/security/local-secret.js";
+import { testDirectory } from "../../support/cleanup.js";
 
 function newDirectory(): string {
-  const directory = temporaryDirectory("first-start");
-  onTestFinished(() => removeDirectory(directory));
+  const directory = testDirectory("first-start");
   return directory;
 }
 

@@ -7,6 +7,7 @@ import { json } from "node:stream/consumers";
 import type { IClientOptions, MqttClient } from "mqtt";
 import { onTestFinished } from "vitest";
 import type { Authenticate, LoginQuestion } from "../../../src/services/security/login-question.js";
+import { basicAuth, sendJson } from "../../support/http-calls.js";
 import { asLocalAdministrator, clientAt, type Logged, started } from "../edge/stage.js";
 import { server as certified, middle } from "../tls/certificates.js";
 
@@ -15,9 +16,7 @@ export const [BAD_LOGIN, NOT_AUTHORIZED, UNAVAILABLE] = [0x86, 0x87, 0x88];
 export const GRANTS = (["read", "write"] as const).map((right) => ({ right, filter: "home/%u/#" }));
 export const ANA = { username: "ana", password: PASSWORD };
 
-export const basic = (user: string, password = PASSWORD) => ({
-  authorization: `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}`,
-});
+export const basic = (user: string, password = PASSWORD) => basicAuth(user, password);
 
 export function answerTo({ user, password, token }: LoginQuestion) {
   if (token === "key-of-rui") return { user: "rui", grants: GRANTS };
@@ -76,12 +75,7 @@ export function send(
   body?: object,
   headers: object = asLocalAdministrator(node),
 ) {
-  const [method = "", path] = route.split(" ");
-  const typed = body && {
-    body: JSON.stringify(body),
-    headers: { ...headers, "content-type": "application/json" },
-  };
-  return fetch(node.url + path, { method, headers: { ...headers }, ...typed });
+  return sendJson(node.url, route, body, headers);
 }
 
 export async function problemsOf(node: Logged) {

@@ -2,10 +2,11 @@
 import { randomBytes, randomUUID } from "node:crypto";
 import { connect } from "mqtt";
 import { afterAll, expect, onTestFinished, test } from "vitest";
+import { eventually } from "../../support/eventually.js";
 import { RSA } from "../../unit/security/provider.js";
 import { Admin } from "../clients/closed-node.js";
 import { ask, type Headers } from "../http/access/closed-host.js";
-import { eventually, mqttAt, startTlsNode } from "../tls/support.js";
+import { mqttAt, startTlsNode } from "../tls/support.js";
 
 const { node, close } = await startTlsNode();
 afterAll(close);

@@ -7,13 +7,8 @@ import mqtt from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { Child } from "../../../load/lib/children.js";
 import { findProgram } from "../../../load/lib/paths.js";
-import {
-  accepts,
-  freePort,
-  removeDirectory,
-  temporaryDirectory,
-  waitUntil,
-} from "../../../load/lib/support.js";
+import { accepts, freePort, waitUntil } from "../../../load/lib/support.js";
+import { autoClose, testDirectory } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import { PATIENCE_MS } from "../../support/until.js";
 
@@ -97,8 +92,7 @@ async function deliveries(port: number, protocolVersion: 4 | 5): Promise<Record<
 
 it("42 publishes by 6 users, and 7 without a name, reach the same subscribers", async ({ skip }) => {
   const program = (name: string): string => findProgram(name) ?? skip(`${name} is not installed here`);
-  const directory = temporaryDirectory("import");
-  onTestFinished(() => removeDirectory(directory));
+  const directory = testDirectory("import");
   const file = (name: string, text: string): string => {
     writeFileSync(join(directory, name), text, { mode: 0o600 });
     return join(directory, name);
@@ -115,8 +109,7 @@ password_file ${passwords}\nacl_file ${file("acl", ACL)}\n`;
   onTestFinished(async () => void (await mosquitto.stop()));
   expect(await waitUntil(() => accepts(port), PATIENCE_MS), mosquitto.tail).toBe(true);
 
-  const node = await startTestNode();
-  onTestFinished(() => node.close());
+  const node = await autoClose(startTestNode());
   const body = JSON.stringify({ passwords: readFileSync(passwords, "utf8"), acl: ACL, anonymous: true });
   const request = { method: "POST", headers: { "content-type": "application/json" }, body };
   await expect

@@ -2,9 +2,10 @@
 import { once } from "node:events";
 import { Agent, type IncomingMessage, request } from "node:http";
 import { expect, onTestFinished, test } from "vitest";
+import { eventually } from "../../support/eventually.js";
 import { EC, RSA, startProvider } from "../../unit/security/provider.js";
 import { Admin } from "../clients/closed-node.js";
-import { eventually, mqttAt, startTlsNode } from "../tls/support.js";
+import { mqttAt, startTlsNode } from "../tls/support.js";
 
 test("a withdrawn key ends the connections, streams and cookies of its tokens, and no others", async () => {
   const { node, close } = await startTlsNode();

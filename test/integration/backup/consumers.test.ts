@@ -4,16 +4,14 @@ import { Webhook } from "standardwebhooks";
 import { expect, it } from "vitest";
 import type { Pulled } from "../../../load/lib/consumer-api.js";
 import { freePort } from "../../../load/lib/support.js";
+import { sendJson } from "../../support/http-calls.js";
 import type { TestNode } from "../../support/test-node.js";
 import { emptyFolder } from "../cli/pseudo-terminal.js";
 import { node as standIn } from "../cli/support.js";
 import { nodeIn, said } from "./support.js";
 
 async function ask<Shape>({ url }: TestNode, line: string, json?: unknown): Promise<Shape> {
-  const [method = "", path] = line.split(" ");
-  const sent =
-    json === undefined ? {} : { body: JSON.stringify(json), headers: { "content-type": "application/json" } };
-  const answer = await fetch(url + path, { method, ...sent });
+  const answer = await sendJson(url, line, json);
   if (!answer.ok) throw new Error(`${line}: ${await answer.text()}`);
   return (await answer.json()) as Shape;
 }

@@ -2,6 +2,7 @@
 import { onTestFinished } from "vitest";
 import type { ServeConfig } from "../../../src/config/config.js";
 import type { PublishCommand } from "../../../src/state-machine/command.js";
+import { publishMessage } from "../../support/http-calls.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { jangada } from "../cli/in-process.js";
 
@@ -18,15 +19,8 @@ export async function said(line: string, env: Record<string, string> = {}): Prom
 }
 
 /** Publishes to the topic `t` and gives the event id. */
-export async function publish(
-  url: string,
-  body: string,
-  headers: Record<string, string> = {},
-): Promise<string> {
-  const answer = await fetch(`${url}/topics/t/messages?retain=true`, { method: "POST", body, headers });
-  if (!answer.ok) throw new Error(await answer.text());
-  return ((await answer.json()) as { id: string }).id;
-}
+export const publish = (url: string, body: string, headers = {}): Promise<string> =>
+  publishMessage(url, "t", body, "?retain=true", headers);
 
 /** The topic `t` as "id payload". */
 export async function history(url: string): Promise<string[]> {

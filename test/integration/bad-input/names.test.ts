@@ -5,14 +5,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { jsonOf } from "../../support/answers.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
-import {
-  bytes,
-  packet,
-  publishPacket,
-  RawClient,
-  subscribePacket,
-  text,
-} from "../mqtt/support/raw-client.js";
+import { bytes, packet, RawClient, subscribePacket, text } from "../mqtt/support/raw-client.js";
 
 let node: TestNode;
 beforeAll(async () => {
@@ -68,8 +61,7 @@ describe.each([
     client.send(subscribePacket(1, 1, "secret/#", "own/+"));
     await client.expect("90 04 00 01 80 01");
     const publisher = await RawClient.connected(node.mqttPort, "publisher");
-    publisher.send(publishPacket("other/1", "x", 7));
-    await publisher.expect("40 02 00 07");
+    await publisher.publish("other/1", "x", 7);
     await client.expectNothing();
     client.drop();
     publisher.drop();

@@ -1,6 +1,7 @@
 /** Every number that a request can carry, taken from the document of the routes: one that is too large, or none at all, is refused by name. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
+import { postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 interface Parameter {
@@ -39,7 +40,7 @@ let host: HttpHost;
 let numbers: readonly (readonly [method: string, path: string, name: string])[];
 beforeAll(async () => {
   host = await startHttpHost();
-  await fetch(`${host.url}/topics/a/messages`, { method: "POST", body: "x" });
+  await postMessage(host.url, "a", "x");
   const document = (await (await fetch(`${host.url}/openapi.json`)).json()) as Document;
   numbers = Object.entries(document.paths).flatMap(([path, methods]) =>
     Object.entries(methods).flatMap(([method, { parameters = [] }]) =>

@@ -95,6 +95,6 @@ describe("from a connected client", () => {
     expect(await closeCodeOn(raw)).toBe(1008);
     await raw.closed();
     await bystander.expectNothing();
-    await until(() => server.mqtt.edge.clients().length === 1);
+    await until(() => server.mqtt.mqttServer.clients().length === 1);
   });
 });

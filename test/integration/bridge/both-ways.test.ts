@@ -1,8 +1,8 @@
 /** What crosses a bridge, under which names, and that nothing comes back. */
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api } from "../consumers/api.js";
-import { eventually } from "../tls/support.js";
 import { startAedes, startJangada, startMosquitto } from "./brokers.js";
 import { connectBridge, type Side, sideAt } from "./support.js";
 

@@ -1,7 +1,6 @@
 /** The other side of a bridge: mosquitto where it is installed, aedes, a second node, and a broker that a test plays packet by packet. */
-import { once } from "node:events";
 import { writeFileSync } from "node:fs";
-import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { createServer, type Server, type Socket } from "node:net";
 import { userInfo } from "node:os";
 import { join } from "node:path";
 import { Aedes, type AedesOptions } from "aedes";
@@ -9,38 +8,26 @@ import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser
 import { expect, onTestFinished, type TestContext } from "vitest";
 import { Child } from "../../../load/lib/children.js";
 import { findProgram } from "../../../load/lib/paths.js";
-import {
-  accepts,
-  freePort,
-  removeDirectory,
-  temporaryDirectory,
-  waitUntil,
-} from "../../../load/lib/support.js";
+import { accepts, freePort, waitUntil } from "../../../load/lib/support.js";
+import { autoClose, testDirectory } from "../../support/cleanup.js";
+import { listening } from "../../support/endpoints.js";
 import { startTestNode } from "../../support/test-node.js";
 import { PATIENCE_MS } from "../../support/until.js";
 
 /** Listens on a free port until the test ends, and gives `127.0.0.1:PORT`. */
-export async function listening(server: Server): Promise<string> {
-  const sockets = new Set<Socket>();
-  server.on("connection", (socket) => sockets.add(socket.on("error", () => undefined)));
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => {
-    server.close();
-    for (const socket of sockets) socket.destroy();
-  });
-  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+export async function serve(server: Server): Promise<string> {
+  return `127.0.0.1:${(await listening(server)).port}`;
 }
 
 /** It has only MQTT 3.1.1. */
 export async function startAedes(options: AedesOptions = {}): Promise<string> {
   const broker = await Aedes.createBroker(options);
   onTestFinished(() => new Promise<void>((resolve) => broker.close(() => resolve())));
-  return `mqtt://${await listening(createServer({ noDelay: true }, (socket) => void broker.handle(socket)))}`;
+  return `mqtt://${await serve(createServer({ noDelay: true }, (socket) => void broker.handle(socket)))}`;
 }
 
 export async function startJangada(): Promise<string> {
-  const node = await startTestNode();
-  onTestFinished(() => node.close());
+  const node = await autoClose(startTestNode());
   return `mqtt://127.0.0.1:${node.mqttPort}`;
 }
 
@@ -51,8 +38,7 @@ export async function startMosquitto(
   files: Readonly<Record<string, string>> = {},
 ): Promise<string> {
   const program = findProgram("mosquitto") ?? skip("mosquitto is not installed here");
-  const directory = temporaryDirectory("bridge");
-  onTestFinished(() => removeDirectory(directory));
+  const directory = testDirectory("bridge");
   const port = await freePort();
   // Started by root, mosquitto would change to an account that cannot read the files.
   const head = `user ${userInfo().username}\nset_tcp_nodelay true\nlistener ${port} 127.0.0.1\nsocket_domain ipv4`;
@@ -88,7 +74,7 @@ export class PlayedBroker {
 
   static async start(script: Script = {}): Promise<PlayedBroker> {
     const broker = new PlayedBroker(script);
-    broker.url = `mqtt://${await listening(createServer({ noDelay: true }, (socket) => broker.#serve(socket)))}`;
+    broker.url = `mqtt://${await serve(createServer({ noDelay: true }, (socket) => broker.#serve(socket)))}`;
     return broker;
   }
 

@@ -1,22 +1,20 @@
 /** A bridge and the life of its cluster. */
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { autoClose, testDirectory } from "../../support/cleanup.js";
+import { eventually } from "../../support/eventually.js";
 import { until } from "../../support/until.js";
 import { urlOf } from "../access/matrix-stage.js";
 import { nodeIn, said } from "../backup/support.js";
 import { emptyFolder } from "../cli/pseudo-terminal.js";
 import { Api } from "../consumers/api.js";
-import { eventually } from "../tls/support.js";
 import { PlayedBroker } from "./brokers.js";
 import { CONNECTED } from "./support.js";
 
 it("what comes in is acknowledged only when a majority has it", async () => {
-  const directory = temporaryDirectory("bridge");
-  onTestFinished(() => removeDirectory(directory));
-  const cluster = await Cluster.start({ size: 2, terrain: new LoopbackTerrain(directory) });
-  onTestFinished(() => cluster.close());
+  const directory = testDirectory("bridge");
+  const cluster = await autoClose(Cluster.start({ size: 2, terrain: new LoopbackTerrain(directory) }));
   const other = await PlayedBroker.start();
   const api = new Api(urlOf(cluster.node(1), ""));
   // A new cluster takes consumers once its nodes have agreed on their behaviour.
@@ -41,10 +39,8 @@ it("what comes in is acknowledged only when a majority has it", async () => {
 });
 
 it("the bundled program loads what a WebSocket needs", async () => {
-  const directory = temporaryDirectory("bridge");
-  onTestFinished(() => removeDirectory(directory));
-  const cluster = await Cluster.start({ size: 1, terrain: new LoopbackTerrain(directory) });
-  onTestFinished(() => cluster.close());
+  const directory = testDirectory("bridge");
+  const cluster = await autoClose(Cluster.start({ size: 1, terrain: new LoopbackTerrain(directory) }));
   const other = await nodeIn(emptyFolder());
   const api = new Api(urlOf(cluster.node(1), ""));
   await eventually(() => api.add("up", { to: `ws://127.0.0.1:${other.httpPort}/mqtt` }));

@@ -2,8 +2,9 @@
 import { X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { beforeEach, expect, it, onTestFinished } from "vitest";
+import { beforeEach, expect, it } from "vitest";
 import { shapes } from "../../../src/services/overview/report.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import { run } from "../cli/in-process.js";
 import { emptyFolder } from "../cli/pseudo-terminal.js";
@@ -101,8 +102,7 @@ it("each flag becomes its field, and --unset removes it", async () => {
 });
 
 it("certificates are read as PEM or DER, and shown by their names", async () => {
-  const other = await startTlsNode();
-  onTestFinished(other.close);
+  const other = await autoClose(startTlsNode());
   const { cert, key } = await certify("CN=site-7", { by: root });
   const files = [
     "--remote-ca",

@@ -4,12 +4,13 @@ import { createServer as createHttpServer } from "node:http";
 import { createServer } from "node:net";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Admin } from "../clients/closed-node.js";
 import { Api } from "../consumers/api.js";
 import { certify, middle, root, server } from "../tls/certificates.js";
 import { startTlsNode } from "../tls/support.js";
-import { listening, PlayedBroker, startAedes, startMosquitto } from "./brokers.js";
+import { PlayedBroker, serve, startAedes, startMosquitto } from "./brokers.js";
 import { connectBridge, failureOf } from "./support.js";
 
 const device = await certify("CN=device", { by: root });
@@ -53,13 +54,13 @@ it("a port where nothing listens", async () => {
 });
 
 it("a server that speaks something else", async () => {
-  const to = `mqtt://${await listening(createServer((socket) => socket.end("SSH-2.0-OpenSSH_9.2\r\n")))}`;
+  const to = `mqtt://${await serve(createServer((socket) => socket.end("SSH-2.0-OpenSSH_9.2\r\n")))}`;
   expect(await failure({ to })).toMatch(/not answer in MQTT.*port/);
   expect(await failure({ to: node.url.replace("http", "mqtt") })).toMatch(/ws:\/\//);
 });
 
 it("a path without a WebSocket", async () => {
-  const site = await listening(createHttpServer((_, response) => response.writeHead(404).end()));
+  const site = await serve(createHttpServer((_, response) => response.writeHead(404).end()));
   expect(await failure({ to: `ws://${site}/elsewhere` })).toMatch(/404.*path/);
 });
 
@@ -129,8 +130,7 @@ it("with aedes: a password in 3.1.1", async () => {
 });
 
 it("with Jangada: TLS, WebSockets, a password and a client certificate", async () => {
-  const other = await startTlsNode();
-  onTestFinished(other.close);
+  const other = await autoClose(startTlsNode());
   const admin = await Admin.close(`http://${other.node.http}`);
   const { password } = await admin.addUser("site-7", "#");
   await admin.grant("device", "#", ["write"]);

@@ -1,12 +1,13 @@
 /** The link packet by packet, against a broker that the test plays. */
 
 import { createServer } from "node:net";
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { Api } from "../consumers/api.js";
-import { eventually } from "../tls/support.js";
-import { listening, PlayedBroker } from "./brokers.js";
+import { PlayedBroker, serve } from "./brokers.js";
 import { CONNECTED, connectBridge, failureOf, sideAt } from "./support.js";
 
 let node: TestNode;
@@ -126,8 +127,7 @@ it("a message above the other side's packet size is a dead letter, and is never 
 });
 
 it("what can never be stored is counted and acknowledged, and the rest goes on", async () => {
-  const own = await startTestNode({ payloadBytesMax: 1_024 });
-  onTestFinished(() => own.close());
+  const own = await autoClose(startTestNode({ payloadBytesMax: 1_024 }));
   const at = new Api(own.url);
   const other = await PlayedBroker.start();
   await connectBridge(at, "picky", { to: other.url, filters: [], in: ["#"] });
@@ -165,7 +165,7 @@ it("a pause disconnects, and a change of settings reconnects with them", async (
 });
 
 it("a fallback takes over from an address that does not answer", async () => {
-  const broken = await listening(createServer((socket) => socket.resetAndDestroy()));
+  const broken = await serve(createServer((socket) => socket.resetAndDestroy()));
   const other = await PlayedBroker.start();
   await connectBridge(api, "fallback", { to: `mqtt://${broken}`, fallbacks: [other.url] });
   await api.publish("fallback/a", "1");
@@ -187,6 +187,6 @@ it("a broker that hangs up on every message makes no dead letter", async () => {
 
 it("a CONNACK with a property twice ends the link, and not the node", async () => {
   const connack = Buffer.from("200900000613001e13001e", "hex");
-  const to = `mqtt://${await listening(createServer((socket) => socket.once("data", () => socket.write(connack))))}`;
+  const to = `mqtt://${await serve(createServer((socket) => socket.once("data", () => socket.write(connack))))}`;
   expect(await failureOf(api, "malformed", { to, protocol: "5.0" })).toMatch(/cannot connect/);
 });

@@ -2,10 +2,10 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { proxyTo } from "../../support/endpoints.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { Api } from "../consumers/api.js";
-import { eventually } from "../tls/support.js";
 import { PlayedBroker, startJangada, startMosquitto } from "./brokers.js";
 import { CONNECTED, connectBridge, sideAt } from "./support.js";
 

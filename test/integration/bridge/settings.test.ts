@@ -2,6 +2,8 @@
 import { createServer } from "node:net";
 import { rootCertificates } from "node:tls";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
+import { basicAuth } from "../../support/http-calls.js";
 import { startTestNode } from "../../support/test-node.js";
 import { Admin } from "../clients/closed-node.js";
 import { Api } from "../consumers/api.js";
@@ -11,7 +13,6 @@ import { PlayedBroker } from "./brokers.js";
 import { CONNECTED } from "./support.js";
 
 const device = await certify("CN=site-7", { by: root });
-const basic = (user: string, password: string) => ({ authorization: `Basic ${btoa(`${user}:${password}`)}` });
 
 /** The bridges dial it, and it answers nothing. */
 const silent = createServer((socket) => socket.on("error", () => undefined).resume());
@@ -24,7 +25,7 @@ beforeAll(async () => {
   place = `127.0.0.1:${(silent.address() as { port: number }).port}`;
   node = await startTlsNode();
   admin = await Admin.close(`http://${node.node.http}`);
-  api = new Api(admin.url, basic("root", admin.account.password));
+  api = new Api(admin.url, basicAuth("root", admin.account.password));
 });
 afterAll(async () => {
   await node.close();
@@ -135,7 +136,7 @@ it("a user who only watches sees the link, and none of the settings", async () =
   const { password } = await admin.addUser("watcher");
   await admin.grant("watcher", "$SYS/#");
   await api.add("watched", { to: `mqtt://${place}`, username: "ann", password: "1", in: ["private/#"] });
-  const shown = await new Api(api.url, basic("watcher", password)).show("watched");
+  const shown = await new Api(api.url, basicAuth("watcher", password)).show("watched");
   expect(shown).toMatchObject({ to: "***", link: { connected: false }, received: 0 });
   expect(JSON.stringify(shown)).not.toMatch(/ann|private|jangada-watched/);
 });
@@ -165,8 +166,7 @@ it("`as` must be able to write what comes in, and limits what is stored", async 
 });
 
 it("--push-networks is asked about every address", async () => {
-  const own = await startTestNode({ pushNetworks: ["127.0.0.1"] });
-  onTestFinished(() => own.close());
+  const own = await autoClose(startTestNode({ pushNetworks: ["127.0.0.1"] }));
   const at = new Api(own.url);
   const [allowed, refused] = [`mqtt://${place}`, `mqtt://${place.replace("127.0.0.1", "127.0.0.2")}`];
   const detailOf = async (settings: object) =>

@@ -1,9 +1,10 @@
 /** A node that has bridges, and clients on either side of one. */
-import { connectAsync, type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
+import type { IClientOptions, IPublishPacket, MqttClient } from "mqtt";
 import { expect, onTestFinished } from "vitest";
 import type { ConsumerJson } from "../../../src/protocols/http/consumers/consumer-json.js";
+import { eventually } from "../../support/eventually.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import type { Api } from "../consumers/api.js";
-import { eventually } from "../tls/support.js";
 
 export const CONNECTED = { state: "active", link: { connected: true } };
 
@@ -40,8 +41,7 @@ export interface Side {
 
 /** A client that hears a filter, with the retain flags as they were published. */
 export async function sideAt(url: string, filter: string, options: IClientOptions = {}): Promise<Side> {
-  const client = await connectAsync(url, { protocolVersion: 5, reconnectPeriod: 0, ...options }, false);
-  onTestFinished(() => void client.end(true));
+  const client = await connectMqttJs(url, options);
   const packets: IPublishPacket[] = [];
   const heard: string[] = [];
   client.on("error", () => undefined);

@@ -1,6 +1,7 @@
 /** A node that ran alone, and a second one that joins it: what the first has, the second gives too. */
 import { afterEach, expect, it } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
+import { postMessage } from "../../support/http-calls.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 
 const nodes: TestNode[] = [];
@@ -11,7 +12,7 @@ afterEach(async () => {
 
 it("keeps all that it has", async () => {
   const alone = await startTestNode();
-  const answer = await fetch(`${alone.url}/topics/a/messages`, { method: "POST", body: "before" });
+  const answer = await postMessage(alone.url, "a", "before");
   const { id } = (await answer.json()) as { id: string };
   await alone.stop();
 

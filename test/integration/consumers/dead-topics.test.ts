@@ -1,6 +1,8 @@
 /** `$dead/NAME` is a stored topic for every reader, and no client writes to it. */
 import { connectAsync } from "mqtt";
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
@@ -19,11 +21,7 @@ beforeAll(async () => {
 afterAll(() => node.close());
 
 async function subscriber(filter: string): Promise<string[]> {
-  const client = await connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`, {
-    protocolVersion: 5,
-    reconnectPeriod: 0,
-  });
-  onTestFinished(() => void client.end(true));
+  const client = await connectMqttJs(node.mqttPort);
   const topics: string[] = [];
   client.on("message", (topic) => topics.push(topic));
   await client.subscribeAsync(filter, { qos: 1 });
@@ -31,9 +29,7 @@ async function subscriber(filter: string): Promise<string[]> {
 }
 
 async function stream(path: string): Promise<StreamClient> {
-  const client = await StreamClient.open(`${node.url}${path}`);
-  onTestFinished(() => client.close());
-  return client;
+  return autoClose(StreamClient.open(`${node.url}${path}`));
 }
 
 it("subscribers and streams get a dead letter, but not by `#`", async () => {

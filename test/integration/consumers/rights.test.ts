@@ -1,7 +1,8 @@
 /** Who may pull, see and manage a consumer, on a whole node; and where its secrets must not appear. */
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { createLogger } from "../../../src/base/runtime/logger.js";
 import { readLocalSecret } from "../../../src/services/security/local-secret.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { as, PASSWORD } from "../http/access/closed-host.js";
 import { Api, payloadsOf, receiptsOf } from "./api.js";
@@ -167,8 +168,7 @@ it("secrets are in no list, log or export, and each act is in the audit log", as
 });
 
 it("an open node that listens beyond loopback takes a destination only from the local administrator", async () => {
-  const open = await startTestNode({ host: "0.0.0.0", allowAnonymous: true });
-  onTestFinished(() => open.close());
+  const open = await autoClose(startTestNode({ host: "0.0.0.0", allowAnonymous: true }));
   const url = `http://127.0.0.1:${open.httpPort}`;
   const stranger = new Api(url, { authorization: "Bearer jangada-local-guess" });
   const local = new Api(url, { authorization: `Bearer ${readLocalSecret(open.dataDir)?.secret}` });

@@ -1,5 +1,6 @@
 /** Delayed publishes over HTTP, on a whole node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { as, ask, type Headers } from "../http/access/closed-host.js";
@@ -146,8 +147,7 @@ describe("on a node of its own", () => {
     await ask(first.url, "POST /topics/t/messages?delay=300ms", {}, "soon");
     const { json } = await ask(first.url, "POST /topics/t/messages?delay=1d", {}, "later");
     await first.stop();
-    const second = await startTestNode({ dataDir: first.dataDir });
-    onTestFinished(() => second.close());
+    const second = await autoClose(startTestNode({ dataDir: first.dataDir }));
     expect(await historyOf("t", 1, second.url)).toMatchObject([{ payload: "soon" }]);
     expect((await ask(second.url, "GET /delayed")).json.delayed).toMatchObject([json]);
   });

@@ -1,9 +1,11 @@
 /** Publishes to `$delayed/`, on a whole node. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { connectAsync, type IClientOptions, type IPublishPacket } from "mqtt";
+import type { IClientOptions, IPublishPacket } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
+import { autoClose } from "../../support/cleanup.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { ask } from "../http/access/closed-host.js";
@@ -17,15 +19,7 @@ beforeAll(async () => {
 });
 afterAll(() => node.close());
 
-async function connect(options: IClientOptions = {}, port = node.mqttPort) {
-  const client = await connectAsync(`mqtt://127.0.0.1:${port}`, {
-    protocolVersion: 5,
-    reconnectPeriod: 0,
-    ...options,
-  });
-  onTestFinished(() => client.endAsync(true));
-  return client;
-}
+const connect = (options: IClientOptions = {}, port = node.mqttPort) => connectMqttJs(port, options);
 
 async function listen(filter: string): Promise<IPublishPacket[]> {
   const client = await connect();
@@ -173,13 +167,12 @@ it.each([
   ["delayed_full", "97"],
   ["upgrade_pending", "83"],
 ] as const)("%s: 5.0 is told, and 3.1.1 gets no acknowledgement", async (code, reason) => {
-  const edge = await startMqtt();
-  onTestFinished(() => edge.close());
-  const [newer, older] = [await v5.connected(edge.port, "5"), await RawClient.connected(edge.port, "4")];
-  edge.broker.refusal = code;
+  const server = await autoClose(startMqtt());
+  const [newer, older] = [await v5.connected(server.port, "5"), await RawClient.connected(server.port, "4")];
+  server.broker.refusal = code;
   newer.send(v5.publishPacket("$delayed/1/t", "x", { id: 1 }));
   await newer.expect(`40 03 00 01 ${reason}`);
   older.send(publishPacket("$delayed/1/t", "x", 1));
   await older.expectClosed();
-  edge.broker.refusal = null;
+  server.broker.refusal = null;
 });

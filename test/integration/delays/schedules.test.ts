@@ -1,6 +1,7 @@
 /** Schedules over HTTP and MQTT, on a whole node. */
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import { jangada } from "../cli/in-process.js";
 import { clientAt, streamAt } from "../edge/stage.js";
@@ -117,8 +118,7 @@ it("the client and the command line pass that warning on", async () => {
 });
 
 it("after a downtime, a valve is opened and closed in the order of the last missed times", async () => {
-  const first = await startTestNode();
-  onTestFinished(first.close);
+  const first = await autoClose(startTestNode());
   const send = async (query: string, body: string): Promise<number> =>
     (await ask(first.url, `POST /topic/messages?topic=valve&key=${body}&${query}`, {}, body)).json.due;
   const startMs = Date.now();

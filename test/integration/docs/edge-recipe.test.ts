@@ -4,8 +4,9 @@ import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { parseAllDocuments } from "yaml";
 import { Child } from "../../../load/lib/children.js";
-import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { freePort } from "../../../load/lib/support.js";
 import { loadConfig } from "../../../src/config/config.js";
+import { autoClose, testDirectory } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 import { PROGRAM } from "../cli/support.js";
@@ -52,8 +53,7 @@ it("names each member, and has their image and their secret as its only volume",
 });
 
 it("an edge with these variables is alive without a member, ready with one, and writes no file", async () => {
-  const directory = temporaryDirectory("edge-recipe");
-  onTestFinished(() => removeDirectory(directory));
+  const directory = testDirectory("edge-recipe");
   const [clusterSecretFile, dataDir] = [join(directory, "secret"), join(directory, "data")];
   writeFileSync(clusterSecretFile, "0123456789abcdef".repeat(4), { mode: 0o440 });
   const [memberPort, edgePort] = [await freePort(), await freePort()];
@@ -76,8 +76,7 @@ it("an edge with these variables is alive without a member, ready with one, and 
   await expect.poll(() => probe("livenessProbe")).toBe(200);
   expect(await probe("readinessProbe")).toBe(503);
 
-  const member = await startTestNode({ httpPort: memberPort, clusterSecretFile });
-  onTestFinished(member.close);
+  const member = await autoClose(startTestNode({ httpPort: memberPort, clusterSecretFile }));
   await expect.poll(() => probe("readinessProbe")).toBe(200);
   await fetch(`http://127.0.0.1:${edgePort}/topics/a/messages`, { method: "POST", body: "by an edge" });
   expect(await (await fetch(`${member.url}/topics/a/messages`)).text()).toContain("by an edge");

@@ -2,9 +2,9 @@
  * The commands of docs/home.md beside a real node, with an MQTT client in Home Assistant's place.
  * `npm run campaign home-assistant` runs them with Home Assistant itself.
  */
-import mqtt, { type MqttClient } from "mqtt";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Page } from "../../../load/campaigns/home-assistant/page.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { startTestNode } from "../../support/test-node.js";
 import { commandsIn } from "./doc-commands.js";
 
@@ -13,12 +13,7 @@ const CONFIG = "homeassistant/sensor/porch/heat/config";
 it("do what the page says", { timeout: 120_000 }, async () => {
   const { url, mqttPort, dataDir, close } = await startTestNode();
   onTestFinished(close);
-  const logIn = async (username = "", password = ""): Promise<MqttClient> => {
-    const options = { username, password, protocolVersion: 5, reconnectPeriod: 0 } as const;
-    const client = await mqtt.connectAsync({ host: "127.0.0.1", port: mqttPort, ...options });
-    onTestFinished(() => void client.end(true));
-    return client;
-  };
+  const logIn = (username = "", password = "") => connectMqttJs(mqttPort, { username, password });
   const page = new Page();
   await page.type("Users", dataDir);
   await page.type("Discovery", dataDir);

@@ -1,13 +1,13 @@
 /** The commands of docs/schedules.md. */
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { readText } from "../../tidy/source.js";
 import { ask } from "../http/access/closed-host.js";
 import { commandsIn } from "./doc-commands.js";
 import { Terminal } from "./terminal.js";
 
 it("leave one nightly report, and no sweep", async () => {
-  const terminal = await Terminal.open();
-  onTestFinished(() => terminal.close());
+  const terminal = await autoClose(Terminal.open());
   await terminal.type(["npx jangada serve"]);
   await terminal.type(commandsIn(readText("docs/schedules.md")).map(({ text }) => text));
   const { json } = await ask(`http://127.0.0.1:${terminal.ports.http}`, "GET /delayed?topic=jobs/%23");

@@ -1,13 +1,13 @@
 /** The commands of docs/transactions.md. */
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { readText } from "../../tidy/source.js";
 import { ask } from "../http/access/closed-host.js";
 import { commandsIn } from "./doc-commands.js";
 import { Terminal } from "./terminal.js";
 
 it("leave the values that the page names", async () => {
-  const terminal = await Terminal.open();
-  onTestFinished(() => terminal.close());
+  const terminal = await autoClose(Terminal.open());
   await terminal.type(["npx jangada serve"]);
   const lines = commandsIn(readText("docs/transactions.md")).map(({ text }) => text);
   const ofMqtt = lines.splice(lines.findIndex((line) => line.startsWith("mosquitto_")));

@@ -4,10 +4,10 @@ import { once } from "node:events";
 import { expect, it, onTestFinished } from "vitest";
 import { accepts, freePort } from "../../../load/lib/support.js";
 import { makeDestination } from "../../../src/protocols/webhook/destination.js";
+import { eventually } from "../../support/eventually.js";
 import { readText } from "../../tidy/source.js";
 import { MESSAGE, testSender } from "../../unit/webhook/support.js";
 import { saying } from "../cli/support.js";
-import { eventually } from "../tls/support.js";
 
 const PROGRAM = /^```js\n([\s\S]*?)^```/m.exec(readText("docs/webhooks.md"))?.[1] ?? "";
 const WORK = "console.log(topic, payload.toString(), id);";

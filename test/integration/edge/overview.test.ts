@@ -5,8 +5,8 @@ import { edgeTable } from "../../../src/cli/cluster.js";
 import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.js";
 import { shapes } from "../../../src/services/overview/report.js";
 import { proxyTo } from "../../support/endpoints.js";
+import { eventually } from "../../support/eventually.js";
 import type { TestNode } from "../../support/test-node.js";
-import { eventually } from "../tls/support.js";
 import { clientAt, edgeOf, type Logged, post, started, streamAt, threeMembers } from "./stage.js";
 import { read, seriesAt, sysAt } from "./watching.js";
 

@@ -9,7 +9,7 @@ import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
 import { feedSocketOf } from "../../../src/replica/feed/net/feed-socket.js";
 import { FEED_VERSION, type Notice } from "../../../src/replica/feed/protocol.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
-import { eventually } from "../tls/support.js";
+import { eventually } from "../../support/eventually.js";
 import { asLocalAdministrator, clientAt, edgeOf, post, secretFile, started } from "./stage.js";
 
 it.each([

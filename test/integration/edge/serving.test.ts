@@ -3,7 +3,9 @@ import { readdirSync } from "node:fs";
 import { connect } from "mqtt";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { SegmentStore } from "../../../src/store/segment-store.js";
-import { eventually, mqttAt, startTlsNode } from "../tls/support.js";
+import { autoClose } from "../../support/cleanup.js";
+import { eventually } from "../../support/eventually.js";
+import { mqttAt, startTlsNode } from "../tls/support.js";
 import {
   asLocalAdministrator,
   clientAt,
@@ -128,8 +130,7 @@ it("passes management on with the client's login, and a revocation holds before 
 
 it("reaches a member at its HTTPS port, whose certificate it does not know", async () => {
   const clusterSecretFile = secretFile();
-  const member = await startTlsNode({ clusterSecretFile });
-  onTestFinished(() => member.close());
+  const member = await autoClose(startTlsNode({ clusterSecretFile }));
   const edge = await edgeOf([{ url: `https://${member.https}` }], { clusterSecretFile });
   const got = await subscribed(await mqttAt(`mqtts://${member.mqtts}`), "a");
   await post(edge, "a", "1");

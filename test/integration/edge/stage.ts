@@ -1,12 +1,11 @@
 /** Whole members and edges in this process, which end with the test. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import type { ServeConfig } from "../../../src/config/config.js";
 import { readLocalSecret } from "../../../src/services/security/local-secret.js";
 import type { Authenticate } from "../../../src/services/security/login-question.js";
+import { autoClose, testDirectory } from "../../support/cleanup.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { type Line, loggerInto, mqttAt } from "../tls/support.js";
@@ -17,16 +16,14 @@ export type Settings = Partial<ServeConfig>;
 export type Logged = TestNode & { readonly lines: readonly Line[] };
 
 export function secretFile(text = "s".repeat(32)): string {
-  const folder = mkdtempSync(join(tmpdir(), "jangada-secret-"));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = testDirectory("secret");
   writeFileSync(join(folder, "secret"), text, { mode: 0o600 });
   return join(folder, "secret");
 }
 
 export async function started(settings: Settings = {}, authenticate?: Authenticate): Promise<Logged> {
   const lines: Line[] = [];
-  const node = await startTestNode({ ...SMALL, ...settings }, loggerInto(lines), authenticate);
-  onTestFinished(() => node.close());
+  const node = await autoClose(startTestNode({ ...SMALL, ...settings }, loggerInto(lines), authenticate));
   return { ...node, lines };
 }
 
@@ -53,9 +50,7 @@ export async function subscribed(client: Awaited<ReturnType<typeof mqttAt>>, fil
 }
 
 export async function streamAt(node: TestNode, query: string, headers = {}): Promise<StreamClient> {
-  const stream = await StreamClient.open(`${node.url}/topic/stream?${query}`, headers);
-  onTestFinished(() => stream.close());
-  return stream;
+  return autoClose(StreamClient.open(`${node.url}/topic/stream?${query}`, headers));
 }
 
 export function post(node: TestNode, topic: string, body: string, headers = {}): Promise<Response> {

@@ -13,9 +13,10 @@ import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
 import { feedSocketOf } from "../../../src/replica/feed/net/feed-socket.js";
 import { FEED_VERSION } from "../../../src/replica/feed/protocol.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { eventually } from "../../support/eventually.js";
 import { Admin } from "../clients/closed-node.js";
 import { certify, root } from "../tls/certificates.js";
-import { ask, askJson, eventually, startTlsNode } from "../tls/support.js";
+import { ask, askJson, startTlsNode } from "../tls/support.js";
 import { asLocalAdministrator, edgeOf, post, secretFile, started } from "./stage.js";
 
 const UPGRADE = { connection: "Upgrade", upgrade: "jangada-edge" };

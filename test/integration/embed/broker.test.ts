@@ -7,21 +7,13 @@ import { pathToFileURL } from "node:url";
 import { Jangada } from "jangada";
 import { type Broker, type BrokerOptions, startBroker } from "jangada/server";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { autoClose, testDirectory } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
 import { middle, server } from "../tls/certificates.js";
 import { mqttAt, placeOf } from "../tls/support.js";
 
 async function started(options?: BrokerOptions): Promise<Broker> {
-  const broker = await startBroker(options);
-  onTestFinished(broker.close);
-  return broker;
-}
-
-function folder(): string {
-  const path = temporaryDirectory("embed");
-  onTestFinished(() => removeDirectory(path));
-  return path;
+  return autoClose(startBroker(options));
 }
 
 async function textsOf({ client }: Broker, topic: string): Promise<string[]> {
@@ -59,7 +51,7 @@ it("serves MQTT 5 and HTTP on free ports of loopback, and its close ends readers
 });
 
 it("keeps messages and users in a dataDir, which one broker at a time may use", async () => {
-  const dataDir = join(folder(), "with space", "data");
+  const dataDir = join(testDirectory("embed"), "with space", "data");
   const first = await started({ dataDir });
   await first.client.publish("a", "kept");
   await first.client.users.create("ana");
@@ -74,7 +66,7 @@ it("keeps messages and users in a dataDir, which one broker at a time may use", 
 });
 
 it("a page with a ticket goes on when the broker returns on another port", async () => {
-  const dataDir = folder();
+  const dataDir = testDirectory("embed");
   let broker = await started({ dataDir });
   await using page = new Jangada();
   // As a back end does that is down for a moment.
@@ -87,7 +79,7 @@ it("a page with a ticket goes on when the broker returns on another port", async
 });
 
 it("serves TLS, and worker processes", async () => {
-  const tlsCert = join(folder(), "server.pem");
+  const tlsCert = join(testDirectory("embed"), "server.pem");
   writeFileSync(tlsCert, server.cert + middle.cert + server.key);
   const broker = await started({ tlsCert, workers: 2 });
   await (await mqttAt(broker.mqttsUrl!)).publishAsync("a", "secret", { qos: 1 });
@@ -119,7 +111,7 @@ describe("a start that fails", () => {
   it.each(["mqttPort", "httpPort"])(
     "names the option %s if its port is taken, and frees the dataDir",
     async (name) => {
-      const dataDir = folder();
+      const dataDir = testDirectory("embed");
       await expect(startBroker({ dataDir, [name]: await takenPort() })).rejects.toMatchObject({
         code: "port_taken",
         message: expect.stringContaining(name),

@@ -6,7 +6,8 @@ import { type JangadaOptions, jangada, type StreamChoice, streamTopics } from "j
 import { type BrokerOptions, startBroker } from "jangada/server";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { noise } from "../../../load/lib/noise.js";
-import { accepts, freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { accepts, freePort, removeDirectory } from "../../../load/lib/support.js";
+import { autoClose, testDirectory } from "../../support/cleanup.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { until } from "../../support/until.js";
 import {
@@ -31,15 +32,7 @@ const streaming = (choice: StreamChoice) => (app: App) =>
 const ONLY_RETRY = /^retry: \d+\n$/;
 
 async function started(options: BrokerOptions = {}) {
-  const broker = await startBroker(options);
-  onTestFinished(broker.close);
-  return broker;
-}
-
-function folder(): string {
-  const directory = temporaryDirectory("fastify");
-  onTestFinished(() => removeDirectory(directory));
-  return directory;
+  return autoClose(startBroker(options));
 }
 
 const startOf = (options: unknown, app = bareApp()) =>
@@ -92,7 +85,7 @@ describe("a broker of the app's own", () => {
   });
 
   it("says so when it fails, and readers are told to come back instead of an end", async () => {
-    const dataDir = folder();
+    const dataDir = testDirectory("fastify");
     const routes = streaming({ topics: "job", until: "end" });
     const { app, url, client } = await serve({ dataDir, logSegmentBytes: "17MiB" }, routes);
     const reader = await read(url);
@@ -190,7 +183,7 @@ describe("a broker elsewhere", () => {
   });
 
   it("may be away when the app starts, when a reader comes, and during a stream", async () => {
-    const options = { dataDir: folder(), httpPort: await freePort() };
+    const options = { dataDir: testDirectory("fastify"), httpPort: await freePort() };
     const { app, url } = await serve({ url: `http://127.0.0.1:${options.httpPort}` }, streaming("a"));
     expect((await (await StreamClient.open(url)).ended()).text).toMatch(ONLY_RETRY);
     const warnings = app.logged.filter(({ level }) => level >= 40).map(({ msg }) => msg);

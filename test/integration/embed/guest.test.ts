@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { build } from "esbuild";
 import { expect, it, onTestFinished } from "vitest";
 import { builtFile, repositoryRoot } from "../../../load/lib/paths.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { memoryLimitOf } from "../../../src/base/limits/memory.js";
+import { testDirectory } from "../../support/cleanup.js";
 import { readText } from "../../tidy/source.js";
 import { outcomeOf, saying, start } from "../cli/support.js";
 
@@ -17,14 +17,8 @@ const PRELUDE = `
   const say = (value) => console.log(JSON.stringify(value));
 `;
 
-function folder(): string {
-  const path = temporaryDirectory("host");
-  onTestFinished(() => removeDirectory(path));
-  return path;
-}
-
 async function run(args: string[], env = {}) {
-  const TMPDIR = folder();
+  const TMPDIR = testDirectory("host");
   const child = spawn(process.execPath, args, {
     cwd: repositoryRoot(),
     env: { ...process.env, ...env, TMPDIR },
@@ -211,7 +205,7 @@ it("in a host with a small heap it refuses to grow, and names the flag", async (
 });
 
 it("under node --watch, no report of a loaded file passes for a login", async () => {
-  const app = join(folder(), "app.mjs");
+  const app = join(testDirectory("host"), "app.mjs");
   writeFileSync(
     app,
     `import { startBroker } from ${JSON.stringify(builtFile("embed/server.js"))};
@@ -221,7 +215,9 @@ it("under node --watch, no report of a loaded file passes for a login", async ()
     await broker.close();
     console.log(JSON.stringify([status, asked]));`,
   );
-  const child = spawn(process.execPath, ["--watch", app], { env: { ...process.env, TMPDIR: folder() } });
+  const child = spawn(process.execPath, ["--watch", app], {
+    env: { ...process.env, TMPDIR: testDirectory("host") },
+  });
   endWithTest(child);
   expect(await saying(child.stdout, "]]")).toContain('[200,["ana"]]');
 });
@@ -233,9 +229,12 @@ it("a node and its workers ignore such reports on their channel", async () => {
       send({ "watch:import": [] });
       process.emit("message", { "watch:import": [] });
     };`;
-  const node = start(["serve", "--workers=2", "--mqtt-port=0", "--http-port=0", `--data-dir=${folder()}`], {
-    NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(reporter)}`,
-  });
+  const node = start(
+    ["serve", "--workers=2", "--mqtt-port=0", "--http-port=0", `--data-dir=${testDirectory("host")}`],
+    {
+      NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(reporter)}`,
+    },
+  );
   endWithTest(node);
   const [, http] = /"http":"(.+?)"/.exec(await saying(node.stdout, '"ready"')) ?? [];
   expect((await fetch(`http://${http}/topics/a/messages`, { method: "POST", body: "b" })).status).toBe(201);
@@ -287,7 +286,7 @@ it("the programs of the manual work", async () => {
   expect(await program(cluster)).toEqual({ ...CLEAN, said: [] });
   const local = withOptions!
     .replace(/1883|8080/g, "0")
-    .replace('".data"', JSON.stringify(folder()))
+    .replace('".data"', JSON.stringify(testDirectory("host")))
     .replace("console", "undefined");
   const device = `const headers = { authorization: "Basic " + btoa("ana:coconut") };
     console.log((await fetch(broker.url + "/topic/messages?topic=devices/ana/up", { method: "POST", headers, body: "1" })).status);
@@ -296,7 +295,7 @@ it("the programs of the manual work", async () => {
 });
 
 it.each(["esm", "cjs"] as const)("in a bundle (%s) it names the remedy", async (format) => {
-  const outfile = join(folder(), format === "esm" ? "app.mjs" : "app.cjs");
+  const outfile = join(testDirectory("host"), format === "esm" ? "app.mjs" : "app.cjs");
   const contents = `${PRELUDE} startBroker().catch(({ code, message }) => say([code, message]));`;
   const stdin = { contents, resolveDir: join(repositoryRoot(), "dist") };
   await build({ stdin, outfile, format, bundle: true, platform: "node", logLevel: "error", tsconfigRaw: {} });

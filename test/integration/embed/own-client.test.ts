@@ -7,6 +7,7 @@ import { promisify } from "node:util";
 import { startBroker } from "jangada/server";
 import { expect, it, onTestFinished } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
+import { autoClose } from "../../support/cleanup.js";
 
 const USE = `
   const { client } = broker;
@@ -77,8 +78,7 @@ it("a host without a logger is warned once of a proxy", async () => {
 });
 
 it("an open node shows a proxy in its overview, and no direct request as one", async () => {
-  const broker = await startBroker();
-  onTestFinished(broker.close);
+  const broker = await autoClose(startBroker());
   const causesAfter = async (headers: Record<string, string>) => {
     const [response] = await once(get(`${broker.url}/topics`, { headers, agent: false }), "response");
     await response.toArray();

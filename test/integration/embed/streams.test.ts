@@ -1,14 +1,13 @@
 /** `jangada/streams` on both kinds of server. What a stream has is tested through Fastify, which shares that code. */
-import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { connect, createServer as createHttp2Server } from "node:http2";
-import type { AddressInfo, Server } from "node:net";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { Jangada, topic } from "jangada";
 import { type Broker, startBroker } from "jangada/server";
 import { type StreamChoice, type StreamSettings, sendStream, streamResponse } from "jangada/streams";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { listening } from "../../support/endpoints.js";
 import { until } from "../../support/until.js";
 import { leave, read, SECRET, seen, seenUpTo, stall, streamsAt } from "./fastify-app.js";
 
@@ -24,12 +23,6 @@ afterAll(() => broker.close());
 
 const streamsOf = async (filter: string) =>
   (await streamsAt(broker.url)).filter(({ subscriptions }) => subscriptions.includes(filter));
-
-async function listening(server: Server): Promise<string> {
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  onTestFinished(() => void server.close());
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-}
 
 /** A number refuses the reader with that status. */
 type Choose = (user: string) => StreamChoice | number | Promise<StreamChoice>;
@@ -82,8 +75,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
         response.writeHead(500).end();
       });
     });
-    onTestFinished(() => server.closeAllConnections());
-    return { url: await listening(server), state };
+    return { url: (await listening(server)).url, state };
   }
 
   it("gives each user their own, resumes at another instance, and ends when the reader leaves", async () => {
@@ -204,7 +196,7 @@ it("sendStream serves HTTP/2 without a warning", async () => {
   onTestFinished(() => warn.mockRestore());
   const choice = { topics: "two", from: "earliest", until: "end" } as const;
   const session = connect(
-    await listening(createHttp2Server((req, res) => sendStream(broker.client, req, res, choice))),
+    (await listening(createHttp2Server((req, res) => sendStream(broker.client, req, res, choice)))).url,
   );
   onTestFinished(() => session.destroy());
   await broker.client.publish("two", "over HTTP/2", { end: true });

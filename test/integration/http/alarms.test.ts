@@ -1,6 +1,7 @@
 /** Alarms at a real node: the routes, the client, the command line and the rights. */
-import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
+import { autoClose } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { jangada } from "../cli/in-process.js";
@@ -111,8 +112,7 @@ it("notices the slips of a shell, and a topic that never had a message", async (
 });
 
 it("shows an alarm by grants, and lets nobody write one", async () => {
-  const closed = await startTestNode();
-  onTestFinished(() => closed.close());
+  const closed = await autoClose(startTestNode());
   const admin = await Admin.close(closed.url);
   const [root, shop, all] = [
     admin.account,

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { jsonOf } from "../../support/answers.js";
+import { postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
 
@@ -148,7 +149,7 @@ describe("too slowly", () => {
     await raw.until((text) => text.includes("retry:"));
     const slow = await RawConnection.open(host.port);
     await slow.send("GET /").closed();
-    await fetch(`${host.url}/topics/long/messages`, { method: "POST", body: "still here" });
+    await postMessage(host.url, "long", "still here");
     await raw.until((text) => text.includes("still here"));
     raw.close();
   });
@@ -178,7 +179,7 @@ describe("too many connections", () => {
   });
 });
 
-it("too many sockets of all edges together: the connection is closed, and one that leaves makes room", async () => {
+it("too many sockets of all protocol servers together: the connection is closed, and one that leaves makes room", async () => {
   const sockets = new SocketBudget(2);
   const small = await startHttpHost({ sockets });
   sockets.take();

@@ -5,9 +5,11 @@ import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
+import { eventually } from "../../support/eventually.js";
 import { parsedResponse } from "../../support/raw-http.js";
 import { root } from "../tls/certificates.js";
-import { eventually, placeOf, startTlsNode, type TlsNode } from "../tls/support.js";
+import { placeOf, startTlsNode, type TlsNode } from "../tls/support.js";
 import { as, ask, PASSWORD } from "./access/closed-host.js";
 
 const PATH = "/topics/a/messages";
@@ -173,8 +175,7 @@ it("the shortcut steps aside where Node's listeners are not as it expects, and s
     lines.filter(({ msg }) => /slower than usual/.test(String(msg))).length;
   expect([said(short), said(long)]).toEqual([0, 1]);
   onTestFinished(addListenerBehindNodes());
-  const patched = await start();
-  onTestFinished(() => patched.close());
+  const patched = await autoClose(start());
   const { isParsed, answer } = await answerOf(patched, false, post(PATH));
   expect([isParsed, JSON.parse(answer.body).offset]).toEqual([true, 1]);
 });

@@ -1,6 +1,7 @@
 /** Every client and session can be named and ended, whatever its id. */
-import { connectAsync, type MqttClient } from "mqtt";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "../cli/in-process.js";
@@ -12,23 +13,18 @@ beforeAll(async () => {
 });
 afterAll(() => node.close());
 
-async function connect(clientId: string): Promise<MqttClient> {
-  const options = { clientId, clean: clientId === "", reconnectPeriod: 0 };
-  const client = await connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`, options);
-  onTestFinished(() => client.endAsync(true));
-  return client;
-}
+const connect = (clientId: string) =>
+  connectMqttJs(node.mqttPort, { protocolVersion: 4, clientId, clean: clientId === "" });
 
 const outcome = async (line: string): Promise<unknown> => (await ask(node.url, line)).outcome;
 const listed = async (): Promise<{ id: string; edge: string }[]> =>
   (await ask(node.url, "GET /clients")).json.clients;
-const edges = async (): Promise<string[]> => (await listed()).map(({ edge }) => edge);
+const protocols = async (): Promise<string[]> => (await listed()).map(({ edge }) => edge);
 
 describe("an MQTT client with the id of a stream", () => {
   async function twins(): Promise<string> {
-    await expect.poll(edges).toEqual([]);
-    const stream = await StreamClient.open(`${node.url}/topics/a/stream`);
-    onTestFinished(() => stream.close());
+    await expect.poll(protocols).toEqual([]);
+    await autoClose(StreamClient.open(`${node.url}/topics/a/stream`));
     const { id } = (await listed())[0]!;
     await connect(id);
     return id;
@@ -37,19 +33,19 @@ describe("an MQTT client with the id of a stream", () => {
   it("does not take the request that is meant for the stream, and is ended by the next", async () => {
     const id = await twins();
     expect(await outcome(`DELETE /clients/${id}`)).toBe(204);
-    await expect.poll(edges).toEqual(["mqtt"]);
+    await expect.poll(protocols).toEqual(["mqtt"]);
     expect(await outcome(`DELETE /clients/${id}`)).toBe(204);
-    await expect.poll(edges).toEqual([]);
+    await expect.poll(protocols).toEqual([]);
   });
 
   it.each([
     ["mqtt", "sse"],
     ["sse", "mqtt"],
-  ])("?edge=%s never ends the other", async (edge, other) => {
-    const line = `DELETE /clients/${await twins()}?edge=${edge}`;
+  ])("?edge=%s never ends the other", async (protocol, other) => {
+    const line = `DELETE /clients/${await twins()}?edge=${protocol}`;
     expect(await outcome(line)).toBe(204);
     await expect.poll(() => outcome(line)).toBe("not_found");
-    expect(await edges()).toEqual([other]);
+    expect(await protocols()).toEqual([other]);
   });
 });
 
@@ -92,7 +88,7 @@ describe.each(IDS)("the id %j", (id) => {
 });
 
 it("a client that sends no id is ended by the one that it was given", async () => {
-  await expect.poll(edges).toEqual([]);
+  await expect.poll(protocols).toEqual([]);
   const client = await connect("");
   expect(await outcome(`DELETE /client?id=${(await listed())[0]!.id}`)).toBe(204);
   await expect.poll(() => client.connected).toBe(false);

@@ -1,6 +1,7 @@
 /** The group over HTTP: status, members, leadership; reads that wait for the group; positions; what a group without a leader answers. */
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
+import { callsTo, postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
@@ -11,14 +12,7 @@ beforeEach(async () => {
 });
 afterEach(() => host.close());
 
-const get = (path: string): Promise<Response> => fetch(`${host.url}${path}`);
-const send = (method: string, path: string, body?: unknown): Promise<Response> =>
-  fetch(`${host.url}${path}`, {
-    method,
-    ...(body === undefined
-      ? {}
-      : { body: JSON.stringify(body), headers: { "content-type": "application/json" } }),
-  });
+const { get, send } = callsTo(() => host.url);
 
 /** As if another node had taken it and this one had only now applied it. */
 async function publishBehind(topic: string): Promise<string> {
@@ -286,8 +280,7 @@ describe("a reader that comes from a node that is further", () => {
 });
 
 describe("a publish", () => {
-  const publish = (): Promise<Response> =>
-    fetch(`${host.url}/topics/news/messages`, { method: "POST", body: "x" });
+  const publish = (): Promise<Response> => postMessage(host.url, "news", "x");
 
   it("without a leader is refused with Retry-After: nothing was done", async () => {
     host.broker.refusal = "no_leader";

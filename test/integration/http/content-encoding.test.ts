@@ -3,6 +3,7 @@ import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from "node:
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { expectProblem, jsonOf } from "../../support/answers.js";
+import { postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 let host: HttpHost;
@@ -12,11 +13,7 @@ beforeAll(async () => {
 afterAll(() => host.close());
 
 const publish = (body: Uint8Array, coding: string, type = "text/plain"): Promise<Response> =>
-  fetch(`${host.url}/topics/a/messages`, {
-    method: "POST",
-    body: Buffer.from(body),
-    headers: { "content-encoding": coding, "content-type": type },
-  });
+  postMessage(host.url, "a", Buffer.from(body), "", { "content-encoding": coding, "content-type": type });
 const payloads = (): string[] =>
   host.broker.store.messages.map(({ payload }) => Buffer.from(payload).toString());
 

@@ -1,5 +1,6 @@
 /** Which of the things that a route does not declare it refuses, and which it lets pass. promises/guards.test.ts walks all routes. */
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
 import { ask, type Headers } from "./access/closed-host.js";
 
@@ -10,8 +11,7 @@ const MESSAGE = { topic: "heat", payload: "1" };
 
 /** Sends a request to a node whose topic `heat` has one message. */
 async function tried(line: string, headers: Headers = {}, body?: unknown) {
-  const host = await startHttpHost();
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost());
   await ask(host.url, PUBLISH, {}, "1");
   const answer = await ask(host.url, line, headers, body);
   return { ...answer, isChanged: host.broker.topics.get("heat")?.nextOffset !== 1 };

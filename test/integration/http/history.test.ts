@@ -1,21 +1,15 @@
 /** What a topic has kept: paging, limits, formats, trimmed history, the retained message. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
+import { callsTo, publishMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 let host: HttpHost;
 let ids: string[];
 
-const get = (path: string, headers: Record<string, string> = {}) => fetch(`${host.url}${path}`, { headers });
-const publish = async (topic: string, body: string, query = ""): Promise<string> => {
-  const path = `/topics/${encodeURIComponent(topic)}/messages${query}`;
-  const response = await fetch(`${host.url}${path}`, {
-    method: "POST",
-    body,
-    headers: { "content-type": "t/x" },
-  });
-  return (await jsonOf(response)).id;
-};
+const { get } = callsTo(() => host.url);
+const publish = (topic: string, body: string, query = "") =>
+  publishMessage(host.url, topic, body, query, { "content-type": "t/x" });
 
 beforeAll(async () => {
   host = await startHttpHost();

@@ -1,6 +1,7 @@
 /** Idempotency-Key: a publish that is sent again is done once, and answered alike. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
+import { callsTo } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
 
@@ -10,8 +11,7 @@ beforeAll(async () => {
 });
 afterAll(() => host.close());
 
-const publish = (topic: string, body: string, headers: Record<string, string> = {}, query = "") =>
-  fetch(`${host.url}/topics/${topic}/messages${query}`, { method: "POST", body, headers });
+const { post } = callsTo(() => host.url);
 
 const storedOf = (topic: string) =>
   host.broker.store.messages.filter((message) => message.topic.name === topic);
@@ -20,9 +20,9 @@ describe("Idempotency-Key", () => {
   const key = (value: string) => ({ "idempotency-key": value });
 
   it("a repeat gives the first answer, word for word, and appends nothing", async () => {
-    const first = await publish("idem", "x", key("k1"));
+    const first = await post("idem", "x", "", key("k1"));
     const answer = await first.text();
-    const again = await publish("idem", "x", key("k1"));
+    const again = await post("idem", "x", "", key("k1"));
     expect([again.status, await again.text()]).toEqual([201, answer]);
     expect([first, again].map(({ headers }) => headers.get("idempotent-replayed"))).toEqual([null, "true"]);
     expect(storedOf("idem")).toHaveLength(1);
@@ -30,7 +30,7 @@ describe("Idempotency-Key", () => {
 
   it("works for batches as well", async () => {
     const headers = { ...key("k2"), "content-type": "application/x-ndjson" };
-    const answers = [await publish("idem", "1\n2", headers), await publish("idem", "1\n2", headers)];
+    const answers = [await post("idem", "1\n2", "", headers), await post("idem", "1\n2", "", headers)];
     const [first, again] = await Promise.all(answers.map((response) => response.text()));
     expect(again).toBe(first);
   });
@@ -40,15 +40,15 @@ describe("Idempotency-Key", () => {
     ["content type", "idem2", "x", { "content-type": "a/b" }, ""],
     ["option", "idem2", "x", {}, "?retain=true"],
   ])("with another %s is 409 and appends nothing", async (name, topic, body, headers, query) => {
-    await publish("idem2", "x", key(`c-${name}`));
+    await post("idem2", "x", "", key(`c-${name}`));
     const before = host.broker.head;
-    const response = await publish(topic, body, { ...headers, ...key(`c-${name}`) }, query);
+    const response = await post(topic, body, query, { ...headers, ...key(`c-${name}`) });
     await expectProblem(response, 409, "idempotency_conflict");
     expect(host.broker.head).toBe(before);
   });
 
   it("is a topic's own: two topics may have the same", async () => {
-    const offsets = [await publish("idem4", "x", key("k4")), await publish("idem5", "y", key("k4"))];
+    const offsets = [await post("idem4", "x", "", key("k4")), await post("idem5", "y", "", key("k4"))];
     expect(offsets.map(({ status }) => status)).toEqual([201, 201]);
   });
 

@@ -1,6 +1,7 @@
 import { createServer } from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
+import { postMessage } from "../../support/http-calls.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
 import { StreamClient } from "../../support/stream-client.js";
@@ -95,7 +96,7 @@ describe("clients", () => {
     await expectProblem(await fetch(`${url}/clients/%zz`, { method: "DELETE" }), 400, "invalid_request");
   });
 
-  it("of other edges are reached as well", async () => {
+  it("of other protocol servers are reached as well", async () => {
     const kicked: string[] = [];
     const { url } = await host({ clients: () => [], kick: (id) => kicked.push(id) > 0 });
     expect((await fetch(`${url}/clients/sensor%2F1%23`, { method: "DELETE" })).status).toBe(204);
@@ -196,10 +197,7 @@ it("a fault of our own is 500, tells nothing, and is in the log", async () => {
     throw new Error("/etc/secret");
   };
   const { url, errors } = await host({}, broken);
-  const answers = [
-    await fetch(`${url}/topics`),
-    await fetch(`${url}/topics/a/messages`, { method: "POST", body: "x" }),
-  ];
+  const answers = [await fetch(`${url}/topics`), await postMessage(url, "a", "x")];
   for (const response of answers) {
     expect(response.status).toBe(500);
     expect(await response.text()).not.toContain("secret");
@@ -218,7 +216,7 @@ describe("starting and stopping", () => {
     taken.close();
   });
 
-  it("an edge that stops accepting goes on answering", async () => {
+  it("a server that stops accepting goes on answering", async () => {
     const { port, edge, broker } = await host();
     const raw = await RawConnection.open(port);
     const commit = broker.holdCommits();

@@ -1,5 +1,6 @@
 /** Pages and apps that the operator has let in: whatever they ask for is allowed, also on a WebSocket, and to nobody else. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { answerTo, closeAll } from "../../support/websocket-host.js";
 
@@ -23,8 +24,7 @@ const preflight = (origin: string, asked: Record<string, string> = {}): Promise<
     method: "OPTIONS",
     headers: { origin, "access-control-request-method": "POST", ...asked },
   });
-const publish = (origin: string): Promise<Response> =>
-  fetch(`${host.url}/topics/a/messages`, { method: "POST", body: "x", headers: { origin } });
+const publish = (origin: string): Promise<Response> => postMessage(host.url, "a", "x", "", { origin });
 
 describe.each([
   "https://app.example",

@@ -1,6 +1,7 @@
 /** A topic keeps only its newest message, and retention removes the old one while a reader is on its way to it. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { jsonOf } from "../../support/answers.js";
+import { callsTo } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 let host: HttpHost;
@@ -9,18 +10,17 @@ beforeAll(async () => {
 });
 afterAll(() => host.close());
 
-const publish = async (body: string): Promise<string> =>
-  (await jsonOf(await fetch(`${host.url}/topic/messages?topic=car/7`, { method: "POST", body }))).id;
+const { publish } = callsTo(() => host.url);
 
 /** Stores 1, and replaces it by 2 before the first read of the store. `path` is given the id of 1. */
 async function overtaken(path: (id: string) => string) {
   const { broker } = host;
-  const oldId = await publish("1");
+  const oldId = await publish("car/7", "1");
   const topicId = broker.topics.get("car/7")!.id;
   broker.store.trim(topicId, broker.head - 1);
   let replaced: Promise<string> | undefined;
   const replace = async () => {
-    const id = await publish("2");
+    const id = await publish("car/7", "2");
     broker.store.trim(topicId, broker.head - 1);
     return id;
   };
@@ -64,7 +64,7 @@ it("a range that ends in the past stays empty", async () => {
 });
 
 it("a reader with a cursor is told of the gap", async () => {
-  const after = await publish("0");
+  const after = await publish("car/7", "0");
   const { body, oldId } = await overtaken(() => `/topic/messages?topic=car/7&after=${after}`);
   expect(body).toMatchObject({ gap: { after, resumedAt: oldId } });
 });

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { WebSocket } from "ws";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { postMessage } from "../../support/http-calls.js";
 import { startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { StreamClient } from "../../support/stream-client.js";
@@ -38,7 +39,7 @@ describe.each(["retain", "retained"])("?%s=true", (name) => {
 
   it.each(["/topics/a/stream?", "/stream?topic=a&"])("gives %s the retained message first", async (path) => {
     const { host, ask, lines } = await begin();
-    await fetch(`${host.url}/topics/a/messages?retain=true`, { method: "POST", body: "kept" });
+    await postMessage(host.url, "a", "kept", "?retain=true");
     const stream = await StreamClient.open(`${host.url}${path}${name}=true`);
     await ask("POST /topics/a/messages");
     expect([(await stream.count(1)).data[0], lines]).toEqual([expect.stringContaining("kept"), []]);

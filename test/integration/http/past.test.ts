@@ -1,6 +1,7 @@
 /** `last`, `since` and `before` on history, and the messages and retained messages of filters. */
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
+import { callsTo } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { as, closedHost, grant, revoke } from "./access/closed-host.js";
 
@@ -10,11 +11,7 @@ let host: HttpHost;
 /** The time of `a0`; each of the five rounds is a minute after the one before, and the last was a minute ago. */
 let firstMs: number;
 
-const get = (path: string, headers = {}) => fetch(`${host.url}${path}`, { headers });
-async function publish(topic: string, body: string, query = "", headers = {}): Promise<void> {
-  const init = { method: "POST", body, headers };
-  expect((await fetch(`${host.url}/topic/messages?topic=${topic}${query}`, init)).status).toBe(201);
-}
+const { get, publish } = callsTo(() => host.url);
 
 /** The payloads of each page, by the `Link` header. */
 async function pages(path: string, headers = {}): Promise<string[]> {
@@ -130,7 +127,7 @@ describe("the last messages", () => {
   it("are not the expired or the trimmed ones, and come in one page", async () => {
     for (const body of ["trimmed", "k1", "k2"]) await publish("brief", body);
     host.broker.store.trim(host.broker.topics.get("brief")!.id, host.broker.head - 2);
-    for (let i = 0; i < 3; i += 1) await publish("brief", "expired", "&expires=1");
+    for (let i = 0; i < 3; i += 1) await publish("brief", "expired", "?expires=1");
     await publish("brief", "k3");
     host.broker.timeMs += 1_000;
     expect(await pages("/topics/brief/messages?last=2")).toEqual(["k2 k3"]);
@@ -147,7 +144,7 @@ describe("the last messages", () => {
 
 describe("before", () => {
   /** The offsets of each page, by the `Link` header. `meanwhile` runs between the pages. */
-  async function backwards(path: string, meanwhile = async () => {}): Promise<number[][]> {
+  async function backwards(path: string, meanwhile = (): unknown => null): Promise<number[][]> {
     const response = await get(path);
     const page = await jsonOf(response);
     const link = /<([^>]*)>; rel="prev"/.exec(response.headers.get("link") ?? "")?.[1];
@@ -229,9 +226,9 @@ describe("the messages of filters", () => {
 describe("the retained messages of filters", () => {
   it("come by topic, in pages, without cleared and expired ones", async () => {
     for (const name of ["r/c/x", "r/a/x", "r/b/x", "r/b/y", "r", "r/gone/x", "rest"])
-      await publish(name, name, "&retain=true");
-    await publish("r/gone/x", "", "&retain=true");
-    await publish("r/brief/x", "x", "&retain=true&expires=1");
+      await publish(name, name, "?retain=true");
+    await publish("r/gone/x", "", "?retain=true");
+    await publish("r/brief/x", "x", "?retain=true&expires=1");
     await publish("r/plain/x", "x");
     host.broker.timeMs += 1_000;
     expect(await pages("/retained?topic=r/+/x&limit=2")).toEqual(["r/a/x r/b/x", "r/c/x"]);
@@ -245,12 +242,12 @@ describe("the retained messages of filters", () => {
   });
 
   it("end a page at its bytes", async () => {
-    for (const name of "abc") await publish(`big/${name}`, name.repeat(600_000), "&retain=true");
+    for (const name of "abc") await publish(`big/${name}`, name.repeat(600_000), "?retain=true");
     expect((await pages("/retained?topic=big/+")).map(({ length }) => length)).toEqual([1_200_001, 600_000]);
   });
 
   it("cost a page's worth of topics, wherever the page is", async () => {
-    await publish("fleet/0", "x", "&retain=true");
+    await publish("fleet/0", "x", "?retain=true");
     const model = host.broker.publishes.at(-1)!;
     for (let i = 1; i < 3_000; i += 1) host.broker.performElsewhere("2", { ...model, topic: `fleet/${i}` });
     const looks = vi.spyOn(host.broker.machine, "retainedOf");

@@ -1,17 +1,14 @@
 /** /pins on a real node, whose machine has to take the topic. */
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
+import { basicAuth, sendJson } from "../../support/http-calls.js";
 import { startTestNode } from "../../support/test-node.js";
 import { Admin } from "../clients/closed-node.js";
 
 it("keeps each user's pins apart, needs no grant, and lets nobody else write them", async () => {
-  const node = await startTestNode();
-  onTestFinished(() => node.close());
-  const ask = (route: string, login?: { user: string; password: string }, body?: object) => {
-    const [method = "", path] = route.split(" ");
-    const authorization = login && { authorization: `Basic ${btoa(`${login.user}:${login.password}`)}` };
-    const headers = { "content-type": "application/json", ...authorization };
-    return fetch(node.url + path, { method, headers, ...(body && { body: JSON.stringify(body) }) });
-  };
+  const node = await autoClose(startTestNode());
+  const ask = (route: string, login?: { user: string; password: string }, body?: object) =>
+    sendJson(node.url, route, body, login && basicAuth(login.user, login.password));
   const pinsOf = async (login?: Parameters<typeof ask>[1]) => (await ask("GET /pins", login)).json();
   await expect.poll(async () => (await ask("PUT /pins", undefined, { pins: ["shared"] })).status).toBe(204);
   expect(await pinsOf()).toEqual({ pins: ["shared"] });

@@ -4,6 +4,7 @@
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
+import { postMessage } from "../../support/http-calls.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { RawConnection } from "../../support/raw-http.js";
 
@@ -28,7 +29,7 @@ const broker = new WatchedBroker();
 let host: HttpHost;
 beforeAll(async () => {
   host = await startHttpHost({}, broker);
-  await fetch(`${host.url}/topics/a/messages`, { method: "POST", body: "x" });
+  await postMessage(host.url, "a", "x");
 });
 afterAll(() => host.close());
 beforeEach(() => {
@@ -51,7 +52,7 @@ function heldHistory(): () => void {
   return open;
 }
 
-/** Waits until the edge has read what was sent before on other connections. */
+/** Waits until the server has read what was sent before on other connections. */
 async function isRead(): Promise<void> {
   for (let i = 0; i < 3; i += 1) await fetch(`${host.url}/healthz`);
 }

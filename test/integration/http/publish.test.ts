@@ -5,6 +5,7 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { STATUS_BY_CODE } from "../../../src/protocols/http/problem.js";
 import type { PublishCommand } from "../../../src/state-machine/command.js";
 import { expectProblem, jsonOf } from "../../support/answers.js";
+import { callsTo, postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
 
@@ -14,17 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => host.close());
 
-const publish = (
-  topic: string,
-  body: string | Uint8Array<ArrayBuffer>,
-  headers: Record<string, string> = {},
-  query = "",
-) =>
-  fetch(`${host.url}/topics/${encodeURIComponent(topic)}/messages${query}`, {
-    method: "POST",
-    body,
-    headers,
-  });
+const { post } = callsTo(() => host.url);
 
 const lastPublish = (): PublishCommand => host.broker.commands.at(-1) as PublishCommand;
 const storedOf = (topic: string) =>
@@ -34,8 +25,8 @@ const ndjson = { "content-type": "application/x-ndjson" };
 
 describe("one message", () => {
   it("is answered with its place once it is committed", async () => {
-    const before = await publish("one", "first");
-    const response = await publish("one", "second");
+    const before = await post("one", "first");
+    const response = await post("one", "second");
     expect(response.status).toBe(201);
     expect(response.headers.get("content-type")).toBe("application/json");
     const answer = await jsonOf(response);
@@ -51,7 +42,7 @@ describe("one message", () => {
   it("is not answered before", async () => {
     const commit = host.broker.holdCommits();
     let isAnswered = false;
-    const answer = publish("held", "x").then((response) => {
+    const answer = post("held", "x").then((response) => {
       isAnswered = true;
       return response;
     });
@@ -65,27 +56,27 @@ describe("one message", () => {
 
   it("is kept byte for byte with its content type", async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, i) => i);
-    await publish("bytes", bytes, { "content-type": "image/x-odd; a=b" });
+    await post("bytes", bytes, "", { "content-type": "image/x-odd; a=b" });
     expect(storedOf("bytes")).toMatchObject([{ contentType: "image/x-odd; a=b" }]);
     expect(Buffer.from(storedOf("bytes")[0]!.payload).equals(bytes)).toBe(true);
   });
 
   it("may have a tab in its content type, which is kept as a space: MQTT has no place for control characters", async () => {
-    await publish("tab", "x", { "content-type": "text/plain;\tcharset=utf-8" });
+    await post("tab", "x", "", { "content-type": "text/plain;\tcharset=utf-8" });
     expect(storedOf("tab")).toMatchObject([{ contentType: "text/plain; charset=utf-8" }]);
-    await expectProblem(await publish("tab", "x", { "content-type": "a/b\x85" }), 400, "invalid_request");
+    await expectProblem(await post("tab", "x", "", { "content-type": "a/b\x85" }), 400, "invalid_request");
   });
 
   it("may have letters beyond ASCII in its content type: in UTF-8, or else in Latin-1", async () => {
     const utf8 = Buffer.from("text/praça; é=✓").toString("latin1");
-    await publish("letters", "x", { "content-type": utf8 });
-    await publish("letters", "x", { "content-type": "text/praça" });
+    await post("letters", "x", "", { "content-type": utf8 });
+    await post("letters", "x", "", { "content-type": "text/praça" });
     const types = storedOf("letters").map(({ contentType }) => contentType);
     expect(types).toEqual(["text/praça; é=✓", "text/praça"]);
   });
 
   it("may be empty, and may have no content type", async () => {
-    expect((await publish("empty", new Uint8Array(0))).status).toBe(201);
+    expect((await post("empty", new Uint8Array(0))).status).toBe(201);
     expect(storedOf("empty")).toMatchObject([{ contentType: "" }]);
     expect(storedOf("empty")[0]?.payload.length).toBe(0);
   });
@@ -100,7 +91,7 @@ describe("one message", () => {
 
   it("of any size up to the ceiling arrives whole, also in pieces", async () => {
     const body = Buffer.alloc(100_000, "abcdefghijk");
-    expect((await publish("big", body)).status).toBe(201);
+    expect((await post("big", body)).status).toBe(201);
     expect(Buffer.from(storedOf("big")[0]!.payload).equals(body)).toBe(true);
     const raw = await RawConnection.open(host.port);
     raw.sendHead("POST /topics/pieces/messages HTTP/1.1", "Host: x", "Content-Length: 6").send("ab");
@@ -112,7 +103,7 @@ describe("one message", () => {
   });
 
   it("takes the options to the broker", async () => {
-    await publish("options", "x", {}, "?retain=true&expires=60&qos=2");
+    await post("options", "x", "?retain=true&expires=60&qos=2");
     expect(lastPublish()).toMatchObject({
       topic: "options",
       autoCreate: true,
@@ -121,12 +112,12 @@ describe("one message", () => {
       receipt: null,
       messages: [{ qos: 2, retain: true, expiresAtMs: host.broker.nowMs() + 60_000 }],
     });
-    await publish("options", "x");
+    await post("options", "x");
     expect(lastPublish()).toMatchObject({ messages: [{ qos: 1, retain: false, expiresAtMs: 0 }] });
   });
 
   it("with a topic that JSON has to escape is answered in JSON", async () => {
-    const answer = await jsonOf(await publish('pra"ça\\⛵', "x"));
+    const answer = await jsonOf(await post('pra"ça\\⛵', "x"));
     expect(answer.topic).toBe('pra"ça\\⛵');
   });
 
@@ -146,7 +137,7 @@ describe("one message", () => {
 describe("?ack=none", () => {
   it("is answered 202 while the commit is still to come", async () => {
     const commit = host.broker.holdCommits();
-    const response = await publish("queued", "x", {}, "?ack=none");
+    const response = await post("queued", "x", "?ack=none");
     expect([response.status, await response.text()]).toEqual([202, ""]);
     expect(storedOf("queued")).toEqual([]);
     commit();
@@ -155,7 +146,7 @@ describe("?ack=none", () => {
 
   it("is refused like others when it was not taken", async () => {
     host.broker.refusal = "overloaded";
-    const response = await publish("queued", "x", {}, "?ack=none");
+    const response = await post("queued", "x", "?ack=none");
     host.broker.refusal = null;
     await expectProblem(response, 503, "overloaded");
   });
@@ -163,7 +154,7 @@ describe("?ack=none", () => {
 
 describe("a batch of lines", () => {
   it("is committed together: one message a line, blank lines skipped", async () => {
-    const response = await publish("lines", '{"a":1}\r\n\n  \n"b"\n3', ndjson);
+    const response = await post("lines", '{"a":1}\r\n\n  \n"b"\n3', "", ndjson);
     expect(response.status).toBe(201);
     const head = host.broker.head;
     expect(await jsonOf(response)).toEqual({
@@ -182,7 +173,7 @@ describe("a batch of lines", () => {
   it("holds any payloads, JSON or not, so none is given a content type", async () => {
     const lines = ['{"a":1}', "not json", '{"b":', "\xff\xfe"];
     const body = Uint8Array.from(Buffer.from(lines.join("\n"), "latin1"));
-    expect((await publish("any", body, ndjson)).status).toBe(201);
+    expect((await post("any", body, "", ndjson)).status).toBe(201);
     const kept = storedOf("any").map(({ payload, contentType }) => [
       Buffer.from(payload).toString("latin1"),
       contentType,
@@ -192,7 +183,7 @@ describe("a batch of lines", () => {
 
   it("may be larger than one payload", async () => {
     const line = `"${"x".repeat(60_000)}"`;
-    expect((await publish("wide", `${line}\n${line}\n${line}`, ndjson)).status).toBe(201);
+    expect((await post("wide", `${line}\n${line}\n${line}`, "", ndjson)).status).toBe(201);
   });
 
   it.each([
@@ -203,12 +194,12 @@ describe("a batch of lines", () => {
     ["more than 8 MiB", "1".repeat(8 * 1024 * 1024 + 1), 413, "payload_too_large"],
   ])("of %s is refused, all of it", async (_name, body, status, code) => {
     const before = host.broker.head;
-    await expectProblem(await publish("refused", body, ndjson), status, code);
+    await expectProblem(await post("refused", body, "", ndjson), status, code);
     expect(host.broker.head).toBe(before);
   });
 
   it("of 10,000 lines is taken", async () => {
-    const response = await publish("full", "1\n".repeat(10_000), {
+    const response = await post("full", "1\n".repeat(10_000), "", {
       "content-type": "Application/X-NDJSON; x=y",
     });
     expect((await jsonOf(response)).count).toBe(10_000);
@@ -224,7 +215,7 @@ describe("refusals", () => {
     ["QoS 3, which is none", "a", "?qos=3", 400, "invalid_request"],
     ["an escape that is none", "a", "?qos=%zz", 400, "invalid_request"],
   ])("%s", async (_name, topic, query, status, code) => {
-    await expectProblem(await publish(topic, "x", {}, query), status, code);
+    await expectProblem(await post(topic, "x", query), status, code);
   });
 
   it("an empty topic is no topic", async () => {
@@ -245,13 +236,13 @@ describe("refusals", () => {
   });
 
   it("a content type that never ends is 400", async () => {
-    const response = await publish("a", "x", { "content-type": `a/${"b".repeat(300)}` });
+    const response = await post("a", "x", "", { "content-type": `a/${"b".repeat(300)}` });
     await expectProblem(response, 400, "invalid_request");
   });
 
   it.each(Object.keys(ERROR_CODES) as ErrorCode[])("%s of the broker has its status", async (code) => {
     host.broker.refusal = code;
-    const response = await publish("a", "x");
+    const response = await post("a", "x");
     host.broker.refusal = null;
     expect(response.headers.get("retry-after") !== null).toBe([429, 503].includes(response.status));
     await expectProblem(response, STATUS_BY_CODE[code], code);
@@ -259,23 +250,22 @@ describe("refusals", () => {
 
   it("without auto-create a missing topic is 404", async () => {
     const strict = await startHttpHost({ autoCreate: false });
-    const response = await fetch(`${strict.url}/topics/a/messages`, { method: "POST", body: "x" });
+    const response = await postMessage(strict.url, "a", "x");
     await expectProblem(response, 404, "topic_not_found");
     await strict.close();
   });
 
   it("are counted by code, and messages by number and bytes", async () => {
     const counted = await startHttpHost();
-    const post = (topic: string, body: string, headers: Record<string, string> = {}) =>
-      fetch(`${counted.url}/topics/${topic}/messages`, { method: "POST", body, headers });
-    await post("%23", "x");
+    const { post } = callsTo(() => counted.url);
+    await post("#", "x");
     await post("a", "12345");
     const text = await counted.metrics();
     expect(text).toContain('jangada_refused_total{edge="http",code="invalid_topic"} 1');
     expect(text).toContain('jangada_messages_received_total{edge="http"} 1');
     expect(text).toContain('jangada_message_received_bytes_total{edge="http"} 5');
     // Line ends and empty lines are no payload.
-    await post("a", "1\n\r\n22\r\n333\n", { "content-type": "application/x-ndjson" });
+    await post("a", "1\n\r\n22\r\n333\n", "", { "content-type": "application/x-ndjson" });
     expect(await counted.metrics()).toContain('jangada_message_received_bytes_total{edge="http"} 11');
     await counted.close();
   });
@@ -325,11 +315,11 @@ describe("too large a body", () => {
     ["a line", "1".repeat(100_001), ndjson, "a payload is at most 100000 bytes (--max-payload-bytes)"],
     ["a batch", "1".repeat(8 * 1024 ** 2 + 1), ndjson, "a batch is at most 8388608 bytes; send several"],
   ])("is told how large %s may be", async (_name, body, headers, detail) => {
-    expect(await (await publish("a", body, headers)).json()).toMatchObject({ status: 413, detail });
+    expect(await (await post("a", body, "", headers)).json()).toMatchObject({ status: 413, detail });
   });
 
-  it("is read to its end by the edge, so that a client that sends first gets the answer", async () => {
-    const response = await publish("a", new Uint8Array(8 * 1024 * 1024));
+  it("is read to its end by the server, so that a client that sends first gets the answer", async () => {
+    const response = await post("a", new Uint8Array(8 * 1024 * 1024));
     await expectProblem(response, 413, "payload_too_large");
   });
 });
@@ -353,7 +343,7 @@ it("bodies that do not end share one budget: past it the next is 503, and what i
   expect(problemCodeIn(refused?.text ?? "")).toBe("overloaded");
   for (const raw of senders) raw.close();
   const body = `"${"x".repeat(90_000)}"\n`.repeat(80);
-  const batch = () => publish("budget", body, { "content-type": "application/x-ndjson" });
+  const batch = () => post("budget", body, "", { "content-type": "application/x-ndjson" });
   await expect.poll(async () => (await batch()).status, { timeout: 10_000 }).toBe(201);
 });
 
@@ -370,12 +360,12 @@ it("a client that goes away in the middle of a body leaves nothing behind", asyn
 });
 
 it("checks method, origin and content type anew for a URL that has published before", async () => {
-  expect((await publish("again", "x")).status).toBe(201);
+  expect((await post("again", "x")).status).toBe(201);
   expect((await fetch(`${host.url}/topics/again/messages`, { method: "PUT", body: "x" })).status).toBe(405);
-  expect((await publish("again", "x", { origin: "https://other.example" })).status).toBe(403);
+  expect((await post("again", "x", "", { origin: "https://other.example" })).status).toBe(403);
   for (let attempt = 0; attempt < 2; attempt += 1) {
     expect(
-      (await publish("again", "x", { "content-type": "a".repeat(limits.contentTypeBytesMax + 1) })).status,
+      (await post("again", "x", "", { "content-type": "a".repeat(limits.contentTypeBytesMax + 1) })).status,
     ).toBe(400);
     expect((await fetch(`${host.url}/topics/again/records`, { method: "POST", body: "x" })).status).toBe(400);
   }

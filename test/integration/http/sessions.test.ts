@@ -10,6 +10,7 @@ import type {
 import { NO_PROPERTIES, SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
 import type { CommandResult, Opened } from "../../../src/state-machine/effects.js";
 import { expectProblem } from "../../support/answers.js";
+import { callsTo } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 interface Row {
@@ -90,10 +91,8 @@ const closed = ({ session, epoch }: Opened) =>
     sentThrough: 0,
   });
 
-const get = (path: string) => fetch(`${host.url}${path}`);
 const remove = (path: string) => fetch(`${host.url}${path}`, { method: "DELETE" });
-const publish = (topic: string) =>
-  fetch(`${host.url}/topics/${topic}/messages`, { method: "POST", body: "x" });
+const { get, publish } = callsTo(() => host.url);
 async function pageAt(path: string): Promise<Page> {
   return (await (await get(path)).json()) as Page;
 }
@@ -113,8 +112,8 @@ describe("a session", () => {
       }),
       subscription("b", { share: "pool" }),
     );
-    await publish("a");
-    await publish("b");
+    await publish("a", "x");
+    await publish("b", "x");
     const shown = await (await get("/sessions/sensor%2F1")).json();
     expect(shown).toEqual({
       clientId: "sensor/1",
@@ -169,7 +168,7 @@ describe("a session", () => {
 
   it("that is not kept has its subscriptions and its lag elsewhere", async () => {
     await opened("brief", { expirySeconds: 0 });
-    await publish("a");
+    await publish("a", "x");
     const shown = await (await get("/sessions/brief")).json();
     expect(shown).toMatchObject({ kept: false, expirySeconds: 0, subscriptions: 0, lag: 0, filters: [] });
   });

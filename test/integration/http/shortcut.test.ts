@@ -193,7 +193,7 @@ it("a client that closes its side while its answers wait unread gets them all", 
   expect((await raw.closed()).match(/HTTP\/1\.1 200 /g)).toHaveLength(51);
 });
 
-it("an edge that stops answers the publish that it has taken, and then closes", async () => {
+it("a server that stops answers the publish that it has taken, and then closes", async () => {
   const { host, raw, payloads } = await begin();
   const commit = host.broker.holdCommits();
   raw.send(post("second"));

@@ -1,6 +1,7 @@
 /** Streams with `until=end` whose messages retention has removed. The cluster's time is simulated, so that topics end. */
-import { expect, it, onTestFinished, vi } from "vitest";
+import { expect, it, vi } from "vitest";
 import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
@@ -14,8 +15,7 @@ it.each(["a member", "an edge"])("%s reports the gap, also after the topic has e
   }).found();
   const life = where === "an edge" ? cluster.edge : cluster.follower.life!;
   const { broker } = life;
-  const host = await startHttpHost({ broker });
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost({ broker }));
   const read = async (query: string, until: string, headers = {}): Promise<StreamClient> => {
     let stream: StreamClient | undefined;
     const opened = StreamClient.open(`${host.url}/stream?${query}`, headers).then((it) => {
@@ -59,16 +59,14 @@ it.each(["a member", "an edge"])("%s reports the gap, also after the topic has e
 });
 
 it("the gap comes also when the topic's name is forgotten, and not for a new topic", async () => {
-  const host = await startHttpHost();
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost());
   const { broker } = host;
   const names = Array.from({ length: PAST_TOPICS_MAX + 1 }, (_, nth) => `answers/${nth}`);
   for (const name of names) broker.performElsewhere("2", publishOf(name, "x"));
   broker.performElsewhere("2", { kind: "end-topics", topics: [...broker.machine.topics.all()] });
   expect(broker.machine.pastTopics.forgottenThrough).toBe(1);
   const firstEventOf = async (query: string, then = (): unknown => null) => {
-    const stream = await StreamClient.open(`${host.url}/stream?until=end&format=raw&${query}`);
-    onTestFinished(() => stream.close());
+    const stream = await autoClose(StreamClient.open(`${host.url}/stream?until=end&format=raw&${query}`));
     await then();
     await expect.poll(() => stream.data).not.toEqual([]);
     return stream.data[0];

@@ -1,6 +1,7 @@
 /** Topics as resources, over real sockets. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
+import { callsTo } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 let host: HttpHost;
@@ -9,26 +10,17 @@ beforeAll(async () => {
 });
 afterAll(() => host.close());
 
-const call = (method: string, path: string, body?: unknown, headers: Record<string, string> = {}) =>
-  fetch(`${host.url}${path}`, {
-    method,
-    ...(body === undefined
-      ? { headers }
-      : {
-          body: typeof body === "string" ? body : JSON.stringify(body),
-          headers: { "content-type": "application/json", ...headers },
-        }),
-  });
+const { send } = callsTo(() => host.url);
 
 it("a path with an escaped letter before the topic names no other topic", async () => {
-  await call("POST", "/topics", { name: "s" });
-  await expectProblem(await call("DELETE", "/%74opics/a"), 404, "not_found");
-  expect((await call("GET", "/topics/s")).status).toBe(200);
+  await send("POST", "/topics", { name: "s" });
+  await expectProblem(await send("DELETE", "/%74opics/a"), 404, "not_found");
+  expect((await send("GET", "/topics/s")).status).toBe(200);
 });
 
 describe("creating", () => {
   it("answers 201 with the topic and where it is", async () => {
-    const response = await call("POST", "/topics", { name: "made/a b", retention: { ageMs: 60_000 } });
+    const response = await send("POST", "/topics", { name: "made/a b", retention: { ageMs: 60_000 } });
     expect(response.status).toBe(201);
     expect(response.headers.get("location")).toBe("/topics/made%2Fa%20b");
     expect(await jsonOf(response)).toEqual({
@@ -54,8 +46,8 @@ describe("creating", () => {
   });
 
   it("a second time is 409", async () => {
-    await call("POST", "/topics", { name: "twice" });
-    await expectProblem(await call("POST", "/topics", { name: "twice" }), 409, "topic_exists");
+    await send("POST", "/topics", { name: "twice" });
+    await expectProblem(await send("POST", "/topics", { name: "twice" }), 409, "topic_exists");
   });
 
   it.each([
@@ -76,20 +68,20 @@ describe("creating", () => {
     ["too long a name", { name: "x".repeat(1025) }, 400, "invalid_topic"],
     ["too long a body", { name: "x".repeat(70_000) }, 413, "payload_too_large"],
   ])("with %s is refused", async (_name, body, status, code) => {
-    await expectProblem(await call("POST", "/topics", body), status, code);
+    await expectProblem(await send("POST", "/topics", body), status, code);
   });
 
   it("takes JSON and nothing else", async () => {
-    const response = await call("POST", "/topics", "name=x", { "content-type": "text/plain" });
+    const response = await send("POST", "/topics", "name=x", { "content-type": "text/plain" });
     await expectProblem(response, 415, "unsupported_media_type");
-    const bare = await call("POST", "/topics", '{"name":"x"}', {
+    const bare = await send("POST", "/topics", '{"name":"x"}', {
       "content-type": "application/json; charset=utf-8",
     });
     expect(bare.status).toBe(201);
   });
 
   it("names the wrong field", async () => {
-    const response = await call("POST", "/topics", { name: "x", retention: { ageMs: "1h" } });
+    const response = await send("POST", "/topics", { name: "x", retention: { ageMs: "1h" } });
     expect((await jsonOf(response)).detail).toContain("retention.ageMs");
   });
 });
@@ -97,8 +89,8 @@ describe("creating", () => {
 describe("showing, changing, deleting", () => {
   it("shows what it holds", async () => {
     const body = Buffer.from("12345");
-    const published = await call("POST", "/topics/shown/messages", body.toString());
-    const topic = await jsonOf(await call("GET", "/topics/shown"));
+    const published = await send("POST", "/topics/shown/messages", body.toString());
+    const topic = await jsonOf(await send("GET", "/topics/shown"));
     expect(topic).toMatchObject({
       messages: 1,
       bytes: 5,
@@ -108,20 +100,20 @@ describe("showing, changing, deleting", () => {
   });
 
   it("changes the retention field by field; null goes back to the default", async () => {
-    await call("POST", "/topics", { name: "changed", retention: { ageMs: 1000 } });
-    const first = await call("PATCH", "/topics/changed", { retention: { bytes: 5000 } });
+    await send("POST", "/topics", { name: "changed", retention: { ageMs: 1000 } });
+    const first = await send("PATCH", "/topics/changed", { retention: { bytes: 5000 } });
     expect((await jsonOf(first)).retention).toEqual({ ageMs: 1000, bytes: 5000 });
-    const second = await call("PATCH", "/topics/changed", { retention: { ageMs: null } });
+    const second = await send("PATCH", "/topics/changed", { retention: { ageMs: null } });
     expect((await jsonOf(second)).retention).toEqual({ bytes: 5000 });
   });
 
   it("deletes, and is gone", async () => {
-    await call("POST", "/topics", { name: "gone" });
-    const response = await call("DELETE", "/topics/gone");
+    await send("POST", "/topics", { name: "gone" });
+    const response = await send("DELETE", "/topics/gone");
     expect([response.status, await response.text()]).toEqual([204, ""]);
-    await expectProblem(await call("GET", "/topics/gone"), 404, "topic_not_found");
-    await expectProblem(await call("DELETE", "/topics/gone"), 404, "topic_not_found");
-    await expectProblem(await call("PATCH", "/topics/gone", { retention: {} }), 404, "topic_not_found");
+    await expectProblem(await send("GET", "/topics/gone"), 404, "topic_not_found");
+    await expectProblem(await send("DELETE", "/topics/gone"), 404, "topic_not_found");
+    await expectProblem(await send("PATCH", "/topics/gone", { retention: {} }), 404, "topic_not_found");
   });
 
   it.each([
@@ -130,13 +122,13 @@ describe("showing, changing, deleting", () => {
     ["GET", "/topics/%zz", "invalid_request"],
     ["GET", "/topics/%ff", "invalid_request"],
   ])("%s %s is 400", async (method, path, code) => {
-    await expectProblem(await call(method, path), 400, code);
+    await expectProblem(await send(method, path), 400, code);
   });
 
   it("a percent sign, a slash and two dots are parts of a name like others", async () => {
     for (const name of ["100%", "a%2Fb", "a/b", "../../etc/passwd", "..%2f..", "a?b&c;d", "a b"]) {
-      await call("POST", "/topics", { name });
-      const topic = await jsonOf(await call("GET", `/topics/${encodeURIComponent(name)}`));
+      await send("POST", "/topics", { name });
+      const topic = await jsonOf(await send("GET", `/topics/${encodeURIComponent(name)}`));
       expect(topic.name).toBe(name);
     }
   });
@@ -144,14 +136,14 @@ describe("showing, changing, deleting", () => {
 
 describe("listing", () => {
   beforeAll(async () => {
-    for (let i = 0; i < 7; i += 1) await call("POST", "/topics", { name: `list/${i}` });
+    for (let i = 0; i < 7; i += 1) await send("POST", "/topics", { name: `list/${i}` });
   });
 
   it("pages through every name once, in order", async () => {
     const names: string[] = [];
     let query = "limit=3";
     for (let pages = 1; ; pages += 1) {
-      const page = await jsonOf(await call("GET", `/topics?prefix=list%2F&${query}`));
+      const page = await jsonOf(await send("GET", `/topics?prefix=list%2F&${query}`));
       names.push(...page.topics.map(({ name }) => name));
       if (page.next === null) {
         expect(pages).toBe(3);
@@ -163,7 +155,7 @@ describe("listing", () => {
   });
 
   it("a page that ends exactly with the list has no next one", async () => {
-    expect((await jsonOf(await call("GET", "/topics?prefix=list%2F&limit=7"))).next).toBeNull();
+    expect((await jsonOf(await send("GET", "/topics?prefix=list%2F&limit=7"))).next).toBeNull();
   });
 
   it.each([
@@ -178,7 +170,7 @@ describe("listing", () => {
     "cursor=%ff",
     "prefix=%zz",
   ])("?%s is 400", async (query) => {
-    await expectProblem(await call("GET", `/topics?${query}`), 400, "invalid_request");
+    await expectProblem(await send("GET", `/topics?${query}`), 400, "invalid_request");
   });
 });
 
@@ -186,7 +178,7 @@ describe("what is not there", () => {
   it.each(["/nope", "/topics/a/b", "/topics/a/messages/1", "/topics/../etc/passwd", "/a//topics", "/TOPICS"])(
     "%s is 404",
     async (path) => {
-      await expectProblem(await call("GET", path), 404, "not_found");
+      await expectProblem(await send("GET", path), 404, "not_found");
     },
   );
 
@@ -197,7 +189,7 @@ describe("what is not there", () => {
     ["PUT", "/topics/a%2Fb/stream?x=1", "GET, HEAD, OPTIONS"],
     ["PROPFIND", "/clients", "GET, HEAD, OPTIONS"],
   ])("%s %s is 405", async (method, path, allow) => {
-    const response = await call(method, path);
+    const response = await send(method, path);
     expect(response.headers.get("allow")).toBe(allow);
     await expectProblem(response, 405, "method_not_allowed");
   });
@@ -219,12 +211,12 @@ describe("what is not there", () => {
   });
 
   it("OPTIONS tells the methods, HEAD the head", async () => {
-    const options = await call("OPTIONS", "/topics/a");
+    const options = await send("OPTIONS", "/topics/a");
     expect([options.status, options.headers.get("allow")]).toEqual([
       204,
       "DELETE, GET, HEAD, OPTIONS, PATCH",
     ]);
-    const head = await call("HEAD", "/topics");
+    const head = await send("HEAD", "/topics");
     expect([head.status, await head.text()]).toEqual([200, ""]);
     expect(Number(head.headers.get("content-length"))).toBeGreaterThan(0);
   });

@@ -280,7 +280,7 @@ it("an answer that is being read goes out whole though the node stops", async ()
   await raw.until((text) => text !== "");
   raw.socket.pause();
   const closing = host.close();
-  // As long as it takes the edge to look for connections that nobody uses.
+  // As long as it takes the server to look for connections that nobody uses.
   await new Promise((resolve) => setTimeout(resolve, 100));
   raw.socket.resume();
   const { headers, body } = parsedResponse(await raw.closed());

@@ -7,6 +7,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
@@ -67,15 +68,13 @@ it.each([
   ["route that takes small bodies", "POST /topics HTTP/1.1", 413, "payload_too_large"],
   ["path that has other methods", "POST /topics/a HTTP/1.1", 405, "method_not_allowed"],
 ])("a large body for a %s is told so", async (_, line, status, code) => {
-  const host = await startHttpHost({ clock: new ManualClock() });
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost({ clock: new ManualClock() }));
   const [, ...headers] = LARGE_PUBLISH;
   expect(await answerTo(host.port, [line, ...headers], LARGE)).toEqual([status, code]);
 });
 
 it("a refusal of a body that was read leaves the connection open", async () => {
-  const host = await startHttpHost({ clock: new ManualClock() });
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost({ clock: new ManualClock() }));
   const raw = await RawConnection.open(host.port);
   for (let i = 1; i <= 2; i += 1) {
     raw
@@ -92,8 +91,7 @@ it("a refusal of a body that was read leaves the connection open", async () => {
 });
 
 it("a body that is refused is not asked for", async () => {
-  const host = await startHttpHost();
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost());
   const raw = await RawConnection.open(host.port);
   const [, ...headers] = LARGE_PUBLISH;
   raw.sendHead("POST /topics HTTP/1.1", ...headers, "Expect: 100-continue");
@@ -101,8 +99,7 @@ it("a body that is refused is not asked for", async () => {
 });
 
 it("a large publish on a connection too many is told so", async () => {
-  const host = await startHttpHost({ connectionsMax: 1, clock: new ManualClock() });
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost({ connectionsMax: 1, clock: new ManualClock() }));
   const inside = await RawConnection.open(host.port);
   await inside.sendHead("GET /healthz HTTP/1.1", "Host: x").until((text) => text.includes("200 OK"));
   expect(await answerTo(host.port, LARGE_PUBLISH, LARGE)).toEqual([503, "too_many_connections"]);

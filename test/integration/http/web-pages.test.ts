@@ -5,6 +5,7 @@
 import { hostname } from "node:os";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
+import { postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { problemCodeIn, RawConnection } from "../../support/raw-http.js";
 import { startTestNode } from "../../support/test-node.js";
@@ -40,7 +41,7 @@ it.each<[string, Record<string, string>]>([
 });
 
 it("a stream of a topic that is there is opened for any page: its browser keeps the answer from it", async () => {
-  await fetch(`${host.url}/topics/there/messages`, { method: "POST", body: "x" });
+  await postMessage(host.url, "there", "x");
   const response = await opened("/topics/there/stream", { origin: "http://evil.example" });
   expect([response.status, response.headers.get("access-control-allow-origin")]).toEqual([200, null]);
 });
@@ -63,7 +64,7 @@ describe("a name that a stranger has pointed at this machine (DNS rebinding)", (
     "POST /topics/kept/messages",
     "DELETE /topics/kept",
   ])("%s is not answered", async (line) => {
-    await fetch(`${host.url}/topics/kept/messages`, { method: "POST", body: "x" });
+    await postMessage(host.url, "kept", "x");
     const before = host.broker.commands.length;
     const answer = await answered(`${line} HTTP/1.1`, ...evil);
     expect(answer).toMatch(/^HTTP\/1\.1 421 Misdirected Request\r\n/);

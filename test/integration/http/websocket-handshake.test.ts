@@ -170,7 +170,7 @@ describe("when there is no place for it", () => {
     expect([status, JSON.parse(body).code]).toEqual([503, "too_many_connections"]);
   });
 
-  it("none is taken while the edge stops", async () => {
+  it("none is taken while the server stops", async () => {
     const { host } = await startServing();
     const raw = await openRaw(host);
     while (host.edge.connectionsOpen === 0) await new Promise((resolve) => setImmediate(resolve));

@@ -235,7 +235,7 @@ describe("what a client may cost", () => {
     await closed;
   });
 
-  it("its socket is counted among those of all edges as long as it is open", async () => {
+  it("its socket is counted among those of all protocol servers as long as it is open", async () => {
     const sockets = new SocketBudget(1);
     const { host, served } = await startServing({ sockets });
     const raw = await openUpgraded(host);
@@ -292,7 +292,7 @@ describe("how it ends", () => {
     await closed;
   });
 
-  it("when the edge stops the client is told that it goes away", async () => {
+  it("when the server stops the client is told that it goes away", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     (await served()).resume();
@@ -302,7 +302,7 @@ describe("how it ends", () => {
     await stopped;
   });
 
-  it("when the edge stops, one that does not answer is cut off", async () => {
+  it("when the server stops, one that does not answer is cut off", async () => {
     const { host } = await startServing();
     const raw = await openUpgraded(host);
     await host.edge.stop();

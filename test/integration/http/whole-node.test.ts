@@ -1,6 +1,7 @@
 /** HTTP against a whole node with its log and stores on disk: what was acknowledged, and where readers stand, outlives a restart. */
 import { expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
+import { postMessage } from "../../support/http-calls.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 
@@ -47,7 +48,7 @@ it("retained messages, retention, idempotency keys and deletions outlive a resta
     body: '{"retention":{"bytes":5000}}',
     headers: { "content-type": "application/json" },
   });
-  await fetch(`${node.url}/topics/gone/messages`, { method: "POST", body: "x" });
+  await postMessage(node.url, "gone", "x");
   expect((await fetch(`${node.url}/topics/gone`, { method: "DELETE" })).status).toBe(204);
   node = await restarted(node);
   const again = await publish(node, "state", once, "?retain=true");

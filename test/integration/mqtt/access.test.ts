@@ -18,7 +18,7 @@ import {
 } from "./support/v5.js";
 
 let server: TestServer;
-/** The waits that the edge asked for, milliseconds. Its monotonic clock stands still. */
+/** The waits that the MQTT server asked for, milliseconds. Its monotonic clock stands still. */
 let waits: number[];
 beforeEach(async () => {
   waits = [];
@@ -110,7 +110,7 @@ it("connections and subscriptions count for the user, and are given back", async
   await connected(server.port, "one", CLEAN);
   await subscribe(two, "y", 0);
   await two.leave();
-  await until(() => server.edge.clients().length === 1);
+  await until(() => server.mqttServer.clients().length === 1);
   await subscribe(await connected(server.port, "three", CLEAN), "x", 0);
 });
 

@@ -6,10 +6,11 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { Child } from "../../../load/lib/children.js";
 import { findProgram } from "../../../load/lib/paths.js";
 import { accepts, freePort } from "../../../load/lib/support.js";
+import { eventually } from "../../support/eventually.js";
 import { PATIENCE_MS } from "../../support/until.js";
 import { readText } from "../../tidy/source.js";
 import { Admin } from "../clients/closed-node.js";
-import { eventually, mqttAt, startTlsNode } from "../tls/support.js";
+import { mqttAt, startTlsNode } from "../tls/support.js";
 
 const STATE = "$SYS/broker/connection/bridge-site-7/state";
 const RETAINED = { qos: 1, retain: true } as const;

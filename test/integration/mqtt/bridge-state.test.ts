@@ -1,12 +1,13 @@
 /** `$SYS/broker/connection/ID/state`, the one topic under `$` that clients publish. */
 import type { IClientOptions } from "mqtt";
 import { afterAll, expect, it } from "vitest";
+import { eventually } from "../../support/eventually.js";
 import { change, grant, loginOf, revoke, user } from "../../unit/access/changes.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
 import { Driver } from "../../unit/state-machine/driver.js";
 import { open } from "../../unit/state-machine/session-script.js";
 import { Admin } from "../clients/closed-node.js";
-import { eventually, mqttAt, startTlsNode } from "../tls/support.js";
+import { mqttAt, startTlsNode } from "../tls/support.js";
 
 const { node, close } = await startTlsNode();
 afterAll(close);
@@ -107,7 +108,7 @@ it("the state machine refuses the topic until all members know it", () => {
   expect(driver.result(create).kind).not.toBe("failed");
 });
 
-it("the state machine applies the same right when the rules have changed since the edge asked", () => {
+it("the state machine applies the same right when the rules have changed since the MQTT server asked", () => {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", behaviour: 6 }, change(user("a"), grant("a", "write", "#")));
   driver.apply(open("site", { login: loginOf("a") }), change(user("b")));

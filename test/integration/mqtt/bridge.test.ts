@@ -30,12 +30,6 @@ async function subscribeToAll(client: RawClient): Promise<void> {
   await client.expect("90 03 00 01 01");
 }
 
-/** Publishes at QoS 1 and takes PUBACK. */
-async function publish(client: RawClient, topic: string, payload: string, flags = 0): Promise<void> {
-  client.send(publishPacket(topic, payload, 9, flags));
-  await client.expect("40 02 00 09");
-}
-
 describe.each([
   ["with a clean session", CLEAN_BRIDGE],
   ["with a session that is kept", KEPT_BRIDGE],
@@ -43,9 +37,9 @@ describe.each([
   it("does not get back what it has published, and gets what others publish, retained as it was", async () => {
     const site = await bridge(connect);
     await subscribeToAll(site);
-    await publish(site, "up", "mine", RETAIN);
-    await publish(other, "down", "kept", RETAIN);
-    await publish(other, "down", "passing");
+    await site.publish("up", "mine", 9, RETAIN);
+    await other.publish("down", "kept", 9, RETAIN);
+    await other.publish("down", "passing", 9);
     const [kept, passing] = [await site.takePacket(), await site.takePacket()];
     expect([kept[0], passing[0]]).toEqual([0x33, 0x32]);
     expect([kept, passing].map((packet) => packet.subarray(10).toString())).toEqual(["kept", "passing"]);
@@ -54,8 +48,8 @@ describe.each([
 
   it("gets the retained messages of others with SUBSCRIBE, and none of its own", async () => {
     const site = await bridge(connect);
-    await publish(site, "up", "mine", RETAIN);
-    await publish(other, "down", "kept", RETAIN);
+    await site.publish("up", "mine", 9, RETAIN);
+    await other.publish("down", "kept", 9, RETAIN);
     await subscribeToAll(site);
     const kept = await site.takePacket();
     expect(kept[0]).toBe(0x33);
@@ -67,14 +61,14 @@ describe.each([
     const site = await bridge(connect);
     site.send(subscribePacket(1, 0, "$share/sites/#"));
     await site.expect("90 03 00 01 00");
-    await publish(other, "down", "x", RETAIN);
+    await other.publish("down", "x", 9, RETAIN);
     await site.expect(publishPacket("down", "x", 0, RETAIN));
   });
 
   it("announces itself on a topic of $SYS, which it does not get back with #", async () => {
     const site = await bridge(connect);
     await subscribeToAll(site);
-    await publish(site, "$SYS/broker/connection/site/state", "1", RETAIN);
+    await site.publish("$SYS/broker/connection/site/state", "1", 9, RETAIN);
     await site.expectNothing();
   });
 });
@@ -87,10 +81,10 @@ it("a kept session of a bridge goes on as one after a restart, without another S
   await node.stop();
   node = await startTestNode({ dataDir: node.dataDir });
   const later = await RawClient.connected(node.mqttPort, "other");
-  await publish(later, "down", "while it was away", RETAIN);
+  await later.publish("down", "while it was away", 9, RETAIN);
   const back = await bridge(KEPT_BRIDGE, 1);
   expect((await back.takePacket())[0]).toBe(0x33);
-  await publish(back, "up", "mine", RETAIN);
+  await back.publish("up", "mine", 9, RETAIN);
   await back.expectNothing();
 });
 

@@ -66,7 +66,7 @@ describe("a CONNECT that is accepted", () => {
   it("assigns an id of its own to each client without one", async () => {
     await RawClient.connected(server.port, "");
     await RawClient.connected(server.port, "");
-    const ids = server.edge.clients().map(({ id }) => id);
+    const ids = server.mqttServer.clients().map(({ id }) => id);
     expect(new Set(ids).size).toBe(2);
     for (const id of ids) expect(id).toMatch(/^jangada-[a-z0-9]{20}$/);
   });
@@ -125,7 +125,7 @@ describe("a CONNECT that gets a CONNACK and the end", () => {
     await client.expect(connack);
     await client.expectClosed();
     expect(server.metrics.of(`refused ${code}`)).toBe(1);
-    expect(server.edge.clients()).toEqual([]);
+    expect(server.mqttServer.clients()).toEqual([]);
   });
 });
 
@@ -136,7 +136,7 @@ describe("connections and clients", () => {
     await first.expectClosed();
     await second.expectNothing();
     expect(server.metrics.of("refused taken_over")).toBe(1);
-    expect(server.edge.clients().map(({ id }) => id)).toEqual(["twin"]);
+    expect(server.mqttServer.clients().map(({ id }) => id)).toEqual(["twin"]);
   });
 
   it("a second CONNECT is a protocol violation (MQTT-3.1.0-2)", async () => {
@@ -163,26 +163,26 @@ describe("connections and clients", () => {
     const client = await RawClient.connected(server.port, "me");
     client.send(subscribePacket(1, 1, "b", "a/#"));
     await client.expect("90 04 00 01 01 01");
-    const view = server.edge.clients()[0]?.view();
+    const view = server.mqttServer.clients()[0]?.view();
     expect(view).toMatchObject({
       id: "me",
       edge: "mqtt",
       subscriptions: ["a/#", "b"],
       behind: false,
     });
-    expect(server.edge.clients()[0]?.backlog()).toBeNull();
+    expect(server.mqttServer.clients()[0]?.backlog()).toBeNull();
     expect(view?.address).toMatch(/^127\.0\.0\.1:\d+$/);
     client.send("e0 00");
     await client.expectClosed();
-    await until(() => server.edge.clients().length === 0);
+    await until(() => server.mqttServer.clients().length === 0);
   });
 
   it("kicks", async () => {
     const client = await RawClient.connected(server.port, "me");
-    expect(server.edge.kick("nobody")).toBe(false);
-    expect(server.edge.kick("me")).toBe(true);
+    expect(server.mqttServer.kick("nobody")).toBe(false);
+    expect(server.mqttServer.kick("me")).toBe(true);
     await client.expectClosed();
-    expect(server.edge.clients()).toEqual([]);
+    expect(server.mqttServer.clients()).toEqual([]);
   });
 });
 

@@ -1,8 +1,9 @@
-/** The lines that an operator sees at the default level when clients of either edge arrive, leave or are refused. */
+/** The lines that an operator sees at the default level when clients of either protocol arrive, leave or are refused. */
 import { afterAll, expect, it } from "vitest";
+import { eventually } from "../../support/eventually.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { Admin } from "../clients/closed-node.js";
-import { eventually, type Line, mqttAt, placeOf, startTlsNode } from "../tls/support.js";
+import { type Line, mqttAt, placeOf, startTlsNode } from "../tls/support.js";
 import { bytes, connectPacket, packet, RawClient } from "./support/raw-client.js";
 
 const { node, lines, close } = await startTlsNode();

@@ -9,6 +9,7 @@ import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { Admission } from "../../../src/protocols/listen/admission.js";
 import { Ports } from "../../../src/protocols/listen/ports.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
+import { autoClose } from "../../support/cleanup.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
 import { connectPacket, publishPacket, RawClient } from "./support/raw-client.js";
@@ -33,11 +34,10 @@ function crowdOf(count: number, perSecond = 400) {
 it("without a limit, clients enter while messages flow and no time passes", async () => {
   const server = await startMqtt({ clock: new ManualClock() });
   const publisher = await RawClient.connected(server.port, "publisher");
-  publisher.send(publishPacket("a", "x", 1));
-  await publisher.expect("40 02 00 01");
+  await publisher.publish("a", "x");
   const ids = Array.from({ length: 50 }, (_, nth) => `device-${nth}`);
   const devices = await Promise.all(ids.map((id) => RawClient.connected(server.port, id)));
-  expect(server.edge.clientCount).toBe(51);
+  expect(server.mqttServer.clientCount).toBe(51);
   await Promise.all([publisher, ...devices].map((client) => client.leave()));
   await server.close();
 });
@@ -97,7 +97,7 @@ it("a long turn is made up for by a tenth of a second at most", () => {
   expect(entered).toHaveLength(41);
 });
 
-/** An edge with no turn left, and the next one due in a second. */
+/** A server with no turn left, and the next one due in a second. */
 async function crowdedServer(options = {}) {
   const clock = new ManualClock();
   const sockets = new SocketBudget(20);
@@ -106,8 +106,7 @@ async function crowdedServer(options = {}) {
   let packetId = 0;
   const publish = async (): Promise<void> => {
     packetId += 1;
-    publisher.send(publishPacket("a", "x", packetId));
-    await publisher.expect(`40 02 00 0${packetId}`);
+    await publisher.publish("a", "x", packetId);
   };
   await publish();
   const others: RawClient[] = [];
@@ -156,7 +155,7 @@ it.each([
   await server.close();
 });
 
-it("of the clients that waited unread behind a crowd, one that gave up never reaches the edge", async () => {
+it("of the clients that waited unread behind a crowd, one that gave up never reaches the MQTT server", async () => {
   const [clock, sockets] = [new ManualClock(), new SocketBudget(20)];
   const entered: string[] = [];
   let isBusy = true;
@@ -182,7 +181,7 @@ it("of the clients that waited unread behind a crowd, one that gave up never rea
   expect(entered.sort()).toEqual(["busy", "here"]);
 });
 
-it("a balancer's check that leaves while it waits never reaches the edge", async () => {
+it("a balancer's check that leaves while it waits never reaches the MQTT server", async () => {
   const { clock, sockets, server, publish, clients } = await crowdedServer({
     proxyProtocolFrom: ["127.0.0.1"],
   });
@@ -199,8 +198,7 @@ it("a balancer's check that leaves while it waits never reaches the edge", async
 
 it("connections that end at once are closed over several turns, so that heartbeats go on", async () => {
   const clock = new ManualClock();
-  const server = await startMqtt({ clock });
-  onTestFinished(server.close);
+  const server = await autoClose(startMqtt({ clock }));
   const streams = Array.from({ length: 20 }, () => new PassThrough());
   const ends = streams.map((stream) =>
     vi.spyOn(stream, "end").mockImplementation(() => {
@@ -209,7 +207,7 @@ it("connections that end at once are closed over several turns, so that heartbea
     }),
   );
   const closed = () => ends.filter(({ mock }) => mock.calls.length > 0).length;
-  for (const stream of streams) server.edge.attach(stream, "192.0.2.1:1");
+  for (const stream of streams) server.mqttServer.attach(stream, "192.0.2.1:1");
   for (const stream of streams) stream.destroy();
   await nextTurn();
   expect(closed()).toBe(5);

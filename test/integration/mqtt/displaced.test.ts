@@ -36,7 +36,7 @@ describe("taken over (MQTT-3.1.4-3)", () => {
     await first.expect("e0 01 8e");
     await first.expectClosed();
     await other.expectClosed();
-    await until(() => server.edge.clients().length === 0);
+    await until(() => server.mqttServer.clients().length === 0);
     // It is the other node's to say when that connection ends.
     expect(server.broker.commands.some(({ kind }) => kind === "close-session")).toBe(false);
   });
@@ -82,7 +82,7 @@ describe("ended by others", () => {
 
   it("an operator of this node: the session goes on without a connection", async () => {
     const client = await connected(server.port, "me", KEPT);
-    expect(server.edge.kick("me")).toBe(true);
+    expect(server.mqttServer.kick("me")).toBe(true);
     await client.expect("e0 01 98");
     await client.expectClosed();
     await until(() => server.broker.state.sessions.byClientId("me")?.owner === null);
@@ -98,7 +98,7 @@ describe("ended by others", () => {
   });
 });
 
-describe("the edge stops", () => {
+describe("the MQTT server stops", () => {
   it.each([
     ["nowhere else to go", null, "e0 01 8b"],
     ["another node to go to (4.11)", "b:1883", "e0 0b 9c 09 1c 00 06 'b:1883'"],
@@ -109,7 +109,7 @@ describe("the edge stops", () => {
     await leaving.close();
     await client.expect(disconnect);
     await client.expectClosed();
-    // The group was told before the edge was done.
+    // The group was told before the MQTT server was done.
     expect(leaving.broker.state.sessions.byClientId("me")?.owner).toBeNull();
   });
 

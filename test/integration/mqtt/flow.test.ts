@@ -12,7 +12,7 @@ beforeEach(async () => {
 });
 afterEach(() => server.close());
 
-const views = () => server.edge.clients().map((client) => client.view());
+const views = () => server.mqttServer.clients().map((client) => client.view());
 
 describe("the window of a QoS 1 subscriber", () => {
   it("holds back what is beyond it, and goes on in order with each acknowledgement", async () => {
@@ -60,7 +60,7 @@ describe("the window of a QoS 1 subscriber", () => {
     await quick.take(total * 6);
     await publisher.take(4 * total);
     await until(() => views().some(({ id, behind }) => id === "slow" && behind));
-    const backlog = server.edge
+    const backlog = server.mqttServer
       .clients()
       .find(({ id }) => id === "slow")
       ?.backlog();
@@ -169,8 +169,7 @@ describe("a publisher that is quicker than the log", () => {
   it("waits while the node is saturated", async () => {
     const publisher = await RawClient.connected(server.port, "publisher");
     server.broker.isSaturated = true;
-    publisher.send(publishPacket("a", "1", 1));
-    await publisher.expect("40 02 00 01");
+    await publisher.publish("a", "1");
     publisher.send(publishPacket("a", "2", 2));
     const other = await RawClient.open(server.port);
     other.send(connectPacket("other"));

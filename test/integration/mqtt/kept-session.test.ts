@@ -35,7 +35,7 @@ function unsubscribePacket(id: number, ...filters: readonly string[]): Buffer {
 
 function filters(id: string): readonly string[] {
   return (
-    server.edge
+    server.mqttServer
       .clients()
       .find((client) => client.id === id)
       ?.view().subscriptions ?? []

@@ -22,8 +22,8 @@ async function occupy(host: string, port: number): Promise<Server> {
   return server;
 }
 
-/** Both edges by themselves: each with its warnings. */
-const EDGES = {
+/** Both protocol servers by themselves: each with its warnings. */
+const SERVERS = {
   MQTT: (host: string, port: number, logger: Logger) => startMqtt({ host, port, logger }),
   HTTP: (host: string, port: number, logger: Logger) => startHttpHost({ host, port, logger }),
 };
@@ -78,13 +78,13 @@ describe("on a machine with IPv6", () => {
       const port = await freePort();
       const other = await occupy("::1", port);
       const warnings: object[] = [];
-      const edge = await EDGES[name]("127.0.0.1", port, {
+      const server = await SERVERS[name]("127.0.0.1", port, {
         ...silentLogger,
         warn: (facts) => void warnings.push(facts),
       });
       expect(warnings).toEqual([{ address: "::1", port, code: "EADDRINUSE" }]);
       expect(await accepts(port)).toBe(true);
-      await edge.close();
+      await server.close();
       other.close();
     },
   );

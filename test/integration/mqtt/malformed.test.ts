@@ -22,7 +22,7 @@ beforeEach(async () => {
 });
 afterEach(async () => {
   bystander.drop();
-  await until(() => server.edge.clients().length === 0);
+  await until(() => server.mqttServer.clients().length === 0);
 });
 
 async function bystanderIsServed(): Promise<void> {

@@ -4,9 +4,10 @@ import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
 import { jsonOf } from "../../support/answers.js";
+import { eventually } from "../../support/eventually.js";
 import { change, grant, user } from "../../unit/access/changes.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { eventually, mqttAt, placeOf, startTlsNode } from "../tls/support.js";
+import { mqttAt, placeOf, startTlsNode } from "../tls/support.js";
 import { bytes, packet, publishPacket, RawClient, subscribePacket, text } from "./support/raw-client.js";
 import { startMqtt, type TestServer } from "./support/server.js";
 
@@ -32,7 +33,7 @@ describe("on the wire", () => {
     ["a flag for a password that is not there", "c2", "00 01 'c' 00 01 'u'"],
   ])("CONNECT may have %s", async (_, flags, rest) => {
     await (await connect(flags, rest)).expectNothing();
-    expect(server.edge.clients().map((client) => client.view())).toMatchObject([{ protocol: "3.1" }]);
+    expect(server.mqttServer.clients().map((client) => client.view())).toMatchObject([{ protocol: "3.1" }]);
   });
 
   it("a client id is required", async () => {
@@ -86,8 +87,7 @@ describe("on the wire", () => {
     const site = await connect("02", "00 04 'site'", { level: "83" });
     site.send(subscribePacket(1, 0, "#"));
     await site.expect("90 03 00 01 00");
-    site.send(publishPacket("up", "mine", 9));
-    await site.expect("40 02 00 09");
+    await site.publish("up", "mine", 9);
     await server.broker.perform(publishOf("down", "kept", {}, { qos: 0, retain: true }));
     await site.expect(publishPacket("down", "kept", 0, 1));
   });

@@ -25,7 +25,7 @@ function arrived(): string[] {
   return server.broker.store.messages.map(({ payload }) => Buffer.from(payload).toString());
 }
 
-/** At QoS 0 a client may have ended before the edge has read all that it sent. */
+/** At QoS 0 a client may have ended before the MQTT server has read all that it sent. */
 async function onOneConnection(): Promise<void> {
   await expect.poll(arrived).toEqual(ARRIVED);
   expect(server.metrics.of("connections")).toBe(1);

@@ -86,7 +86,7 @@ describe("while the session is not committed", () => {
       await first.expect("e0 01 8e");
     }
     await first.expectClosed();
-    expect(server.edge.clients().length).toBe(1);
+    expect(server.mqttServer.clients().length).toBe(1);
   });
 
   it("a place is taken: no more are let in than may be", async () => {
@@ -121,7 +121,7 @@ describe("the group says no", () => {
     await client.expect(`20 03 00 ${reason} 00`);
     await client.expectClosed();
     expect(server.metrics.of(`refused ${code}`)).toBe(1);
-    expect(server.edge.clients()).toEqual([]);
+    expect(server.mqttServer.clients()).toEqual([]);
   });
 
   it("no_leader, and another node may have one: to that one (4.11)", async () => {

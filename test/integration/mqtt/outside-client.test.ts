@@ -1,29 +1,19 @@
 /** A client of others: MQTT.js, as applications use it. */
-import mqtt, { type MqttClient } from "mqtt";
+import type { IClientOptions, MqttClient } from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { until } from "../../support/until.js";
 import { startMqtt, type TestServer } from "./support/server.js";
 
 let server: TestServer;
-let clients: MqttClient[];
 beforeEach(async () => {
   server = await startMqtt();
-  clients = [];
 });
 afterEach(async () => {
-  await Promise.all(clients.map((client) => client.endAsync(true)));
   await server.close();
 });
 
-async function open(options: mqtt.IClientOptions = {}): Promise<MqttClient> {
-  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${server.port}`, {
-    protocolVersion: 4,
-    reconnectPeriod: 0,
-    ...options,
-  });
-  clients.push(client);
-  return client;
-}
+const open = (options: IClientOptions = {}) => connectMqttJs(server.port, { protocolVersion: 4, ...options });
 
 interface Received {
   readonly topic: string;

@@ -1,7 +1,8 @@
 /** Presence by the user properties of CONNECT, and the announcements of clients under $clients/, on a whole node. */
-import mqtt, { type IClientOptions } from "mqtt";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import type { IClientOptions } from "mqtt";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { eventually } from "../../support/eventually.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { ask } from "../http/access/closed-host.js";
 
@@ -13,10 +14,7 @@ afterEach(() => node.close());
 
 async function connect(userProperties: Record<string, string | string[]> = {}, more: IClientOptions = {}) {
   const properties = Object.keys(userProperties).length > 0 ? { userProperties } : {};
-  const options = { protocolVersion: 5, reconnectPeriod: 0, properties, ...more } as const;
-  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`, options);
-  onTestFinished(() => client.endAsync(true));
-  return client;
+  return connectMqttJs(node.mqttPort, { properties, ...more });
 }
 
 /** The payloads of a topic, parsed, once there are so many. */

@@ -19,8 +19,7 @@ beforeEach(async () => {
 afterEach(() => server.close());
 
 async function retain(topic: string, payload: string): Promise<void> {
-  publisher.send(publishPacket(topic, payload, 1, RETAIN));
-  await publisher.expect("40 02 00 01");
+  await publisher.publish(topic, payload, 1, RETAIN);
 }
 
 it("come after SUBACK, oldest first, with RETAIN set (MQTT-3.3.1-6, 3.3.1-8)", async () => {
@@ -72,8 +71,7 @@ it("are replaced by the next and deleted by an empty one, which subscribers see 
 
 it("are not touched by a message without RETAIN (MQTT-3.3.1-12)", async () => {
   await retain("a", "kept");
-  publisher.send(publishPacket("a", "passing", 2));
-  await publisher.expect("40 02 00 02");
+  await publisher.publish("a", "passing", 2);
   client.send(subscribePacket(1, 0, "a"));
   await client.expect("90 03 00 01 00  31 07 00 01 'a' 'kept'");
 });
@@ -111,8 +109,7 @@ describe("looking for them", () => {
     });
     for (const one of clients) one.send(Buffer.concat([subscribePacket(1, 0, "+"), bytes("c0 00")]));
     await Promise.all(clients.map((one) => one.expect("90 03 00 01 00 d0 00")));
-    publisher.send(publishPacket("a", "live", 1));
-    await publisher.expect("40 02 00 01");
+    await publisher.publish("a", "live");
     await until(() => {
       clock.turn();
       return clients.every((one) => one.receivedBytes > 9);
@@ -149,8 +146,7 @@ describe("more than the window takes", () => {
   }
 
   it("wait for acknowledgements, and live ones wait for them", async () => {
-    publisher.send(publishPacket("r/live", "y", 1));
-    await publisher.expect("40 02 00 01");
+    await publisher.publish("r/live", "y");
     await until(() => client.receivedBytes === 14 * limits.inflightMax);
     await client.take(0);
     const taken = await takeAndAcknowledge(topics.length + 1);

@@ -1,4 +1,4 @@
-/** The edge as the node sees it: start, stop, ceilings. */
+/** The MQTT server as the node sees it: start, stop, ceilings. */
 import { type AddressInfo, createServer } from "node:net";
 import { expect, it } from "vitest";
 import { FatalError } from "../../../src/base/errors.js";
@@ -25,7 +25,7 @@ it("an address that is not this machine's is a clear error", async () => {
   expect(failure).toMatchObject({ code: "listen_failed" });
 });
 
-it("an edge that never listened can be stopped", async () => {
+it("a server that never listened can be stopped", async () => {
   const server = await startMqtt();
   await server.close();
   await server.close();
@@ -34,10 +34,9 @@ it("an edge that never listened can be stopped", async () => {
 it("takes no new connections after stopAccepting, and serves those that are there", async () => {
   const server = await startMqtt();
   const client = await RawClient.connected(server.port, "early");
-  server.edge.stopAccepting();
+  server.mqttServer.stopAccepting();
   await expect(RawClient.open(server.port)).rejects.toThrow(/ECONNREFUSED/);
-  client.send(publishPacket("a", "x", 1));
-  await client.expect("40 02 00 01");
+  await client.publish("a", "x");
   await server.close();
   await client.expectClosed();
 });
@@ -50,7 +49,7 @@ it("stop waits for what is being committed, acknowledges it, and reads no more",
   const commit = server.broker.holdCommits();
   client.send(publishPacket("a", "x", 7));
   await until(() => server.broker.publishes.length === 1);
-  const stopped = server.edge.stop();
+  const stopped = server.mqttServer.stop();
   await idle.expectClosed();
   await stranger.expectClosed();
   client.send(publishPacket("a", "y", 8));
@@ -74,7 +73,7 @@ it("stop does not wait for ever: not for a commit, not for a client that reads n
   publisher.send(publishPacket("a", "x", 1));
   await until(() => server.broker.publishes.some(({ topic }) => topic === "a"));
   await server.close();
-  expect(server.edge.clients()).toEqual([]);
+  expect(server.mqttServer.clients()).toEqual([]);
   client.drop();
 });
 
@@ -91,7 +90,7 @@ it("sockets far beyond the ceiling are closed before they can say anything", asy
   await server.close();
 });
 
-it("sockets beyond those of all edges are closed at once, and one that leaves makes room", async () => {
+it("sockets beyond those of all protocol servers are closed at once, and one that leaves makes room", async () => {
   const server = await startMqtt({ sockets: new SocketBudget(2) });
   const first = await RawClient.connected(server.port, "first");
   await RawClient.connected(server.port, "second");
@@ -99,7 +98,7 @@ it("sockets beyond those of all edges are closed at once, and one that leaves ma
   await tooMany.expectClosed();
   expect(server.metrics.of("refused too_many_connections")).toBe(1);
   first.drop();
-  await until(() => server.edge.clients().length === 1);
+  await until(() => server.mqttServer.clients().length === 1);
   await RawClient.connected(server.port, "third");
   await server.close();
 });

@@ -61,7 +61,7 @@ it("a client that comes back to many messages has its answers behind a few of th
   first.send(subscribePacket(1, 1, "#"));
   await first.expect("90 03 00 01 01");
   first.drop();
-  await until(() => server.edge.clients().length === 1);
+  await until(() => server.mqttServer.clients().length === 1);
   await publish("a", MESSAGES, 272);
   const client = await RawClient.open(proxy.address.port);
   proxy.pause("client");
@@ -93,7 +93,7 @@ describe.each([
     await publish("a", MESSAGES, 272);
     client.send(Buffer.concat([subscribePacket(2, 1, "new"), unsubscribePacket(3, "#")]));
     const view = () =>
-      server.edge
+      server.mqttServer
         .clients()
         .find(({ id }) => id === "c")
         ?.view();
@@ -111,7 +111,7 @@ it("at QoS 0 as well, beyond what the system has taken", async () => {
   client.stall();
   await publish("a", MESSAGES, 16 * KIB);
   const view = () =>
-    server.edge
+    server.mqttServer
       .clients()
       .find(({ id }) => id === "c")
       ?.view();

@@ -15,12 +15,6 @@ beforeEach(async () => {
 });
 afterEach(() => server.close());
 
-/** Published by somebody else, committed before this returns. */
-async function publish(topic: string, payload: string, flags = 0): Promise<void> {
-  publisher.send(publishPacket(topic, payload, 1, flags));
-  await publisher.expect("40 02 00 01");
-}
-
 async function subscribe(id: number, qos: number, ...filters: string[]): Promise<void> {
   client.send(subscribePacket(id, qos, ...filters));
   const granted = filters.map(() => qos);
@@ -30,7 +24,7 @@ async function subscribe(id: number, qos: number, ...filters: string[]): Promise
 /** The filters of the only subscriber. */
 function subscribed(): readonly string[] {
   return (
-    server.edge
+    server.mqttServer
       .clients()
       .find(({ id }) => id === "subscriber")
       ?.view().subscriptions ?? []
@@ -77,17 +71,17 @@ describe("SUBACK", () => {
 describe("what is delivered", () => {
   it("at QoS 0: no packet id (MQTT-2.3.1-5)", async () => {
     await subscribe(1, 0, "a/b");
-    await publish("a/b", "hi");
+    await publisher.publish("a/b", "hi");
     await client.expect("30 07 00 03 'a/b' 'hi'");
   });
 
   it("at QoS 1: packet ids that are not 0 and not in use (MQTT-2.3.1-1, 2.3.1-4)", async () => {
     await subscribe(1, 1, "a/b");
-    await publish("a/b", "one");
-    await publish("a/b", "two");
+    await publisher.publish("a/b", "one");
+    await publisher.publish("a/b", "two");
     await client.expect("32 0a 00 03 'a/b' 00 01 'one' 32 0a 00 03 'a/b' 00 02 'two'");
     client.send("40 02 00 01");
-    await publish("a/b", "three");
+    await publisher.publish("a/b", "three");
     await client.expect("32 0c 00 03 'a/b' 00 03 'three'");
   });
 
@@ -96,21 +90,21 @@ describe("what is delivered", () => {
     publisher.send(publishPacket("a", "zero"));
     await client.expect("30 07 00 01 'a' 'zero'");
     await subscribe(2, 0, "a");
-    await publish("a", "one");
+    await publisher.publish("a", "one");
     await client.expect("30 06 00 01 'a' 'one'");
   });
 
   it("without the RETAIN flag when it is live (MQTT-3.3.1-9)", async () => {
     await subscribe(1, 0, "a");
-    await publish("a", "x", 1);
+    await publisher.publish("a", "x", 1, 1);
     await client.expect("30 04 00 01 'a' 'x'");
   });
 
   it("once, at the highest QoS, when several filters match (MQTT-3.3.5-1)", async () => {
     await subscribe(1, 0, "a/#");
     await subscribe(2, 1, "a/+");
-    await publish("a/b", "x");
-    await publish("a", "y");
+    await publisher.publish("a/b", "x");
+    await publisher.publish("a", "y");
     await client.expect("32 08 00 03 'a/b' 00 01 'x' 30 04 00 01 'a' 'y'");
     await client.expectNothing();
   });
@@ -131,7 +125,7 @@ describe("what is delivered", () => {
     const topic = `${"x".repeat(limits.topicBytesMax - 2)}é`;
     await subscribe(1, 1, "#");
     const payload = "p".repeat(20_000);
-    await publish(topic, payload);
+    await publisher.publish(topic, payload);
     const length = 2 + Buffer.byteLength(topic) + 2 + payload.length;
     await client.expect(Buffer.from([0x32, (length & 127) | 128, ((length >> 7) & 127) | 128, length >> 14]));
     await client.expect(Buffer.from([limits.topicBytesMax >> 8, limits.topicBytesMax & 255]));
@@ -162,7 +156,7 @@ describe("what is delivered", () => {
 
   it("counts messages and bytes on the wire", async () => {
     await subscribe(1, 0, "a");
-    await publish("a", "xyz");
+    await publisher.publish("a", "xyz");
     await client.expect("30 06 00 01 'a' 'xyz'");
     expect([server.metrics.of("messagesOut"), server.metrics.of("bytesOut")]).toEqual([1, 8]);
   });
@@ -187,8 +181,8 @@ describe("wildcards (4.7)", () => {
   ];
   it.each(rows)("%s, %s: %s", async (filter, topic, matches) => {
     await subscribe(1, 0, filter);
-    await publish(topic, "x");
-    await publish(topic, "y");
+    await publisher.publish(topic, "x");
+    await publisher.publish(topic, "y");
     if (matches) await client.expect(Buffer.concat([publishPacket(topic, "x"), publishPacket(topic, "y")]));
     else await client.expectNothing();
   });
@@ -199,8 +193,8 @@ describe("UNSUBSCRIBE", () => {
     await subscribe(1, 0, "a", "b");
     client.send("a2 05 00 02 00 01 'a'");
     await client.expect("b0 02 00 02");
-    await publish("a", "x");
-    await publish("b", "y");
+    await publisher.publish("a", "x");
+    await publisher.publish("b", "y");
     await client.expect("30 04 00 01 'b' 'y'");
     expect(subscribed()).toEqual(["b"]);
   });
@@ -211,10 +205,10 @@ describe("UNSUBSCRIBE", () => {
     await client.expect("b0 02 00 02");
     client.send("a2 05 00 03 00 01 'a'");
     await client.expect("b0 02 00 03");
-    await publish("a", "x");
+    await publisher.publish("a", "x");
     await client.expectNothing();
     await subscribe(4, 0, "a");
-    await publish("a", "y");
+    await publisher.publish("a", "y");
     await client.expect("30 04 00 01 'a' 'y'");
   });
 
@@ -231,16 +225,16 @@ describe("topics", () => {
     await subscribe(1, 0, "made/later", "not/+", "$SYS/x");
     await client.expectNothing();
     expect(server.broker.topics.page("", null, 10)).toEqual([]);
-    await publish("made/later", "x");
+    await publisher.publish("made/later", "x");
     await client.expect("30 0d 00 0a 'made/later' 'x'");
   });
 
   it("a subscription outlives its topic: what a new one of that name brings is delivered", async () => {
     await subscribe(1, 1, "a");
-    await publish("a", "x");
+    await publisher.publish("a", "x");
     await client.expect("32 06 00 01 'a' 00 01 'x'");
     await server.broker.perform({ kind: "delete-topic", topic: "a" });
-    await publish("a", "y");
+    await publisher.publish("a", "y");
     await client.expect("32 06 00 01 'a' 00 02 'y'");
   });
 

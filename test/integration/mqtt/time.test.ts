@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
-import { connectPacket, publishPacket, RawClient } from "./support/raw-client.js";
+import { connectPacket, RawClient } from "./support/raw-client.js";
 import { startMqtt, type TestServer } from "./support/server.js";
 
 const CONNECTIONS_MAX = 10;
@@ -21,7 +21,7 @@ afterEach(() => server.close());
 /** A stream whose bytes are there as soon as they are sent. */
 function stranger(): Duplex {
   const stream = new Duplex({ read: () => undefined, write: (_bytes, _encoding, done) => done() });
-  server.edge.attach(stream, "a slow line");
+  server.mqttServer.attach(stream, "a slow line");
   return stream;
 }
 
@@ -51,7 +51,7 @@ it("a CONNECT that keeps coming over a slow line is let in, however slowly", asy
     await setImmediate();
     clock.advance(10_000);
   }
-  await until(() => server.edge.clients().length === 1);
+  await until(() => server.mqttServer.clients().length === 1);
   expect(connect.length * 10_000).toBeGreaterThan(3 * limits.connectTimeoutMs);
   expect(server.metrics.of("refused connect_timeout")).toBe(0);
   line.destroy();
@@ -76,7 +76,7 @@ it("a client that pings in time stays; one and a half times the keep-alive after
     await client.expectNothing();
   }
   clock.advance(14_900);
-  expect(server.edge.clients().length).toBe(1);
+  expect(server.mqttServer.clients().length).toBe(1);
   clock.advance(200);
   await client.expectClosed();
   expect(server.metrics.of("refused keep_alive_timeout")).toBe(1);
@@ -102,11 +102,10 @@ it("keep-alive 0 switches it off", async () => {
 it("a client that the server does not read is not silent", async () => {
   const client = await RawClient.connected(server.port, "held", 10);
   server.broker.isSaturated = true;
-  client.send(publishPacket("a", "1", 1));
-  await client.expect("40 02 00 01");
+  await client.publish("a", "1");
   client.send("c0 00");
   clock.advance(60_000);
-  expect(server.edge.clients().length).toBe(1);
+  expect(server.mqttServer.clients().length).toBe(1);
   server.broker.drain();
   await client.expect("d0 00");
   clock.advance(15_001);

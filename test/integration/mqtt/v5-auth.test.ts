@@ -23,7 +23,7 @@ it.each([
   await client.expect("20 03 00 8c 00");
   await client.expectClosed();
   expect(server.metrics.of("refused bad_authentication_method")).toBe(1);
-  expect(server.edge.clients()).toEqual([]);
+  expect(server.mqttServer.clients()).toEqual([]);
 });
 
 it.each([

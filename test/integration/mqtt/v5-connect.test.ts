@@ -39,7 +39,7 @@ describe("a CONNECT that is accepted", () => {
   it("without a client id is told the one that it gets (3.2.2.3.7)", async () => {
     const client = await answer(connectPacket(""));
     const packet = await client.takePacket();
-    const id = server.edge.clients()[0]?.id;
+    const id = server.mqttServer.clients()[0]?.id;
     expect(id).toMatch(/^jangada-[a-z0-9]{20}$/);
     expect(packet).toEqual(connack(0, { middle: `12 00 1c '${id}'` }));
   });
@@ -77,7 +77,7 @@ describe("a CONNECT that is accepted", () => {
     const second = await answer(connectPacket("a", KEPT));
     await second.expect(connack(1));
     second.drop();
-    await until(() => server.edge.clients().length === 0);
+    await until(() => server.mqttServer.clients().length === 0);
     const third = await answer(connectPacket("a", { ...KEPT, flags: 0x02 }));
     await third.expect(connack(0));
   });
@@ -163,7 +163,7 @@ describe("a CONNECT that is refused", () => {
     await client.expect(`20 03 00 ${reason} 00`);
     await client.expectClosed();
     expect(server.metrics.of(`refused ${code}`)).toBe(1);
-    expect(server.edge.clients()).toEqual([]);
+    expect(server.mqttServer.clients()).toEqual([]);
   });
 
   it("past the ceiling of connections (3.2.2.2: server busy)", async () => {
@@ -227,7 +227,7 @@ describe("a connection that the server ends", () => {
 
   it("because an operator wants it", async () => {
     const client = await connected(server.port, "a");
-    server.edge.kick("a");
+    server.mqttServer.kick("a");
     await client.expect("e0 01 98");
     await client.expectClosed();
   });
@@ -253,7 +253,7 @@ describe("a connection that the server ends", () => {
   it("in words for who wants them (3.14.2.2.3)", async () => {
     const client = await answer(bytes("10 0f 00 04 'MQTT' 05 02 00 3c 00 00 02 'ab'"));
     await client.expect(connack(0));
-    server.edge.kick("ab");
+    server.mqttServer.kick("ab");
     const goodbye = await client.takePacket();
     expect(goodbye.subarray(2, 3)).toEqual(bytes("98"));
     expect(goodbye[4]).toBe(0x1f);
@@ -265,7 +265,7 @@ describe("a connection that the server ends", () => {
     // CONNACK takes 16 bytes; with words DISCONNECT would take more, without them it takes three.
     client.send("10 14 00 04 'MQTT' 05 02 00 3c 05 27 00 00 00 10 00 02 'ab'");
     await client.expect(connack(0));
-    server.edge.kick("ab");
+    server.mqttServer.kick("ab");
     await client.expect("e0 01 98");
     await client.expectClosed();
   });

@@ -21,7 +21,7 @@ beforeEach(async () => {
 });
 afterEach(async () => {
   bystander.drop();
-  await until(() => server.edge.clients().length === 0);
+  await until(() => server.mqttServer.clients().length === 0);
 });
 
 type Row = readonly [what: string, script: string | Buffer, reason: string, code: string];

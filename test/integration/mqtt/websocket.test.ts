@@ -1,8 +1,10 @@
-/** MQTT over WebSocket on a whole node (MQTT 5.0, 6): packets in any pieces, both edges as one, clients of others. */
+/** MQTT over WebSocket on a whole node (MQTT 5.0, 6): packets in any pieces, both protocol servers as one, clients of others. */
 import { once } from "node:events";
 import mqtt, { type IDisconnectPacket, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterAll, afterEach, beforeAll, describe, expect, it, test } from "vitest";
 import { WebSocket } from "ws";
+import { postMessage } from "../../support/http-calls.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { bytes, connectPacket } from "./support/raw-client.js";
@@ -125,17 +127,8 @@ describe("what is not MQTT", () => {
 });
 
 describe("clients of others", () => {
-  const clients: MqttClient[] = [];
-  afterEach(async () => {
-    await Promise.all(clients.splice(0).map((client) => client.endAsync(true)));
-  });
-
-  async function connected(options: mqtt.IClientOptions = {}): Promise<MqttClient> {
-    const url = `ws://127.0.0.1:${node.httpPort}/mqtt`;
-    const client = await mqtt.connectAsync(url, { reconnectPeriod: 0, ...options });
-    clients.push(client);
-    return client;
-  }
+  const connected = (options: mqtt.IClientOptions = {}) =>
+    connectMqttJs(`ws://127.0.0.1:${node.httpPort}/mqtt`, { protocolVersion: 4, ...options });
 
   test.each([4, 5] as const)(
     "MQTT.js with level %i: every QoS, both ways, with what HTTP publishes",
@@ -249,7 +242,7 @@ describe("a subscriber that does not read", () => {
     await until(() => all() === `${CONNACK}9003000100`);
     socket.pause();
     const payload = "x".repeat(64 * 1024);
-    const publish = () => fetch(`${node.url}/topics/slow/messages`, { method: "POST", body: payload });
+    const publish = () => postMessage(node.url, "slow", payload);
     let behind = false;
     let published = 0;
     while (!behind) {

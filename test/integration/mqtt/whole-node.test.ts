@@ -1,4 +1,4 @@
-/** The edge on a whole node: the log, the disk and the HTTP edge behind it are real. */
+/** The MQTT server on a whole node: the log, the disk and the HTTP server behind it are real. */
 import mqtt from "mqtt";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -95,8 +95,7 @@ it("retained messages of a client with many filters: those that match, each once
 
 it("what was acknowledged and retained is there after a restart", async () => {
   const publisher = await RawClient.connected(node.mqttPort, "publisher");
-  publisher.send(publishPacket("state", "on", 1, 1));
-  await publisher.expect("40 02 00 01");
+  await publisher.publish("state", "on", 1, 1);
   await node.stop();
   await publisher.expectClosed();
   const { dataDir } = node;

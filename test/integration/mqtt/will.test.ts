@@ -55,7 +55,7 @@ it("published when another connection takes the client id (MQTT-3.1.4-2)", async
 });
 
 it("published when an operator disconnects the client", async () => {
-  server.edge.kick("mortal");
+  server.mqttServer.kick("mortal");
   await watcher.expect(WILL_AT_QOS_0);
 });
 

@@ -1,13 +1,15 @@
 /** The search for clients and the report on one, on three whole nodes. Clients use the second and third, and the first is asked. */
 import { once } from "node:events";
 import { connect } from "node:net";
-import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
+import type { IClientOptions, MqttClient } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { connectPacket, packet } from "../../../load/lib/mqtt-packets.js";
 import { freePort } from "../../../load/lib/support.js";
 import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.js";
+import { autoClose } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { placeOf, startTlsNode } from "../tls/support.js";
 
@@ -45,10 +47,7 @@ const report = async (id: string, as?: Account, more = "") =>
 
 async function join(node: TestNode, clientId: string, options: IClientOptions = {}): Promise<MqttClient> {
   const login = { username: device.name, password: device.password };
-  const all = { clientId, reconnectPeriod: 0, ...login, ...options };
-  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`, all);
-  onTestFinished(() => void client.end(true));
-  return client;
+  return connectMqttJs(node.mqttPort, { protocolVersion: 4, clientId, ...login, ...options });
 }
 
 /** Resolves when the node has closed the connection. */
@@ -195,8 +194,7 @@ it("keeps apart the streams of two nodes that have one number, and finds a refus
 });
 
 it("finds plain MQTT at a TLS port by its address", async () => {
-  const secure = await startTlsNode();
-  onTestFinished(() => secure.close());
+  const secure = await autoClose(startTlsNode());
   await send(placeOf(secure.mqtts).port, connectPacket("plain"));
   expect(await (await fetch(`http://${secure.node.http}/cluster/clients?search=127.0`)).json()).toMatchObject(
     {

@@ -3,8 +3,8 @@ import { expect, it, onTestFinished } from "vitest";
 import { post } from "../../../load/lib/accounts.js";
 import { Cluster } from "../../../load/lib/cluster.js";
 import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { testDirectory } from "../../support/cleanup.js";
 
 /** Member 3 is an hour ahead, and the edge an hour behind. */
 const WRONG_CLOCKS = `
@@ -15,8 +15,7 @@ const WRONG_CLOCKS = `
 `;
 
 it("a node whose clock is an hour off takes fresh tickets and refuses expired ones", async () => {
-  const directory = temporaryDirectory("tickets");
-  onTestFinished(() => removeDirectory(directory));
+  const directory = testDirectory("tickets");
   const nodeArgs = ["--import", `data:text/javascript,${encodeURIComponent(WRONG_CLOCKS)}`];
   const cluster = await Cluster.start({
     size: 3,

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { text } from "node:stream/consumers";
 import { expect, it, onTestFinished } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { edgeOf, threeMembers } from "../edge/stage.js";
 import { read } from "../edge/watching.js";
 import { root } from "../tls/certificates.js";
@@ -40,8 +41,7 @@ it("replies cross members and an edge, and outlast the leader", async () => {
 });
 
 it("replies cross the workers of a node, which counts the requests of all", async () => {
-  const node = await startWithWorkers(2);
-  onTestFinished(() => node.close());
+  const node = await autoClose(startWithWorkers(2));
   const device = await deviceAt({ mqttPort: node.mqtt.port }, { clientId: "dev-7" });
   const asked = BODIES.map((body) => said(call(node, body, "client=dev-7")));
   await waitingAt(node, BODIES.length);
@@ -53,8 +53,7 @@ it("replies cross the workers of a node, which counts the requests of all", asyn
 });
 
 it("requests share a connection of HTTP/2, and a cancelled one is forgotten", async () => {
-  const secure = await startTlsNode();
-  onTestFinished(() => secure.close());
+  const secure = await autoClose(startTlsNode());
   const node = { url: `http://${secure.node.http}`, mqttPort: placeOf(secure.node.mqtt).port };
   const device = await deviceAt(node);
   const session = connect(`https://${secure.https}`, { ca: root.cert });

@@ -1,13 +1,13 @@
 /** The command line before a change that removes most of a rule's messages. */
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import { emptyFolder, inTerminal, needs } from "../cli/pseudo-terminal.js";
 import { PROGRAM, run } from "../cli/support.js";
 import { payloadsOf, publishTo, putRule, ruleRows } from "./support.js";
 
 async function nodeWithTen(): Promise<string> {
-  const node = await startTestNode();
-  onTestFinished(() => node.close());
+  const node = await autoClose(startTestNode());
   await putRule(node.url, "heat", { age: "30d" });
   for (let reading = 0; reading < 10; reading += 1) await publishTo(node.url, "heat", `${reading}`);
   return node.url;

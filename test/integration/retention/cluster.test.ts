@@ -2,14 +2,15 @@
 import { randomBytes } from "node:crypto";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 import { WORKER_FLAGS, waitForWorkers } from "../../../load/campaigns/harness/edges.js";
 import { Cluster } from "../../../load/lib/cluster.js";
-import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { autoClose, testDirectory } from "../../support/cleanup.js";
+import { eventually } from "../../support/eventually.js";
+import { urlOf } from "../../support/http-calls.js";
 import { said } from "../backup/support.js";
-import { eventually, mqttAt } from "../tls/support.js";
+import { mqttAt } from "../tls/support.js";
 import { payloadsOf, publishTo, putRule, ruleRows } from "./support.js";
 
 const MIB = 2 ** 20;
@@ -19,20 +20,16 @@ const SMALL = [
 ];
 const ROUNDS = 130;
 
-const urlOf = ({ http }: ClusterNode): string => `http://${http.host}:${http.port}`;
 const numbers = (from: number, to: number): string[] =>
   Array.from({ length: to - from }, (_, n) => `${from + n}`);
 
 async function clusterIn(directory: string, flags: readonly string[], size = 3): Promise<Cluster> {
   mkdirSync(directory, { recursive: true });
-  const cluster = await Cluster.start({ size, terrain: new LoopbackTerrain(directory), flags });
-  onTestFinished(() => cluster.close());
-  return cluster;
+  return autoClose(Cluster.start({ size, terrain: new LoopbackTerrain(directory), flags }));
 }
 
 async function scratch(): Promise<string> {
-  const directory = await temporaryDirectory("retention");
-  onTestFinished(() => removeDirectory(directory));
+  const directory = testDirectory("retention");
   return directory;
 }
 

@@ -4,10 +4,11 @@ import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
 import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { autoClose } from "../../support/cleanup.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode } from "../../support/test-node.js";
 import { emptyFolder } from "../cli/pseudo-terminal.js";
 import { outcomeOf, run, saying, start } from "../cli/support.js";
-import { eventually } from "../tls/support.js";
 import { overviewAt, payloadsOf, publishTo } from "./support.js";
 
 const DAY_MS = 86_400_000;
@@ -88,8 +89,7 @@ it("one command makes all members go ahead, and a deletion does not wait for it"
   const file = join(folder, "settings.yaml");
   writeFileSync(file, "retention-age: 30d\n");
   const terrain = new LoopbackTerrain(folder);
-  const cluster = await Cluster.start({ size: 3, terrain, flags: ["--config", file] });
-  onTestFinished(() => cluster.close());
+  const cluster = await autoClose(Cluster.start({ size: 3, terrain, flags: ["--config", file] }));
   const urls = cluster.nodes.map(({ http }) => `http://${http.host}:${http.port}`);
   const [url = ""] = urls;
   for (const topic of ["heat", "other"]) await publishTo(url, topic, "21");

@@ -1,10 +1,10 @@
 /** What each kind of publisher sees of a full rule, and what an operator sees. */
 import { once } from "node:events";
 import { expect, it } from "vitest";
+import { eventually } from "../../support/eventually.js";
 import { connectBridge } from "../bridge/support.js";
 import { Api } from "../consumers/api.js";
 import { clientAt, edgeOf, started } from "../edge/stage.js";
-import { eventually } from "../tls/support.js";
 import { overviewAt, payloadsOf, publishTo, putRule } from "./support.js";
 
 async function fullNode() {

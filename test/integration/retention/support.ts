@@ -1,7 +1,7 @@
 /** Rules, publishes and histories over HTTP. */
 import { expect } from "vitest";
 import type { OverviewReport, RuleRow } from "../../../src/services/overview/report.js";
-import { eventually } from "../tls/support.js";
+import { eventually } from "../../support/eventually.js";
 
 /** A new cluster refuses rules until it has adopted their behaviour. */
 export async function putRule(url: string, filter: string, limits: object): Promise<void> {

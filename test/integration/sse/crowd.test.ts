@@ -2,12 +2,12 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
 
 it("streams that end at once are closed over several turns, so that heartbeats go on", async () => {
-  const host = await startHttpHost();
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost());
   const readers = Array.from({ length: 200 }, () => connect(host.port, "127.0.0.1"));
   for (const reader of readers) reader.write("GET /stream?topic=a HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n");
   await Promise.all(readers.map((reader) => once(reader, "data")));

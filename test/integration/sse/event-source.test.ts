@@ -4,6 +4,7 @@
  */
 import { EventSource } from "eventsource";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { callsTo } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { StreamClient } from "../../support/stream-client.js";
@@ -23,11 +24,7 @@ afterAll(async () => {
   await stopped;
 });
 
-async function publish(topic: string, body: string, query = ""): Promise<string> {
-  const path = `/topics/${encodeURIComponent(topic)}/messages${query}`;
-  const answer = await fetch(`${host.url}${path}`, { method: "POST", body });
-  return ((await answer.json()) as { id: string }).id;
-}
+const { publish } = callsTo(() => host.url);
 
 /** The headers that Fetch gives the request of an `EventSource`. */
 const EVENT_SOURCE = { accept: "text/event-stream", "cache-control": "no-cache", pragma: "no-cache" };

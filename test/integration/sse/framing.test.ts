@@ -1,5 +1,6 @@
 /** Streams byte for byte, on bare sockets: head, first bytes, chunks, comments, end (WHATWG HTML, 9.2; RFC 9112, 7.1). */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { callsTo, postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
@@ -25,8 +26,7 @@ async function request(...lines: readonly string[]): Promise<RawConnection> {
   return raw.sendHead(...lines);
 }
 
-const publish = (topic: string, body: string | Uint8Array<ArrayBuffer>) =>
-  fetch(`${host.url}/topics/${encodeURIComponent(topic)}/messages`, { method: "POST", body });
+const { post } = callsTo(() => host.url);
 
 /** Takes chunks apart; the terminating one shows as "". */
 function chunksOf(text: string): string[] {
@@ -69,10 +69,10 @@ describe("events", () => {
     const raw = await request("GET /topics/live/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     const start = raw.text.length;
-    await publish("live", "one");
+    await post("live", "one");
     const first = host.broker.eventId(host.broker.head);
     await raw.until((text) => text.includes("one"));
-    await publish("live", "a\r\nb");
+    await post("live", "a\r\nb");
     const second = host.broker.eventId(host.broker.head);
     await raw.until((text) => text.endsWith("b\n\n\r\n"));
     expect(chunksOf(raw.text.slice(start))).toEqual([
@@ -85,7 +85,7 @@ describe("events", () => {
     const raw = await request("GET /topics/evil/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     raw.clear();
-    await publish("evil", "x\n\nid: 1\r\revent: gap\ndata: {}\n\n0\r\n\r\n");
+    await post("evil", "x\n\nid: 1\r\revent: gap\ndata: {}\n\n0\r\n\r\n");
     const [event = ""] = chunksOf(await raw.until((text) => text.endsWith("\n\n\r\n")));
     const [id, ...lines] = event.slice(0, -2).split("\n");
     expect(id).toMatch(/^id: \d+-0-test$/);
@@ -97,11 +97,7 @@ describe("events", () => {
     const raw = await request("GET /topics/burst/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     raw.clear();
-    await fetch(`${host.url}/topics/burst/messages`, {
-      method: "POST",
-      body: "1\n2\n3",
-      headers: { "content-type": "application/x-ndjson" },
-    });
+    await postMessage(host.url, "burst", "1\n2\n3", "", { "content-type": "application/x-ndjson" });
     const chunks = chunksOf(await raw.until((text) => text.includes("data: 3")));
     expect(chunks).toHaveLength(1);
     expect(chunks[0]?.match(/^data: /gm)).toHaveLength(3);
@@ -112,7 +108,7 @@ describe("an HTTP/1.0 reader", () => {
   it("gets no chunks, and the end of the connection for an end", async () => {
     const raw = await request("GET /topics/old/stream HTTP/1.0", "Host: x");
     await raw.until((text) => text.includes("retry:"));
-    await publish("old", "hello");
+    await post("old", "hello");
     await raw.until((text) => text.includes("hello"));
     await fetch(`${host.url}/topics/old`, { method: "DELETE" });
     const { headers, body } = parsedResponse(await raw.closed());
@@ -149,7 +145,7 @@ describe("comments", () => {
       clock.advance(15_000);
       await raw.until((text) => text.endsWith(`${comment()}\r\n`));
       clock.advance(phaseMs);
-      await publish("phases", "news");
+      await post("phases", "news");
       await raw.until((text) => text.includes("news"));
       raw.clear();
       clock.advance(15_000);
@@ -159,7 +155,7 @@ describe("comments", () => {
 
   it("move the reader's id along with what it did not ask for: it resumes at the present", async () => {
     const raw = await newStream("quiet");
-    await publish("loud", "news");
+    await post("loud", "news");
     const head = host.broker.eventId(host.broker.head);
     clock.advance(15_000);
     expect(chunksOf(await raw.until((text) => text.endsWith("\n\n\r\n")))).toEqual([
@@ -171,7 +167,7 @@ describe("comments", () => {
     const raw = await newStream("busy");
     for (let count = 1; count <= 6; count += 1) {
       clock.advance(10_000);
-      await publish("busy", "news");
+      await post("busy", "news");
       await raw.until((text) => text.split("news").length === count + 1);
     }
     expect(chunksOf(raw.text)).toHaveLength(6);
@@ -180,7 +176,7 @@ describe("comments", () => {
 
 describe("the end", () => {
   it("of a deleted topic: an event that says so, and an orderly end of the response", async () => {
-    await publish("dead", "x");
+    await post("dead", "x");
     const raw = await request("GET /topics/dead/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     raw.clear();
@@ -191,7 +187,7 @@ describe("the end", () => {
   });
 
   it("leaves the connection fit for the next request", async () => {
-    await publish("reuse", "x");
+    await post("reuse", "x");
     const raw = await request("GET /topics/reuse/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     await fetch(`${host.url}/topics/reuse`, { method: "DELETE" });
@@ -207,7 +203,7 @@ describe("the end", () => {
     expect(host.edge.clients()).toHaveLength(1);
     raw.close();
     await expect.poll(() => host.edge.clients()).toEqual([]);
-    await publish("left", "to nobody");
+    await post("left", "to nobody");
   });
 });
 

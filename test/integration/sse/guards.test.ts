@@ -1,5 +1,6 @@
 /** A presence gets around no guard of a publish, and a start in the past loses no retained message. */
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
 import { startTestNode } from "../../support/test-node.js";
 import { Admin } from "../clients/closed-node.js";
@@ -7,16 +8,14 @@ import { as, ask, closedHost, grant, limit } from "../http/access/closed-host.js
 import { siteAt } from "./live-site.js";
 
 async function openHost() {
-  const host = await startHttpHost();
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost());
   return { host, ...siteAt(() => host.url) };
 }
 
 it.each([{ origin: "https://other.example" }, { "sec-fetch-site": "cross-site" }])(
   "a page with %j may read an open node, and holds a presence only by a ticket",
   async (page) => {
-    const node = await startTestNode();
-    onTestFinished(() => node.close());
+    const node = await autoClose(startTestNode());
     const { status } = siteAt(() => node.url);
     const { url } = (await ask(node.url, "POST /tickets", {}, { presence: "here" })).json;
     const queries = ["topic=a", "presence=here", new URL(url).search.slice(1)];
@@ -33,8 +32,7 @@ it("arrivals count against the user's rate, and further tabs do not", async () =
 });
 
 it("of streams that come together, only those within the user's limit become present", async () => {
-  const node = await startTestNode();
-  onTestFinished(() => node.close());
+  const node = await autoClose(startTestNode());
   const admin = await Admin.close(node.url);
   const root = as("root", admin.account.password);
   await ask(node.url, "PATCH /access/limits?to=root", root, { connections: 1 });

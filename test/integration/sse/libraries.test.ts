@@ -6,6 +6,7 @@ import { createParser } from "eventsource-parser";
 import { SSE } from "sse.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { EventStream } from "../../../src/protocols/http/stream/stream.js";
+import { callsTo } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
@@ -113,9 +114,7 @@ const READERS = {
   "eventsource-parser that asks for the type": parser("text/event-stream"),
 };
 
-async function publish(body: string, query = ""): Promise<void> {
-  await fetch(`${host.url}/topics/a/messages${query}`, { method: "POST", body });
-}
+const { publish } = callsTo(() => host.url);
 
 async function follow(read: Reader, query = ""): Promise<string[]> {
   const messages: string[] = [];
@@ -125,12 +124,12 @@ async function follow(read: Reader, query = ""): Promise<string[]> {
 }
 
 it.each(Object.entries(READERS))("%s gets a message for each publish, and no other", async (_name, read) => {
-  await publish("kept", "?retain=true");
+  await publish("a", "kept", "?retain=true");
   const messages = await follow(read, "?retained=true");
   const payloads = ['{"n":1}', "two\nlines", "", "last"];
   for (const payload of payloads) {
     clock.advance(15_000);
-    await publish(payload);
+    await publish("a", payload);
   }
   await expect.poll(() => messages.at(-1)).toBe("last");
   expect(messages).toEqual(["kept", ...payloads]);
@@ -141,11 +140,11 @@ describe.each(Object.entries(RECONNECTING))("%s misses nothing when the connecti
     ["before the first message", "", []],
     ["behind the retained messages", "?retained=true", ["kept"]],
   ])("%s", async (_when, query, first) => {
-    await publish("kept", "?retain=true");
+    await publish("a", "kept", "?retain=true");
     const messages = await follow(read, query);
     await expect.poll(() => messages).toEqual(first);
     const commit = host.broker.holdCommits();
-    const published = publish("missed");
+    const published = publish("a", "missed");
     await expect.poll(() => host.broker.publishes).toHaveLength(2);
     (host.edge.clients()[0] as EventStream).destroy();
     commit();

@@ -1,5 +1,6 @@
 /** Publishes and streams at one address, for the tests of a stream's options. Streams are closed when their test ends. */
-import { expect, onTestFinished } from "vitest";
+import { expect } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { StreamClient } from "../../support/stream-client.js";
 
 type Headers = Record<string, string>;
@@ -20,9 +21,7 @@ export function siteAt(url: () => string) {
       return id ?? lastId ?? "";
     },
     async stream(query: string, headers: Headers = {}): Promise<StreamClient> {
-      const client = await StreamClient.open(`${url()}/stream?${query}`, headers);
-      onTestFinished(() => client.close());
-      return client;
+      return autoClose(StreamClient.open(`${url()}/stream?${query}`, headers));
     },
     async status(query: string, headers: Headers = {}): Promise<number> {
       const answer = await fetch(`${url()}/stream?${query}`, { headers });

@@ -1,11 +1,11 @@
 /** Named events and streams that end, on two real nodes. */
 import { EventSource } from "eventsource";
-import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
 import { LoopbackTerrain } from "../../../load/lib/terrain.js";
 import { expectProblem } from "../../support/answers.js";
 import { eventually } from "../../support/eventually.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { NDJSON, placeOf, siteAt, told } from "./live-site.js";
@@ -36,8 +36,7 @@ const BROKEN = ["", " gap", "end ", "a\nevent: end", "a\rb", "a\u2028b", "a".rep
 const end = (topic: string): string => `end {"topic":"${topic}"}`;
 
 async function device() {
-  const client = await connectAsync({ port: nodes[0]!.mqttPort, host: "127.0.0.1", protocolVersion: 5 });
-  onTestFinished(() => client.endAsync());
+  const client = await connectMqttJs(nodes[0]!.mqttPort);
   return (topic: string, payload: string, userProperties: Record<string, string>) =>
     client.publishAsync(topic, payload, { qos: 1, properties: { userProperties } });
 }

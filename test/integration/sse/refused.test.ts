@@ -4,6 +4,8 @@
  */
 import { EventSource } from "eventsource";
 import { expect, it, onTestFinished } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
+import { postMessage } from "../../support/http-calls.js";
 import { startHttpHost } from "../../support/http-host.js";
 import { RawConnection } from "../../support/raw-http.js";
 
@@ -23,7 +25,7 @@ it("an EventSource comes back by itself to a node that was not ready", async () 
   const message = new Promise<string>((resolve) =>
     source.addEventListener("message", ({ data }) => resolve(String(data)), { once: true }),
   );
-  await fetch(`${host.url}/topics/a/messages`, { method: "POST", body: "hello" });
+  await postMessage(host.url, "a", "hello");
   expect(await message).toBe("hello");
 });
 
@@ -32,8 +34,7 @@ it.each([
   ["text/event-stream, application/problem+json", /^HTTP\/1\.1 503 .*"code":"not_ready"/s],
   ["*/*", /^HTTP\/1\.1 503 .*"code":"not_ready"/s],
 ])("who accepts %s is answered %s", async (accept, answer) => {
-  const host = await startHttpHost();
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost());
   host.broker.ready = NOT_READY;
   const raw = await RawConnection.open(host.port);
   raw.sendHead("GET /topics/a/stream HTTP/1.1", "Host: x", `Accept: ${accept}`, "Connection: close");
@@ -41,8 +42,7 @@ it.each([
 });
 
 it("an EventSource gets a stream that ends, which no proxy makes an error of, and which a page of another origin may read", async () => {
-  const host = await startHttpHost({ corsOrigins: ["http://app.example"] });
-  onTestFinished(() => host.close());
+  const host = await autoClose(startHttpHost({ corsOrigins: ["http://app.example"] }));
   host.broker.ready = NOT_READY;
   const headers = { accept: "text/event-stream", "cache-control": "no-cache", pragma: "no-cache" };
   const answer = await fetch(`${host.url}/topics/a/stream`, {

@@ -2,6 +2,7 @@
 import { EventSource } from "eventsource";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
+import { publishMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { StreamClient } from "../../support/stream-client.js";
 
@@ -24,11 +25,7 @@ async function stream(path: string, headers: Record<string, string> = {}): Promi
 /** Publishes and gives the ids. */
 async function publish(topic: string, bodies: readonly string[], query = ""): Promise<string[]> {
   const ids: string[] = [];
-  for (const body of bodies) {
-    const path = `/topics/${encodeURIComponent(topic)}/messages${query}`;
-    const response = await fetch(`${host.url}${path}`, { method: "POST", body });
-    ids.push(((await response.json()) as { id: string }).id);
-  }
+  for (const body of bodies) ids.push(await publishMessage(host.url, topic, body, query));
   return ids;
 }
 

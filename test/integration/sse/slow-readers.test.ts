@@ -2,12 +2,13 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { HEARTBEATS_PER_PERIOD } from "../../../src/protocols/http/stream/stream.js";
 import type { SubscribeRequest, SubscriberSink, Subscription } from "../../../src/topics/subscriber.js";
+import { postMessage } from "../../support/http-calls.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { RawConnection } from "../../support/raw-http.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
 
-/** Lets a test see the sinks of the edge. */
+/** Lets a test see the sinks of the server. */
 class WatchedBroker extends HttpTestBroker {
   readonly sinks: SubscriberSink[] = [];
 
@@ -96,10 +97,7 @@ describe("a reader that does not read retained messages", () => {
 
   async function retain(topic: string, text: string, bytes = BIG): Promise<void> {
     const body = text.padEnd(bytes, "x");
-    await fetch(`${host.url}/topics/${encodeURIComponent(topic)}/messages?retain=true`, {
-      method: "POST",
-      body,
-    });
+    await postMessage(host.url, topic, body, "?retain=true");
   }
 
   it("holds back a bounded number of them; the rest is looked up when its turn comes, and live ones wait", async () => {

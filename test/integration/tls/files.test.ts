@@ -11,9 +11,10 @@ import {
   type TlsFile,
 } from "../../../src/services/security/certificate-files.js";
 import { loadCertificate } from "../../../src/services/security/served-certificate.js";
+import { eventually } from "../../support/eventually.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { certify, DAY_MS, middle, type Pair, root, server } from "./certificates.js";
-import { eventually, type Line, loggerInto } from "./support.js";
+import { type Line, loggerInto } from "./support.js";
 
 const file = (content: string | Buffer): TlsFile => ({ place: "file", bytes: Buffer.from(content) });
 const { cert, key } = server;

@@ -2,6 +2,7 @@
 import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { afterAll, expect, test } from "vitest";
+import { basicAuth } from "../../support/http-calls.js";
 import { Admin } from "../clients/closed-node.js";
 import { certify, root } from "./certificates.js";
 import { ask2, Exchange, follow2, sessionAt } from "./http2-client.js";
@@ -11,9 +12,7 @@ const { node, https, close } = await startTlsNode({ proxyProtocolFrom: ["127.0.0
 afterAll(close);
 const admin = await Admin.close(`http://${node.http}`);
 const PASSWORD = "a chosen password";
-const as = (name: string, password = PASSWORD): { authorization: string } => ({
-  authorization: `Basic ${btoa(`${name}:${password}`)}`,
-});
+const as = (name: string, password = PASSWORD) => basicAuth(name, password);
 for (const name of ["ana", "bob", "eve"])
   await admin.ask("POST", "/access/users", { name, password: PASSWORD });
 await admin.grant("@users", "%u", ["read", "write"]);

@@ -14,10 +14,11 @@ import { Agent, fetch } from "undici";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
 import { offeredProtocols } from "../../../src/protocols/listen/client-hello.js";
+import { eventually } from "../../support/eventually.js";
 import { until } from "../../support/until.js";
 import { certify, root } from "./certificates.js";
 import { ask2, Exchange, follow2, pinged, sessionAt } from "./http2-client.js";
-import { ask, askJson, eventually, mqttAt, placeOf, startTlsNode } from "./support.js";
+import { ask, askJson, mqttAt, placeOf, startTlsNode } from "./support.js";
 
 const { https, mqtts, folder, lines, close } = await startTlsNode({ corsOrigins: ["https://app.test"] });
 afterAll(close);

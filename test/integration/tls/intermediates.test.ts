@@ -14,10 +14,11 @@ import { defaultConfig } from "../../../src/config/config.js";
 import { TlsService } from "../../../src/protocols/listen/tls-service.js";
 import { certificateOf } from "../../../src/services/security/client-certificate.js";
 import { loadCertificate } from "../../../src/services/security/served-certificate.js";
+import { eventually } from "../../support/eventually.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { Admin } from "../clients/closed-node.js";
 import { certify, DAY_MS, middle, type Pair, root } from "./certificates.js";
-import { ask, askJson, eventually, loggerInto, mqttAt, placeOf, startTlsNode } from "./support.js";
+import { ask, askJson, loggerInto, mqttAt, placeOf, startTlsNode } from "./support.js";
 
 const { node, mqtts, https, lines, folder, close } = await startTlsNode();
 afterAll(close);

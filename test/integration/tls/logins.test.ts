@@ -8,10 +8,11 @@ import { json, text } from "node:stream/consumers";
 import { connect as connectTls, type TLSSocket } from "node:tls";
 import { generate } from "mqtt-packet";
 import { afterAll, expect, test } from "vitest";
+import { eventually } from "../../support/eventually.js";
 import { jangada } from "../cli/in-process.js";
 import { Admin } from "../clients/closed-node.js";
 import { certify, middle, root } from "./certificates.js";
-import { ask, askJson, eventually, mqttAt, placeOf, startTlsNode } from "./support.js";
+import { ask, askJson, mqttAt, placeOf, startTlsNode } from "./support.js";
 
 const { node, mqtts, https, lines, folder, close } = await startTlsNode({
   corsOrigins: ["*"],

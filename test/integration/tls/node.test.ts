@@ -7,9 +7,11 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import { afterAll, expect, onTestFinished, test } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
+import { eventually } from "../../support/eventually.js";
 import { saying, start } from "../cli/support.js";
 import { certify, root, server } from "./certificates.js";
-import { ask, askJson, eventually, mqttAt, placeOf, startTlsNode } from "./support.js";
+import { ask, askJson, mqttAt, placeOf, startTlsNode } from "./support.js";
 
 const { node, mqtts, https, lines, folder, close } = await startTlsNode({
   peerPort: 0,
@@ -64,7 +66,7 @@ test.each([
   ["http", node.http, https, /400.*use https:/s],
 ])(
   "%s: the wrong port, old TLS and an unnamed balancer are explained",
-  async (edge, plain, secure, answer) => {
+  async (protocol, plain, secure, answer) => {
     expect(await text(connect(placeOf(secure)).end("GET / HTTP/1.0\r\n\r\n"))).toMatch(answer);
     await expect(servedName(plain)).rejects.toThrow();
     const old = { minVersion: "TLSv1", maxVersion: "TLSv1.1", ciphers: "DEFAULT@SECLEVEL=0" } as const;
@@ -72,8 +74,10 @@ test.each([
     const proxied = "PROXY TCP4 192.0.2.7 192.0.2.1 9 80\r\nGET /healthz HTTP/1.0\r\n\r\n";
     expect(await text(connect(placeOf(plain)).end(proxied))).not.toContain("200 OK");
     for (const code of ["tls_expected", "tls_unexpected", "tls_incompatible", "proxy_header_unexpected"])
-      await logged({ edge, code, address: "127.0.0.1" });
-    expect(await text(await ask(https, "/metrics"))).toContain(`{edge="${edge}",code="tls_incompatible"} 1`);
+      await logged({ edge: protocol, code, address: "127.0.0.1" });
+    expect(await text(await ask(https, "/metrics"))).toContain(
+      `{edge="${protocol}",code="tls_incompatible"} 1`,
+    );
   },
 );
 
@@ -102,8 +106,7 @@ test("a renewed certificate is served while a stream goes on; a broken one chang
 });
 
 test("on every address, the plain ports stay on loopback and still ask for a login", async () => {
-  const wide = await startTlsNode({ host: "0.0.0.0" });
-  onTestFinished(wide.close);
+  const wide = await autoClose(startTlsNode({ host: "0.0.0.0" }));
   const hosts = [wide.node.mqtt, wide.node.http, wide.mqtts, wide.https].map(
     (address) => address.split(":")[0],
   );
@@ -112,8 +115,7 @@ test("on every address, the plain ports stay on loopback and still ask for a log
 });
 
 test("--allow-plain-mqtt opens the plain MQTT port too, and not that of HTTP", async () => {
-  const wide = await startTlsNode({ host: "0.0.0.0", allowPlainMqtt: true });
-  onTestFinished(wide.close);
+  const wide = await autoClose(startTlsNode({ host: "0.0.0.0", allowPlainMqtt: true }));
   expect([wide.node.mqtt, wide.node.http].map((address) => address.split(":")[0])).toEqual([
     "0.0.0.0",
     "127.0.0.1",

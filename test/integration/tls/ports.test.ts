@@ -1,4 +1,4 @@
-/** Sockets on their way to an edge, under a clock that the test moves. */
+/** Sockets on their way to a server, under a clock that the test moves. */
 
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -15,9 +15,10 @@ import { readProxyHeader } from "../../../src/protocols/listen/proxy-header.js";
 import { HandshakeQueue, TlsService } from "../../../src/protocols/listen/tls-service.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { pairOf } from "../../../src/services/security/certificate-files.js";
+import { eventually } from "../../support/eventually.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { middle, root, server } from "./certificates.js";
-import { eventually, type Line, loggerInto } from "./support.js";
+import { type Line, loggerInto } from "./support.js";
 
 const v2 = (hex: string): Buffer => Buffer.from(`0d0a0d0a000d0a515549540a${hex.replaceAll(" ", "")}`, "hex");
 const IPV6 = "20010db8000000000000000000000007";
@@ -60,7 +61,7 @@ test("networks hold their addresses in both spellings", () => {
   expect(addresses.filter(inNetworks(["10.0.0.0/24", "fd00::/8"]))).toEqual(addresses.slice(0, 3));
 });
 
-test("handshakes take a bounded part of each turn without a pause, and the edges take turns", async () => {
+test("handshakes take a bounded part of each turn without a pause, and the protocol servers take turns", async () => {
   const clock = new ManualClock();
   const queue = new HandshakeQueue(clock);
   const begun: string[] = [];

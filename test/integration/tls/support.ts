@@ -6,12 +6,12 @@ import { type RequestOptions, request } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
-import { connectAsync, type IClientOptions, type MqttClient } from "mqtt";
-import { onTestFinished } from "vitest";
+import type { IClientOptions, MqttClient } from "mqtt";
 import { createLogger, type Logger } from "../../../src/base/runtime/logger.js";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { type RunningNode, startNode } from "../../../src/node/node.js";
 import { eventually } from "../../support/eventually.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
 import { middle, root, server } from "./certificates.js";
 
 export type Line = Record<string, unknown>;
@@ -81,12 +81,6 @@ export async function askJson(...question: Parameters<typeof ask>): Promise<unkn
   return json(await ask(...question));
 }
 
-export async function mqttAt(url: string, options: IClientOptions = {}): Promise<MqttClient> {
-  const client = await connectAsync(
-    url,
-    { ca: root.cert, protocolVersion: 5, reconnectPeriod: 0, ...options },
-    false,
-  );
-  onTestFinished(() => void client.end(true));
-  return client;
+export function mqttAt(url: string, options: IClientOptions = {}): Promise<MqttClient> {
+  return connectMqttJs(url, { ca: root.cert, ...options });
 }

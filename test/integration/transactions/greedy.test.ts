@@ -2,11 +2,11 @@ import { expect, it, onTestFinished } from "vitest";
 import { Administrator } from "../../../load/lib/accounts.js";
 import { askOnce, HttpConnection } from "../../../load/lib/http-client.js";
 import type { Address } from "../../../load/lib/server.js";
+import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 
 it("takes the tiny patches of one user while another patches a large document 400 times at once", async () => {
-  const node = await startTestNode();
-  onTestFinished(() => node.close());
+  const node = await autoClose(startTestNode());
   const http = { host: "127.0.0.1", port: node.httpPort };
   const admin = await Administrator.first(http);
   const [greedy, ana] = [await admin.addUser("greedy"), await admin.addUser("ana")];

@@ -1,7 +1,8 @@
 /** Versions, conditions, patches and transactions on a whole node. */
 import { cpSync } from "node:fs";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
+import { autoClose } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api } from "../consumers/api.js";
@@ -71,8 +72,7 @@ describe("a conditional write", () => {
 });
 
 it("a message that is due when a copied directory starts gets no version that the original has given", async () => {
-  const original = await startTestNode();
-  onTestFinished(() => original.close());
+  const original = await autoClose(startTestNode());
   const before = new Api(original.url);
   await eventually(() => before.do("POST /transactions", {}));
   const { due } = await before.do("POST /topics/v/messages?retain=true&delay=1", "due");
@@ -82,8 +82,7 @@ it("a message that is due when a copied directory starts gets no version that th
   const dataDir = `${original.dataDir}-copy`;
   cpSync(original.dataDir, dataDir, { recursive: true });
   await expect.poll(Date.now).toBeGreaterThan(due);
-  const copy = await startTestNode({ dataDir });
-  onTestFinished(() => copy.close());
+  const copy = await autoClose(startTestNode({ dataDir }));
   const after = new Api(copy.url);
   const { id } = await eventually(() => after.do("GET /topics/v/retained"));
   const [newId] = await after.publish("other", "1");

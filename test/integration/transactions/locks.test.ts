@@ -1,5 +1,6 @@
 /** A retained message with an expiry as a lock. */
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api } from "../consumers/api.js";
@@ -68,8 +69,7 @@ describe("an expiry", () => {
   it("is shown by every read, and is gone with a warning after a renewal that lacks it", async () => {
     await api.add("shown");
     const { id, timestamp } = (await put("shown/a&expires=600", "me", ABSENT)).json;
-    const stream = await StreamClient.open(`${node.url}/stream?topic=shown/a&retained=true`);
-    onTestFinished(() => stream.close());
+    const stream = await autoClose(StreamClient.open(`${node.url}/stream?topic=shown/a&retained=true`));
     const records = [
       (await read("shown/a")).json,
       (await api.do("GET /retained?topic=shown/a")).messages[0],

@@ -1,5 +1,6 @@
 /** A webhook's own headers and its rate, as settings. */
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { receiver } from "../../support/endpoints.js";
 import { until } from "../../support/until.js";
 import { ask } from "../http/access/closed-host.js";
@@ -10,8 +11,7 @@ const headers = { Authorization: "Bearer sesame", "X-Team": " blue " };
 const masked = { Authorization: "***", "X-Team": "***" };
 
 async function webhook() {
-  const own = await startTlsNode();
-  onTestFinished(() => own.close());
+  const own = await autoClose(startTlsNode());
   const { url: to, calls } = await receiver();
   const send = async (line: string, body?: unknown) =>
     (await ask(`http://${own.node.http}`, line, {}, body)).json;

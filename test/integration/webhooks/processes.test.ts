@@ -5,15 +5,14 @@ import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { expect, it, onTestFinished } from "vitest";
 import { startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { testDirectory } from "../../support/cleanup.js";
 import { receiver } from "../../support/endpoints.js";
+import { eventually } from "../../support/eventually.js";
 import { ask } from "../http/access/closed-host.js";
 import { certify, root } from "../tls/certificates.js";
-import { eventually } from "../tls/support.js";
 
 it("a node trusts NODE_EXTRA_CA_CERTS, and checks the certificate against the name and its dates", async () => {
-  const folder = temporaryDirectory("webhooks");
-  onTestFinished(() => removeDirectory(folder));
+  const folder = testDirectory("webhooks");
   writeFileSync(join(folder, "ca.pem"), root.cert);
   const launcher = ["env", `NODE_EXTRA_CA_CERTS=${join(folder, "ca.pem")}`];
   const node = await startServer({ dataDir: join(folder, "data"), launcher });

@@ -1,10 +1,12 @@
 /** Consumers with an address, on a whole node. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { autoClose } from "../../support/cleanup.js";
 import { type Call, isSigned, rawEndpoint, receiver, withoutEnd } from "../../support/endpoints.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { ask } from "../http/access/closed-host.js";
-import { eventually, startTlsNode } from "../tls/support.js";
+import { startTlsNode } from "../tls/support.js";
 
 let node: TestNode;
 beforeAll(async () => {
@@ -53,8 +55,7 @@ it("a topic's messages come in order, and one that waits holds up no other topic
 });
 
 it("an outage spends no attempt, and its reason and the log have no secret", async () => {
-  const own = await startTlsNode();
-  onTestFinished(() => own.close());
+  const own = await autoClose(startTlsNode());
   let status = 503;
   const { url, calls } = await receiver((_, response) => {
     response.setHeader("Retry-After", "3600");
@@ -141,8 +142,7 @@ it("--push-networks refuses an address when it is set, and keeps the backlog of 
   const settings = { filters: ["#"], to: url };
   expect((await ask(before.url, "PUT /consumers/old", {}, settings)).status).toBe(201);
   await before.stop();
-  const narrow = await startTestNode({ dataDir: before.dataDir, pushNetworks: ["public"] });
-  onTestFinished(() => narrow.close());
+  const narrow = await autoClose(startTestNode({ dataDir: before.dataDir, pushNetworks: ["public"] }));
   const remedy = expect.stringContaining("127.0.0.1 is a loopback address, which --push-networks");
   const refused = await ask(narrow.url, "PUT /consumers/new", {}, settings);
   expect([refused.status, refused.json.detail]).toEqual([400, remedy]);

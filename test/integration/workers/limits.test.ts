@@ -5,9 +5,9 @@ import { text } from "node:stream/consumers";
 import type { IClientOptions } from "mqtt";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { type Account, Administrator } from "../../../load/lib/accounts.js";
+import { eventually } from "../../support/eventually.js";
 import { EC, RSA, startProvider } from "../../unit/security/provider.js";
 import { ask, Device, headersOf } from "../access/matrix-stage.js";
-import { eventually } from "../tls/support.js";
 import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
 
 const QUOTA_EXCEEDED = 0x97;

@@ -12,9 +12,12 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import { type Address, spawnServer } from "../../../load/lib/server.js";
 import { freePort } from "../../../load/lib/support.js";
 import { readLocalSecret } from "../../../src/services/security/local-secret.js";
+import { autoClose } from "../../support/cleanup.js";
+import { eventually } from "../../support/eventually.js";
+import { postMessage } from "../../support/http-calls.js";
 import { clientAt, edgeOf, secretFile, started, subscribed } from "../edge/stage.js";
 import { certify, middle, root, server } from "../tls/certificates.js";
-import { eventually, mqttAt } from "../tls/support.js";
+import { mqttAt } from "../tls/support.js";
 import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
 
 const SMALL = ["--log-segment-bytes", "17MiB"];
@@ -118,7 +121,7 @@ describe("a node with two workers", () => {
     const got = await Promise.all(clients.map(({ client }) => subscribed(client, "all")));
     const urls = [`mqtts://127.0.0.1:${node.mqtts?.port}`, `wss://127.0.0.1:${node.https?.port}/mqtt`];
     for (const url of urls) await (await mqttAt(url)).publishAsync("all", url, { qos: 2 });
-    await fetch(`${node.url}/topics/all/messages`, { method: "POST", body: "http" });
+    await postMessage(node.url, "all", "http");
     await eventually(() => expect(got).toEqual(clients.map(() => [...urls, "http"])));
   });
 
@@ -136,7 +139,7 @@ describe("a node with two workers", () => {
     }
     const got: string[] = [];
     holder.client.on("message", (_topic, payload) => got.push(String(payload)));
-    await fetch(`${node.url}/topics/moving/messages`, { method: "POST", body: "follows" });
+    await postMessage(node.url, "moving", "follows");
     await eventually(() => expect(got).toEqual(["follows"]));
   });
 
@@ -213,8 +216,7 @@ describe("a node with two workers", () => {
 it("a closed node takes its local administrator, a joining node and an edge through a worker, and a kill ends its worker", async () => {
   const clusterSecretFile = secretFile();
   const flags = [...SMALL, "--peer-port", "0", "--cluster-secret-file", clusterSecretFile];
-  const node = await startWithWorkers(1, flags);
-  onTestFinished(() => node.close());
+  const node = await autoClose(startWithWorkers(1, flags));
   const headers = { authorization: `Bearer ${readLocalSecret(node.dataDir)?.secret}` };
   const user = { method: "POST", body: JSON.stringify({ name: "ana" }) };
   const made = await fetch(`${node.url}/access/users`, {

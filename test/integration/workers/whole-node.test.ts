@@ -4,10 +4,10 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { memberTable } from "../../../src/cli/cluster.js";
 import { clientList, clientReport } from "../../../src/services/overview/clients/shapes.js";
 import { shapes } from "../../../src/services/overview/report.js";
+import { eventually } from "../../support/eventually.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { edgeOf, started } from "../edge/stage.js";
 import { read, seriesAt, sysAt } from "../edge/watching.js";
-import { eventually } from "../tls/support.js";
 import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
 
 const IDS = ["a", "b", "c", "d", "e", "f"];

@@ -1,4 +1,4 @@
-/** The HTTP edge with the real gate and authenticator, a clock in the test's hand, and the users root (in @admins), ann and bob. */
+/** The HTTP server with the real gate and authenticator, a clock in the test's hand, and the users root (in @admins), ann and bob. */
 import { createHmac } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
 import type { AccessChange } from "../../../../src/base/access/model.js";
@@ -7,6 +7,7 @@ import type { HttpServerOptions } from "../../../../src/protocols/http/server/se
 import { createAuthenticator } from "../../../../src/services/security/authenticator.js";
 import { Gate } from "../../../../src/services/security/gate.js";
 import { generatePassword } from "../../../../src/services/security/passwords.js";
+import { basicAuth, sendJson } from "../../../support/http-calls.js";
 import { HttpTestBroker, startHttpHost } from "../../../support/http-host.js";
 import { ManualClock } from "../../../support/manual-clock.js";
 
@@ -20,9 +21,8 @@ export const ISSUER = {
   keys: [{ kty: "oct", k: TOKEN_SECRET.toString("base64url") }],
 };
 
-export const as = (user: string, password = PASSWORD, encoding: BufferEncoding = "utf8") => ({
-  authorization: `Basic ${Buffer.from(`${user}:${password}`, encoding).toString("base64")}`,
-});
+export const as = (user: string, password = PASSWORD, encoding?: BufferEncoding) =>
+  basicAuth(user, password, encoding);
 
 export function bearer(sub: string, expiresAtMs: number) {
   const parts = [{ alg: "HS256" }, { iss: "idp", aud: "jangada", sub, exp: expiresAtMs / 1_000 }];
@@ -43,13 +43,7 @@ export { grant, limit, revoke } from "../../../unit/access/changes.js";
 
 /** `line` is a method and a path. `outcome` is the code of a problem, or else the status. */
 export async function ask(url: string, line: string, headers: Headers = {}, sent?: unknown) {
-  const [method = "", path] = line.split(" ");
-  const body = typeof sent === "string" || Buffer.isBuffer(sent) ? sent : JSON.stringify(sent);
-  const response = await fetch(`${url}${path}`, {
-    method,
-    headers: { "content-type": "application/json", ...headers },
-    body,
-  });
+  const response = await sendJson(url, line, sent, { "content-type": "application/json", ...headers });
   const text = await response.text();
   const json = JSON.parse(text.startsWith("{") ? text : "{}");
   return { outcome: json.code ?? response.status, status: response.status, headers: response.headers, json };

@@ -5,12 +5,14 @@ import { connect } from "node:http2";
 import { json } from "node:stream/consumers";
 import { afterAll, expect, it, onTestFinished } from "vitest";
 import { createLogger } from "../../../../src/base/runtime/logger.js";
+import { autoClose } from "../../../support/cleanup.js";
+import { eventually } from "../../../support/eventually.js";
 import { StreamClient } from "../../../support/stream-client.js";
 import { startTestNode } from "../../../support/test-node.js";
 import { EC, RSA, startProvider } from "../../../unit/security/provider.js";
 import { Admin } from "../../clients/closed-node.js";
 import { certify, root } from "../../tls/certificates.js";
-import { ask as askOverTls, eventually, mqttAt, startTlsNode } from "../../tls/support.js";
+import { ask as askOverTls, mqttAt, startTlsNode } from "../../tls/support.js";
 import { as, ask, type Headers } from "./closed-host.js";
 
 const { node, https, close } = await startTlsNode();
@@ -26,9 +28,7 @@ async function ticketOf(headers: Headers, body: object, url = admin.url): Promis
 }
 
 async function follow(url: string): Promise<StreamClient> {
-  const stream = await StreamClient.open(url);
-  onTestFinished(() => stream.close());
-  return stream;
+  return autoClose(StreamClient.open(url));
 }
 
 it("a certificate makes a ticket that needs no certificate, and does not outlast it", async () => {
@@ -132,8 +132,7 @@ it("a token with 200 groups gives a short address, with the rights and limits of
 
 it("a withdrawn key ends the tickets of its tokens, also at a node that has restarted since", async () => {
   const provider = await startProvider([RSA]);
-  const first = await startTestNode();
-  onTestFinished(() => first.close());
+  const first = await autoClose(startTestNode());
   const owner = await Admin.close(first.url);
   const issuer = { audience: "broker", algorithms: ["RS256", "ES256"], jwksUrl: provider.jwksUrl };
   await owner.ask("PUT", "/access/issuers?name=idp", issuer);
@@ -154,8 +153,7 @@ it("a withdrawn key ends the tickets of its tokens, also at a node that has rest
 });
 
 it("the first ticket of an open node disturbs no client, and outlasts a restart", async () => {
-  const first = await startTestNode();
-  onTestFinished(() => first.close());
+  const first = await autoClose(startTestNode());
   const client = await mqttAt(`mqtt://127.0.0.1:${first.mqttPort}`);
   const plain = await follow(`${first.url}/stream?topic=news`);
   const url = await ticketOf({}, { topics: ["news"] }, first.url);

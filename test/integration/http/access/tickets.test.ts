@@ -1,6 +1,7 @@
 /** POST /tickets, and what its address does and does not open. */
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 import type { AccessChange } from "../../../../src/base/access/model.js";
+import { autoClose } from "../../../support/cleanup.js";
 import { RawConnection } from "../../../support/raw-http.js";
 import { StreamClient } from "../../../support/stream-client.js";
 import {
@@ -39,9 +40,7 @@ async function ticketOf(host: Host, headers: Headers, body: object = NEWS) {
 }
 
 async function follow(url: string, headers?: Headers): Promise<StreamClient> {
-  const stream = await StreamClient.open(url, headers);
-  onTestFinished(() => stream.close());
-  return stream;
+  return autoClose(StreamClient.open(url, headers));
 }
 
 async function cookieOf(host: Host, headers: Headers): Promise<{ cookie: string }> {
@@ -93,8 +92,7 @@ describe("the address", () => {
     for (const ticket of ["ticket=", "ticket", "topic=ann/a&ticket=jgt1_x"])
       expect(await host.outcome(`GET /stream?${ticket}`, as("root"))).toBe("login_failed");
 
-    const connection = await RawConnection.open(Number(new URL(url).port));
-    onTestFinished(() => connection.close());
+    const connection = await autoClose(RawConnection.open(Number(new URL(url).port)));
     for (const target of [get.slice(4), "/stream?topic=ann/news"])
       connection.send(`HEAD ${target} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
     await expect

@@ -3,7 +3,10 @@
  * written as hex with spaces; text in quotes stands for its UTF-8.
  */
 import { connect, type Socket } from "node:net";
+import { packet, text } from "../../../../load/lib/mqtt-packets.js";
 import { PATIENCE_MS } from "../../../support/until.js";
+
+export { packet, text };
 
 /** `"10 05 'ab' 00"` and so on. */
 export function bytes(script: string): Buffer {
@@ -52,6 +55,12 @@ export class RawClient {
 
   send(script: string | Buffer): void {
     this.#socket.write(typeof script === "string" ? bytes(script) : script);
+  }
+
+  /** Publishes at QoS 1 in MQTT 3.1.1, and expects the PUBACK as the next packet. */
+  async publish(topic: string, payload: string | Buffer, id = 1, flags = 0): Promise<void> {
+    this.send(publishPacket(topic, payload, id, flags));
+    await this.expect(Buffer.from([0x40, 2, id >> 8, id & 255]));
   }
 
   /** The next bytes are exactly these. */
@@ -156,25 +165,9 @@ function hex(received: Buffer): string {
   return received.toString("hex").replace(/(..)(?=.)/g, "$1 ");
 }
 
-/** A string with its length in front (MQTT 3.1.1, 1.5.3). */
-export function text(value: string): Buffer {
-  const utf8 = Buffer.from(value);
-  return Buffer.concat([Buffer.from([utf8.length >> 8, utf8.length & 255]), utf8]);
-}
-
 /** With its length in front, as a variable byte integer (MQTT 5.0, 1.5.5). */
 export function measured(body: Buffer): Buffer {
-  const length: number[] = [];
-  for (let rest = body.length; ; rest >>= 7) {
-    length.push(rest < 128 ? rest : (rest & 127) | 128);
-    if (rest < 128) break;
-  }
-  return Buffer.concat([Buffer.from(length), body]);
-}
-
-/** A packet: first byte, remaining length, the rest. */
-export function packet(first: number, ...parts: readonly Buffer[]): Buffer {
-  return Buffer.concat([Buffer.from([first]), measured(Buffer.concat(parts))]);
+  return packet(0, body).subarray(1);
 }
 
 /** CONNECT of 3.1.1 with a clean session. */

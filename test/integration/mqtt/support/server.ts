@@ -1,4 +1,4 @@
-/** The MQTT edge on a free port with a broker that the test has in hand. */
+/** The MQTT server on a free port with a broker that the test has in hand. */
 
 import { systemClock } from "../../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../../src/base/runtime/logger.js";
@@ -62,7 +62,7 @@ export interface TestServer {
   readonly port: number;
   readonly broker: FakeBroker;
   readonly metrics: CountingMetrics;
-  readonly edge: MqttServer;
+  readonly mqttServer: MqttServer;
   close(): Promise<void>;
 }
 
@@ -71,7 +71,7 @@ export async function startMqtt(
 ): Promise<TestServer> {
   const { broker = new FakeBroker() } = overrides;
   const metrics = new CountingMetrics();
-  const edge = createMqttServer({
+  const mqttServer = createMqttServer({
     gate: plainGate(broker, overrides.clock ?? systemClock),
     presences: new Presences({ broker, autoCreate: true, clock: systemClock, logger: silentLogger }),
     metrics,
@@ -91,7 +91,7 @@ export async function startMqtt(
     ...overrides,
     broker,
   });
-  const address = await edge.start();
+  const address = await mqttServer.start();
   const port = Number(address.slice(address.lastIndexOf(":") + 1));
-  return { port, broker, metrics, edge, close: () => edge.stop() };
+  return { port, broker, metrics, mqttServer, close: () => mqttServer.stop() };
 }

@@ -1,0 +1,59 @@
+/** The faults of the proxy that only campaigns use. A campaign would pass just as well if they did not strike. */
+import { once } from "node:events";
+import { connect, createServer } from "node:net";
+import { expect, it, onTestFinished } from "vitest";
+import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
+import type { Address } from "../../../load/lib/server.js";
+import { delay } from "../../../load/lib/support.js";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
+import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { autoClose } from "../../support/cleanup.js";
+import { listening } from "../../support/endpoints.js";
+import { until } from "../../support/until.js";
+
+const echoServer = (port = 0) =>
+  listening(
+    createServer((socket) => socket.pipe(socket)),
+    port,
+  );
+
+function greet({ host, port }: Address, localAddress = host) {
+  const socket = connect({ host, port, localAddress }).on("error", () => undefined);
+  socket.resume().write("hello");
+  return socket;
+}
+
+it("delays by the round trip, and a silenced connection carries neither bytes nor its end again", async () => {
+  const { port, sockets } = await echoServer();
+  const proxy = await autoClose(TcpProxy.start({ host: "127.0.0.1", port }, 40));
+  const startMs = performance.now();
+  const client = greet(proxy.address);
+  await once(client, "data");
+  expect(performance.now() - startMs).toBeGreaterThan(30);
+  expect(proxy.isInUse).toBe(true);
+  proxy.set("silent");
+  proxy.set("open");
+  expect(proxy.isInUse).toBe(false);
+  client.end("lost");
+  await delay(100);
+  expect(sockets).toMatchObject([{ bytesRead: 5, readableEnded: false }]);
+  await once(greet(proxy.address), "data");
+  expect(proxy.bytes).toEqual({ client: 10, server: 10 });
+});
+
+it.runIf(process.platform === "linux")(
+  "a network knows a member by the address that it dials from",
+  async () => {
+    const network = new ProxyNetwork(new LoopbackTerrain("/nowhere"));
+    onTestFinished(() => network.close());
+    await network.place(1);
+    const { peer, advertised } = await network.place(2);
+    await echoServer(peer.port);
+    await network.cut(1, "speaking");
+    const [member, stranger] = [greet(advertised, "127.1.0.1"), greet(advertised)];
+    await until(() => network.heldBytes === 5 && stranger.destroyed);
+    expect([member.bytesRead, stranger.bytesRead]).toEqual([0, 0]);
+    await network.heal();
+    await until(() => member.bytesRead === 5);
+  },
+);

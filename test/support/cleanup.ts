@@ -1,0 +1,16 @@
+/** Things that end with the running test, the newest first. Not for concurrent tests, which need the hooks of their own context. */
+import { onTestFinished } from "vitest";
+import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
+
+/** Waits for a node, a server or a stream, and closes it when the test ends. */
+export async function autoClose<Thing extends { close(): unknown }>(opening: Promise<Thing>): Promise<Thing> {
+  const thing = await opening;
+  onTestFinished(async () => void (await thing.close()));
+  return thing;
+}
+
+export function testDirectory(purpose: string): string {
+  const directory = temporaryDirectory(purpose);
+  onTestFinished(() => removeDirectory(directory));
+  return directory;
+}

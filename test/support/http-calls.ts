@@ -1,0 +1,57 @@
+/** The HTTP requests that many tests make. */
+import { expect } from "vitest";
+import type { Address } from "../../load/lib/server.js";
+import { jsonOf } from "./answers.js";
+
+type Headers = Record<string, string>;
+/** `query` begins with "?". */
+type Message = [topic: string, body: string | Uint8Array, query?: string, headers?: Headers];
+
+export const urlOf = ({ http }: { readonly http: Address }): string => `http://${http.host}:${http.port}`;
+
+export function basicAuth(
+  user: string,
+  password: string,
+  encoding: BufferEncoding = "utf8",
+): { authorization: string } {
+  return { authorization: `Basic ${Buffer.from(`${user}:${password}`, encoding).toString("base64")}` };
+}
+
+/** `line` is a method and a path. A body is declared as JSON, and is encoded unless it is text or bytes. */
+export function sendJson(url: string, line: string, sent?: unknown, headers: object = {}): Promise<Response> {
+  const [method = "", path] = line.split(" ");
+  const body = typeof sent === "string" || Buffer.isBuffer(sent) ? sent : JSON.stringify(sent);
+  const type = sent === undefined ? {} : { "content-type": "application/json" };
+  return fetch(`${url}${path}`, { method, headers: { ...type, ...headers }, body });
+}
+
+/** Sends a publish, and leaves the answer to the caller. */
+export function postMessage(
+  url: string,
+  ...[topic, body, query = "", headers = {}]: Message
+): Promise<Response> {
+  return fetch(`${url}/topics/${encodeURIComponent(topic)}/messages${query}`, {
+    method: "POST",
+    body,
+    headers,
+  });
+}
+
+/** A publish that must be stored. Returns its id. */
+export async function publishMessage(url: string, ...message: Message): Promise<string> {
+  const response = await postMessage(url, ...message);
+  const { id, detail } = await jsonOf(response);
+  expect(response.status, detail).toBe(201);
+  return id;
+}
+
+/** The calls of one server. `url` is a function because a hook starts the server later. */
+export function callsTo(url: () => string) {
+  return {
+    get: (path: string, headers: Headers = {}) => fetch(`${url()}${path}`, { headers }),
+    send: (method: string, path: string, body?: unknown, headers?: Headers) =>
+      sendJson(url(), `${method} ${path}`, body, headers),
+    post: (...message: Message) => postMessage(url(), ...message),
+    publish: (...message: Message) => publishMessage(url(), ...message),
+  };
+}
