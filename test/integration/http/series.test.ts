@@ -279,7 +279,7 @@ it("stops at the first point too many when the range has no beginning", async ()
 
 /** Runs `deed` after the first page has been read. */
 function duringRead({ broker }: Pick<HttpHost, "broker">, deed: () => unknown) {
-  const history = broker.messages.history.bind(broker);
+  const history = broker.messages.history.bind(broker.messages);
   return vi.spyOn(broker.messages, "history").mockImplementationOnce(async (...query) => {
     const page = await history(...query);
     await deed();

@@ -102,7 +102,7 @@ describe("looking for them", () => {
     const clock = new ManualClock();
     const slow = await startMqtt({ clock, broker: server.broker });
     const clients = await Promise.all(["x", "y"].map((id) => RawClient.connected(slow.port, id)));
-    const look = server.broker.messages.retained.bind(server.broker);
+    const look = server.broker.messages.retained.bind(server.broker.messages);
     vi.spyOn(server.broker.messages, "retained").mockImplementation((filters) => {
       clock.spend(50);
       return look(filters);
