@@ -37,7 +37,7 @@ const options = {
   "retention-bytes": {
     kind: {
       ...bytes(1),
-      doubt: (written: string) =>
+      warning: (written: string) =>
         FEW_BYTES.test(written)
           ? `is read as bytes; write ${written.trim()}MiB or the like, or ${written.trim()}B to keep it`
           : undefined,

@@ -6,7 +6,7 @@ import * as z from "zod";
 import { ConfigError } from "../base/errors.js";
 import { isPrintable, isTopicFilter } from "../base/topic-names/topic-name.js";
 import { ADDRESS_CLASSES, isNetwork } from "./networks.js";
-import { doubtOfPath, withHome } from "./paths.js";
+import { warningOfPath, withHome } from "./paths.js";
 import { isHost, splitPeer } from "./peer-address.js";
 import type { Founder } from "./serve-config.js";
 import {
@@ -27,7 +27,7 @@ export interface Kind<Value> {
   readonly schema: z.ZodType<Value>;
   format(value: Value): string;
   /** For a valid value that is probably not what was meant: completes a sentence about it, "is read as ...". */
-  readonly doubt?: (written: string) => string | undefined;
+  readonly warning?: (written: string) => string | undefined;
 }
 
 const must = (expected: string): { error: string } => ({ error: `must be ${expected}` });
@@ -83,23 +83,23 @@ export const TIMER_MS_MAX = 24 * DAY_MS;
 export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): Kind<number> {
   const upTo = mostMs === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatDurationMs(mostMs)}`;
   const expected = `a time with a unit (ms, s, m, h, d, w, y), ${formatDurationMs(leastMs)} ${upTo}`;
-  const { read, doubt } = timeReader({ plain: "ms", mostMs }, 1);
-  return { ...ranged("TIME", expected, [leastMs, mostMs], read, formatDurationMs), doubt };
+  const { read, warning } = timeReader({ plain: "ms", mostMs }, 1);
+  return { ...ranged("TIME", expected, [leastMs, mostMs], read, formatDurationMs), warning };
 }
 
-/** `read` counts in `unitMs`. Only `warningOf` knows where the value was written, so it asks `doubt` separately. */
+/** `read` counts in `unitMs`. Only `warningOf` knows where the value was written, so it asks `warning` separately. */
 function timeReader(
   rule: DurationRule,
   unitMs: number,
-): { read(written: string): number | undefined; doubt(written: string): string | undefined } {
-  const reading = (written: string): { value: number | undefined; doubt: string | undefined } => {
-    let doubt: string | undefined;
+): { read(written: string): number | undefined; warning(written: string): string | undefined } {
+  const reading = (written: string): { value: number | undefined; warning: string | undefined } => {
+    let warning: string | undefined;
     const ms = readDuration(written, rule, (text) => {
-      doubt = text;
+      warning = text;
     });
-    return { value: ms === undefined ? undefined : ms / unitMs, doubt };
+    return { value: ms === undefined ? undefined : ms / unitMs, warning };
   };
-  return { read: (written) => reading(written).value, doubt: (written) => reading(written).doubt };
+  return { read: (written) => reading(written).value, warning: (written) => reading(written).warning };
 }
 
 const ON = /^(true|yes|on|1)$/i;
@@ -160,7 +160,7 @@ export function path(placeholder = "DIR"): Kind<string> {
     .min(1, must(expected))
     .refine((written) => !written.includes("\0"), must(expected))
     .transform(withHome);
-  return { placeholder, expected, schema, format: String, doubt: doubtOfPath };
+  return { placeholder, expected, schema, format: String, warning: warningOfPath };
 }
 
 /** An address or a host name to listen on; `[::1]` is taken as `::1`. */
@@ -281,28 +281,28 @@ export function httpUrl(): Kind<string> {
 export function seconds(most = Number.MAX_SAFE_INTEGER): Kind<number> {
   const upTo = most === Number.MAX_SAFE_INTEGER ? "or more" : `to ${most}s`;
   const expected = `a time in whole seconds with a unit (s, m, h, d, w, y), 1s ${upTo}`;
-  const { read, doubt } = timeReader({ plain: "s", mostMs: most * 1_000 }, 1_000);
-  return { ...ranged("TIME", expected, [1, most], read, (value) => `${value}s`), doubt };
+  const { read, warning } = timeReader({ plain: "s", mostMs: most * 1_000 }, 1_000);
+  return { ...ranged("TIME", expected, [1, most], read, (value) => `${value}s`), warning };
 }
 
 /** A time in seconds, which may be 0 or have a fraction; a plain number counts seconds. The node checks its range. */
 export function time(expected = "a time such as 0, 90s or 1h"): Kind<number> {
-  const { read, doubt } = timeReader({ plain: "s" }, 1_000);
+  const { read, warning } = timeReader({ plain: "s" }, 1_000);
   const schema = z.preprocess((written) => read(String(written)), z.number(must(expected)));
-  return { placeholder: "TIME", expected, schema, format: String, doubt };
+  return { placeholder: "TIME", expected, schema, format: String, warning };
 }
 
 export function times(): Kind<readonly number[]> {
-  const { expected, schema: one, doubt } = time("times separated by commas, such as 1s,30s,5m");
+  const { expected, schema: one, warning } = time("times separated by commas, such as 1s,30s,5m");
   return {
     placeholder: "TIMES",
     expected,
     schema: z.preprocess((written) => String(written).split(","), z.array(one)),
     format: String,
-    doubt: (written) =>
+    warning: (written) =>
       written
         .split(",")
-        .map((part) => doubt?.(part))
+        .map((part) => warning?.(part))
         .find(Boolean),
   };
 }
@@ -326,8 +326,8 @@ export function checkValue<Value>(kind: Kind<Value>, raw: unknown, place: string
 
 /** One line for a valid value that is probably not what was meant. */
 export function warningOf(kind: Kind<unknown>, raw: unknown, place: string): string | undefined {
-  const doubt = kind.doubt?.(String(raw));
-  return doubt && `${place}: ${shown(raw)} ${doubt}`;
+  const warning = kind.warning?.(String(raw));
+  return warning && `${place}: ${shown(raw)} ${warning}`;
 }
 
 /** Where peers dial a node. */

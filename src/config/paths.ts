@@ -23,7 +23,7 @@ export function withHome(path: string): string {
 }
 
 /** A warning for a path that a shell would have read differently. */
-export function doubtOfPath(path: string): string | undefined {
+export function warningOfPath(path: string): string | undefined {
   if (HOME.test(path)) {
     if (!isInUse(path)) return undefined;
     return `is read as ${JSON.stringify(resolve(path))}, because that exists; to use the home directory, stop the node and move it to ${JSON.stringify(join(homedir(), path.slice(1)))}`;

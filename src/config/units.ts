@@ -75,23 +75,23 @@ const MONTH_MS = 30 * DAY_MS;
 
 /**
  * Milliseconds from `1500ms`, `90s`, `1h30m`, `7d`, `1w`, `1y` or `30 days`; `undefined` for anything else, and above the
- * rule's limit. Every duration is read here, and no caller can leave out `onDoubt`. That gets the end of a sentence ("is read
+ * rule's limit. Every duration is read here, and no caller can leave out `onWarning`. That gets the end of a sentence ("is read
  * as ...") for a valid time that other programs read differently, and warns or throws.
  */
-export function readDuration(written: string, rule: DurationRule, onDoubt: Warn): number | undefined {
+export function readDuration(written: string, rule: DurationRule, onWarning: Warn): number | undefined {
   const { plain, mostMs = Number.POSITIVE_INFINITY } = rule;
   const text = written.trim();
   if (plain === undefined && NUMBER.test(text)) return undefined;
   const ms = quantity(text, DURATION_UNITS, plain === "ms" ? 1 : 1_000, Number.POSITIVE_INFINITY);
   if (ms === undefined || ms > mostMs) return undefined;
-  const doubt =
-    plain === "ms" && NUMBER.test(text) ? doubtOfNumber(text, mostMs) : doubtOfMinutes(text, mostMs);
-  if (doubt !== undefined) onDoubt(doubt);
+  const warning =
+    plain === "ms" && NUMBER.test(text) ? warningOfNumber(text, mostMs) : warningOfMinutes(text, mostMs);
+  if (warning !== undefined) onWarning(warning);
   return ms;
 }
 
 /** For mosquitto and MQTT a plain number counts seconds. */
-function doubtOfNumber(text: string, mostMs: number): string | undefined {
+function warningOfNumber(text: string, mostMs: number): string | undefined {
   const number = Number(text);
   if (number === 0 || number * 1_000 > mostMs) return undefined;
   const seconds = number >= 1_000 ? ` (${number / 1_000}s)` : "";
@@ -99,7 +99,7 @@ function doubtOfNumber(text: string, mostMs: number): string | undefined {
 }
 
 /** For systemd and Grafana `6M` is six months. A setting that allows less than a month needs no warning. */
-function doubtOfMinutes(text: string, mostMs: number): string | undefined {
+function warningOfMinutes(text: string, mostMs: number): string | undefined {
   // Behind hours or days it is plainly minutes, as in `1H30M`.
   const months = Number(/^(?:[\d.]+\s*[yY][a-zA-Z]*\s*)?([\d.]+)\s*M(?![A-Za-z])/.exec(text)?.[1]);
   if (!(months > 0 && MONTH_MS <= mostMs)) return undefined;

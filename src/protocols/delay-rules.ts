@@ -4,7 +4,7 @@ import { invalid } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
 import { isPrintable, utf8Bytes } from "../base/topic-names/topic-name.js";
 import { DAY_MS, readDuration, type Warn } from "../config/units.js";
-import { doubtOfCron, nextOccurrence } from "../services/schedules/cron.js";
+import { nextOccurrence, warningOfCron } from "../services/schedules/cron.js";
 import type { DelayCommand, Schedule } from "../state-machine/command.js";
 
 /** Each rule completes a sentence that ends in "is". */
@@ -19,7 +19,7 @@ export type Timing = Pick<DelayCommand, "delayMs" | "atMs" | "schedule">;
 /** `undefined` for a text that breaks `DELAY_RULE`. */
 export function delayMsOf(text: string, label: string, warn: Warn): number | undefined {
   const rule = { plain: "s", mostMs: limits.delayDaysMax * DAY_MS } as const;
-  return readDuration(text, rule, (doubt) => warn(`${label} ${doubt}`));
+  return readDuration(text, rule, (warning) => warn(`${label} ${warning}`));
 }
 
 export function isDelayKey(key: string): boolean {
@@ -49,8 +49,8 @@ export function scheduleOf(
   const zone = option("zone");
   if (cron !== undefined) {
     const rule = { cron: cron.trim().replace(/\s+/g, " "), zone: zone ?? "UTC" };
-    const doubt = doubtOfCron(rule.cron);
-    if (doubt !== undefined) warn(`${label("cron")} ${doubt}`);
+    const warning = warningOfCron(rule.cron);
+    if (warning !== undefined) warn(`${label("cron")} ${warning}`);
     return { ...rule, startMs: startMs ?? 0 };
   }
   if (zone !== undefined)

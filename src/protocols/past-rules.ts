@@ -44,7 +44,7 @@ export function sinceOf(text: string, label: string, warn: Warn, rule = SINCE_RU
   if (text === "0") return { atMs: 0 };
   // Too short even for seconds since 1970, so it is meant as a duration.
   if (/^\d{1,8}$/.test(text)) throw invalid(`${label} needs a unit, such as ${text}s or ${text}m`);
-  const agoMs = readDuration(text, {}, (doubt) => warn(`${label} ${doubt}`));
+  const agoMs = readDuration(text, {}, (warning) => warn(`${label} ${warning}`));
   return agoMs === undefined ? { atMs: timeOf(label, text, rule) } : { agoMs };
 }
 

@@ -5,7 +5,7 @@ import { limits } from "../base/limits/limits.js";
 import { isTopicName, utf8Bytes } from "../base/topic-names/topic-name.js";
 import { readDuration } from "../config/units.js";
 import type { PresenceRequest } from "../services/presences.js";
-import { refuseDoubt } from "./duration-rules.js";
+import { refuseAmbiguous } from "./duration-rules.js";
 
 /** The texts as a client gave them. */
 export type PresenceTexts = Readonly<Record<"presence" | "info" | "grace", string | undefined>>;
@@ -31,7 +31,11 @@ export function presenceOf(
   const graceMs =
     grace === undefined
       ? limits.presenceGraceMs
-      : readDuration(grace, { plain: "s", mostMs: limits.presenceGraceMsMax }, refuseDoubt(named("grace")));
+      : readDuration(
+          grace,
+          { plain: "s", mostMs: limits.presenceGraceMsMax },
+          refuseAmbiguous(named("grace")),
+        );
   if (graceMs === undefined) {
     const most = limits.presenceGraceMsMax / 1_000;
     throw invalid(

@@ -48,7 +48,7 @@ export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): numbe
  * A `?` for the day is the mark of Quartz and AWS, which count weekdays from 1. Spring takes it too and counts as cron does, so the
  * expression keeps its meaning. The result ends a sentence that begins with the option's name.
  */
-export function doubtOfCron(cron: string): string | undefined {
+export function warningOfCron(cron: string): string | undefined {
   const [day, , weekday = ""] = cron.split(" ").slice(-3);
   const numbers = (weekday.match(/(?<![#/\d])\d+/g) ?? []).map(Number);
   const [first] = numbers;

@@ -1,6 +1,6 @@
 /** The times of cron expressions, against a clock on the wall that is read every quarter of an hour. */
 import { expect, it } from "vitest";
-import { doubtOfCron, nextOccurrence } from "../../../src/services/schedules/cron.js";
+import { nextOccurrence, warningOfCron } from "../../../src/services/schedules/cron.js";
 import { sample } from "../../support/effort.js";
 
 const QUARTER_MS = 900_000;
@@ -105,12 +105,12 @@ it.each([
   ["0 0 9 ? * 6#3", /read as SAT.*it is FRI/],
   ["0 0 9 ? * 2-6", /read as TUE/],
 ])("doubts the weekday of %s", (cron, words) => {
-  expect(doubtOfCron(cron)).toMatch(words);
+  expect(warningOfCron(cron)).toMatch(words);
 });
 
 it.each(["0 9 * * 2", "0 0 9 ? * MON#2", "0 0 9 ? * */2", "0 0 9 ? * 0-4", "0 0 9 2 * ?", "@daily"])(
   "has no doubt of %s",
   (cron) => {
-    expect(doubtOfCron(cron)).toBeUndefined();
+    expect(warningOfCron(cron)).toBeUndefined();
   },
 );

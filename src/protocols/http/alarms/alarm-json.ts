@@ -7,7 +7,7 @@ import { jsonValueOf } from "../../../state-machine/alarms/alarm-message.js";
 import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.js";
 import { problemOfAlarm } from "../../../state-machine/alarms/criteria.js";
 import type { AlarmSettings } from "../../../state-machine/command.js";
-import { refuseDoubt } from "../../duration-rules.js";
+import { refuseAmbiguous } from "../../duration-rules.js";
 import { timestamp } from "../message/envelope.js";
 import { count, type Json } from "../routes/route.js";
 
@@ -34,7 +34,9 @@ export const alarmBody = z
 
 /** Throws `invalid_request`. */
 export function durationMsOf(field: string, written: string): number {
-  const ms = /^0+[a-z]*$/.test(written) ? 0 : readDuration(written, {}, refuseDoubt(`${field}: ${written}`));
+  const ms = /^0+[a-z]*$/.test(written)
+    ? 0
+    : readDuration(written, {}, refuseAmbiguous(`${field}: ${written}`));
   if (ms === undefined) throw invalid(`${field}: expected ${DURATION_RULE}`);
   return ms;
 }

@@ -15,7 +15,7 @@ import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type Step } from "../../../s
 import { LocalTime } from "../../../store/series/local-time.js";
 import { KINDS, type Kind } from "../../../store/series/points.js";
 import type { Selection } from "../../../store/series/readings.js";
-import { refuseDoubt } from "../../duration-rules.js";
+import { refuseAmbiguous } from "../../duration-rules.js";
 import { SINCE_RULE } from "../../past-rules.js";
 import { pastQuery } from "../request/past.js";
 import type { ValuesOf } from "../request/query.js";
@@ -84,7 +84,7 @@ export function askedOf(query: ValuesOf<typeof seriesQuery>, warn: Warn): Asked 
   const holdMs =
     hold === undefined
       ? Number.POSITIVE_INFINITY
-      : readDuration(hold, {}, (doubt) => warn(`?hold= ${doubt}`));
+      : readDuration(hold, {}, (warning) => warn(`?hold= ${warning}`));
   if (!holdMs) throw invalid("?hold= is a duration with a unit, such as 10m or 1h");
   return {
     ...{ kind, holdMs, hasSum: sum },
@@ -124,8 +124,8 @@ function stepOf(text: string, hasZone: boolean): Step {
     if (months < 1 || months > MONTHS_MAX) throw invalid(`?step= has 1 to ${MONTHS_MAX} months`);
     return monthsStep(months);
   }
-  const ms = readDuration(text, { plain: "s" }, (doubt) =>
-    refuseDoubt("?step=")(`${doubt}; a month of the calendar is 1mo`),
+  const ms = readDuration(text, { plain: "s" }, (warning) =>
+    refuseAmbiguous("?step=")(`${warning}; a month of the calendar is 1mo`),
   );
   if (ms === undefined) throw invalid(`?step= is ${STEP_RULE}`);
   if (hasZone && ms > monthsStep(MONTHS_MAX).ms)

@@ -4,7 +4,7 @@ import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
 import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import { readDuration } from "../../../config/units.js";
-import { refuseDoubt } from "../../duration-rules.js";
+import { refuseAmbiguous } from "../../duration-rules.js";
 import { checkedEventName, type Marks } from "../message/marks.js";
 import { type Delay, delayOf, delayQuery } from "../request/delay.js";
 import { flag, flagAlias, Query } from "../request/query.js";
@@ -52,7 +52,7 @@ function expiresSecondsOf(query: Query): number {
   const ms = readDuration(
     text,
     { plain: "s", mostMs: EXPIRES_SECONDS_MAX * 1_000 },
-    refuseDoubt("?expires="),
+    refuseAmbiguous("?expires="),
   );
   if (ms && ms % 1_000 === 0 && text === text.trim()) return ms / 1_000;
   throw invalid(

@@ -5,7 +5,7 @@ import { FIELD_RULE, type FieldPath, parseFieldPath } from "../../../base/fields
 import { limits } from "../../../base/limits/limits.js";
 import { filterMatches, isTopicFilter } from "../../../base/topic-names/topic-name.js";
 import { readDuration } from "../../../config/units.js";
-import { refuseDoubt } from "../../duration-rules.js";
+import { refuseAmbiguous } from "../../duration-rules.js";
 import { Query } from "../request/query.js";
 import { assertWritable } from "../request/topic-path.js";
 import { publishQuery } from "./publish-target.js";
@@ -59,7 +59,7 @@ function timeoutMsOf(query: Query): number {
   const timeoutMs = readDuration(
     text,
     { plain: "s", mostMs: limits.requestTimeoutMsMax },
-    refuseDoubt("?timeout="),
+    refuseAmbiguous("?timeout="),
   );
   if (timeoutMs) return timeoutMs;
   throw invalid(

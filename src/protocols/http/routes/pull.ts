@@ -5,7 +5,7 @@ import { limits } from "../../../base/limits/limits.js";
 import { readDuration } from "../../../config/units.js";
 import type { Answer, Delivery } from "../../../services/consumers/consumers.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
-import { refuseDoubt } from "../../duration-rules.js";
+import { refuseAmbiguous } from "../../duration-rules.js";
 import { AnswerText } from "../answer-text.js";
 import { asWorker, consumerParams } from "../consumers/consumer-access.js";
 import { millisecondsOf, seconds } from "../consumers/consumer-settings.js";
@@ -21,7 +21,7 @@ const WORKERS = "this needs the consumer's user, or the right to read all its fi
 const ERRORS = ["not_authorized", "consumer_not_found", "consumer_pushed", ...WRITE_ERRORS] as const;
 
 const waitMsOf = (text: string): number =>
-  readDuration(text, { plain: "s", mostMs: limits.pullWaitMsMax }, refuseDoubt("?wait=")) ?? Number.NaN;
+  readDuration(text, { plain: "s", mostMs: limits.pullWaitMsMax }, refuseAmbiguous("?wait=")) ?? Number.NaN;
 
 const wait = z
   .preprocess(

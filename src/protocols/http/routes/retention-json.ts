@@ -5,7 +5,7 @@ import { invalid } from "../../../base/errors.js";
 import { formatDurationMs, parseBytes, readDuration } from "../../../config/units.js";
 import type { TopicRetention } from "../../../services/retention/control.js";
 import type { RetentionRule } from "../../../state-machine/command.js";
-import { refuseDoubt } from "../../duration-rules.js";
+import { refuseAmbiguous } from "../../duration-rules.js";
 import { type Json, positive } from "./route.js";
 
 const AGE_RULE = 'a duration with a unit, such as "12h", "30d" or "1y", or "forever"';
@@ -32,7 +32,7 @@ export const ruleBody = z
 /** An age that could be meant otherwise is refused, since one that is too short removes messages for good. */
 function ageMsOf(age: string): number {
   if (/^for ?ever$/i.test(age)) return Number.POSITIVE_INFINITY;
-  const ageMs = readDuration(age, {}, refuseDoubt(`age: ${age}`));
+  const ageMs = readDuration(age, {}, refuseAmbiguous(`age: ${age}`));
   if (ageMs === undefined) throw invalid(`age: expected ${AGE_RULE}`);
   return ageMs;
 }
