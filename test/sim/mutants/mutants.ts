@@ -327,7 +327,7 @@ const BROKER: readonly Mutant[] = [
       "return Math.floor(this.#timeMs === 0 ? this.#options.clock.nowMs() : this.#timeMs);",
       "return Math.floor(this.#options.clock.nowMs());",
     ),
-    shows: /the log's time is/,
+    shows: /the date is \S+ ms ahead/,
   },
 ];
 
