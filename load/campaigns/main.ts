@@ -17,25 +17,14 @@ await launch("campaign", {
     "kills, pauses, partitions, clocks and failing disks in a cluster, also with edges; in full as root on Linux",
   ),
   sessions: here("sessions", "kept sessions, QoS 2 and wills while nodes, edges and workers die"),
-  delays: here("delays", "100,000 delayed messages while leaders die and all nodes restart"),
-  alarms: here("alarms", "silences and excesses of 2,000 devices through faults and a restore; needs Linux"),
-  presence: here("presence", "tabs and devices that hold presences while nodes are killed and frozen"),
-  webhooks: here(
-    "webhooks",
-    "pushes to a receiver that is down for a minute, while the pushing node is killed",
-  ),
-  bridge: here("bridge", "a bridge to mosquitto and to another cluster, while its link and its ends fail"),
   "bridge-comparison": here(
     "bridge-comparison",
     "mosquitto's bridge and ours under the same lines and events; needs mosquitto",
   ),
-  jobs: here("jobs", "workers that pull from a consumer while they and the leader are killed"),
   linearizable: here(
     "linearizable",
     "conditional writes and transactions under faults, checked by Porcupine; needs Go and Linux",
   ),
-  transfers: here("transfers", "jobs that move amounts between values, while workers freeze and leaders die"),
-  requests: here("requests", "10,000 requests to a Paho responder while leaders die; needs paho-mqtt"),
   crowd: here("crowd", "thousands of clients that arrive and return at once"),
   memory: here("memory", "nodes whose memory fills"),
   flood: here("flood", "ten million readings at a node with 256 MiB; needs root on Linux"),
@@ -46,7 +35,6 @@ await launch("campaign", {
   ),
   upgrade: here("upgrade", "a rolling upgrade from the last release under load"),
   backup: here("backup", "restore and recovery of a cluster under load"),
-  retention: here("retention", "a topic's own retention beside much other traffic"),
   soak: here("soak", "an hour of all features at once under faults, with flat memory; needs Linux"),
   compose: here(
     "compose",

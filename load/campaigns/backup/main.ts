@@ -12,13 +12,14 @@ import { askOnce, topicPath } from "../../lib/http-client.js";
 import { noise } from "../../lib/noise.js";
 import { Options } from "../../lib/options.js";
 import { builtFile } from "../../lib/paths.js";
-import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
+import { runMain, setDeadline } from "../../lib/support.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
-import { Campaign, inDirectory, waitForMore } from "../harness/campaign.js";
+import { Campaign, runCases, until, waitForMore } from "../harness/campaign.js";
 import type { Stored, StoredTopics } from "../harness/checker.js";
 import { History, keyInPayload } from "../harness/history.js";
 import { checkStores, readStore } from "../harness/inspect.js";
 import { httpPublisher, publishOne } from "../harness/publishers.js";
+import { beginAlarms } from "./alarms.js";
 import { PREFIX, Transactions } from "./transactions.js";
 
 const TOPIC = "orders";
@@ -39,10 +40,6 @@ class SamePlaces extends LoopbackTerrain {
 
 function urlOf({ http }: ClusterNode): string {
   return `http://${http.host}:${http.port}`;
-}
-
-async function until(what: string, condition: () => boolean): Promise<void> {
-  assert(await waitUntil(condition, PATIENCE_MS), `waited in vain for ${what}`);
 }
 
 /**
@@ -74,8 +71,8 @@ class Readers {
   /** Both must have all of the new cluster's history; the stream once and in order, with a gap exactly if it saw more. */
   async check(stored: readonly Stored[]): Promise<string> {
     const history = stored.map(({ id, key }) => `${id} ${key}`);
-    await until("the EventSource", () => this.#events.at(-1) === history.at(-1));
-    await until("the kept session", () => stored.every(({ key }) => this.#keys.has(key)));
+    await until("the EventSource has caught up", () => this.#events.at(-1) === history.at(-1));
+    await until("the kept session has caught up", () => stored.every(({ key }) => this.#keys.has(key)));
     const kept = new Set(history);
     assert.deepEqual(
       this.#events.filter((event) => kept.has(event)),
@@ -119,12 +116,12 @@ function moreMessages({ history }: Scene): Promise<void> {
   return waitForMore(MESSAGES, [["acknowledged", () => history.acknowledgedCount]], PATIENCE_MS);
 }
 
-/** The sessions, and the topics that neither the load nor the transactions change. */
+/** The sessions, and the topics that the load, the transactions and the alarms leave alone. */
 async function inventoryAt({ http }: ClusterNode): Promise<string[]> {
   const list = async (what: string): Promise<Record<string, unknown>[]> =>
     JSON.parse((await askOnce(http, "GET", `/${what}`)).body)[what];
   const topics = (await list("topics")).filter(
-    ({ name }) => name !== TOPIC && !String(name).startsWith(PREFIX),
+    ({ name }) => name !== TOPIC && !String(name).includes(PREFIX),
   );
   return [
     ...topics.map(({ name, messages, bytes }) => `${name} ${messages} ${bytes}`),
@@ -171,6 +168,7 @@ async function restore(scene: Scene, size: number, from: "leader" | "follower"):
   const file = join(scene.directory, "backup");
   const source = await cluster[from]();
   const inventory = await inventoryAt(source);
+  const checkAlarms = await beginAlarms(cluster);
   const term = (await source.status())?.term;
   const [promised, begunMs] = [history.acknowledgedCount, performance.now()];
   console.log(`  ${await jangada("backup", file, "--url", urlOf(source))}`);
@@ -182,13 +180,16 @@ async function restore(scene: Scene, size: number, from: "leader" | "follower"):
   assert.deepEqual({ term: (await source.status())?.term, failures }, { term, failures: 0 });
   console.log(`  from the ${from} in ${meanwhile}; no election, no failed publish`);
   await cluster.close();
+  const downFromMs = Date.now();
   history.forgetAcknowledgedAfter(promised);
   await flipBits(file);
   for (const { place } of cluster.nodes) await rm(place.dataDir, { recursive: true });
   for (let id = 1; id <= size; id++)
     await jangada("restore", file, "--data-dir", (await cluster.terrain.place(id)).dataDir);
+  const downToMs = Date.now();
   scene.cluster = await Cluster.start({ size, terrain: cluster.terrain });
   await check(scene, inventory);
+  await checkAlarms(scene.cluster, downFromMs, downToMs);
 }
 
 async function recover(scene: Scene): Promise<void> {
@@ -262,15 +263,13 @@ async function play(
 runMain(async () => {
   const options = new Options(["only", "megabytes"]);
   setDeadline(1_800_000, "the backup trial");
-  const campaign = new Campaign(console.log);
-  for (const name of options.words("only", ["one", "five", "recover"])) {
-    console.log(name);
-    await inDirectory("backup", async (directory) => {
+  return runCases(
+    "backup",
+    options.words("only", ["one", "five", "recover"] as const),
+    async (name, directory) => {
+      const campaign = new Campaign(console.log);
       await campaign.step(() => play(directory, options.number("megabytes", 200), SCENARIOS[name]));
       return campaign;
-    });
-    if (campaign.violations.length > 0) return 1;
-  }
-  console.log("passed");
-  return 0;
+    },
+  );
 });

@@ -1,5 +1,6 @@
 /** The frame of every campaign: its violations, its loop over rounds, and a directory that is kept as evidence. */
 
+import { isDeepStrictEqual } from "node:util";
 import { keepDirectory, removeDirectory, temporaryDirectory, waitUntil } from "../../lib/support.js";
 
 export type ViolationKind =
@@ -31,6 +32,9 @@ export interface Violation {
 export type Report = (kind: ViolationKind, detail: string) => void;
 export type Log = (line: string) => void;
 
+/** Longer than a fault and the longest back-off after it, also on a busy machine. */
+export const PATIENCE_MS = 120_000;
+const POLL_MS = 100;
 const VIOLATIONS_SHOWN = 20;
 
 export class Campaign {
@@ -86,6 +90,47 @@ export async function inDirectory<Result extends { readonly violations: readonly
     console.log(`  data and logs are kept in ${directory}`);
   }
   return result;
+}
+
+/** Runs each case in a directory of its own, and resolves with the exit code. */
+export async function runCases<Name extends string>(
+  purpose: string,
+  names: readonly Name[],
+  run: (name: Name, directory: string) => Promise<{ readonly violations: readonly Violation[] }>,
+): Promise<number> {
+  let violations = 0;
+  for (const name of names) {
+    console.log(name);
+    violations += (await inDirectory(purpose, (directory) => run(name, directory))).violations.length;
+  }
+  console.log(`violations ${violations}`);
+  return violations === 0 ? 0 : 1;
+}
+
+/** Rejects if the condition does not come true in time. */
+export async function until(
+  what: string,
+  condition: () => boolean | Promise<boolean>,
+  timeoutMs = PATIENCE_MS,
+): Promise<void> {
+  if (!(await waitUntil(condition, timeoutMs, POLL_MS)))
+    throw new Error(`waited ${timeoutMs} ms in vain until ${what}`);
+}
+
+/** Rejects unless `read` gives the expected value in time. A read that fails, as during an election, is repeated. */
+export async function untilEqual(
+  what: string,
+  read: () => unknown,
+  expected: unknown,
+  timeoutMs = PATIENCE_MS,
+): Promise<void> {
+  let found: unknown;
+  const isEqual = async (): Promise<boolean> => {
+    found = await Promise.resolve(read()).catch(messageOf);
+    return isDeepStrictEqual(found, expected);
+  };
+  if (!(await waitUntil(isEqual, timeoutMs, POLL_MS)))
+    throw new Error(`${what}: ${JSON.stringify(found)}, not ${JSON.stringify(expected)}`);
 }
 
 export function messageOf(error: unknown): string {

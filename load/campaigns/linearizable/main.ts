@@ -4,14 +4,15 @@
  * Porcupine finds every history linearizable, and every planted stale read. With `--stale-reads`, a member is also read with
  * `consistency=local` while it is cut off, and Porcupine has to object to those reads.
  */
+
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { Options } from "../../lib/options.js";
 import { delay, runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.js";
 import { renderText } from "../../lib/table.js";
-import { Campaign, inDirectory, messageOf, pick, waitForMore } from "../harness/campaign.js";
+import { Campaign, inDirectory, messageOf, PATIENCE_MS, pick, waitForMore } from "../harness/campaign.js";
 import { Faults, ROLES } from "../soak/faults.js";
 import { type Site, startSite } from "../soak/site.js";
-import { PATIENCE_MS, RETRY_MS } from "../soak/stage.js";
+import { RETRY_MS } from "../soak/stage.js";
 import { Client } from "./client.js";
 import { History, HTTP_WRITES, type Kind, MQTT_WRITES } from "./history.js";
 import { buildChecker } from "./porcupine.js";

@@ -1,14 +1,14 @@
 /** One fault after another. Kinds and victims are dealt like cards, so that a short run meets each of them too. */
+
 import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay } from "../../lib/support.js";
 import type { Cut } from "../../lib/terrain.js";
-import { type Log, pick, type Report, waitForMore } from "../harness/campaign.js";
+import { type Log, PATIENCE_MS, pick, type Report, until, waitForMore } from "../harness/campaign.js";
 import { killWorkers, workersOf } from "../harness/edges.js";
 import { stopCleanly, wipeAndReplace } from "../harness/node-ends.js";
 import { LASTING_NODE, type Site } from "./site.js";
-import { PATIENCE_MS } from "./stage.js";
 
 export const KINDS = [
   "kill",
@@ -25,7 +25,7 @@ export type Kind = (typeof KINDS)[number];
 const SURVIVED: readonly Kind[] = ["pause", "cut", "one-way"];
 export const ROLES = ["leader", "follower", "edge"] as const;
 /** Of pauses and cuts. They end before a command's deadline, after it, and after a node has sent its clients away. */
-const HOLDS_MS = [4_000, 12_000, 18_000] as const;
+const DURATIONS_MS = [4_000, 12_000, 18_000] as const;
 /** A quick restart may go unnoticed. */
 const DOWN_MS_MAX = 8_000;
 const YEAR_MS = 365 * 86_400_000;
@@ -60,13 +60,13 @@ export class Faults {
   readonly #options: FaultOptions;
   readonly #nextKind: () => Kind;
   readonly #nextRole: () => (typeof ROLES)[number];
-  readonly #nextHoldMs: () => number;
+  readonly #nextDurationMs: () => number;
 
   constructor(options: FaultOptions) {
     this.#options = options;
     this.#nextKind = dealer(options.kinds, options.random);
     this.#nextRole = dealer(ROLES, options.random);
-    this.#nextHoldMs = dealer(HOLDS_MS, options.random);
+    this.#nextDurationMs = dealer(DURATIONS_MS, options.random);
   }
 
   get hasTriedAll(): boolean {
@@ -110,7 +110,7 @@ export class Faults {
         return this.#start(victim);
       case "pause":
         victim.pause();
-        await this.#hold();
+        await this.#letLast();
         return victim.resume();
       case "cut":
         return this.#cut(victim, "both");
@@ -123,7 +123,7 @@ export class Faults {
         await victim.kill();
         site.clocks.set(pick([-YEAR_MS, YEAR_MS], random), victim.id);
         await this.#start(victim);
-        await this.#hold();
+        await this.#letLast();
         return site.clocks.set(0);
       case "kill-worker":
         return killWorkers(victim, [pick(await workersOf(victim), random)])();
@@ -151,12 +151,11 @@ export class Faults {
     const replaced = async (): Promise<number> =>
       (await victim.metric('jangada_damaged_files_replaced_total{outcome="repaired"}')) +
       (await victim.metric('jangada_damaged_files_replaced_total{outcome="given_up"}'));
-    for (const untilMs = performance.now() + PATIENCE_MS; (await replaced()) === 0; await delay(200))
-      if (performance.now() > untilMs) throw new Error(`node ${victim.id} does not replace ${lost}`);
+    await until(`node ${victim.id} has replaced ${lost}`, async () => (await replaced()) !== 0);
   }
 
-  #hold(): Promise<void> {
-    return delay(this.#nextHoldMs() + 1_000 * this.#options.random());
+  #letLast(): Promise<void> {
+    return delay(this.#nextDurationMs() + 1_000 * this.#options.random());
   }
 
   async #cut({ id }: ClusterNode, cut: Cut): Promise<void> {
@@ -164,7 +163,7 @@ export class Faults {
     const { heldBytes } = site.terrain;
     await site.terrain.cut(id, cut);
     await waitForMore(1, [["bytes held back", () => site.terrain.heldBytes]], PATIENCE_MS);
-    await this.#hold();
+    await this.#letLast();
     log(`  ${cut}: ${site.terrain.heldBytes - heldBytes} bytes were held back`);
     await site.terrain.heal();
   }

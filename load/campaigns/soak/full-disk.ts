@@ -2,8 +2,10 @@
  * The soak's last trial: delayed messages become due while every disk is full, and the leader is killed meanwhile. They wait, and come once
  * when there is room. It follows the load, whose features take a refused write for a broken promise.
  */
+
 import { rmSync, writeFileSync } from "node:fs";
 import { delay } from "../../lib/support.js";
+import { until } from "../harness/campaign.js";
 import { fullDiskFile } from "./site.js";
 import type { Stage } from "./stage.js";
 import { Timetable } from "./timetable.js";
@@ -17,7 +19,7 @@ export async function waitForRoom(stage: Stage): Promise<void> {
   const { cluster, directory } = stage.site;
   const timetable = new Timetable(stage.report);
   await stage.follow(TOPIC, (payload) => timetable.take(payload));
-  const firstDueMs = performance.now() + DELAY_MS * stage.pace.stretch;
+  const firstDueMs = performance.now() + DELAY_MS * stage.throttle.stretch;
   for (let nth = 0; nth < MESSAGES; nth += 1) {
     const delayMs = Math.ceil(Math.max(0, firstDueMs - performance.now()));
     const entry = timetable.add(`due-${nth}`, delayMs);
@@ -26,7 +28,7 @@ export async function waitForRoom(stage: Stage): Promise<void> {
   }
   writeFileSync(fullDiskFile(directory), "");
   for (const node of cluster.nodes)
-    await stage.until(`the disk of node ${node.id} is full`, async () => {
+    await until(`the disk of node ${node.id} is full`, async () => {
       const { status } = await stage.tryAt(stage.http(node), [
         "POST",
         "/topic/messages?topic=full-disk/now",
@@ -43,6 +45,5 @@ export async function waitForRoom(stage: Stage): Promise<void> {
   if (timetable.count > cameBefore)
     stage.report("early", `${timetable.count - cameBefore} delayed messages were stored on a full disk`);
   rmSync(fullDiskFile(directory));
-  await stage.until("the delayed messages have come", () => timetable.isComplete);
-  timetable.judge();
+  await timetable.check();
 }

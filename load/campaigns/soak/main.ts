@@ -1,28 +1,30 @@
 /**
- * `npm run campaign soak -- [--minutes 60] [--fault-seconds 15] [--only FAULTS] [--old PATH] [--seed N] [--json FILE]`: all features at once
- * (features/) on members, workers and an edge (site.ts), under one fault after another (faults.ts). Each feature checks its own promises, and
- * has to work again after every fault. At the end of a long run, memory, descriptors and disk have to be flat. `--old` tries another build.
- * Exit code 1 for a violation or growth.
+ * `npm run campaign soak -- [--minutes 60] [--features NAMES] [--fault-seconds 15] [--only FAULTS] [--no-closing] [--old PATH] [--seed N]
+ * [--json FILE]`: the features (features/) run at once on members, workers and an edge (site.ts), under one fault after another (faults.ts).
+ * Each checks its own promises, and has to work again after every fault. Then their closing scenarios run, one at a time. In a long run of
+ * all features, memory, descriptors and disk have to be flat. `--old` tries another build. Exit code 1 for a violation or growth.
  */
+
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { Options } from "../../lib/options.js";
 import { delay, runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.js";
 import { formatNumber, renderText } from "../../lib/table.js";
-import { Campaign, inDirectory, messageOf, type Report } from "../harness/campaign.js";
+import { Campaign, inDirectory, messageOf, PATIENCE_MS, type Report } from "../harness/campaign.js";
 import { lastCode } from "../harness/node-ends.js";
 import { Faults, KINDS, type Kind } from "./faults.js";
 import { waitForRoom } from "./full-disk.js";
 import { GROWTH_MINUTES_MIN, Growth, tableOf } from "./growth.js";
-import { Pace } from "./pace.js";
 import { LASTING_NODE, type Site, startSite } from "./site.js";
-import { type Begin, type Feature, PATIENCE_MS, RETRY_MS, Stage } from "./stage.js";
+import { type Begin, type Feature, RETRY_MS, Stage } from "./stage.js";
+import { Throttle } from "./throttle.js";
 
 const FEATURES = new URL("./features/", import.meta.url);
-/** Beyond the minutes: filling at the beginning, waiting for the subscribers at the end. */
-const SETTLING_SECONDS = 900;
-/** The closing trials, with wrong clocks and full disks, take minutes of their own. */
-const CLOSED_MINUTES_MIN = 3;
+const FEATURE_NAMES = readdirSync(FEATURES).flatMap((file) =>
+  file.endsWith(".js") ? basename(file, ".js") : [],
+);
+/** Beyond the minutes: filling at the beginning, and the last checks and the closing scenarios at the end. */
+const SETTLING_SECONDS = 1_500;
 /** A fatal line, or the end of a worker that was not killed. */
 const FAILURE = /"level":60|"reason":"it (exited with code [^0]|was killed by SIG(?!KILL))/;
 /** A member that has lost its disk has to end with one of these. */
@@ -35,13 +37,15 @@ interface Plan {
   readonly kinds: readonly Kind[];
   readonly seed: number;
   readonly isLong: boolean;
+  readonly features: readonly string[];
+  readonly hasClosing: boolean;
 }
 
 class Soak {
   readonly campaign = new Campaign((line) => console.log(`${Math.round(this.#seconds())} s: ${line}`));
   readonly growth = new Growth();
   isFinished = false;
-  readonly #pace = new Pace();
+  readonly #throttle = new Throttle();
   readonly #site: Site;
   readonly #plan: Plan;
   /** Only the faults draw from it, so that a seed repeats them. */
@@ -86,9 +90,21 @@ class Soak {
     if (behind !== null) this.campaign.report("stuck", behind);
     this.isFinished = true;
     this.campaign.log("all features are checked");
-    if (this.#plan.seconds < 60 * CLOSED_MINUTES_MIN) return;
-    this.campaign.log("all members boot with wrong clocks, which takes a minute or two");
-    for (const { feature } of this.#features) await feature.close?.();
+    if (this.#plan.hasClosing) await this.#close();
+  }
+
+  async #close(): Promise<void> {
+    // The clocks come last, because retention postpones its removals after a leap of the time.
+    const ordered = this.#features.toSorted(
+      (a, b) => Number(a.name === "clocks") - Number(b.name === "clocks"),
+    );
+    for (const { name, stage, feature } of ordered) {
+      if (feature.close === undefined) continue;
+      this.campaign.log(`the closing scenario of ${name}`);
+      await stage.untilAllApplied();
+      await feature.close();
+    }
+    if (!this.#plan.features.includes("delays")) return;
     this.campaign.log("all disks become full");
     await waitForRoom(await this.#stageFor("full-disk", this.#random));
     this.campaign.log("delayed messages have waited for room on full disks");
@@ -101,17 +117,16 @@ class Soak {
       random,
       report,
       isLong: this.#plan.isLong,
-      pace: this.#pace,
+      throttle: this.#throttle,
     });
   }
 
   async #beginFeatures(): Promise<void> {
     const { seed, isLong } = this.#plan;
     const random = seededRandom(seed + 1);
-    for (const file of readdirSync(FEATURES).filter((name) => name.endsWith(".js"))) {
-      const name = basename(file, ".js");
+    for (const name of this.#plan.features) {
       const stage = await this.#stageFor(name, random);
-      const { begin } = (await import(new URL(file, FEATURES).href)) as { begin: Begin };
+      const { begin } = (await import(new URL(`${name}.js`, FEATURES).href)) as { begin: Begin };
       this.#features.push({ name, stage, feature: await begin(stage) });
     }
     // A node loads the code of bridges and webhooks when it first leads, which would later look like growth.
@@ -161,24 +176,30 @@ class Soak {
     return Object.fromEntries([
       ...[...this.#counts("work"), ...this.#counts("figures")].sort(),
       ...Array.from(this.#faults.counts, ([kind, count]) => [`faults: ${kind}`, count]),
-      ["pace of the clients, % of the full one", Math.round(100 * this.#pace.share)],
+      ["pace of the clients, % of the full one", Math.round(100 * this.#throttle.share)],
       ["longest wait until every feature had worked again, ms", Math.round(this.#recoveryMsMax)],
     ]);
   }
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["minutes", "fault-seconds", "only", "old", "seed", "json"]);
-  const minutes = given.number("minutes", 60);
+  const given = new Options(
+    ["minutes", "features", "fault-seconds", "only", "old", "seed", "json"],
+    ["no-closing"],
+  );
+  const minutes = given.number("minutes", 60, 0);
   const faultSeconds = given.number("fault-seconds", 15);
   const kinds = given.words("only", KINDS);
   const seed = given.seed();
-  const [seconds, isLong] = [minutes * 60, minutes >= GROWTH_MINUTES_MIN];
+  const features = [...new Set(given.words("features", FEATURE_NAMES))];
+  const [seconds, hasClosing] = [minutes * 60, !given.has("no-closing")];
+  // The load of fewer features would still be filling the stores at the end.
+  const isLong = minutes >= GROWTH_MINUTES_MIN && features.length === FEATURE_NAMES.length;
   setDeadline((seconds + SETTLING_SECONDS) * 1000, "soak");
   console.log(`soak: ${minutes} minutes, --seed ${seed}`);
   const { violations } = await inDirectory("soak", async (directory) => {
     const site = await startSite(directory, given.oldProgram());
-    const soak = new Soak(site, { seconds, faultSeconds, kinds, seed, isLong });
+    const soak = new Soak(site, { seconds, faultSeconds, kinds, seed, isLong, features, hasClosing });
     const { campaign, growth } = soak;
     await campaign.step(() => soak.run());
     soak.checkLogs();
@@ -186,7 +207,7 @@ async function main(): Promise<number> {
     await site.terrain.close();
     const trends = isLong && soak.isFinished ? growth.judge(seconds, campaign.report) : [];
     const { figures } = soak;
-    const tooShort = `Growth is judged in runs of ${GROWTH_MINUTES_MIN} minutes or more.`;
+    const tooShort = `Growth is judged in runs of all features for ${GROWTH_MINUTES_MIN} minutes or more.`;
     console.log(`\n${isLong ? renderText(tableOf(trends, minutes)) : tooShort}\n`);
     for (const [name, value] of Object.entries(figures)) console.log(`${name}: ${formatNumber(value)}`);
     console.log(`violations: ${campaign.violations.length}`);

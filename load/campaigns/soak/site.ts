@@ -17,10 +17,11 @@ const EDGE = MEMBERS + 1;
 /** A slot names a member or the edge, and stays valid when a member is replaced. */
 export const SLOTS: readonly number[] = [0, 1, 2, 3];
 
+export const RETENTION_MIB = 48;
 /** Small, so that everything has been trimmed and used again many times. */
 const FLAGS = [
   ...["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"],
-  ...["--snapshot-log-bytes", "34MiB", "--retention-bytes", "48MiB"],
+  ...["--snapshot-log-bytes", "34MiB", "--retention-bytes", `${RETENTION_MIB}MiB`],
 ];
 
 export interface Site {

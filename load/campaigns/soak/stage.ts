@@ -2,9 +2,10 @@
  * What the soak gives a feature, and what it asks of it. Each file in features/ is one feature and exports `begin`. The feature has a user
  * with the file's name, who may read and write the topics under that name.
  */
+
 import type { Account } from "../../lib/accounts.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
-import { JSON_BODY } from "../../lib/consumer-api.js";
+import { BATCH_BODY, type ConsumerView, JSON_BODY } from "../../lib/consumer-api.js";
 import {
   type Answer,
   type HistoryRecord,
@@ -14,7 +15,7 @@ import {
 } from "../../lib/http-client.js";
 import type { Address } from "../../lib/server.js";
 import { delay, waitUntil } from "../../lib/support.js";
-import { messageOf, pick, type Report } from "../harness/campaign.js";
+import { messageOf, PATIENCE_MS, pick, type Report, until, untilEqual } from "../harness/campaign.js";
 import { ResumingStream } from "../harness/follower.js";
 import { isSuccess } from "../harness/publishers.js";
 import {
@@ -23,8 +24,8 @@ import {
   ClientStore,
   StrictClient,
 } from "../harness/strict-client.js";
-import type { Pace } from "./pace.js";
 import { type Site, SLOTS } from "./site.js";
+import type { Throttle } from "./throttle.js";
 
 /** Sets a feature up before the first fault. Its load is the tasks that it gives to `run` and `repeat`. */
 export type Begin = (stage: Stage) => Promise<Feature>;
@@ -36,7 +37,7 @@ export interface Feature {
   figures?(): Readonly<Record<string, number>>;
   /** The last checks, when the faults have healed and the feature's tasks have ended. */
   check?(): Promise<void>;
-  /** A closing act after all checks, for a fault under which the other features promise nothing. */
+  /** A scenario with faults of its own. It runs alone after all checks, so it can expect exact outcomes. */
   close?(): Promise<void>;
 }
 
@@ -44,16 +45,15 @@ export interface StageOptions {
   readonly site: Site;
   readonly random: () => number;
   readonly report: Report;
-  readonly pace: Pace;
+  readonly throttle: Throttle;
   /** The run is long enough to be judged for growth. */
   readonly isLong: boolean;
 }
 
 export type { Request };
 
-/** Longer than a fault and the longest back-off after it, also on a busy machine. */
-export const PATIENCE_MS = 120_000;
 export const RETRY_MS = 200;
+const COMPARED_MESSAGES = 1_000;
 /** A client that may safely repeat its request goes elsewhere after this time. */
 const GIVE_UP_MS = 3_000;
 /** 0 is no answer, and 408 means that the node was paused while the request arrived. */
@@ -65,7 +65,7 @@ export class Stage implements StageOptions {
   readonly random: () => number;
   readonly report: Report;
   readonly isLong: boolean;
-  readonly pace: Pace;
+  readonly throttle: Throttle;
   /** The load is on. */
   goesOn = false;
   readonly #tasks: (() => Promise<void>)[] = [];
@@ -75,7 +75,7 @@ export class Stage implements StageOptions {
     this.site = options.site;
     this.random = options.random;
     this.report = options.report;
-    this.pace = options.pace;
+    this.throttle = options.throttle;
     this.isLong = options.isLong;
   }
 
@@ -105,7 +105,7 @@ export class Stage implements StageOptions {
   async untilAllApplied(): Promise<void> {
     for (const slot of SLOTS) {
       const read = (): Promise<Answer> => this.tryAt(this.nodeAt(slot).http, ["GET", "/retained?topic=none"]);
-      await this.until("a node is up to date", async () => isSuccess(await read()));
+      await until("a node is up to date", async () => isSuccess(await read()));
     }
   }
 
@@ -132,21 +132,15 @@ export class Stage implements StageOptions {
     );
   }
 
-  /** Waits so long at the full pace, or until the load ends or `isOver` says so. */
-  async rest(fullPaceMs: number, isOver = (): boolean => false): Promise<void> {
-    const ms = fullPaceMs * this.pace.stretch;
+  /** Waits this long (longer while throttled), or until the load ends or `isOver` says so. */
+  async rest(unthrottledMs: number, isOver = (): boolean => false): Promise<void> {
+    const ms = unthrottledMs * this.throttle.stretch;
     if (ms <= RETRY_MS) await delay(ms);
-    else await waitUntil(() => !this.goesOn || isOver(), ms, Math.min(ms, RETRY_MS * this.pace.stretch));
-  }
-
-  /** Rejects if the condition does not come true. */
-  async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-    if (!(await waitUntil(condition, PATIENCE_MS, RETRY_MS / 2)))
-      throw new Error(`waited ${PATIENCE_MS} ms in vain until ${what}`);
+    else await waitUntil(() => !this.goesOn || isOver(), ms, Math.min(ms, RETRY_MS * this.throttle.stretch));
   }
 
   get #giveUpMs(): number {
-    return GIVE_UP_MS * this.pace.stretch;
+    return GIVE_UP_MS * this.throttle.stretch;
   }
 
   nodeAt(slot: number): ClusterNode {
@@ -185,7 +179,7 @@ export class Stage implements StageOptions {
     where = (): Address => this.http(),
     timeoutMs = this.#giveUpMs,
   ): Promise<Answer> {
-    for (const endMs = performance.now() + PATIENCE_MS; ; await delay(RETRY_MS * this.pace.stretch)) {
+    for (const endMs = performance.now() + PATIENCE_MS; ; await delay(RETRY_MS * this.throttle.stretch)) {
       const answer = await this.tryAt(where(), request, timeoutMs);
       if (!isPassing(answer) || performance.now() > endMs) return answer;
     }
@@ -217,6 +211,38 @@ export class Stage implements StageOptions {
     await this.ask(["POST", `${topicPath(topic)}/messages${query}`, payload, headers], where);
   }
 
+  /** Publishes a batch exactly once. */
+  async publishAll(topic: string, payloads: readonly unknown[]): Promise<void> {
+    const headers = { ...BATCH_BODY, "idempotency-key": crypto.randomUUID() };
+    await this.ask(["POST", `${topicPath(topic)}/messages`, payloads.join("\n"), headers]);
+  }
+
+  /** A node's newest messages of a filter, oldest first. The node may lag. */
+  async newest(filter: string, count: number, node?: ClusterNode): Promise<HistoryRecord[]> {
+    const request: Request = ["GET", `/messages?topic=${encodeURIComponent(filter)}&last=${count}`];
+    return (await this.ask<{ messages: HistoryRecord[] }>(request, () => (node ?? this.anyNode()).http))
+      .messages;
+  }
+
+  /** Rejects unless every member comes to show these fields of a consumer. */
+  async expectConsumer(path: string, expected: Partial<ConsumerView> & { refused?: number }): Promise<void> {
+    for (const { id, http } of this.site.cluster.nodes) {
+      const read = async (): Promise<object> => {
+        const view = await this.ask<object>(["GET", path], () => http);
+        return Object.fromEntries(Object.entries(view).filter(([field]) => field in expected));
+      };
+      await untilEqual(`${path} at node ${id}`, read, expected);
+    }
+  }
+
+  /** For a closing scenario. Resolves when another member leads, and the killed one is back. */
+  async killLeader(): Promise<void> {
+    const leader = await this.site.cluster.leader();
+    await leader.kill();
+    await this.site.cluster.leader();
+    await leader.start();
+  }
+
   /** One attempt to connect, by default with a clean session of MQTT 5.0; `null` if it fails. */
   connect(
     node: ClusterNode,
@@ -245,18 +271,23 @@ export class Stage implements StageOptions {
     return granted?.[0] === qos;
   }
 
-  /** Gives every message of a filter once, in the log's order. Retention is short, so the history could not be read at the end. */
+  /**
+   * Gives every message of a filter once, in the log's order. Retention is short, so the whole history could not be read at the end.
+   * Resolves with a check that each member's history ends with the same messages.
+   */
   async follow(
     filter: string,
     onMessage: (payload: string, topic: string, record: HistoryRecord) => void,
     where = (): Address => this.http(),
-  ): Promise<void> {
+  ): Promise<() => Promise<void>> {
+    const ids: string[] = [];
     const stream = new ResumingStream({
       path: `${topicPath(filter)}/stream?format=json&from=earliest`,
       addressAt: where,
       onEvent: ({ event = "message", data }) => {
         if (event !== "message") return this.report("gap", `${filter}: event ${event}: ${data}`);
         const record = JSON.parse(data) as HistoryRecord;
+        ids.push(record.id);
         onMessage(record.payload ?? "", record.topic, record);
       },
       onRefused: (detail) => {
@@ -264,16 +295,32 @@ export class Stage implements StageOptions {
       },
     });
     await this.open(stream);
+    return async () => {
+      for (const node of this.site.cluster.nodes)
+        await until(`node ${node.id} has the messages of ${filter} that the stream had`, async () => {
+          const stored = (await this.newest(filter, COMPARED_MESSAGES, node)).map(({ id }) => id);
+          return String(stored) === String(ids.slice(-Math.max(1, stored.length)));
+        });
+    };
   }
 
   open(stream: ResumingStream): Promise<void> {
-    return this.until("a stream opens", () =>
+    return until("a stream opens", () =>
       stream.open().then(
         () => true,
         () => false,
       ),
     );
   }
+}
+
+/** One feature that consists of several parts. */
+export function allOf(parts: readonly Omit<Feature, "close">[]): Feature {
+  return {
+    work: () => Object.assign({}, ...parts.map((part) => part.work())),
+    figures: () => Object.assign({}, ...parts.map((part) => part.figures?.())),
+    check: async () => void (await Promise.all(parts.map((part) => part.check?.()))),
+  };
 }
 
 /** Adds a count to a feature's work, and returns the function that raises it. */

@@ -1,5 +1,6 @@
 /** Messages that the cluster publishes after a wait: each comes once and not early, or never if it was called off. */
-import type { Report } from "../harness/campaign.js";
+import { waitUntil } from "../../lib/support.js";
+import { PATIENCE_MS, type Report } from "../harness/campaign.js";
 
 /** A new leader's time may be behind by as long as a message takes between two nodes. */
 const SPREAD_MS = 50;
@@ -48,6 +49,12 @@ export class Timetable {
     return [...this.#entries.values()].every(
       ({ payload, fate }) => fate !== "due" || this.#came.has(payload),
     );
+  }
+
+  /** Waits for the messages that are due, and then judges. */
+  async check(): Promise<void> {
+    await waitUntil(() => this.isComplete, PATIENCE_MS, 200);
+    this.judge();
   }
 
   judge(): void {

@@ -7,7 +7,7 @@ import { Cluster } from "../../lib/cluster.js";
 import type { Acknowledged, ConsumerView, Pulled, PulledJob } from "../../lib/consumer-api.js";
 import { freePort, temporaryDirectory, waitUntil } from "../../lib/support.js";
 import { LoopbackTerrain } from "../../lib/terrain.js";
-import { Receiver } from "../webhooks/receiver.js";
+import { Receiver } from "../harness/webhook-receiver.js";
 
 type Report = (detail: string) => void;
 

@@ -1,6 +1,6 @@
-/** The checker of `npm run campaign bridge` finds each fault, and takes the repeats of "at least once" for none. */
+/** The soak's checker of bridges finds each fault, and takes the repeats of "at least once" for none. */
 import { expect, it } from "vitest";
-import { judge, type Taken, violationsOf } from "../../../load/campaigns/bridge/checker.js";
+import { judge, type Taken, violationsOf } from "../../../load/campaigns/soak/bridge-checker.js";
 
 /** "a1" is serial 1 in the topic a, published at the near end; "A1" was published at the far end. */
 function taken(text: string): Taken[] {

@@ -1,6 +1,6 @@
-/** The verdict of `npm run campaign jobs` passes a correct run, and finds each kind of fault. */
+/** The soak's verdict on jobs passes a correct run, and finds each kind of fault. */
 import { expect, it } from "vitest";
-import { type Lease, Ledger, type Note, type Outcome } from "../../../load/campaigns/jobs/ledger.js";
+import { type Lease, Ledger, type Note, type Outcome } from "../../../load/campaigns/soak/jobs-ledger.js";
 
 const FAILING = 57;
 const GOOD = Array.from({ length: 60 }, (_, job): Lease => [job, 2]).filter(([job]) => job !== FAILING);

@@ -1,4 +1,4 @@
-/** The verdict of the transfers campaign finds each way in which a transaction could fail. */
+/** The soak's verdict on transfers finds each way in which a transaction could fail. */
 import { expect, it } from "vitest";
 import {
   audit,
@@ -8,7 +8,7 @@ import {
   OPENING_BALANCE,
   type Outcome,
   transferOf,
-} from "../../../load/campaigns/transfers/audit.js";
+} from "../../../load/campaigns/soak/bank-audit.js";
 
 const entry = (step: Entry["step"], attempt: number): Entry => ({
   step,

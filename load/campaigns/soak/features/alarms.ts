@@ -2,10 +2,14 @@
  * A sensor that falls silent, a freezer that gets warm, and a rule that comes and goes. Each waits for its alarm before it goes on, so the
  * messages are known whatever a fault delays. Each comes once and not early, no other comes, and the raised ones are retained.
  */
+
 import type { HistoryRecord } from "../../../lib/http-client.js";
+import { delay } from "../../../lib/support.js";
+import { until } from "../../harness/campaign.js";
+import { stopCleanly } from "../../harness/node-ends.js";
 import { SLOTS } from "../site.js";
 import { counterIn, type Feature, type Stage } from "../stage.js";
-import { expectWaited } from "../timetable.js";
+import { expectWaited, Timetable } from "../timetable.js";
 
 const FILTER = "$alarms/+/alarms/#";
 const WAIT_MS = 2_000;
@@ -17,6 +21,13 @@ const RULES = {
 } as const;
 const PASSING = { filter: "alarms/passing/+", when: "t > -15" } as const;
 
+/** The rules of the closing scenario wait this long, and its outages last longer. */
+const LONG_WAIT_MS = 10_000;
+const OUTAGE_MS = LONG_WAIT_MS + 1_000;
+/** A leader goes on writing entries until it notices that it is cut off. */
+const STEP_DOWN_MS = 3_000;
+const DEVICES = 1_000;
+
 /** The state and the value of a message, and the time that has to pass before it. */
 type Expected = readonly [change: string, waitMs: number];
 
@@ -26,7 +37,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   /** By the alarm's topic. */
   const due = new Map<string, { readonly sinceMs: number; readonly left: Expected[] }>();
   const raised = new Set<string>();
-  await stage.follow(FILTER, (payload, topic) => {
+  const compareMembers = await stage.follow(FILTER, (payload, topic) => {
     const { state, value } = JSON.parse(payload) as { state: string; value: number | null };
     const { sinceMs = 0, left = [] } = due.get(topic) ?? {};
     const [change = "nothing", waitMs = 0] = left.shift() ?? [];
@@ -41,7 +52,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     return async (cause: () => Promise<unknown>, ...left: Expected[]): Promise<void> => {
       due.set(`$alarms/${rule}/alarms/${rule}/1`, { sinceMs: performance.now(), left });
       await cause();
-      await stage.until(`the alarm of ${rule} changes`, () => left.length === 0);
+      await until(`the alarm of ${rule} changes`, () => left.length === 0);
       count();
     };
   };
@@ -67,7 +78,9 @@ export async function begin(stage: Stage): Promise<Feature> {
   });
   return {
     work: () => work,
+    close: () => outlastOutages(stage),
     async check() {
+      await compareMembers();
       for (const node of SLOTS.map((slot) => stage.nodeAt(slot))) {
         const { messages } = await stage.ask<{ messages: HistoryRecord[] }>(
           ["GET", `/retained?topic=${encodeURIComponent(FILTER)}`],
@@ -82,4 +95,45 @@ export async function begin(stage: Stage): Promise<Feature> {
       }
     },
   };
+}
+
+/**
+ * Devices report an excess and fall silent. Then all links are cut, or all members are stopped. That time counts for no rule, so each alarm
+ * comes once, and later by the length of the outage.
+ */
+async function outlastOutages(stage: Stage): Promise<void> {
+  const { cluster, terrain } = stage.site;
+  const outages = {
+    async cut() {
+      for (const { id } of cluster.nodes) await terrain.cut(id, "both");
+      await delay(STEP_DOWN_MS + OUTAGE_MS);
+      await terrain.heal();
+    },
+    async stop() {
+      await Promise.all(cluster.nodes.map((node) => stopCleanly(node, stage.report)));
+      await delay(OUTAGE_MS);
+      await Promise.all(cluster.nodes.map((node) => node.start()));
+    },
+  };
+  for (const [name, outage] of Object.entries(outages)) {
+    const wait = `${LONG_WAIT_MS}ms`;
+    const rules = { [`${name}-quiet`]: { silent: wait }, [`${name}-warm`]: { when: "> 0", for: wait } };
+    const topics = Array.from({ length: DEVICES }, (_, nth) => `${name}/${nth}`);
+    const timetable = new Timetable(stage.report);
+    const compareMembers = await stage.follow(
+      `$alarms/+/${name}/+`,
+      (_, topic) => timetable.take(topic),
+      () => stage.anyNode().http,
+    );
+    for (const [rule, settings] of Object.entries(rules))
+      await stage.manage("PUT", `/alarms/${rule}`, { ...settings, filter: `${name}/+` });
+    for (const rule of Object.keys(rules))
+      for (const topic of topics)
+        timetable.add(`$alarms/${rule}/${topic}`, LONG_WAIT_MS + OUTAGE_MS).fate = "due";
+    await stage.manage("POST", "/transactions", {
+      publish: topics.map((topic) => ({ topic, payload: "1" })),
+    });
+    await outage();
+    await timetable.check().then(compareMembers);
+  }
 }

@@ -1,47 +1,135 @@
-/** A bridge to another broker, over a link that breaks now and then. Every message crosses in order, in both directions, and none echoes. */
-import { join } from "node:path";
-import { LinkProxy } from "../../../lib/link-proxy.js";
-import { startServer } from "../../../lib/server.js";
-import { waitUntil } from "../../../lib/support.js";
-import { judge, type SideName, type Taken, type Verdict, violationsOf } from "../../bridge/checker.js";
-import { type Feature, PATIENCE_MS, RETRY_MS, type Stage } from "../stage.js";
+/**
+ * Bridges to another Jangada and, if it is installed, to mosquitto. The seed decides which has MQTT 5.0 and which 3.1.1. By turns the link is
+ * closed, the link falls silent, and the far broker restarts. Every message crosses in order, in both directions, and none echoes.
+ */
 
-const PATH = "/consumers/bridge";
-const FILTER = "bridge/#";
+import { join } from "node:path";
+import { connectAsync } from "mqtt";
+import { LinkProxy } from "../../../lib/link-proxy.js";
+import { findProgram } from "../../../lib/paths.js";
+import { type Address, startServer } from "../../../lib/server.js";
+import { delay, freePort, waitUntil } from "../../../lib/support.js";
+import { mosquittoIn } from "../../bridge-comparison/brokers.js";
+import { PATIENCE_MS, until } from "../../harness/campaign.js";
+import { judge, type SideName, type Taken, type Verdict, violationsOf } from "../bridge-checker.js";
+import { allOf, type Feature, RETRY_MS, type Stage } from "../stage.js";
+
+const PREFIX = "site-7/";
 const SIDES = ["near", "far"] as const;
 const OTHER = { near: "far", far: "near" } as const;
+/** With a round trip there are messages and answers on the link when a fault comes. */
 const ROUND_TRIP_MS = 10;
-const OUTAGE = { everyMs: 40_000, lastsMs: 1_000 } as const;
+/** Several messages of one topic are then on the link at once. */
+const RUN = 3;
+const OUTAGE = { everyRuns: 25, lastsMs: 1_000 } as const;
+/** Longer than an echo would take. */
+const QUIET_MS = 2_000;
+
+interface FarBroker {
+  readonly mqtt: Address;
+  /** Exactly once, provided that the broker does not restart meanwhile. */
+  publish(topic: string, payload: string): Promise<unknown>;
+  restart(): Promise<void>;
+  stop(): Promise<unknown>;
+}
+
+/** `take` gets each message as often as the broker has taken it. */
+type Start = (stage: Stage, take: (payload: string, topic: string) => void) => Promise<FarBroker>;
+
+const jangada: Start = async (stage, take) => {
+  const dataDir = join(stage.site.directory, "far-broker");
+  const options = { dataDir, httpPort: await freePort(), mqttPort: await freePort() };
+  let server = await startServer(options);
+  await stage.follow("#", take, () => server.http);
+  return {
+    mqtt: server.mqtt,
+    publish: (topic, payload) => stage.publish(topic, payload, "?qos=1", () => server.http),
+    async restart() {
+      await server.child.stop("SIGKILL");
+      server = await startServer(options);
+    },
+    stop: () => server.child.stop(),
+  };
+};
+
+/** It gets SIGTERM, because it saves its queues only then. */
+const mosquitto: Start = async (stage, take) => {
+  const broker = await mosquittoIn(join(stage.site.directory, "mosquitto"), ["max_queued_messages 0"]);
+  await broker.start(true);
+  const mqtt = { host: "127.0.0.1", port: broker.port };
+  const client = await connectAsync({ ...mqtt, clientId: "witness", clean: false, resubscribe: false });
+  const payloads = new Map<number | undefined, string>();
+  client.on("error", () => undefined);
+  client.on("message", (topic, payload, { messageId }) => {
+    // After a restart the broker repeats deliveries under their packet identifiers. A copy from the bridge gets a new one.
+    if (payloads.get(messageId) !== String(payload)) take(String(payload), topic);
+    payloads.set(messageId, String(payload));
+  });
+  await client.subscribeAsync("#", { qos: 1 });
+  return {
+    mqtt,
+    publish: (topic, payload) => client.publishAsync(topic, payload, { qos: 1 }),
+    restart: () => broker.stop().then(() => broker.start(false)),
+    stop: () => client.endAsync(true).then(broker.stop),
+  };
+};
 
 export async function begin(stage: Stage): Promise<Feature> {
-  const far = await startServer({ dataDir: join(stage.site.directory, "far-broker") });
-  const link = await LinkProxy.start(far.mqtt, ROUND_TRIP_MS);
-  const to = `mqtt://${link.address.host}:${link.address.port}`;
-  await stage.manage("PUT", PATH, { to, filters: [FILTER], in: [FILTER], as: stage.login.name });
-  // The other broker keeps messages for the bridge only from its subscription on.
-  await stage.until("the bridge is connected", async () => {
-    return (await stage.manage<{ link: { connected: boolean } }>("GET", PATH)).link.connected;
-  });
-  const where = { near: () => stage.http(), far: () => far.http };
+  const [one, other] = stage.random() < 0.5 ? ["5.0", "3.1.1"] : ["3.1.1", "5.0"];
+  const parts = [await bridge(stage, "jangada", jangada, one)];
+  if (findProgram("mosquitto") === null) console.log("mosquitto is not installed, so no bridge goes to it");
+  else parts.push(await bridge(stage, "mosquitto", mosquitto, other));
+  return allOf(parts);
+}
+
+async function bridge(stage: Stage, name: string, start: Start, protocol: string): Promise<Feature> {
+  const [path, root] = [`/consumers/${name}`, `bridge/${name}`];
   const taken: Record<SideName, Taken[]> = { near: [], far: [] };
   const acknowledged: Record<SideName, number[]> = { near: [], far: [] };
   const crossed = { near: new Set<number>(), far: new Set<number>() };
-  for (const side of SIDES) {
-    const take = (payload: string, topic: string): void => {
+  const takeAt =
+    (side: SideName, prefix: string) =>
+    (payload: string, topic: string): void => {
       const [origin, serial] = payload.split("-") as [SideName, string];
-      taken[side].push({ topic, origin, serial: Number(serial) });
+      if (!SIDES.includes(origin) || !topic.startsWith(prefix))
+        return void stage.report("phantom", `${topic}: ${payload}`);
+      taken[side].push({ topic: topic.slice(prefix.length), origin, serial: Number(serial) });
       if (origin !== side) crossed[origin].add(Number(serial));
     };
-    await stage.follow(FILTER, take, where[side]);
-    stage.repeat(300, async (serial) => {
-      await stage.publish(`bridge/${serial % 2}`, `${side}-${serial}`, "?qos=1", where[side]);
+  await stage.follow(`${root}/#`, takeAt("near", ""));
+  const far = await start(stage, takeAt("far", PREFIX));
+  const link = await LinkProxy.start(far.mqtt, ROUND_TRIP_MS);
+  await stage.manage("PUT", path, {
+    to: `mqtt://${link.address.host}:${link.address.port}`,
+    prefix: PREFIX,
+    filters: [`${root}/near`, `${root}/both`],
+    in: [`${root}/far`, `${root}/both`],
+    protocol: protocol === "5.0" ? "auto" : protocol,
+    keepAliveSeconds: 3,
+    as: stage.login.name,
+  });
+  // The other broker keeps messages for the bridge only from its subscription on.
+  await until(`the bridge to ${name} is connected with ${protocol}`, async () => {
+    const shown = await stage.manage<{ link: { connected: boolean; protocol: string } }>("GET", path);
+    return shown.link.connected && shown.link.protocol === protocol;
+  });
+  const publishRun = async (side: SideName, run: number): Promise<void> => {
+    for (let serial = run * RUN; serial < (run + 1) * RUN; serial++) {
+      const [topic, payload] = [`${root}/${run % 2 === 0 ? side : "both"}`, `${side}-${serial}`];
+      await (side === "near"
+        ? stage.publish(topic, payload, "?qos=1")
+        : far.publish(PREFIX + topic, payload));
       acknowledged[side].push(serial);
-    });
-  }
-  stage.repeat(OUTAGE.everyMs, async () => {
-    link.set("closed");
-    await stage.rest(OUTAGE.lastsMs);
-    link.set("open");
+    }
+  };
+  stage.repeat(900, (run) => publishRun("near", run));
+  stage.repeat(900, async (run) => {
+    await publishRun("far", run);
+    if (run % OUTAGE.everyRuns !== 0) return;
+    const outage = (["closed", "silent", "restart"] as const)[(run / OUTAGE.everyRuns) % 3] ?? "closed";
+    if (outage === "restart") return far.restart();
+    link.set(outage);
+    setTimeout(() => link.set("open"), OUTAGE.lastsMs);
   });
   const verdicts = (): Verdict[] =>
     SIDES.map((origin) =>
@@ -52,13 +140,17 @@ export async function begin(stage: Stage): Promise<Feature> {
         atDestination: taken[OTHER[origin]],
       }),
     );
+  const title = `${name} with ${protocol}`;
   return {
-    work: () => ({ "messages out": crossed.near.size, "messages in": crossed.far.size }),
-    figures: () => ({ repeats: verdicts().reduce((sum, { repeats }) => sum + repeats, 0) }),
+    work: () => ({ [`${title}, out`]: crossed.near.size, [`${title}, in`]: crossed.far.size }),
+    figures: () => ({ [`${title}, repeats`]: verdicts().reduce((sum, { repeats }) => sum + repeats, 0) }),
     async check() {
+      const done = acknowledged.near.length;
+      await stage.expectConsumer(path, { state: "active", done, lag: 0, dead: 0, lost: 0, refused: 0 });
+      await delay(QUIET_MS);
       await waitUntil(() => verdicts().flatMap(violationsOf).length === 0, PATIENCE_MS, RETRY_MS);
       for (const { kind, detail } of verdicts().flatMap(violationsOf)) stage.report(kind, detail);
-      await far.child.stop();
+      await far.stop();
     },
   };
 }

@@ -1,5 +1,7 @@
 /** Dates are right while one member's clock is wrong. At the end all members boot with wrong clocks, and neither history nor a delay suffers. */
+
 import type { HistoryRecord } from "../../../lib/http-client.js";
+import { until } from "../../harness/campaign.js";
 import type { Feature, Stage } from "../stage.js";
 import { expectWaited } from "../timetable.js";
 
@@ -36,7 +38,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     else work["dates that were right"] += 1;
   });
   const datesFollow = (wrongMs: number): Promise<void> =>
-    stage.until(`the dates are wrong by ${wrongMs} ms`, async () => !(await isDateOff(wrongMs)));
+    until(`the dates are wrong by ${wrongMs} ms`, async () => !(await isDateOff(wrongMs)));
   const boot = async (wrongMs: number): Promise<void> => {
     await Promise.all(cluster.nodes.map((node) => node.kill()));
     clocks.set(wrongMs);
@@ -50,10 +52,10 @@ export async function begin(stage: Stage): Promise<Feature> {
         await boot(wrongMs);
         const [topic, sinceMs] = [`clocks/alarm${wrongMs}`, performance.now()];
         await stage.publish(topic, "due", `?delay=${DELAY_SECONDS}`);
-        await stage.until("retention has had its rounds", () => performance.now() > sinceMs + WRONG_MS);
+        await until("retention has had its rounds", () => performance.now() > sinceMs + WRONG_MS);
         if (wrongMs > 0) await boot(0);
         else clocks.set(0);
-        await stage.until("a delay ends", async () => (await read(topic)).length > 0);
+        await until("a delay ends", async () => (await read(topic)).length > 0);
         expectWaited(stage.report, "a delay ended across a correction", sinceMs, 1_000 * DELAY_SECONDS);
         await datesFollow(0);
         await stage.untilAllApplied();

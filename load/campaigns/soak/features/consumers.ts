@@ -1,4 +1,5 @@
 /** Workers that pull jobs at any node. Each job is done or becomes one dead letter, an acknowledgement is final, and a lease lasts its time. */
+
 import {
   type Acknowledged,
   type ConsumerView,
@@ -6,30 +7,27 @@ import {
   type Pulled,
   type PulledJob,
 } from "../../../lib/consumer-api.js";
-import { waitUntil } from "../../../lib/support.js";
-import { Ledger, type Note, natureOf } from "../../jobs/ledger.js";
-import {
-  type Feature,
-  isPassing,
-  jsonOf,
-  PATIENCE_MS,
-  RETRY_MS,
-  type Request,
-  type Stage,
-} from "../stage.js";
+import { delay, waitUntil } from "../../../lib/support.js";
+import { PATIENCE_MS } from "../../harness/campaign.js";
+import { Ledger, type Note, natureOf } from "../jobs-ledger.js";
+import { type Feature, isPassing, jsonOf, RETRY_MS, type Request, type Stage } from "../stage.js";
 import { expectWaited } from "../timetable.js";
 
 const PATH = "/consumers/jobs";
-const PULL: Request = ["POST", `${PATH}/pull?max=5&wait=1`];
+
 /** All leases of a job together outlast any fault, so a good job never runs out of attempts. */
 const SETTINGS = { ackWaitSeconds: 3, maxAttempts: 10, backoffSeconds: [1] } as const;
 const WORKERS = 3;
+/** The share of first attempts that a worker drops without an answer, as if it were killed. */
+const DROPPED = 0.03;
+/** Together more than the replicated table holds, so a new leader has to refill it. */
+const BACKLOG = { batches: 12, jobs: 1_000 } as const;
 
 export async function begin(stage: Stage): Promise<Feature> {
   await stage.manage("PUT", PATH, { ...SETTINGS, filters: ["consumers/#"], as: stage.login.name });
   await stage.grant(stage.login.name, ["read"], "$dead/jobs");
   const letters: number[] = [];
-  await stage.follow("$dead/jobs", (payload) => letters.push(Number(payload)));
+  const compareMembers = await stage.follow("$dead/jobs", (payload) => letters.push(Number(payload)));
   let published = 0;
   stage.repeat(200, async (job) => {
     await stage.publish(`consumers/${job % 3}`, String(job));
@@ -38,33 +36,53 @@ export async function begin(stage: Stage): Promise<Feature> {
   const ledger = new Ledger();
   const leases = new Map<string, number>();
   for (let worker = 0; worker < WORKERS; worker++) stage.repeat(800, () => work(stage, ledger, leases));
+  const check = async (): Promise<void> => {
+    const view = (node = stage.anyNode(stage.site.edge)): Promise<ConsumerView> =>
+      stage.ask(["GET", PATH], () => node.http);
+    const isDrained = async (): Promise<boolean> => {
+      await work(stage, ledger, leases, BACKLOG.jobs);
+      const { done, dead } = await view();
+      return done + dead >= published && letters.length >= dead;
+    };
+    await waitUntil(isDrained, PATIENCE_MS, RETRY_MS);
+    // A job whose lease had outlived its acknowledgement would come again within this time.
+    await delay(2_000 * SETTINGS.ackWaitSeconds);
+    await work(stage, ledger, leases);
+    for (const node of stage.site.cluster.nodes) {
+      const outcome = { published, letters, maxAttempts: SETTINGS.maxAttempts, counts: await view(node) };
+      for (const { kind, detail } of ledger.judge(outcome)) stage.report(kind, `node ${node.id}: ${detail}`);
+    }
+    await compareMembers();
+  };
   return {
     work: () => ({ "jobs acknowledged": ledger.count("acknowledged") }),
     figures: () => ({ "dead letters": letters.length, "jobs offered again": ledger.offeredAgain }),
-    async check() {
-      const view = (): Promise<ConsumerView> => stage.manage("GET", PATH);
-      const isDrained = async (): Promise<boolean> => {
-        await work(stage, ledger, leases);
-        const { done, dead } = await view();
-        return done + dead >= published && letters.length >= dead;
-      };
-      await waitUntil(isDrained, PATIENCE_MS, RETRY_MS);
-      const outcome = { published, letters, maxAttempts: SETTINGS.maxAttempts, counts: await view() };
-      for (const { kind, detail } of ledger.judge(outcome)) stage.report(kind, detail);
+    check,
+    async close() {
+      for (let batch = 0; batch < BACKLOG.batches; batch++)
+        await stage.publishAll(
+          `consumers/${batch}`,
+          Array.from({ length: BACKLOG.jobs }, () => published++),
+        );
+      await Promise.all([check(), stage.killLeader().then(() => stage.killLeader())]);
     },
   };
 }
 
 /** One pull and its acknowledgement. `leases` has the start of the pull that got each job and attempt. */
-async function work(stage: Stage, ledger: Ledger, leases: Map<string, number>): Promise<void> {
+async function work(stage: Stage, ledger: Ledger, leases: Map<string, number>, max = 5): Promise<void> {
+  const pull: Request = ["POST", `${PATH}/pull?max=${max}&wait=1`];
   const note = (kind: Note["kind"], jobs: readonly PulledJob[], atMs = performance.now()): void =>
     ledger.add({ kind, atMs, leases: jobs.map(({ payload, attempt }) => [Number(payload), attempt]) });
   const sentMs = performance.now();
-  const answer = await stage.tryAt(stage.http(), PULL);
+  const answer = await stage.tryAt(stage.http(), pull);
   if (isPassing(answer)) return;
-  const { messages } = jsonOf<Pulled>(PULL, answer);
+  const { messages } = jsonOf<Pulled>(pull, answer);
   note("pulled", messages, sentMs);
-  const good = messages.filter(({ payload }) => natureOf(Number(payload)) === "good");
+  const good = messages.filter(
+    ({ payload, attempt }) =>
+      natureOf(Number(payload)) === "good" && (attempt > 1 || stage.random() > DROPPED),
+  );
   const failing = messages.filter(({ payload }) => natureOf(Number(payload)) === "failing");
   for (const job of messages) {
     const formerMs = leases.get(`${job.payload}/${job.attempt - 1}`);

@@ -1,16 +1,21 @@
 /** Delayed messages over HTTP, and over MQTT at QoS 2. Each comes once and not early, and a cancelled one never comes. */
-import { waitUntil } from "../../../lib/support.js";
+
+import { repeatable } from "../../../lib/retained-api.js";
+import { delay, inParallel } from "../../../lib/support.js";
+import { untilEqual } from "../../harness/campaign.js";
 import { Seat } from "../../harness/seat.js";
-import { type Feature, jsonOf, PATIENCE_MS, RETRY_MS, type Request, type Stage } from "../stage.js";
+import { type Feature, jsonOf, type Request, type Stage } from "../stage.js";
 import { Timetable } from "../timetable.js";
 
 const TOPIC = "delays/due";
 const DELAY_MS = { min: 500, max: 12_000 } as const;
+const BURST = { topic: "delays/burst", messages: 2_000, senders: 32 } as const;
+const DOWN_MS = 3_000;
 
 export async function begin(stage: Stage): Promise<Feature> {
   const { login, report, random } = stage;
   const timetable = new Timetable(stage.report);
-  await stage.follow(TOPIC, (payload) => timetable.take(payload));
+  const compareMembers = await stage.follow(TOPIC, (payload) => timetable.take(payload));
   const nextDelayMs = (): number => Math.round(DELAY_MS.min + random() ** 2 * (DELAY_MS.max - DELAY_MS.min));
   const work = { "sent over HTTP": 0, "sent over MQTT": 0, cancelled: 0 };
   stage.repeat(300, async (number) => {
@@ -47,9 +52,41 @@ export async function begin(stage: Stage): Promise<Feature> {
   });
   return {
     work: () => ({ ...work, published: timetable.count }),
-    async check() {
-      await waitUntil(() => timetable.isComplete, PATIENCE_MS, RETRY_MS);
-      timetable.judge();
-    },
+    check: () => timetable.check().then(compareMembers),
+    close: () => killAllWhileWaiting(stage),
   };
+}
+
+/** Thousands of messages wait while the leader is killed, and then all members are. */
+async function killAllWhileWaiting(stage: Stage): Promise<void> {
+  const { nodes } = stage.site.cluster;
+  const timetable = new Timetable(stage.report);
+  const [dueMs, stampedMs] = [new Map<string, number>(), new Map<string, number>()];
+  const compareMembers = await stage.follow(BURST.topic, (payload, _, { timestamp }) => {
+    timetable.take(payload);
+    stampedMs.set(payload, Number(timestamp));
+  });
+  const send = (name: string, count: number, delayMsMax: number): Promise<void> =>
+    inParallel(count, BURST.senders, async (number) => {
+      const delayMs = Math.ceil(delayMsMax * stage.random());
+      const entry = timetable.add(`${name}-${number}`, delayMs);
+      const path = `/topic/messages?topic=${BURST.topic}&delay=${delayMs}ms`;
+      const { due } = await stage.ask<{ due: number }>(repeatable(["POST", path, entry.payload]));
+      dueMs.set(entry.payload, due);
+      entry.fate = "due";
+    });
+  await send("first", BURST.messages, DELAY_MS.max);
+  await Promise.all([stage.killLeader(), send("second", BURST.messages, DELAY_MS.max)]);
+  await send("third", BURST.senders, DELAY_MS.max);
+  await Promise.all(nodes.map((node) => node.kill()));
+  if (timetable.isComplete) throw new Error("no message waited when all members were killed");
+  await delay(DOWN_MS);
+  await Promise.all(nodes.map((node) => node.start()));
+  // The log's time now has to catch up with the downtime, which must not shorten new delays.
+  await send("last", BURST.messages, DOWN_MS);
+  await timetable.check().then(compareMembers);
+  for (const [payload, ms] of stampedMs)
+    if (ms < Number(dueMs.get(payload))) stage.report("early", `${payload} is stamped before its due time`);
+  for (const node of nodes)
+    await untilEqual(`delayed messages at node ${node.id}`, () => node.metric("jangada_delayed_messages"), 0);
 }

@@ -2,10 +2,12 @@
  * Writers of retained values, some at every node, that give up on a silent node and go on at another. A write that was given up never
  * overtakes a later one, and the last value is the retained one.
  */
+
 import type { ClusterNode } from "../../../lib/cluster-node.js";
 import { type HistoryRecord, topicPath } from "../../../lib/http-client.js";
 import type { Address } from "../../../lib/server.js";
 import { waitUntil } from "../../../lib/support.js";
+import { until } from "../../harness/campaign.js";
 import { isSuccess } from "../../harness/publishers.js";
 import { ClientStore, type Outbound } from "../../harness/strict-client.js";
 import { Register } from "../register.js";
@@ -65,9 +67,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     figures: () => ({ "given up over MQTT": givenUp.mqtt, "given up over HTTP": givenUp.http }),
     async check() {
       for (const slot of SLOTS) await readRetained(stage, all, () => stage.http(stage.nodeAt(slot)));
-      await stage.until("the last values have come", () =>
-        all.every((one) => one.stored >= one.acknowledged),
-      );
+      await until("the last values have come", () => all.every((one) => one.stored >= one.acknowledged));
       for (const register of all) register.judge();
     },
   };
@@ -103,11 +103,14 @@ function writeOverMqtt({ stage, slot, givenUp, addRegister, onAcknowledged }: Wr
     if (!kept) store = new ClientStore();
     const client = await stage.connect(node, options, { onDone }, store);
     if (client === null) return;
-    const endMs = node === home ? Number.POSITIVE_INFINITY : performance.now() + AWAY_MS * stage.pace.stretch;
+    const endMs =
+      node === home ? Number.POSITIVE_INFINITY : performance.now() + AWAY_MS * stage.throttle.stretch;
     while (client.isOpen && stage.goesOn && performance.now() < endMs) {
       if (store.outboundCount === 0) client.publish(register.topic, String(register.next()), 1, true);
       await stage.rest(PAUSE_MS);
-      if (!(await waitUntil(() => store.outboundCount === 0, ACK_TIMEOUT_MS * stage.pace.stretch, RETRY_MS)))
+      if (
+        !(await waitUntil(() => store.outboundCount === 0, ACK_TIMEOUT_MS * stage.throttle.stretch, RETRY_MS))
+      )
         break;
     }
     givenUp.mqtt += store.outboundCount;

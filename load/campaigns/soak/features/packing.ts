@@ -1,5 +1,7 @@
 /** An archive that is written once, packed by every member, and then read again and again: by topic, by filter and by time. */
+
 import { type HistoryRecord, metricOf } from "../../../lib/http-client.js";
+import { until } from "../../harness/campaign.js";
 import type { Feature, Stage } from "../stage.js";
 
 const DEVICES = 20;
@@ -35,7 +37,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     work: () => work,
     async check() {
       for (const { id, http } of stage.site.cluster.nodes)
-        await stage.until(
+        await until(
           `node ${id} has packed messages`,
           async () => (await metricOf(http, "jangada_store_packed_bytes").catch(() => 0)) > 0,
         );

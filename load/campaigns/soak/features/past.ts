@@ -41,7 +41,7 @@ export async function begin(stage: Stage): Promise<Feature> {
         store,
       );
       void client?.subscribe([TOPIC], 2, { "jangada-last": String(LAST) });
-      await waitUntil(() => client?.isOpen !== true, STAY_MS_MAX * stage.pace.stretch, RETRY_MS);
+      await waitUntil(() => client?.isOpen !== true, STAY_MS_MAX * stage.throttle.stretch, RETRY_MS);
       client?.breakOff();
       await stage.rest(RETRY_MS);
     }

@@ -2,24 +2,32 @@
  * Tabs and devices that hold presences at every node. A presence is there while its connection is, also after the node was declared down.
  * It begins and ends in turns, and ends after its grace and not before.
  */
+
 import type { ClusterNode } from "../../../lib/cluster-node.js";
-import { openSse } from "../../../lib/sse-stream.js";
+import { eventsOf, openTab, payloadsOf } from "../../../lib/presence.js";
+import { openSse, type SseStream } from "../../../lib/sse-stream.js";
+import { delay } from "../../../lib/support.js";
+import { pick, until, untilEqual } from "../../harness/campaign.js";
 import { SLOTS } from "../site.js";
 import { type Feature, RETRY_MS, type Stage } from "../stage.js";
 import { expectWaited } from "../timetable.js";
 
 const GRACE_SECONDS = 2;
+/** A lost member is back within this time after it was declared down. */
+const LONG_GRACE_SECONDS = 12;
+/** After a grace, this much longer is watched for an end that must not come. */
+const WATCH_MS = 1_500;
 const STAY_MS_MAX = 4_000;
 
-interface Holder {
+interface Connection {
   isOpen(): boolean;
   close(): void;
 }
 
 /** `null` if the connection fails. Its info is the time before it began, which is the earliest start of its grace. */
-type Hold = (stage: Stage, node: ClusterNode, topic: string) => Promise<Holder | null>;
+type Connect = (stage: Stage, node: ClusterNode, topic: string) => Promise<Connection | null>;
 
-const tab: Hold = async (stage, node, topic) => {
+const tab: Connect = async (stage, node, topic) => {
   let isOpen = true;
   const onClose = (): void => {
     isOpen = false;
@@ -31,7 +39,7 @@ const tab: Hold = async (stage, node, topic) => {
   return stream && { isOpen: () => isOpen, close: stream.close };
 };
 
-const device: Hold = async (stage, node, topic) => {
+const device: Connect = async (stage, node, topic) => {
   const userProperties = {
     "jangada-presence": topic,
     "jangada-grace": String(GRACE_SECONDS),
@@ -45,7 +53,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   /** The info of each presence, by topic. */
   const online = new Map<string, number>();
   const work = { begun: 0, ended: 0, "looks that found all lasting tabs online": 0 };
-  await stage.follow("presence/#", (payload, topic) => {
+  const compareMembers = await stage.follow("presence/#", (payload, topic) => {
     const sinceMs = online.get(topic);
     if (payload === "") {
       if (sinceMs === undefined) stage.report("doubled", `${topic} ended twice`);
@@ -58,14 +66,14 @@ export async function begin(stage: Stage): Promise<Feature> {
       work.begun += 1;
     }
   });
-  const visit = (hold: Hold, slot: number, topic: string, stayMs: () => number): void =>
+  const visit = (connect: Connect, slot: number, topic: string, stayMs: () => number): void =>
     stage.repeat(RETRY_MS, async () => {
-      const holder = await hold(stage, stage.nodeAt(slot), topic);
-      if (holder === null) return;
-      await stage.until(`${topic} begins`, () => online.has(topic) || !holder.isOpen());
-      await stage.rest(stayMs(), () => !holder.isOpen());
-      holder.close();
-      await stage.until(`${topic} ends`, () => !online.has(topic));
+      const connection = await connect(stage, stage.nodeAt(slot), topic);
+      if (connection === null) return;
+      await until(`${topic} begins`, () => online.has(topic) || !connection.isOpen());
+      await stage.rest(stayMs(), () => !connection.isOpen());
+      connection.close();
+      await until(`${topic} ends`, () => !online.has(topic));
     });
   const shortStayMs = (): number => STAY_MS_MAX * stage.random() ** 2;
   for (const slot of SLOTS) {
@@ -77,5 +85,67 @@ export async function begin(stage: Stage): Promise<Feature> {
     if (SLOTS.every((slot) => online.has(`presence/lasting-${slot}`)))
       work["looks that found all lasting tabs online"] += 1;
   });
-  return { work: () => work, check: () => stage.until("all presences have ended", () => online.size === 0) };
+  return {
+    work: () => work,
+    check: () => until("all presences have ended", () => online.size === 0).then(compareMembers),
+    async close() {
+      await stage.grant(stage.login.name, ["write"], "online/#");
+      await stage.manage("PUT", "/presence/clients", { enabled: true });
+      await loseMember(stage, "leader", "kill");
+      await loseMember(stage, "follower", "kill");
+      await loseMember(stage, "follower", "pause");
+      await stage.manage("PUT", "/presence/clients", { enabled: false });
+    },
+  };
+}
+
+/**
+ * A presence whose connections were all at the lost member ends once, after its grace. One has no event if it has a connection elsewhere,
+ * or gets one within its grace, or if its member wakes up within it.
+ */
+async function loseMember(stage: Stage, role: "leader" | "follower", fault: "kill" | "pause"): Promise<void> {
+  const { cluster } = stage.site;
+  const victim = await cluster[role]();
+  const other = pick(
+    cluster.nodes.filter((node) => node !== victim),
+    stage.random,
+  );
+  const clientId = `${fault}-${role}`;
+  const topicOf = (name: string): string => `online/${clientId}/${name}`;
+  const open = (node: ClusterNode, name: string, graceSeconds = GRACE_SECONDS): Promise<SseStream> =>
+    openTab(node.http, topicOf(name), graceSeconds);
+  const expectEvents = (name: string, events: string, { http } = other): Promise<void> =>
+    untilEqual(topicOf(name), () => eventsOf(http, topicOf(name)), events);
+  const expectEnd = async (name: string, sinceMs: number): Promise<void> => {
+    await expectEvents(name, "arrives, ends");
+    expectWaited(stage.report, `${topicOf(name)} ended`, sinceMs, 1_000 * GRACE_SECONDS);
+  };
+  await stage.untilAllApplied();
+  const tabs = [await open(victim, "back", LONG_GRACE_SECONDS)];
+  for (const name of ["gone", "gone", "shared"]) tabs.push(await open(victim, name));
+  const lastTab = await open(other, "shared");
+  const userProperties = { "jangada-presence": topicOf("device"), "jangada-grace": String(GRACE_SECONDS) };
+  await stage.connect(victim, { clientId, userProperties });
+  (await open(other, "device")).close();
+  await delay(1_000 * GRACE_SECONDS + WATCH_MS);
+  for (const name of ["back", "gone", "shared", "device"]) await expectEvents(name, "arrives");
+
+  const lostMs = performance.now();
+  await victim[fault]();
+  await Promise.all([expectEnd("gone", lostMs), expectEnd("device", lostMs)]);
+  const longGrace = delay(1_000 * (LONG_GRACE_SECONDS - GRACE_SECONDS) + WATCH_MS);
+  if (fault === "kill") tabs.push(await open(other, "back", LONG_GRACE_SECONDS));
+  await (fault === "kill" ? victim.start() : victim.resume());
+  await expectEvents("shared", "arrives");
+  lastTab.close();
+  await Promise.all([expectEnd("shared", performance.now()), longGrace]);
+  for (const node of cluster.nodes) {
+    await expectEvents("back", "arrives", node);
+    // The streams of a paused member are still open when it wakes up.
+    await expectEvents("gone", fault === "kill" ? "arrives, ends" : "arrives, ends, arrives", node);
+  }
+  const reasons = async (): Promise<unknown[]> =>
+    (await payloadsOf(other.http, `$clients/${clientId}`)).map((payload) => JSON.parse(payload).reason);
+  await untilEqual(`the reasons in $clients/${clientId}`, reasons, [null, "node_down"]);
+  for (const stream of tabs) stream.close();
 }

@@ -2,9 +2,16 @@
  * Requests at every node, to a responder that moves between nodes and has no grant for `$reply/`. Each reply is the caller's own, and a
  * request that is repeated under its key is published once.
  */
+
+import { deepStrictEqual } from "node:assert";
 import { connect } from "mqtt";
+import type { IPublishPacket } from "mqtt-packet";
+import type { Answer } from "../../../lib/http-client.js";
+import { repeatable } from "../../../lib/retained-api.js";
+import { delay } from "../../../lib/support.js";
+import { PATIENCE_MS, until } from "../../harness/campaign.js";
 import { SLOTS } from "../site.js";
-import { counterIn, type Feature, type Request, type Stage } from "../stage.js";
+import { counterIn, type Feature, RETRY_MS, type Request, type Stage } from "../stage.js";
 
 const TOPIC = "requests/asked";
 /** Its requests are answered on a topic of the responder's own. */
@@ -61,5 +68,46 @@ export async function begin(stage: Stage): Promise<Feature> {
       else stage.report("wrong_answer", `the request ${id} got ${answer.status} ${answer.body}`);
     });
   }
-  return { work: () => ({ ...work }), figures: () => ({ unanswered }) };
+  return { work: () => ({ ...work }), figures: () => ({ unanswered }), close: () => outlastLeader(stage) };
+}
+
+/**
+ * A responder with a kept session is away while the leader is killed. When it is back, it gets no request whose time is over, and each
+ * caller that still waits gets its own reply.
+ */
+async function outlastLeader(stage: Stage): Promise<void> {
+  const topic = "requests/kept";
+  const session = { clientId: "kept-responder", kept: true, clean: false };
+  await until("the responder has subscribed", async () => {
+    const client = await stage.connect(stage.anyNode(), session);
+    return stage.subscribe(client, topic, 1).finally(() => client?.disconnect());
+  });
+  const callAtAll = (kind: string, timeout: string): Promise<Answer[]> =>
+    Promise.all(
+      SLOTS.map((slot) => {
+        const request = repeatable([
+          "POST",
+          `/topic/requests?topic=${topic}&timeout=${timeout}`,
+          `${kind} ${slot}`,
+        ]);
+        return stage.insist(request, () => stage.http(stage.nodeAt(slot)), PATIENCE_MS);
+      }),
+    );
+  const patient = callAtAll("patient", "60s");
+  const [hasty] = await Promise.all([
+    callAtAll("hasty", "500ms"),
+    delay(RETRY_MS).then(() => stage.killLeader()),
+  ]);
+  for (const { status, body } of hasty)
+    if (status !== 424) stage.report("wrong_answer", `a request without a responder got ${status} ${body}`);
+  const onMessage = (payload: string, { properties }: IPublishPacket): void => {
+    if (payload.startsWith("hasty")) stage.report("late", `the request "${payload}" came after its time`);
+    void responder.then((client) => client?.publish(properties?.responseTopic ?? "", payload, 1));
+  };
+  const responder = stage.connect(await stage.site.cluster.leader(), session, { onMessage });
+  deepStrictEqual(
+    await patient,
+    SLOTS.map((slot) => ({ status: 200, body: `patient ${slot}` })),
+  );
+  (await responder)?.disconnect();
 }

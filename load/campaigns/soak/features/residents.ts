@@ -2,20 +2,13 @@
  * Clients that know only one node, and never hang up by themselves: a publisher, a stream, an MQTT subscriber and a pull at each member and
  * at the edge. After a fault each of them has to be served again, or be sent away so that it connects anew.
  */
+
 import { JSON_BODY, type Pulled } from "../../../lib/consumer-api.js";
 import type { Address } from "../../../lib/server.js";
+import { PATIENCE_MS } from "../../harness/campaign.js";
 import { Numbering } from "../../harness/deliveries.js";
 import { SLOTS } from "../site.js";
-import {
-  counterIn,
-  type Feature,
-  isPassing,
-  jsonOf,
-  PATIENCE_MS,
-  RETRY_MS,
-  type Request,
-  type Stage,
-} from "../stage.js";
+import { counterIn, type Feature, isPassing, jsonOf, RETRY_MS, type Request, type Stage } from "../stage.js";
 
 /** A pull that has become deaf must not be rescued by the end of its wait. */
 const WAIT_MS = 2 * PATIENCE_MS;
@@ -40,7 +33,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   return { work: () => work };
 }
 
-function stream(stage: Stage, topic: string, home: () => Address, count: () => void): Promise<void> {
+function stream(stage: Stage, topic: string, home: () => Address, count: () => void): Promise<unknown> {
   const numbering = new Numbering(topic, stage.report);
   const take = (payload: string): void => {
     numbering.take(Number(payload));

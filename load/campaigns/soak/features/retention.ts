@@ -2,9 +2,15 @@
  * Retention rules beside the other features' traffic, which overruns the node's limit. An audit fills its budget again and again and
  * loses nothing, positions keep their last few, and telemetry stays within its budget.
  */
+
 import { randomBytes } from "node:crypto";
+import { join } from "node:path";
 import type { ClusterNode } from "../../../lib/cluster-node.js";
+import { bytesUnder } from "../../../lib/disk-use.js";
 import type { HistoryRecord } from "../../../lib/http-client.js";
+import { noise } from "../../../lib/noise.js";
+import { until } from "../../harness/campaign.js";
+import { RETENTION_MIB } from "../site.js";
 import { type Feature, jsonOf, type Request, type Stage } from "../stage.js";
 
 const LAST = 10;
@@ -20,6 +26,11 @@ const FIRST = "retention/audit/first";
 const POSITION = "retention/1/position";
 const TELEMETRY = "retention/1/telemetry";
 
+const MIB = 1024 * 1024;
+/** The budgets of all features, which come on top of the node's limit. */
+const BUDGETS_MIB = 4;
+/** The active segment is not sealed to free less than 4 MiB. */
+const LEFT_MIB_MAX = 5;
 const RULES = {
   "retention/audit/#": { age: "forever", bytes: BUDGET_BYTES, whenFull: "refuse" },
   "retention/+/position": { last: LAST },
@@ -47,7 +58,7 @@ async function expectKept(
   const request: Request = ["GET", `/topic/messages?topic=${topic}&last=200`];
   let kept: number[] = [];
   // A history does not wait for its node to catch up.
-  await stage.until(`${topic} has its newest message`, async () => {
+  await until(`${topic} has its newest message`, async () => {
     const { messages } = await stage.ask<{ messages: HistoryRecord[] }>(request, () => stage.http(node));
     kept = messages.map(({ payload = "" }) => Number.parseInt(payload, 10));
     return kept.length === 0 || kept.includes(count - 1);
@@ -97,15 +108,44 @@ export async function begin(stage: Stage): Promise<Feature> {
   return {
     work: () => work,
     figures: () => ({ "full budgets": volume }),
+    close: () => floodBesideOwnRetention(stage),
     async check() {
       for (const node of stage.site.cluster.nodes) {
         await expectKept(stage, FIRST, 1, 1, node);
         for (const [topic, least, most] of fleet)
-          await stage.until(
+          await until(
             `node ${node.id} has trimmed ${topic}`,
             async () => (await expectKept(stage, topic, work.readings, least, node)) <= most,
           );
       }
     },
   };
+}
+
+/** A topic with its own retention shares its files with a flood of twice the node's limit. It loses nothing, and the flood's space comes back. */
+async function floodBesideOwnRetention(stage: Stage): Promise<void> {
+  const { nodes } = stage.site.cluster;
+  const [own, flood, count] = ["retention/own", "retention/flood", 2 * RETENTION_MIB];
+  const mibIn = (...folders: string[]): number =>
+    Math.max(
+      ...nodes.map(({ place }) => {
+        const seen = new Set<number>();
+        return (
+          folders.reduce((sum, name) => sum + bytesUnder(join(place.dataDir, "groups/0", name), seen), 0) /
+          MIB
+        );
+      }),
+    );
+  const mibBefore = mibIn("messages", "snapshots");
+  await stage.manage("POST", "/topics", { name: own, retention: { ageMs: 30 * 86_400_000 } });
+  for (let number = 0; number < count; number++) {
+    await stage.publish(own, String(number));
+    await stage.ask(["POST", `/topic/messages?topic=${flood}`, noise(MIB)]);
+    if (number === Math.floor(0.8 * count)) await stage.killLeader();
+  }
+  await until("the members are within their limit", () => mibIn("messages") <= RETENTION_MIB + BUDGETS_MIB);
+  await stage.remove(`/topics/${encodeURIComponent(flood)}`);
+  await until("the flood's space is free", () => mibIn("messages", "snapshots") <= mibBefore + LEFT_MIB_MAX);
+  await stage.killLeader();
+  for (const node of nodes) await expectKept(stage, own, count, count, node);
 }

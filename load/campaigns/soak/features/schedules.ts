@@ -1,7 +1,8 @@
 /** Two schedules that are registered again and again at any node. They keep their times, none comes twice, and a cancelled one stops. */
+
 import { type HistoryRecord, topicPath } from "../../../lib/http-client.js";
 import { delay } from "../../../lib/support.js";
-import { ResumingStream } from "../../harness/follower.js";
+import { until } from "../../harness/campaign.js";
 import { counterIn, type Feature, type Stage } from "../stage.js";
 
 const PERIOD_MS = 2_000;
@@ -44,17 +45,7 @@ async function keep(
     lastSlot = slot;
     count();
   };
-  await stage.open(
-    new ResumingStream({
-      path: `${topicPath(topic)}/stream?format=json&from=earliest`,
-      addressAt: () => stage.http(),
-      onEvent: ({ event = "message", data }) =>
-        event === "message" ? take(JSON.parse(data)) : report("gap", `${topic}: event ${event}: ${data}`),
-      onRefused: (detail) => {
-        if (!detail.endsWith("answered 408")) report("wrong_answer", detail);
-      },
-    }),
-  );
+  await stage.follow(topic, (_payload, _topic, record) => take(record));
   stage.repeat(700, async () => {
     const offMs = ((await register()) - firstMs) % PERIOD_MS;
     if (offMs !== 0) report("wrong_answer", `${topic} has drifted by ${offMs} ms`);
@@ -62,7 +53,7 @@ async function keep(
   return async () => {
     await stage.remove(`/delayed?topic=${topic}&key=k`);
     await stage.publish(topic, "cancelled");
-    await stage.until("the last message of a schedule's topic has come", () => isCancelled);
+    await until("the last message of a schedule's topic has come", () => isCancelled);
     await delay(2 * PERIOD_MS);
   };
 }

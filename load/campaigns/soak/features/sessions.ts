@@ -10,7 +10,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     report,
     login,
     anyNode,
-    stretch: () => stage.pace.stretch,
+    stretch: () => stage.throttle.stretch,
     pauseMs: 700,
     window: 3,
   });

@@ -1,4 +1,5 @@
 /** A share at QoS 2, whose members keep their sessions and change their nodes. Each message reaches exactly one of them. */
+import { until } from "../../harness/campaign.js";
 import { Audit } from "../../harness/deliveries.js";
 import { History } from "../../harness/history.js";
 import { checkSessions } from "../../harness/inspect.js";
@@ -26,7 +27,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     };
     const seat = new Seat({ name, level, login, report, events: { onMessage } });
     await seat.settle(stage.nodeAt(slot), true);
-    await stage.until(`${name} has joined`, () => stage.subscribe(seat.client, `$share/crew/${TOPIC}`, 2));
+    await until(`${name} has joined`, () => stage.subscribe(seat.client, `$share/crew/${TOPIC}`, 2));
     seat.roam(stage.anyNode);
     stage.repeat(STAY_MS, (stay) => seat.hop(stay % 3 === 0));
   }

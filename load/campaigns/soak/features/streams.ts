@@ -1,10 +1,12 @@
 /** Event streams that change their node and resume by their last id. Each gets every publisher's row whole and in order. */
+
 import { topicPath } from "../../../lib/http-client.js";
 import { waitUntil } from "../../../lib/support.js";
+import { PATIENCE_MS } from "../../harness/campaign.js";
 import { ResumingStream } from "../../harness/follower.js";
 import { FILLER, fill } from "../fill.js";
 import { payloadOf, RowReader, Rows } from "../rows.js";
-import { type Feature, PATIENCE_MS, type Stage } from "../stage.js";
+import type { Feature, Stage } from "../stage.js";
 
 const TOPICS: readonly string[] = ["streams/a", "streams/b", "streams/c/deep"];
 /** Large enough that the log is cut and segments are dropped every minute or two. */

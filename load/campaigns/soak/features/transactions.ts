@@ -1,5 +1,6 @@
 /** Clients that race at any node: for a counter, for a lock that expires, with patches of one document, and for jobs whose leases run out. */
-import type { Pulled } from "../../../lib/consumer-api.js";
+
+import type { Pulled, PulledJob } from "../../../lib/consumer-api.js";
 import {
   type Ask,
   bodyOf,
@@ -11,9 +12,10 @@ import {
   writing,
 } from "../../../lib/retained-api.js";
 import { delay } from "../../../lib/support.js";
-import { audit, countFenced, type Entry, type Outcome, resultsIn } from "../../transfers/audit.js";
-import { Bank } from "../../transfers/bank.js";
-import { type Feature, isPassing, type Stage } from "../stage.js";
+import { until } from "../../harness/campaign.js";
+import { Bank } from "../bank.js";
+import { audit, countFenced, type Entry, type Outcome, resultsIn } from "../bank-audit.js";
+import { allOf, type Feature, isPassing, type Stage } from "../stage.js";
 import { expectWaited } from "../timetable.js";
 
 const RIVALS = ["a", "b"] as const;
@@ -23,12 +25,7 @@ const OVERSLEEP_MS = (HOLD_SECONDS + 1) * 1000;
 
 export async function begin(stage: Stage): Promise<Feature> {
   const ask: Ask = (request) => stage.insist(request);
-  const parts = await Promise.all([counter, lock, patches, jobs].map((part) => part(stage, ask)));
-  return {
-    work: () => Object.assign({}, ...parts.map((part) => part.work())),
-    figures: () => Object.assign({}, ...parts.map((part) => part.figures?.())),
-    check: async () => void (await Promise.all(parts.map((part) => part.check?.()))),
-  };
+  return allOf(await Promise.all([counter, lock, patches, jobs].map((part) => part(stage, ask))));
 }
 
 /** Of two writes with one version exactly one succeeds, and the log has each number once. */
@@ -52,7 +49,7 @@ async function counter(stage: Stage, ask: Ask): Promise<Feature> {
   });
   return {
     work: () => ({ increments }),
-    check: () => stage.until(`the counter is ${increments}`, () => stored === increments),
+    check: () => until(`the counter is ${increments}`, () => stored === increments),
   };
 }
 
@@ -123,11 +120,11 @@ async function patches(stage: Stage, ask: Ask): Promise<Feature> {
   }
   return {
     work: () => ({ patches: acknowledged }),
-    check: () => stage.until(`${acknowledged} patches are stored`, () => stored === acknowledged),
+    check: () => until(`${acknowledged} patches are stored`, () => stored === acknowledged),
   };
 }
 
-/** The jobs of `campaign transfers`. Now and then a worker sleeps beyond its lease. */
+/** Jobs that move amounts between accounts (bank.ts). Now and then a worker sleeps beyond its lease. */
 async function jobs(stage: Stage, ask: Ask): Promise<Feature> {
   const bank = new Bank("transactions", 8);
   const path = `/consumers/${bank.consumer}`;
@@ -137,14 +134,17 @@ async function jobs(stage: Stage, ask: Ask): Promise<Feature> {
   const journal: Entry[] = [];
   const outcomes: Outcome[] = [];
   let [published, committed] = [0, 0];
-  await stage.follow(bank.journal, (payload) => journal.push(JSON.parse(payload)));
+  const compareMembers = await stage.follow(bank.journal, (payload) => journal.push(JSON.parse(payload)));
   stage.repeat(1_500, async (job) => {
     await stage.publish(bank.jobs, String(job));
     published += 1;
   });
-  const work = async (): Promise<void> => {
+  const pull = async (): Promise<Pulled["messages"]> => {
     const answer = await stage.tryAt(stage.http(), ["POST", `${path}/pull?max=1&wait=1`]);
-    for (const job of isPassing(answer) ? [] : bodyOf<Pulled>(answer, 200).messages) {
+    return isPassing(answer) ? [] : bodyOf<Pulled>(answer, 200).messages;
+  };
+  const work = async (): Promise<void> => {
+    for (const job of await pull()) {
       if (job.attempt === 1 && Number(job.payload) % 11 === 5) await delay(OVERSLEEP_MS);
       const outcome = await bank.work(ask, job);
       outcomes.push(outcome);
@@ -156,12 +156,20 @@ async function jobs(stage: Stage, ask: Ask): Promise<Feature> {
     work: () => ({ transfers: committed }),
     figures: () => ({ "results of replaced workers refused": countFenced(journal, outcomes) }),
     async check() {
-      await stage.until("all transfers are done", () =>
-        work().then(() => resultsIn(journal).length >= published),
-      );
-      const balances = await bank.balances(ask);
-      for (const { kind, detail } of audit({ published, journal, balances, outcomes }))
-        stage.report(kind, detail);
+      // One worker wakes up only when its job is done, so that every run has a result to refuse.
+      await stage.publish(bank.jobs, String(published++));
+      const overslept: PulledJob[] = [];
+      await until("a job is leased", async () => overslept.push(...(await pull())) > 0);
+      await until("all transfers are done", () => work().then(() => resultsIn(journal).length >= published));
+      for (const job of overslept) outcomes.push(await bank.work(ask, job));
+      if (countFenced(journal, outcomes) === 0) stage.report("forbidden", "no replaced worker was refused");
+      await stage.expectConsumer(path, { done: published });
+      await compareMembers();
+      for (const node of stage.site.cluster.nodes) {
+        const balances = await bank.balances((request) => stage.insist(request, () => stage.http(node)));
+        for (const { kind, detail } of audit({ published, journal, balances, outcomes }))
+          stage.report(kind, `node ${node.id}: ${detail}`);
+      }
     },
   };
 }

@@ -1,7 +1,9 @@
 /** A guest is given a topic and loses it, again and again. After the revocation its stream ends, and it neither reads nor writes there. */
+
 import { topicPath } from "../../../lib/http-client.js";
 import type { Address } from "../../../lib/server.js";
 import { openSse } from "../../../lib/sse-stream.js";
+import { until } from "../../harness/campaign.js";
 import type { Feature, Stage } from "../stage.js";
 
 /** So many that a topic's turn does not come again while a node still lags behind its last one. */
@@ -31,14 +33,14 @@ export async function begin(stage: Stage): Promise<Feature> {
       rights: ["read", "write"],
       filter: topic,
     });
-    await stage.until(`the guest may read ${topic}`, () =>
+    await until(`the guest may read ${topic}`, () =>
       openSse(asGuest(), `${topicPath(topic)}/stream`, null, { onEvent, onClose }).then(
         () => true,
         () => false,
       ),
     );
     await stage.publish(topic, `before-${round}`);
-    await stage.until(`the guest has read ${topic}`, () => stream.hasRead || stream.isClosed);
+    await until(`the guest has read ${topic}`, () => stream.hasRead || stream.isClosed);
     work["messages read by right"] += Number(stream.hasRead);
     // A fault that begins now leaves the guest's node behind the revocation.
     await stage.rest(500);
@@ -46,7 +48,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     await stage.publish(topic, `after-${round}`);
     const { status, body } = await stage.insist(["POST", `${topicPath(topic)}/messages`, FORBIDDEN], asGuest);
     if (status !== 403) stage.report("forbidden", `the guest's publish to ${topic} got ${status} ${body}`);
-    await stage.until(`the guest's stream of ${topic} ends`, () => stream.isClosed);
+    await until(`the guest's stream of ${topic} ends`, () => stream.isClosed);
     work.revocations += 1;
   });
   return { work: () => work };

@@ -1,24 +1,32 @@
 /** An endpoint that is down now and then. It gets every message, signed, under one id, and first in the order of its topic. */
-import type { ConsumerView } from "../../../lib/consumer-api.js";
-import { freePort } from "../../../lib/support.js";
+
+import { freePort, inParallel } from "../../../lib/support.js";
+import { until } from "../../harness/campaign.js";
 import { Numbering } from "../../harness/deliveries.js";
-import { Receiver } from "../../webhooks/receiver.js";
+import { Receiver } from "../../harness/webhook-receiver.js";
 import type { Feature, Stage } from "../stage.js";
 
 const PATH = "/consumers/webhook";
 const TOPICS = 3;
 const OUTAGE = { everyMs: 40_000, lastsMs: 1_000 } as const;
 
-export async function begin(stage: Stage): Promise<Feature> {
+/** Of the closing scenario. */
+const SIZES = { backlog: 50_000, batch: 5_000, refused: 50, flowing: 200 } as const;
+/** Each of these could be mistaken for an outage of the endpoint. */
+const REFUSALS = [400, 401, 403, 404, 500, 504] as const;
+const DELAY_MS_MAX = 5_000;
+
+/** Resolves with the webhook's endpoint, which does not listen yet. */
+async function addWebhook(stage: Stage, path: string, settings: object): Promise<Receiver> {
   const port = await freePort();
-  await stage.manage("PUT", PATH, {
-    filters: ["webhook/#"],
-    to: `http://127.0.0.1:${port}/hook`,
-    as: stage.login.name,
-  });
+  await stage.manage("PUT", path, { ...settings, to: `http://127.0.0.1:${port}/hook`, as: stage.login.name });
   // Unlike the PUT, this shows a secret also when it has to be repeated.
-  const { secret } = await stage.manage<{ secret: string }>("POST", `${PATH}/rotate`, {});
-  const receiver = new Receiver(port, secret);
+  const { secret } = await stage.manage<{ secret: string }>("POST", `${path}/rotate`, {});
+  return new Receiver(port, secret);
+}
+
+export async function begin(stage: Stage): Promise<Feature> {
+  const receiver = await addWebhook(stage, PATH, { filters: ["webhook/+"] });
   await receiver.start();
   let published = 0;
   stage.repeat(300, async (number) => {
@@ -33,10 +41,13 @@ export async function begin(stage: Stage): Promise<Feature> {
   return {
     work: () => ({ messages: receiver.ids.size }),
     figures: () => ({ repeats: receiver.repeats }),
+    async close() {
+      // With one attempt, any that an outage or a kill spent would make a dead letter.
+      await shareOneWebhook(stage, "once", { maxAttempts: 1 });
+      await shareOneWebhook(stage, "defaults", {});
+    },
     async check() {
-      const isDone = async (): Promise<boolean> =>
-        (await stage.manage<ConsumerView>("GET", PATH)).done === published;
-      await stage.until(`the consumer counts ${published} messages as done`, isDone);
+      await stage.expectConsumer(PATH, { state: "active", done: published, lag: 0, dead: 0, lost: 0 });
       const ids = new Set(receiver.ids.values()).size;
       if (ids !== published) stage.report("missing", `${ids} ids for ${published} messages`);
       // A deposed leader may repeat a message after later ones, so the order is that of the first arrivals.
@@ -48,4 +59,56 @@ export async function begin(stage: Stage): Promise<Feature> {
           stage.report("wrong_answer", `${receiver.faults[fault]} pushes ${fault}`);
     },
   };
+}
+
+/**
+ * One topic has a large backlog, and some are always refused. The pushing member is killed before an outage of the endpoint, in it and after
+ * it. The other topics must flow and the backlog advance, in order and as first attempts. Only refused topics may have dead letters.
+ */
+async function shareOneWebhook(stage: Stage, name: string, retries: { maxAttempts?: number }): Promise<void> {
+  const [path, root] = [`/consumers/${name}`, `webhook/${name}`];
+  const receiver = await addWebhook(stage, path, { ...retries, filters: [`${root}/#`] });
+  const isRefused = (topic = ""): boolean => topic.startsWith(`${root}/refused/`);
+  let [imported, flows] = [0, 0];
+  receiver.statusFor = ({ topic, offset, payload }) => {
+    if (topic === `${root}/backlog`) imported = offset + 1;
+    return isRefused(topic) ? (REFUSALS[Number(payload) % REFUSALS.length] ?? 400) : 204;
+  };
+  await receiver.start();
+  for (let from = 0; from < SIZES.backlog; from += SIZES.batch)
+    await stage.publishAll(
+      `${root}/backlog`,
+      Array.from({ length: SIZES.batch }, (_, nth) => from + nth),
+    );
+  await inParallel(SIZES.refused, 10, (nth) => stage.publishAll(`${root}/refused/${nth}`, [nth]));
+  /** Publishes to each flowing topic, and resolves with a test of whether all of that has arrived. */
+  const flow = async (): Promise<() => boolean> => {
+    const payloads = Array.from({ length: SIZES.flowing }, () => `flow-${flows++}`);
+    await inParallel(SIZES.flowing, 10, (nth) => stage.publish(`${root}/${nth}`, String(payloads[nth])));
+    return () => payloads.every((payload) => receiver.ids.has(payload));
+  };
+  const expectFlowAfterKill = async (): Promise<void> => {
+    const [hasArrived] = await Promise.all([flow(), stage.killLeader()]);
+    const before = imported;
+    await until("the messages of an election have arrived", hasArrived);
+    await until("new messages have arrived", await flow(), DELAY_MS_MAX * stage.throttle.stretch);
+    await until("the backlog advances", () => imported > before || imported === SIZES.backlog);
+  };
+  await expectFlowAfterKill();
+  receiver.stop();
+  const hasArrived = await flow();
+  await stage.expectConsumer(path, { state: "down" });
+  await stage.killLeader();
+  await receiver.start();
+  await expectFlowAfterKill();
+  await until("the messages of the outage have arrived", hasArrived);
+  // The default back-offs take minutes to end in dead letters.
+  await stage.expectConsumer(path, { lost: 0, ...(retries.maxAttempts && { dead: SIZES.refused }) });
+  for (const { payload, userProperties } of await stage.newest(`$dead/${name}`, 1_000))
+    if (!isRefused(new Map(userProperties).get("jangada-topic")))
+      stage.report("wrong_answer", `${payload} was never refused, but is a dead letter of ${name}`);
+  for (const [fault, count] of Object.entries(receiver.faults))
+    if (count > 0) stage.report("wrong_answer", `${count} pushes of ${name} ${fault}`);
+  await stage.remove(path);
+  receiver.stop();
 }

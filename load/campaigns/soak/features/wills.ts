@@ -1,7 +1,5 @@
-/** Devices with delayed wills that break off, or lose their node. Each will is published once, and not before its delay is over. */
-import { waitUntil } from "../../../lib/support.js";
 import { SLOTS } from "../site.js";
-import { type Feature, PATIENCE_MS, RETRY_MS, type Stage } from "../stage.js";
+import type { Feature, Stage } from "../stage.js";
 import { Timetable } from "../timetable.js";
 
 const TOPIC = "wills/gone";
@@ -36,11 +34,5 @@ export async function begin(stage: Stage): Promise<Feature> {
       client.breakOff();
     });
   }
-  return {
-    work: () => ({ published: timetable.count }),
-    async check() {
-      await waitUntil(() => timetable.isComplete, PATIENCE_MS, RETRY_MS);
-      timetable.judge();
-    },
-  };
+  return { work: () => ({ published: timetable.count }), check: () => timetable.check() };
 }

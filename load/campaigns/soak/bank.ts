@@ -9,7 +9,7 @@ import {
   readValue,
   repeatable,
 } from "../../lib/retained-api.js";
-import { type Entry, OPENING_BALANCE, type Outcome, transferOf } from "./audit.js";
+import { type Entry, OPENING_BALANCE, type Outcome, transferOf } from "./bank-audit.js";
 
 /** One job in so many announces itself in the journal first, under the condition that its receipt is held. */
 const ANNOUNCE_EVERY = 5;

@@ -7,7 +7,7 @@ const LOOK_MS = 500;
 const UTILIZATION_MAX = 0.6;
 const STRETCH = { max: 8, up: 1.3, down: 1.1 } as const;
 
-export class Pace {
+export class Throttle {
   /** The factor for the clients' pauses, and for the times after which they give up. */
   stretch = 1;
   #sum = 0;
@@ -26,7 +26,7 @@ export class Pace {
     }, LOOK_MS).unref();
   }
 
-  /** The mean pace so far, as a share of the full one. */
+  /** The mean speed so far, as a share of the full one. */
   get share(): number {
     return this.#sum / this.#looks;
   }

@@ -37,7 +37,7 @@ export function transferOf(job: number, accounts: number): Record<"from" | "to" 
   return { from, to: (from + 1 + below(accounts - 1)) % accounts, amount: 1 + below(100) };
 }
 
-export const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, one) => sum + one, 0);
+const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, one) => sum + one, 0);
 export const resultsIn = (journal: readonly Entry[]): Entry[] =>
   journal.filter(({ step }) => step === "done");
 

@@ -1,4 +1,4 @@
-/** What the workers of the jobs campaign have reported, and the verdict on it. Pure. */
+/** What the soak's workers have reported, and the verdict on it. Pure. */
 import type { Violation } from "../harness/campaign.js";
 
 /** A job is its number, from 0. A worker answers "retry" to a failing one, and nothing to a silent one. */
@@ -9,7 +9,7 @@ export function natureOf(job: number): "good" | "failing" | "silent" {
 
 export type Lease = readonly [job: number, attempt: number];
 
-/** Times are those of the machine's monotonic clock, which all processes share. */
+/** Times are those of `performance.now`. */
 export type Note =
   /** `atMs` was read before the request was sent. */
   | { readonly kind: "pulled"; readonly atMs: number; readonly leases: readonly Lease[] }
