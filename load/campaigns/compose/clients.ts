@@ -1,8 +1,10 @@
 /** Clients as applications write them, all through the load balancer: a loss or a duplicate is the broker's doing. */
+
 import { EventSource } from "eventsource";
 import mqtt, { type MqttClient } from "mqtt";
-import { delay } from "../../lib/support.js";
-import type { Received } from "./verdict.js";
+import { topicPath } from "../../lib/http-client.js";
+import { delay, waitUntil } from "../../lib/support.js";
+import { atLeastOnce, exactlyOnceComplaints, type Received, streamComplaints } from "./verdict.js";
 
 const PERIOD_MS = 20;
 const RETRY_MS = 50;
@@ -10,154 +12,19 @@ const ATTEMPT_TIMEOUT_MS = 3_000;
 const RECONNECT_MS = 200;
 const MQTT_TIMEOUT_MS = 5_000;
 
-/** Publishes over HTTP, one message after another, repeating each under its key until it is answered 201. */
-export class HttpWriter {
-  /** Acknowledged payloads, in order. */
-  readonly written: string[] = [];
-  /** When each was acknowledged. */
-  readonly ackedAtMs: number[] = [];
-  /** Answers other than 201, and failed requests, by status or error name. */
-  readonly repeats = new Map<string, number>();
-  readonly #url: string;
-  #isOver = false;
-  #done: Promise<void> = Promise.resolve();
+const DRAIN_TIMEOUT_MS = 20_000;
+/** A duplicate arrives within this time. */
+const QUIET_MS = 1_000;
+export const TOPICS = { http: "compose/http", mqtt: "compose/mqtt" };
 
-  constructor(base: string, topic: string) {
-    this.#url = `${base}/topics/${encodeURIComponent(topic)}/messages`;
-  }
-
-  start(): void {
-    this.#done = this.#run();
-  }
-
-  /** Ends after the message that is on its way. */
-  async stop(): Promise<void> {
-    this.#isOver = true;
-    await this.#done;
-  }
-
-  async #run(): Promise<void> {
-    for (let number = 0; !this.#isOver; number++) {
-      const payload = `h${number}`;
-      while (!(await this.#attempt(payload))) await delay(RETRY_MS);
-      this.written.push(payload);
-      this.ackedAtMs.push(performance.now());
-      await delay(PERIOD_MS);
-    }
-  }
-
-  async #attempt(payload: string): Promise<boolean> {
-    try {
-      const answer = await fetch(this.#url, {
-        method: "POST",
-        body: payload,
-        headers: { "content-type": "text/plain", "idempotency-key": `compose-${payload}` },
-        signal: AbortSignal.timeout(ATTEMPT_TIMEOUT_MS),
-      });
-      const text = await answer.text();
-      if (answer.status === 201) return true;
-      this.#count(`${answer.status} ${/"code":"(\w+)"/.exec(text)?.[1] ?? ""}`.trim());
-    } catch (error) {
-      this.#count(error instanceof Error ? error.name : "failed");
-    }
-    return false;
-  }
-
-  #count(what: string): void {
-    this.repeats.set(what, (this.repeats.get(what) ?? 0) + 1);
-  }
-}
-
-/** Connects as MQTT.js does by default, but comes back sooner. */
-function connectMqtt(url: string, clientId: string): Promise<MqttClient> {
-  return mqtt.connectAsync(url, {
-    clientId,
-    protocolVersion: 4,
-    clean: true,
-    reconnectPeriod: RECONNECT_MS,
-    connectTimeout: MQTT_TIMEOUT_MS,
-    keepalive: 5,
-  });
-}
-
-/** Publishes at QoS 1. MQTT.js resends unacknowledged messages after a reconnect. */
-export class MqttWriter {
-  readonly acked = new Set<string>();
-  readonly ackedAtMs: number[] = [];
-  /** Publishes that MQTT.js gave up because a connection attempt failed. */
-  failed = 0;
-  connects = 1;
-  readonly #client: MqttClient;
-  #timer: NodeJS.Timeout | undefined;
-  #sent = 0;
-
-  private constructor(client: MqttClient) {
-    this.#client = client;
-    client.on("connect", () => {
-      this.connects += 1;
-    });
-    client.on("error", () => undefined);
-  }
-
-  static async open(url: string): Promise<MqttWriter> {
-    return new MqttWriter(await connectMqtt(url, "compose-writer"));
-  }
-
-  /** Publishes that nothing is known of yet. */
-  get pending(): number {
-    return this.#sent - this.acked.size - this.failed;
-  }
-
-  start(topic: string): void {
-    this.#timer = setInterval(() => {
-      const payload = `m${this.#sent}`;
-      this.#sent += 1;
-      this.#client.publish(topic, payload, { qos: 1 }, (error) => {
-        if (error !== null && error !== undefined) {
-          this.failed += 1;
-          return;
-        }
-        this.acked.add(payload);
-        this.ackedAtMs.push(performance.now());
-      });
-    }, PERIOD_MS);
-  }
-
-  /** Publishes no more; messages in flight may still be acknowledged. */
-  pause(): void {
-    clearInterval(this.#timer);
-  }
-
-  async close(): Promise<void> {
-    await this.#client.endAsync(true);
-  }
-}
-
-/** Subscribes over MQTT with a clean session: it gets messages only while it is connected. */
-export class MqttReader {
-  readonly payloads: string[] = [];
-  readonly #client: MqttClient;
-
-  private constructor(client: MqttClient) {
-    this.#client = client;
-    client.on("message", (_topic, payload) => this.payloads.push(payload.toString()));
-    client.on("error", () => undefined);
-  }
-
-  static async open(url: string, topic: string): Promise<MqttReader> {
-    const client = await connectMqtt(url, "compose-reader");
-    const reader = new MqttReader(client);
-    await client.subscribeAsync(topic, { qos: 1 });
-    return reader;
-  }
-
-  async close(): Promise<void> {
-    await this.#client.endAsync(true);
-  }
+/** Connects as MQTT.js does by default, with a clean session, but comes back sooner. */
+async function connectMqtt(url: string, clientId: string): Promise<MqttClient> {
+  const timing = { reconnectPeriod: RECONNECT_MS, connectTimeout: MQTT_TIMEOUT_MS, keepalive: 5 };
+  return (await mqtt.connectAsync(url, { clientId, ...timing })).on("error", () => undefined);
 }
 
 /** An EventSource, which comes back by itself with the id of the last event; nothing is added to it. */
-export class EventReader {
+class EventReader {
   readonly received: Received[] = [];
   readonly receivedAtMs: number[] = [];
   /** How often the stream was opened: once, and once for every reconnect. */
@@ -193,7 +60,115 @@ export class EventReader {
     });
   }
 
+  payloadsOf(topic: string): string[] {
+    return this.received.filter((message) => message.topic === topic).map(({ payload }) => payload);
+  }
+
   close(): void {
     this.#source.close();
+  }
+}
+
+/** A publisher over HTTP and one over MQTT, an MQTT subscriber, and event streams. */
+export class Clients {
+  /** The time of each acknowledgement, by payload and in their order. */
+  readonly acknowledged = { http: new Map<string, number>(), mqtt: new Map<string, number>() };
+  readonly streams: EventReader[] = [];
+  readonly #base: string;
+  readonly #mqttClients: MqttClient[] = [];
+  readonly #heard = new Set<string>();
+  #load: Promise<void>[] = [];
+  #goesOn = true;
+  #unanswered = 0;
+
+  constructor(base: string) {
+    this.#base = base;
+  }
+
+  async start(mqttUrl: string): Promise<void> {
+    await this.addStream();
+    const reader = await connectMqtt(mqttUrl, "compose-reader");
+    const writer = await connectMqtt(mqttUrl, "compose-writer");
+    this.#mqttClients.push(reader, writer);
+    reader.on("message", (_, payload) => this.#heard.add(String(payload)));
+    await reader.subscribeAsync(TOPICS.http, { qos: 1 });
+    const repeat = async (publish: (payload: string) => unknown): Promise<void> => {
+      for (let number = 0; this.#goesOn; await delay(PERIOD_MS)) await publish(String(number++));
+    };
+    this.#load = [
+      repeat((payload) => this.#post(payload)),
+      repeat((payload) => this.#publish(writer, payload)),
+    ];
+  }
+
+  async addStream(): Promise<void> {
+    this.streams.push(await EventReader.open(this.#base, Object.values(TOPICS)));
+  }
+
+  /** When each client made progress. */
+  get progress(): (readonly [client: string, momentsMs: readonly number[]])[] {
+    return [
+      ...Object.entries(this.acknowledged).map(([name, times]) => [name, [...times.values()]] as const),
+      ...this.streams.map(({ receivedAtMs }, at) => [`stream ${at + 1}`, receivedAtMs] as const),
+    ];
+  }
+
+  /** Stops the publishers, waits for the readers, and resolves with the complaints of each check. */
+  async judge(): Promise<Record<string, readonly string[]>> {
+    this.#goesOn = false;
+    await Promise.all(this.#load);
+    await waitUntil(() => Object.values(this.#complaints()).flat().length === 0, DRAIN_TIMEOUT_MS, 200);
+    await delay(QUIET_MS);
+    return this.#complaints();
+  }
+
+  close(): void {
+    this.#goesOn = false;
+    for (const stream of this.streams) stream.close();
+    for (const client of this.#mqttClients) client.end(true);
+  }
+
+  #complaints(): Record<string, readonly string[]> {
+    const [posted, published] = [[...this.acknowledged.http.keys()], [...this.acknowledged.mqtt.keys()]];
+    const ofStreams = (find: (stream: EventReader) => readonly string[]): string[] =>
+      this.streams.flatMap((stream, at) => find(stream).map((complaint) => `stream ${at + 1}: ${complaint}`));
+    const last = posted.at(-1) ?? "";
+    return {
+      "each stream got every event once, offsets contiguous": ofStreams(({ received, gaps }) => [
+        ...streamComplaints(received),
+        ...gaps.map((gap) => `a gap: ${gap}`),
+      ]),
+      [`each got exactly the ${posted.length} that HTTP acknowledged, in order`]: ofStreams((stream) =>
+        exactlyOnceComplaints(stream.payloadsOf(TOPICS.http), posted),
+      ),
+      [`each got all ${published.length} that MQTT acknowledged`]: ofStreams((stream) =>
+        atLeastOnce(stream.payloadsOf(TOPICS.mqtt), published),
+      ),
+      "every MQTT publish was acknowledged, or given up by the client's library":
+        this.#unanswered > 0 ? [`nothing is known of ${this.#unanswered}`] : [],
+      "an MQTT subscriber hears again after every fault": this.#heard.has(last) ? [] : [`it lacks ${last}`],
+    };
+  }
+
+  /** Repeats the request under its key until it is answered with 201. */
+  async #post(body: string): Promise<void> {
+    const url = `${this.#base}${topicPath(TOPICS.http)}/messages`;
+    const request = { method: "POST", body, headers: { "idempotency-key": `compose-${body}` } };
+    const isStored = async (): Promise<boolean> => {
+      const answer = await fetch(url, { ...request, signal: AbortSignal.timeout(ATTEMPT_TIMEOUT_MS) });
+      await answer.text();
+      return answer.status === 201;
+    };
+    while (!(await isStored().catch(() => false))) await delay(RETRY_MS);
+    this.acknowledged.http.set(body, performance.now());
+  }
+
+  /** MQTT.js resends it after a reconnect, or gives it up when an attempt to connect fails. */
+  #publish(writer: MqttClient, payload: string): void {
+    this.#unanswered += 1;
+    writer.publish(TOPICS.mqtt, payload, { qos: 1 }, (error) => {
+      this.#unanswered -= 1;
+      if (!error) this.acknowledged.mqtt.set(payload, performance.now());
+    });
   }
 }

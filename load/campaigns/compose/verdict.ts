@@ -36,23 +36,10 @@ export function exactlyOnceComplaints(payloads: readonly string[], written: read
   return summary(complaints);
 }
 
-export interface AtLeastOnce {
-  readonly complaints: readonly string[];
-  /** Messages that are there once more than they were published: sent again after a connection broke. */
-  readonly doubles: number;
-}
-
-/** A writer that resends unacknowledged messages when its connection broke: each at least once, nothing else. */
-export function atLeastOnce(payloads: readonly string[], written: Iterable<string>): AtLeastOnce {
-  const counts = new Map<string, number>();
-  for (const payload of payloads) counts.set(payload, (counts.get(payload) ?? 0) + 1);
-  const complaints: string[] = [];
-  let distinct = 0;
-  for (const payload of written) {
-    if (counts.has(payload)) distinct += 1;
-    else complaints.push(`${payload} was acknowledged and is missing`);
-  }
-  return { complaints: summary(complaints), doubles: payloads.length - distinct };
+/** A writer that resends unacknowledged messages when its connection broke: each is there at least once. */
+export function atLeastOnce(payloads: readonly string[], written: readonly string[]): string[] {
+  const got = new Set(payloads);
+  return summary(written.flatMap((one) => (got.has(one) ? [] : `${one} was acknowledged and is missing`)));
 }
 
 /** The longest time between two successive moments, from `fromMs` on, milliseconds. */

@@ -4,9 +4,6 @@
  * all together. Exits with 1 after a wrong outcome or a needless election; times are only reported, apart from the 2 s of a failover.
  */
 
-import { randomBytes } from "node:crypto";
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { Loader } from "../../lib/loader.js";
@@ -240,11 +237,9 @@ function rowOf(step: Step): string[] {
 async function runScenario(scenario: Scenario, size: number, perSecond: number): Promise<Step[]> {
   const { unit, count, hasTls } = scenario;
   const directory = temporaryDirectory("crowd");
-  const secret = join(directory, "secret");
-  writeFileSync(secret, randomBytes(32).toString("hex"), { mode: 0o600 });
   const certificate = hasTls ? await makeCertificate() : null;
-  const flags = ["--cluster-secret-file", secret, ...(certificate === null ? [] : tlsFlags(certificate))];
-  const cluster = await Cluster.start({ size, terrain: new LoopbackTerrain(directory), flags });
+  const flags = certificate === null ? [] : tlsFlags(certificate);
+  const cluster = await Cluster.start({ size, terrain: LoopbackTerrain.withSecret(directory), flags });
   const devices = await Loader.start("load/campaigns/crowd/devices.js");
   const steps: Step[] = [];
   const stage: Stage = {

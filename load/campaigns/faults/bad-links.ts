@@ -2,6 +2,8 @@
 
 import { delay, waitUntil } from "../../lib/support.js";
 import type { Cut } from "../../lib/terrain.js";
+import { pick, until } from "../harness/campaign.js";
+import { roleIn } from "../harness/edges.js";
 import { lastCode, lastLine } from "../harness/node-ends.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import type { NamespaceTerrain } from "./namespaces.js";
@@ -12,7 +14,6 @@ const FLAP_MS = { min: 100, max: 1_500 } as const;
 const CUTS: readonly Cut[] = ["both", "hearing", "speaking"];
 const LOST = 0.15;
 const DOUBLED = 0.1;
-const AFTERMATH_ACKNOWLEDGED = 200;
 const STOP_TIMEOUT_MS = 60_000;
 
 export function runFlapping(conditions: Conditions): Promise<ScenarioReport> {
@@ -22,16 +23,15 @@ export function runFlapping(conditions: Conditions): Promise<ScenarioReport> {
     const pauseMs = (): number => FLAP_MS.min + random() * (FLAP_MS.max - FLAP_MS.min);
     trial.beginStall([]);
     for (let flap = 0; flap < FLAPS; flap++) {
-      const victim = cluster.nodes[Math.floor(random() * cluster.nodes.length)];
-      const cut = CUTS[Math.floor(random() * CUTS.length)];
-      if (victim === undefined || cut === undefined) throw new Error("there is nothing to cut");
+      const victim = pick(cluster.nodes, random);
+      const cut = pick(CUTS, random);
       await terrain.cut(victim.id, cut);
       await delay(pauseMs());
       await terrain.heal();
       await delay(pauseMs());
     }
     const stallMs = course.endStall();
-    await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+    await trial.waitForAcknowledged();
     return `${FLAPS} cuts, stall ${stallMs.toFixed(0)} ms`;
   });
 }
@@ -41,14 +41,14 @@ export function runLossy(
   terrain: NamespaceTerrain,
   doubles: boolean,
 ): Promise<ScenarioReport> {
-  return runCourse({ ...conditions, terrain }, async (course) => {
+  return runCourse(conditions, async (course) => {
     const { trial, cluster } = course;
     trial.beginStall([]);
     for (const { id } of cluster.nodes) await terrain.disturb(id, LOST, doubles ? DOUBLED : 0);
     await delay(conditions.holdMs);
     await terrain.heal();
     const stallMs = course.endStall();
-    await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+    await trial.waitForAcknowledged();
     course.figures["lostPercent"] = LOST * 100;
     course.figures["doubledPercent"] = doubles ? DOUBLED * 100 : 0;
     const doubled = doubles ? ` and ${DOUBLED * 100}% doubled` : "";
@@ -60,12 +60,13 @@ export function runLossy(
 export function runReplacedInPartition(conditions: Conditions): Promise<ScenarioReport> {
   return runCourse(conditions, async (course, round) => {
     const { trial, cluster } = course;
-    const victim = round % 2 === 1 ? await cluster.leader() : await cluster.follower();
+    const victim = await cluster[roleIn(round)]();
     await conditions.terrain.cut(victim.id, "both");
-    const successor = await joinWithout(course, victim.id);
+    await until("another node leads", async () => (await cluster.leader()) !== victim, STOP_TIMEOUT_MS);
+    const successor = await cluster.add();
     await trial.attend(successor);
     await removeSilently(course, victim.id);
-    await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+    await trial.waitForAcknowledged();
     await conditions.terrain.heal();
     const stopped = await waitUntil(() => !victim.running, STOP_TIMEOUT_MS);
     if (!stopped) trial.report("wrong_answer", `removed node ${victim.id} goes on after the partition`);
@@ -75,16 +76,6 @@ export function runReplacedInPartition(conditions: Conditions): Promise<Scenario
     if (!stopped) await victim.kill();
     return `node ${victim.id} was cut off and replaced by node ${successor.id}`;
   });
-}
-
-/** Joins by way of the majority's side. */
-async function joinWithout(
-  { cluster }: Course,
-  victim: number,
-): Promise<Awaited<ReturnType<typeof cluster.add>>> {
-  const hasOther = await waitUntil(async () => (await cluster.leader()).id !== victim, STOP_TIMEOUT_MS, 100);
-  if (!hasOther) throw new Error(`node ${victim} leads on though it is cut off`);
-  return cluster.add();
 }
 
 /** As `Cluster.remove` does, without waiting for one that cannot hear of it. */

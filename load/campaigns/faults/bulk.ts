@@ -13,7 +13,7 @@ export const BULK_PAGE = 50;
 const PAYLOAD_BYTES = 100 * 1024;
 const BATCH = 10;
 const BATCH_BYTES = PAYLOAD_BYTES * BATCH;
-const LANES = 3;
+const CONNECTIONS = 3;
 
 /** Publishes so many bytes at a node, as fast as it takes them. Rejects when it refuses some. A history takes each `name` once. */
 export async function publishBulk(
@@ -27,10 +27,10 @@ export async function publishBulk(
     left -= 1;
     return left >= 0;
   };
-  const lanes = Array.from({ length: LANES }, (_, at) =>
-    publishLane(node, history, `${name}-${at}`, takeOne),
+  const publishers = Array.from({ length: CONNECTIONS }, (_, at) =>
+    publishBatches(node, history, `${name}-${at}`, takeOne),
   );
-  await Promise.all(lanes);
+  await Promise.all(publishers);
 }
 
 /** A stream of bulk that goes on until it is stopped. */
@@ -42,7 +42,7 @@ export class BulkFlow {
   /** About so many bytes a second, as long as the node takes them: a batch, a pause. `name` is that of a publisher. */
   constructor(node: ClusterNode, history: History, name: string, bytesPerSecond: number) {
     const pauseMs = (BATCH_BYTES * 1_000) / bytesPerSecond;
-    this.#done = publishLane(node, history, name, async () => {
+    this.#done = publishBatches(node, history, name, async () => {
       if (this.#batches > 0) await delay(pauseMs);
       this.#batches += 1;
       return !this.#isStopped;
@@ -63,7 +63,7 @@ export class BulkFlow {
   }
 }
 
-async function publishLane(
+async function publishBatches(
   node: ClusterNode,
   history: History,
   name: string,

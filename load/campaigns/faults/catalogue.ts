@@ -11,8 +11,7 @@ import {
   runEdgeKilled,
   runEdgePaused,
   runMemberCutOff,
-  runMemberKilled,
-  runMemberPaused,
+  runMemberFault,
 } from "./edge-faults.js";
 import {
   FailingDiskTerrain,
@@ -99,20 +98,8 @@ function single(fault: Fault): Run<Terrain> {
   return (conditions) => runCourse(conditions, (course, round) => faultRound(fault, course, round));
 }
 
-function withPower(run: typeof runPowerLoss): Entry {
-  return {
-    unavailable: powerUnavailable,
-    prove: provePowerLoss,
-    async run(campaign) {
-      const terrain = new PowerTerrain();
-      try {
-        return await run({ ...campaign, terrain }, terrain);
-      } finally {
-        await terrain.close();
-      }
-    },
-  };
-}
+const withPower = (run: Run<PowerTerrain>): Entry =>
+  on((path) => new PowerTerrain(path), run, provePowerLoss, powerUnavailable);
 
 export const CATALOGUE = {
   "kill-leader": onLoopback(single(KILL_LEADER)),
@@ -141,8 +128,8 @@ export const CATALOGUE = {
   "edge-paused": withSecret(runEdgePaused),
   "edge-behind": withSecret(runEdgeBehind),
   "edge-cut-off": inNamespaces(runEdgeCutOff),
-  "edge-member-killed": withSecret(runMemberKilled),
-  "edge-member-paused": withSecret(runMemberPaused),
+  "edge-member-killed": withSecret((conditions) => runMemberFault(conditions, KILL_LEADER.inject)),
+  "edge-member-paused": withSecret((conditions) => runMemberFault(conditions, PAUSE_LEADER.inject)),
   "edge-member-cut-off": inNamespaces(runMemberCutOff),
   "edge-revocation": withSecret(runRevocation),
   // Gigabytes, so once: a second round would tell nothing new.

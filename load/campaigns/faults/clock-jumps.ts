@@ -3,15 +3,16 @@
  * later back again: no session and no key runs out early, and later deadlines still fire.
  */
 
-import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { askOnce, topicPath } from "../../lib/http-client.js";
-import { delay, temporaryDirectory, waitUntil } from "../../lib/support.js";
+import { delay, temporaryDirectory } from "../../lib/support.js";
+import { pick, until } from "../harness/campaign.js";
+import { countInLogs } from "../harness/edges.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { ClientStore, StrictClient } from "../harness/strict-client.js";
-import { ToolTerrain, withVariables } from "./tool-terrain.js";
+import { openClient } from "../harness/strict-client.js";
+import { startScript, ToolTerrain, withVariables } from "./tool-terrain.js";
 
 const HOURS = 25;
 const SHORT_SESSION_SECONDS = 2;
@@ -78,8 +79,7 @@ export async function proveClocks(): Promise<readonly string[]> {
   const complaints: string[] = [];
   for (const hours of [HOURS, -HOURS]) {
     setClock(file, 0);
-    const [program = "", ...args] = [...withVariables(variables(file)), process.execPath, "-e", PROOF];
-    const child = await Child.start(program, args);
+    const child = await startScript(withVariables(variables(file)), PROOF);
     const read = (): Promise<readonly number[]> =>
       child.waitForLine((line) => line.split(" ").map(Number), 10_000, "its clocks");
     const [wall = 0, steady = 0] = await read();
@@ -105,14 +105,10 @@ async function hasSession(node: ClusterNode, clientId: string): Promise<boolean>
   return (await askOnce(node.http, "GET", `/sessions/${clientId}`)).status === 200;
 }
 
-export function runClockJumps(
-  conditions: Omit<Conditions, "terrain">,
-  terrain: ClockTerrain,
-): Promise<ScenarioReport> {
-  return runCourse({ ...conditions, terrain }, async (course, round) => {
+export function runClockJumps(conditions: Conditions, terrain: ClockTerrain): Promise<ScenarioReport> {
+  return runCourse(conditions, async (course, round) => {
     const { cluster, conditions: given, crew } = course;
-    const victim = cluster.nodes[Math.floor(given.random() * cluster.nodes.length)];
-    if (victim === undefined) throw new Error("there are no nodes");
+    const victim = pick(cluster.nodes, given.random);
     const hours = round % 2 === 1 ? HOURS : -HOURS;
     const key = `key-${round}`;
     const first = await publishWithKey(victim, key);
@@ -124,9 +120,7 @@ export function runClockJumps(
     back?.();
     await somethingRunsOut(course, round);
     await keyIsKnown(course, key, first, "when it was right again");
-    if (!(await waitUntil(() => readFileSync(victim.place.logFile, "utf8").includes(TOLD), TOLD_WITHIN_MS))) {
-      course.trial.report("wrong_answer", `node ${victim.id} does not say that its clock was set`);
-    }
+    await until(`node ${victim.id} says "${TOLD}"`, () => countInLogs([victim], TOLD) > 0, TOLD_WITHIN_MS);
     course.figures["jumpHours"] = HOURS;
     return `the clock of node ${victim.id} was wrong by ${hours} h for ${given.holdMs} ms`;
   });
@@ -150,21 +144,9 @@ async function keyIsKnown(
 /** A session that is to end in two seconds ends soon, and not in a day. */
 async function somethingRunsOut({ cluster, trial }: Course, round: number): Promise<void> {
   const clientId = `short-${round}`;
-  const [node] = cluster.nodes;
-  if (node === undefined) return;
-  const options = {
-    clientId,
-    level: 5,
-    clean: true,
-    kept: true,
-    expirySeconds: SHORT_SESSION_SECONDS,
-  } as const;
-  const { client } = await StrictClient.open(node.mqtt, options, new ClientStore());
-  client.breakOff();
+  const node = cluster.node(1);
+  (await openClient(node.mqtt, { clientId, kept: true, expirySeconds: SHORT_SESSION_SECONDS })).breakOff();
   await delay(100);
   if (!(await hasSession(node, clientId))) trial.report("wrong_answer", `${clientId} ended at once`);
-  if (!(await waitUntil(async () => !(await hasSession(node, clientId)), EXPIRED_WITHIN_MS, 100))) {
-    const text = `${clientId} has not ended ${EXPIRED_WITHIN_MS} ms after it was to end in ${SHORT_SESSION_SECONDS} s`;
-    trial.report("wrong_answer", text);
-  }
+  await until(`${clientId} has ended`, async () => !(await hasSession(node, clientId)), EXPIRED_WITHIN_MS);
 }

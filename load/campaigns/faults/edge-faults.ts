@@ -21,6 +21,7 @@ import {
 } from "../harness/scenario.js";
 import { BULK_PAGE, BULK_TOPIC, publishBulk } from "./bulk.js";
 import type { NamespaceTerrain } from "./namespaces.js";
+import type { Fault } from "./single-faults.js";
 
 type Heal = () => unknown;
 
@@ -33,7 +34,6 @@ type Inject = (
 
 const EDGES = 3;
 const JITTER_MS = 300;
-const AFTERMATH_ACKNOWLEDGED = 200;
 const TIMEOUT_MS = 60_000;
 
 /** Members with these flags have compacted their log after `BULK_BYTES`. */
@@ -60,7 +60,7 @@ function runAtEdges(
     await waitUntilReady(cluster.edges);
     await delay(conditions.aftermathMs);
     const stallMs = course.endStall();
-    await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+    await trial.waitForAcknowledged();
     return `edge ${edge.id}: ${told}, stall ${stallMs.toFixed(0)} ms`;
   };
   return runCourse(conditions, round, { ...options, edges: EDGES });
@@ -117,40 +117,23 @@ export function runEdgeCutOff(conditions: Conditions): Promise<ScenarioReport> {
 }
 
 /** The member is the leader in odd rounds. The edge must take another one, and its streams must stay open meanwhile. */
-function onMember(harm: (member: ClusterNode, course: Course) => Promise<Heal>): Inject {
-  return async (course, edge, round) => {
-    const { cluster, trial, conditions } = course;
+export function runMemberFault(conditions: Conditions, harm: Fault["inject"]): Promise<ScenarioReport> {
+  return runAtEdges(conditions, async (course, edge, round) => {
+    const { cluster, trial } = course;
     const member = await memberAs(roleIn(round), cluster, edge);
     const before = trial.streamsOpened;
-    const heal = await harm(member, course);
+    const heal = await harm(cluster, member, round);
     await Promise.all([waitForOtherMember(edge, member), delay(conditions.holdMs)]);
     const broken = trial.streamsOpened - before;
     if (broken > 0) trial.report("disconnected", `${broken} streams broke, although no edge was harmed`);
     return [`went from the ${roleIn(round)} ${member.id} to node ${edge.memberId}`, heal];
-  };
-}
-
-export function runMemberKilled(conditions: Conditions): Promise<ScenarioReport> {
-  const kill = async (member: ClusterNode): Promise<Heal> => {
-    await member.kill();
-    return () => member.start();
-  };
-  return runAtEdges(conditions, onMember(kill));
-}
-
-export function runMemberPaused(conditions: Conditions): Promise<ScenarioReport> {
-  const pause = async (member: ClusterNode): Promise<Heal> => {
-    member.pause();
-    return () => member.resume();
-  };
-  return runAtEdges(conditions, onMember(pause));
+  });
 }
 
 /** The edge still reaches its member, and has to find out that the member has lost the others. */
 export function runMemberCutOff(conditions: Conditions, terrain: NamespaceTerrain): Promise<ScenarioReport> {
-  const separate = async (member: ClusterNode, { cluster }: Course): Promise<Heal> => {
+  return runMemberFault(conditions, async (cluster, member) => {
     for (const other of cluster.nodes) if (other !== member) await terrain.separate(member.id, other.id);
     return () => terrain.heal();
-  };
-  return runAtEdges(conditions, onMember(separate));
+  });
 }

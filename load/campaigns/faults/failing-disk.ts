@@ -5,16 +5,15 @@
 
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
 import { delay, temporaryDirectory, waitUntil } from "../../lib/support.js";
+import { roleIn } from "../harness/edges.js";
 import { lastCode, lastLine } from "../harness/node-ends.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { ToolTerrain, withVariables } from "./tool-terrain.js";
+import { startScript, ToolTerrain, withVariables } from "./tool-terrain.js";
 
 const ENDED_WITHIN_MS = 30_000;
-const AFTERMATH_ACKNOWLEDGED = 200;
 const DISK_MIB = 600;
 /** Small enough that a disk of that size holds all of it, and becomes full by ours alone. */
 const SMALL_FILES = [
@@ -104,31 +103,24 @@ export async function proveFailingDisk(): Promise<readonly string[]> {
   const directory = temporaryDirectory("proof");
   const library = await compileShim(directory);
   const flag = join(directory, "flag");
-  const [program = "", ...args] = [
-    ...withVariables({ LD_PRELOAD: library, EIO_FLAG: flag }),
-    ...[process.execPath, "-e", PROOF, directory],
-  ];
-  const child = await Child.start(program, args);
+  const child = await startScript(withVariables({ LD_PRELOAD: library, EIO_FLAG: flag }), PROOF, directory);
   await child.exited;
   const wanted = ["works works works works works works", "works EIO EIO EIO EIO EIO"].join("\n");
   return child.tail === wanted ? [] : [`the failing disk gives "${child.tail}"`];
 }
 
 /** The leader's in odd rounds, a follower's in even ones. Such a node has to stop: nothing on that disk is certain any more. */
-export function runFailingDisk(
-  conditions: Omit<Conditions, "terrain">,
-  terrain: FailingDiskTerrain,
-): Promise<ScenarioReport> {
-  return runCourse({ ...conditions, terrain }, async (course, round) => {
+export function runFailingDisk(conditions: Conditions, terrain: FailingDiskTerrain): Promise<ScenarioReport> {
+  return runCourse(conditions, async (course, round) => {
     const { trial, cluster } = course;
-    const victim = round % 2 === 1 ? await cluster.leader() : await cluster.follower();
+    const victim = await cluster[roleIn(round)]();
     trial.beginStall(cluster.nodes.filter((node) => node !== victim));
     terrain.fail(victim.id, true);
     await endsWith(course, victim, ["disk_failed"]);
     terrain.fail(victim.id, false);
     await victim.start();
     const stallMs = course.endStall();
-    await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+    await trial.waitForAcknowledged();
     return `the disk of node ${victim.id} failed, and it stopped; stall ${stallMs.toFixed(0)} ms`;
   });
 }
@@ -218,13 +210,10 @@ export async function proveSmallDisks(): Promise<readonly string[]> {
 }
 
 /** The node refuses publishes that it cannot store, or stops and says why; when there is room it goes on, or is started again. */
-export function runFullDisk(
-  conditions: Omit<Conditions, "terrain">,
-  terrain: SmallDiskTerrain,
-): Promise<ScenarioReport> {
-  return runCourse({ ...conditions, terrain }, async (course, round) => {
+export function runFullDisk(conditions: Conditions, terrain: SmallDiskTerrain): Promise<ScenarioReport> {
+  return runCourse(conditions, async (course, round) => {
     const { trial, cluster } = course;
-    const victim = round % 2 === 1 ? await cluster.leader() : await cluster.follower();
+    const victim = await cluster[roleIn(round)]();
     await terrain.fill(victim.id);
     await delay(conditions.holdMs);
     const stopped = !victim.running;
@@ -232,7 +221,7 @@ export function runFullDisk(
     terrain.free(victim.id);
     if (stopped) await victim.start();
     course.figures["stopped"] = (course.figures["stopped"] ?? 0) + Number(stopped);
-    await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+    await trial.waitForAcknowledged();
     return `the disk of node ${victim.id} was full for ${conditions.holdMs} ms, and it ${stopped ? "stopped" : "went on"}`;
   });
 }

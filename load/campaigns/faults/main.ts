@@ -1,7 +1,7 @@
 /**
  * `npm run campaign faults -- [--rounds 10] [--only kill-leader,...] [--seed N] [--hold-ms 5000] [--pause-ms 10] [--bulk-mib 1907] [--json FILE]`:
  * three nodes under load and everything that may befall them; exit code 1 for a violation, for a scenario that could not run
- * here, and for a tool that does not bite.
+ * here, and for a tool that has no effect.
  */
 
 import { writeFileSync } from "node:fs";

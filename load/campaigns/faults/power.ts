@@ -46,9 +46,9 @@ export class PowerTerrain extends LoopbackTerrain {
   readonly #undo = new UndoList();
 
   /** Images and mount points are in a directory of its own, which is removed by `close`. */
-  constructor() {
+  constructor(logDirectory: string) {
     const directory = mkdtempSync(join(tmpdir(), "jangada-power-"));
-    super(directory);
+    super(logDirectory);
     this.#directory = directory;
     this.#undo.push("rm", "-rf", "--one-file-system", directory);
   }
@@ -128,12 +128,11 @@ async function unmount(mountedAt: string): Promise<void> {
 // their processes are killed at once.
 
 const JITTER_MS = 3_000;
-const AFTERMATH_ACKNOWLEDGED = 200;
 /** Elections fit in, or do not. */
 const PAUSE_MS_MAX = 3_000;
 
 export function runPowerLoss(conditions: Conditions, terrain: PowerTerrain): Promise<ScenarioReport> {
-  return runCourse({ ...conditions, terrain }, (course) => killAll(course, terrain));
+  return runCourse(conditions, (course) => killAll(course, terrain));
 }
 
 /**
@@ -141,7 +140,7 @@ export function runPowerLoss(conditions: Conditions, terrain: PowerTerrain): Pro
  * the leader wakes up among others that have gone on.
  */
 export function runPowerLossOfOne(conditions: Conditions, terrain: PowerTerrain): Promise<ScenarioReport> {
-  return runCourse({ ...conditions, terrain }, async ({ trial, cluster }) => {
+  return runCourse(conditions, async ({ trial, cluster }) => {
     await delay(conditions.random() * JITTER_MS);
     const leader = await cluster.leader();
     const victim = await cluster.follower();
@@ -154,7 +153,7 @@ export function runPowerLossOfOne(conditions: Conditions, terrain: PowerTerrain)
     await delay(conditions.random() * PAUSE_MS_MAX);
     leader.resume();
     await back;
-    await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+    await trial.waitForAcknowledged();
     return `node ${victim.id} lost its power while leader ${leader.id} stood still`;
   });
 }
@@ -169,6 +168,6 @@ export async function killAll({ trial, cluster, conditions }: Course, power?: Po
   const before = performance.now();
   await Promise.all(cluster.nodes.map((node) => node.start()));
   const readyMs = performance.now() - before;
-  await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+  await trial.waitForAcknowledged();
   return `all off, ready again in ${readyMs.toFixed(0)} ms`;
 }

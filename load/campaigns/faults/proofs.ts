@@ -2,14 +2,16 @@
  * Tests of the fault tools without a cluster: a cut blocks only its direction, and a power loss drops only unsynced data. A fault
  * without effect would pass every check.
  */
+
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { Child } from "../../lib/children.js";
+import type { Child } from "../../lib/children.js";
 import type { Address } from "../../lib/server.js";
 import { accepts, delay, temporaryDirectory, waitUntil } from "../../lib/support.js";
 import type { Cut } from "../../lib/terrain.js";
 import { NamespaceTerrain } from "./namespaces.js";
 import { PowerTerrain } from "./power.js";
+import { startScript } from "./tool-terrain.js";
 
 const UDP_PORT = 9000;
 const HEARD_WITHIN_MS = 1_000;
@@ -46,9 +48,7 @@ class Host {
   static async start(terrain: NamespaceTerrain, id: number): Promise<Host> {
     const { launcher } = await terrain.place(id);
     const address = { host: terrain.addressOf(id), port: UDP_PORT };
-    const [program = "", ...args] = [...launcher, process.execPath];
-    const all = [...args, "-e", HOST_PROGRAM, address.host, String(address.port)];
-    const child = await Child.start(program, all);
+    const child = await startScript(launcher, HOST_PROGRAM, address.host, String(address.port));
     const host = new Host(address, child);
     await child.waitForLine((line) => (line === "up" ? true : undefined), 10_000, "up");
     return host;
@@ -76,44 +76,44 @@ class Host {
   }
 }
 
-/** Resolves with the failed checks. */
-export async function proveNamespaces(): Promise<readonly string[]> {
+async function withTwoHosts(
+  prove: (terrain: NamespaceTerrain, one: Host, two: Host, complaints: string[]) => Promise<void>,
+): Promise<readonly string[]> {
   const terrain = await NamespaceTerrain.create(temporaryDirectory("proof"));
   const complaints: string[] = [];
-  const hosts: Host[] = [];
   try {
     const [one, two] = [await Host.start(terrain, 1), await Host.start(terrain, 2)];
-    hosts.push(one, two);
+    await prove(terrain, one, two, complaints).finally(() => Promise.all([one.stop(), two.stop()]));
+  } finally {
+    await terrain.close();
+  }
+  return complaints;
+}
+
+/** Resolves with the failed checks. */
+export async function proveNamespaces(): Promise<readonly string[]> {
+  return withTwoHosts(async (terrain, one, two, complaints) => {
     for (const cut of ["none", "both", "hearing", "speaking", "none"] as const) {
       if (cut !== "none") await terrain.cut(1, cut);
       const left = [await two.hears(one), await one.hears(two)];
       if (String(left) !== String(LEFT[cut])) {
         complaints.push(`cut "${cut}": 2 hears 1, 1 hears 2: ${left}, not ${LEFT[cut]}`);
       }
-      for (const { address } of hosts) {
+      for (const { address } of [one, two]) {
         if (!(await accepts(address.port, address.host))) {
           complaints.push(`cut "${cut}": ${address.host} cannot be reached by its clients`);
         }
       }
       await terrain.heal();
     }
-  } finally {
-    for (const host of hosts) await host.stop();
-    await terrain.close();
-  }
-  return complaints;
+  });
 }
 
 const DATAGRAMS = 500;
 
 /** Resolves with the failed checks: loss drops some datagrams but not all, and duplication adds some. */
 export async function proveLossy(doubles: boolean): Promise<readonly string[]> {
-  const terrain = await NamespaceTerrain.create(temporaryDirectory("proof"));
-  const complaints: string[] = [];
-  const hosts: Host[] = [];
-  try {
-    const [one, two] = [await Host.start(terrain, 1), await Host.start(terrain, 2)];
-    hosts.push(one, two);
+  return withTwoHosts(async (terrain, one, two, complaints) => {
     const share = async (lost: number, doubled: number): Promise<number> => {
       await terrain.disturb(1, lost, doubled);
       await terrain.disturb(2, lost, doubled);
@@ -126,11 +126,7 @@ export async function proveLossy(doubles: boolean): Promise<readonly string[]> {
     if (lossy < 0.5 || lossy > 0.9) complaints.push(`${lossy} of all datagrams arrive where 0.3 are lost`);
     const doubled = doubles ? await share(0, 0.3) : 2;
     if (doubled < 1.1) complaints.push(`${doubled} of all datagrams arrive where 0.3 are doubled`);
-  } finally {
-    for (const host of hosts) await host.stop();
-    await terrain.close();
-  }
-  return complaints;
+  });
 }
 
 /** Writes a file in small steps. */
@@ -147,7 +143,7 @@ function readOrEmpty(file: string): string {
 
 /** Resolves with the failed checks. */
 export async function provePowerLoss(): Promise<readonly string[]> {
-  const terrain = new PowerTerrain();
+  const terrain = new PowerTerrain(temporaryDirectory("proof"));
   const complaints: string[] = [];
   try {
     for (const id of [1, 2]) {

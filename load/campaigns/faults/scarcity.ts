@@ -1,27 +1,24 @@
 /** Too few file descriptors, with connections without end; too little memory, with large publishes and subscribers that do not read. */
 
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
-import { join } from "node:path";
-import { Child } from "../../lib/children.js";
-import { isRoot } from "../../lib/commands.js";
-import { HttpConnection, topicPath } from "../../lib/http-client.js";
+import { askOnce, HttpConnection, topicPath } from "../../lib/http-client.js";
 import { openSse, type SseStream } from "../../lib/sse-stream.js";
 import { delay, temporaryDirectory, waitUntil } from "../../lib/support.js";
+import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { pick } from "../harness/campaign.js";
+import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { ClientStore, StrictClient } from "../harness/strict-client.js";
-import { afterShell, ToolTerrain, withVariables } from "./tool-terrain.js";
+import { openClient, type StrictClient } from "../harness/strict-client.js";
+import { afterShell, startScript, ToolTerrain, withVariables } from "./tool-terrain.js";
 
 const FILES_MAX = 200;
 const CONNECTIONS = 400;
 const MEMORY_MIB = 320;
 const HEAP_MIB = 96;
-export const MEMORY_GROUPS = "/sys/fs/cgroup/memory";
 const FLOOD_TOPIC = "flood/a";
 const FLOOD_BYTES = 512 * 1024;
 const FLOODERS = 24;
 const STALLED = 20;
-const AFTERMATH_ACKNOWLEDGED = 200;
 const SMALL_FILES = ["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"];
 /** More than any machine floods a node with here: every acknowledged message has to be there at the end. */
 const KEPT = "16GiB";
@@ -40,8 +37,7 @@ console.log(code);
 `;
 
 export async function proveFewFiles(): Promise<readonly string[]> {
-  const [program = "", ...args] = [...afterShell(`ulimit -n ${FILES_MAX}`), process.execPath, "-e", OPEN_ALL];
-  const child = await Child.start(program, args);
+  const child = await startScript(afterShell(`ulimit -n ${FILES_MAX}`), OPEN_ALL);
   await child.exited;
   return child.tail === "EMFILE" ? [] : [`opening ${FILES_MAX} files gives ${child.tail}, not EMFILE`];
 }
@@ -50,8 +46,7 @@ export async function proveFewFiles(): Promise<readonly string[]> {
 export function runFewFiles(conditions: Conditions): Promise<ScenarioReport> {
   return runCourse(conditions, async (course) => {
     const { trial, cluster } = course;
-    const victim = cluster.nodes[Math.floor(conditions.random() * cluster.nodes.length)];
-    if (victim === undefined) throw new Error("there are no nodes");
+    const victim = pick(cluster.nodes, conditions.random);
     const sockets: Socket[] = [];
     for (let at = 0; at < CONNECTIONS; at++) {
       const socket = connect(at % 2 === 0 ? victim.http : victim.mqtt);
@@ -65,52 +60,24 @@ export function runFewFiles(conditions: Conditions): Promise<ScenarioReport> {
       trial.report("wrong_answer", `node ${victim.id} took all of ${CONNECTIONS} connections`);
     if (!victim.running) trial.report("wrong_answer", `node ${victim.id} ended: ${victim.child.tail}`);
     course.figures["connectionsRefused"] = (course.figures["connectionsRefused"] ?? 0) + refused;
-    await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+    await trial.waitForAcknowledged();
     return `${CONNECTIONS} connections to node ${victim.id}, ${refused} of them closed by it`;
   });
 }
 
-/** Whether all of a process's memory can be limited here, and not its JavaScript heap alone. */
-export function hasMemoryGroups(): boolean {
-  return isRoot() && existsSync(join(MEMORY_GROUPS, "memory.limit_in_bytes"));
-}
-
 /** Every node in a memory group of its own; where there are none, with a small heap. */
-export class LittleMemoryTerrain extends ToolTerrain {
-  readonly #groups: string[];
+export class LittleMemoryTerrain extends LoopbackTerrain {
+  readonly groups = new MemoryGroups();
 
-  constructor(directory: string) {
-    const groups: string[] = [];
-    super(
-      directory,
-      async (id) => {
-        if (!hasMemoryGroups())
-          return { launcher: withVariables({ NODE_OPTIONS: `--max-old-space-size=${HEAP_MIB}` }) };
-        const group = join(MEMORY_GROUPS, `jangada-${process.pid}-${id}`);
-        mkdirSync(group, { recursive: true });
-        groups.push(group);
-        writeFileSync(join(group, "memory.limit_in_bytes"), String(MEMORY_MIB * 1024 * 1024));
-        return { launcher: afterShell(`echo $$ > ${join(group, "cgroup.procs")}`) };
-      },
-      async () => {
-        // A process that was killed a moment ago may still be in its group.
-        await waitUntil(
-          () => groups.every((group) => readFileSync(join(group, "cgroup.procs"), "utf8") === ""),
-          5_000,
-        );
-        for (const group of groups.splice(0)) rmdirSync(group);
-      },
-    );
-    this.#groups = groups;
+  override async place(id: number): Promise<Place> {
+    const launcher = hasMemoryGroups()
+      ? this.groups.add(MEMORY_MIB)
+      : withVariables({ NODE_OPTIONS: `--max-old-space-size=${HEAP_MIB}` });
+    return { ...(await super.place(id)), launcher };
   }
 
-  /** The most that any node's processes have had without their cache of files, as far as the groups' own counts tell. */
-  rssMiB(): number {
-    const rss = this.#groups.map((group) => {
-      const stat = readFileSync(join(group, "memory.stat"), "utf8");
-      return Number(/^rss (\d+)$/m.exec(stat)?.[1] ?? 0);
-    });
-    return Math.max(0, ...rss) / 1024 / 1024;
+  override close(): Promise<void> {
+    return this.groups.close();
   }
 }
 
@@ -124,8 +91,7 @@ export async function proveLittleMemory(): Promise<readonly string[]> {
   const terrain = new LittleMemoryTerrain(temporaryDirectory("proof"));
   try {
     const { launcher } = await terrain.place(1);
-    const [program = "", ...args] = [...launcher, process.execPath, "-e", EAT];
-    const child = await Child.start(program, args);
+    const child = await startScript(launcher, EAT);
     const ended = await waitUntil(() => child.ended, 20_000);
     if (!ended) await child.stop("SIGKILL");
     return ended ? [] : [`a program that eats memory lives on under the limit`];
@@ -172,8 +138,7 @@ async function stalled({ cluster }: Course, round: number): Promise<() => void> 
       stream.pause();
       streams.push(stream);
     } else {
-      const options = { clientId: `stalled-${round}-${at}`, level: 5, clean: true, kept: false } as const;
-      const { client } = await StrictClient.open(node.mqtt, options, new ClientStore());
+      const client = await openClient(node.mqtt, { clientId: `stalled-${round}-${at}` });
       await client.subscribe([FLOOD_TOPIC], 1);
       client.stall(true);
       clients.push(client);
@@ -187,21 +152,22 @@ async function stalled({ cluster }: Course, round: number): Promise<() => void> 
 
 /** No node dies of it. */
 export function runLittleMemory(
-  conditions: Omit<Conditions, "terrain">,
+  conditions: Conditions,
   terrain: LittleMemoryTerrain,
 ): Promise<ScenarioReport> {
   return runCourse(
-    { ...conditions, terrain },
+    conditions,
     async (course, round) => {
       const { trial, cluster, figures } = course;
-      await publishOne(course);
+      // Creates the topic before the first subscription.
+      await askOnce((await cluster.leader()).http, "POST", `${topicPath(FLOOD_TOPIC)}/messages`, "first");
       const release = await stalled(course, round);
       let goesOn = true;
       const floods = Array.from({ length: FLOODERS }, (_, at) => flood(course, `f${at}`, at, () => goesOn));
       const endMs = performance.now() + conditions.holdMs * 2;
       let most = 0;
       while (performance.now() < endMs) {
-        most = Math.max(most, terrain.rssMiB());
+        most = Math.max(most, terrain.groups.usedMib);
         await delay(100);
       }
       goesOn = false;
@@ -217,18 +183,9 @@ export function runLittleMemory(
         course.notes.push(`no memory groups (v1, root) here: only the heap is limited, to ${HEAP_MIB} MiB`);
       figures["mostMiB"] = Math.max(figures["mostMiB"] ?? 0, most);
       figures["floodMiB"] = (figures["floodMiB"] ?? 0) + (published * FLOOD_BYTES) / 1024 / 1024;
-      await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+      await trial.waitForAcknowledged();
       return `${published} publishes of 512 KiB, ${STALLED} subscribers that do not read, ${most.toFixed(0)} of ${figures["limitMiB"]} MiB`;
     },
     { flags: FLAGS },
   );
-}
-
-/** Creates the topic before the first subscription. */
-async function publishOne({ cluster }: Course): Promise<void> {
-  const connection = new HttpConnection((await cluster.leader()).http);
-  await connection.ask("POST", `${topicPath(FLOOD_TOPIC)}/messages`, "first", {
-    "content-type": "text/plain",
-  });
-  connection.close();
 }

@@ -13,7 +13,6 @@ export interface Fault {
 }
 
 const JITTER_MS = 300;
-const AFTERMATH_ACKNOWLEDGED = 200;
 
 const leader = (cluster: Cluster): Promise<ClusterNode> => cluster.leader();
 
@@ -57,7 +56,7 @@ export async function faultRound(fault: Fault, course: Course, round: number): P
   await heal();
   await delay(conditions.aftermathMs);
   const stallMs = course.endStall();
-  await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+  await trial.waitForAcknowledged();
   const next = await cluster.leader();
   return `node ${victim.id}, then node ${next.id} leads, stall ${stallMs.toFixed(0)} ms`;
 }

@@ -3,14 +3,16 @@
  * each gets the remaining messages in order, with a gap event for the rest.
  */
 
-import { readFileSync } from "node:fs";
+import { askJson, withJson } from "../../lib/ask-cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
-import { askOnce, HttpConnection, topicPath } from "../../lib/http-client.js";
+import { HttpConnection, topicPath } from "../../lib/http-client.js";
 import { openSse, type SseStream } from "../../lib/sse-stream.js";
 import { delay, waitUntil } from "../../lib/support.js";
+import { until } from "../harness/campaign.js";
 import { Numbering } from "../harness/deliveries.js";
+import { countInLogs } from "../harness/edges.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { ClientStore, StrictClient } from "../harness/strict-client.js";
+import { openClient, type StrictClient } from "../harness/strict-client.js";
 
 const PAYLOAD_BYTES = 32 * 1024;
 const BATCH = 50;
@@ -24,7 +26,6 @@ const FLAGS = [
 ];
 const TRIMMED_WITHIN_MS = 40_000;
 const ALL_WITHIN_MS = 60_000;
-const AFTERMATH_ACKNOWLEDGED = 200;
 
 const numberIn = (payload: string): number => Number(/\d+/.exec(payload)?.[0]);
 
@@ -47,10 +48,8 @@ class Audience {
   }
 
   async addSession(node: ClusterNode, topic: string, reader: Numbering): Promise<void> {
-    const options = { clientId: reader.name, level: 5, clean: true, kept: true } as const;
-    const { client } = await StrictClient.open(node.mqtt, options, new ClientStore(), {
-      onMessage: (payload) => reader.take(numberIn(payload)),
-    });
+    const onMessage = (payload: string): void => reader.take(numberIn(payload));
+    const client = await openClient(node.mqtt, { clientId: reader.name, kept: true }, { onMessage });
     await client.subscribe([topic], 1);
     this.#clients.push(client);
     this.readers.push(reader);
@@ -73,46 +72,39 @@ export function runSlow(conditions: Conditions): Promise<ScenarioReport> {
 
 async function runRound(course: Course, round: number): Promise<string> {
   const { trial, cluster } = course;
-  const holds = round % 2 === 1;
+  const hasSessions = round % 2 === 1;
   const topic = `slow/${round}`;
   const leader = await cluster.leader();
-  await create(leader, topic);
+  await askJson(cluster, "/topics", withJson("POST", { name: topic, retention: { bytes: KEPT_BYTES } }));
   const audience = new Audience();
   const complain = (text: string): void => trial.report("wrong_answer", `round ${round}: ${text}`);
   for (const node of cluster.nodes) {
     const reader = (kind: string): Numbering => new Numbering(`${kind}-${round}-${node.id}`, trial.report);
     await audience.addStream(node, topicPath(topic), false, reader("exact"));
     await audience.addStream(node, topicPath("slow/#"), true, reader("wildcard"));
-    if (holds) await audience.addSession(node, topic, reader("session"));
+    if (hasSessions) await audience.addSession(node, topic, reader("session"));
   }
   audience.stall(true);
-  const snapshots = snapshotsTaken(leader);
+  const snapshots = (): number => countInLogs([leader], "snapshot taken");
+  const snapshotsBefore = snapshots();
   await publishAll(leader, topic);
-  if (!holds) await isTrimmed(leader, topic);
-  if (!(await waitUntil(() => snapshotsTaken(leader) > snapshots, TRIMMED_WITHIN_MS))) {
-    throw new Error("no snapshot was taken: the fault did not happen");
-  }
+  const isTrimmed = async (): Promise<boolean> =>
+    (await askJson<{ messages: number }>(cluster, topicPath(topic))).messages < MESSAGES;
+  if (!hasSessions) await until("retention has trimmed the topic", isTrimmed, TRIMMED_WITHIN_MS);
+  await until("a snapshot is taken", () => snapshots() > snapshotsBefore, TRIMMED_WITHIN_MS);
   audience.stall(false);
   await waitUntil(() => audience.readers.every(({ last }) => last === MESSAGES - 1), ALL_WITHIN_MS);
   const gaps = audience.readers.reduce((sum, reader) => sum + reader.gaps, 0);
   for (const { name, last, missed } of audience.readers) {
     if (last !== MESSAGES - 1) complain(`${name} ends with ${last} of ${MESSAGES}`);
-    if (holds && missed > 0) complain(`${name} misses ${missed} that were held for a session`);
+    if (hasSessions && missed > 0) complain(`${name} misses ${missed} that were held for a session`);
   }
-  if (!holds && gaps === 0) throw new Error("no subscriber missed anything: the fault did not happen");
+  if (!hasSessions && gaps === 0) throw new Error("no subscriber missed anything: the fault did not happen");
   audience.close();
   await delay(100);
   course.figures["gapsTold"] = (course.figures["gapsTold"] ?? 0) + gaps;
-  await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+  await trial.waitForAcknowledged();
   return `${audience.readers.length} readers stood still over ${MESSAGES} messages, ${gaps} gaps told`;
-}
-
-async function create(node: ClusterNode, topic: string): Promise<void> {
-  const body = JSON.stringify({ name: topic, retention: { bytes: KEPT_BYTES } });
-  const { status } = await askOnce(node.http, "POST", "/topics", body, {
-    "content-type": "application/json",
-  });
-  if (status >= 300) throw new Error(`creating ${topic} was answered with ${status}`);
 }
 
 async function publishAll(node: ClusterNode, topic: string): Promise<void> {
@@ -128,23 +120,4 @@ async function publishAll(node: ClusterNode, topic: string): Promise<void> {
     if (answer.status >= 300) throw new Error(`a batch was answered with ${answer.status} ${answer.body}`);
   }
   connection.close();
-}
-
-/** Waits until retention has taken the topic's beginning. */
-async function isTrimmed(node: ClusterNode, topic: string): Promise<void> {
-  const connection = new HttpConnection(node.http);
-  const trimmed = await waitUntil(
-    async () => {
-      const { body } = await connection.ask("GET", topicPath(topic));
-      return (JSON.parse(body) as { messages: number }).messages < MESSAGES;
-    },
-    TRIMMED_WITHIN_MS,
-    200,
-  );
-  connection.close();
-  if (!trimmed) throw new Error("nothing was trimmed: the fault did not happen");
-}
-
-function snapshotsTaken({ place: { logFile } }: ClusterNode): number {
-  return readFileSync(logFile, "utf8").split("snapshot taken").length - 1;
 }

@@ -1,4 +1,5 @@
-/** Loopback, with each node in the hands of a tool: a program or a variable in front of it that makes its clock, disk or limits lie. */
+/** Loopback, where a launcher in front of each node changes its clock, its disk or its limits. */
+import { Child } from "../../lib/children.js";
 import { findProgram } from "../../lib/paths.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
 
@@ -37,4 +38,10 @@ export function withVariables(variables: Readonly<Record<string, string>>): read
 /** A launcher that runs a line of shell first: a limit, a group. */
 export function afterShell(line: string): readonly string[] {
   return [findProgram("bash") ?? "bash", "-c", `${line} && exec "$0" "$@"`];
+}
+
+/** Runs JavaScript under a launcher, to show that the launcher has its effect. */
+export function startScript(launcher: readonly string[], script: string, ...args: string[]): Promise<Child> {
+  const [program = "", ...rest] = [...launcher, process.execPath, "-e", script, ...args];
+  return Child.start(program, rest);
 }

@@ -2,9 +2,8 @@
  * `npm run campaign flood -- [--memory 256] [--topics 5000] [--readings 10000000] [--old BUILT_CHECKOUT]`: one publisher floods a node under
  * the kernel's limit of memory. The node then packs the readings, sends a backup, serves series, and starts again after a kill.
  */
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
-import { request } from "node:http";
-import { join } from "node:path";
+
+import { strict as assert } from "node:assert";
 import { connectMqtt } from "../../bench/clients/mqtt-socket.js";
 import { askOnce } from "../../lib/http-client.js";
 import { publishPacket } from "../../lib/mqtt-packets.js";
@@ -18,8 +17,8 @@ import {
   temporaryDirectory,
   waitUntil,
 } from "../../lib/support.js";
-import { hasMemoryGroups, MEMORY_GROUPS } from "../faults/scarcity.js";
-import { afterShell } from "../faults/tool-terrain.js";
+import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
+import { drainBackup } from "../harness/probes.js";
 
 const MIB = 1024 * 1024;
 /** The publisher keeps more under way than the node reads, so that the node has to slow it. */
@@ -29,10 +28,6 @@ const SERIES = 200;
 const PATIENCE_MS = 300_000;
 
 const topicOf = (device: number): string => `fleet/${device}/reading`;
-
-function assert(isTrue: boolean, what: string): void {
-  if (!isTrue) throw new Error(what);
-}
 
 async function flood(node: Server, topics: number, readings: number): Promise<string> {
   const random = seededRandom(1);
@@ -76,21 +71,6 @@ async function awaitPacking({ http }: Server): Promise<string> {
   return `${Math.round(packed)} of ${Math.round(stored)} MiB packed`;
 }
 
-function backUp({ http }: Server): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const asked = request({ ...http, method: "POST", path: "/backup" }, (response) => {
-      let bytes = 0;
-      response.on("data", (chunk: Buffer) => (bytes += chunk.length)).on("error", reject);
-      response.on("end", () =>
-        response.statusCode === 200
-          ? resolve(`a backup of ${Math.round(bytes / MIB)} MiB`)
-          : reject(new Error(`the backup got ${response.statusCode}`)),
-      );
-    });
-    asked.on("error", reject).end();
-  });
-}
-
 /** Each series has to count every reading of its topic. */
 async function askSeries({ http }: Server, topics: number, readings: number): Promise<string> {
   await inParallel(SERIES, 8, async (nth) => {
@@ -108,33 +88,23 @@ async function main(): Promise<number> {
   const given = new Options(["memory", "topics", "readings", "old"]);
   const [topics, readings] = [given.number("topics", 5_000), given.number("readings", 10_000_000)];
   assert(hasMemoryGroups(), "memory groups (v1) need root on Linux");
-  const group = join(MEMORY_GROUPS, `jangada-${process.pid}`);
-  mkdirSync(group);
-  const [limit, withSwap] = [
-    join(group, "memory.limit_in_bytes"),
-    join(group, "memory.memsw.limit_in_bytes"),
-  ];
-  for (const file of [limit, withSwap].filter(existsSync))
-    writeFileSync(file, String(given.number("memory", 256) * MIB));
-  // Without the cache of files, which the kernel takes back.
-  const usedMib = (): number =>
-    Number(/^rss (\d+)$/m.exec(readFileSync(join(group, "memory.stat"), "utf8"))?.[1]) / MIB;
+  const groups = new MemoryGroups();
   let peakMib = 0;
-  const watch = setInterval(() => (peakMib = Math.max(peakMib, usedMib())), 50);
+  const watch = setInterval(() => (peakMib = Math.max(peakMib, groups.usedMib)), 50);
   const step = async (work: () => Promise<string>): Promise<void> => {
     const beganMs = performance.now();
     peakMib = 0;
     const outcome = await work();
     const seconds = Math.round((performance.now() - beganMs) / 1_000);
     console.log(
-      `${outcome}: ${seconds} s, at most ${Math.round(peakMib)} MiB, then ${Math.round(usedMib())}`,
+      `${outcome}: ${seconds} s, at most ${Math.round(peakMib)} MiB, then ${Math.round(groups.usedMib)}`,
     );
   };
   const options = {
     dataDir: temporaryDirectory("flood"),
     program: given.oldProgram(),
     flags: ["--retention-bytes", "100GiB"],
-    launcher: afterShell(`echo $$ > ${join(group, "cgroup.procs")}`),
+    launcher: groups.add(given.number("memory", 256)),
   };
   let node: Server | undefined;
   try {
@@ -142,9 +112,10 @@ async function main(): Promise<number> {
     node = first;
     await step(() => flood(first, topics, readings));
     await step(() => awaitPacking(first));
-    await step(async () =>
-      (await Promise.all([backUp(first), askSeries(first, topics, readings)])).join(", and "),
-    );
+    await step(async () => {
+      const [series] = await Promise.all([askSeries(first, topics, readings), drainBackup(first.http)]);
+      return `a backup, and ${series}`;
+    });
     await first.child.stop("SIGKILL");
     await step(async () => {
       node = await startServer(options);
@@ -154,13 +125,14 @@ async function main(): Promise<number> {
     return 0;
   } catch (error) {
     await delay(500);
-    const kills = /^oom_kill (\d+)/m.exec(readFileSync(join(group, "memory.oom_control"), "utf8"))?.[1];
-    console.log(`violation: ${String(error)}\nkilled by the kernel: ${kills}\n${node?.child.tail ?? ""}`);
+    console.log(
+      `violation: ${String(error)}\nkilled by the kernel: ${groups.hasKilled}\n${node?.child.tail ?? ""}`,
+    );
     return 1;
   } finally {
     clearInterval(watch);
     await node?.child.stop("SIGKILL");
-    rmdirSync(group);
+    await groups.close();
   }
 }
 

@@ -1,7 +1,8 @@
 /** Twenty topics of large messages that share their files, with a record of each acknowledged message. */
 
 import type { ClusterNode } from "../../lib/cluster-node.js";
-import { HttpConnection, readHistory } from "../../lib/http-client.js";
+import { JSON_BODY } from "../../lib/consumer-api.js";
+import { askOnce, HttpConnection, readHistory } from "../../lib/http-client.js";
 import { noise } from "../../lib/noise.js";
 import { delay } from "../../lib/support.js";
 
@@ -12,22 +13,6 @@ const REFUSALS = 15;
 const REFUSED_PAUSE_MS = 100;
 const SERIAL_BYTES = 10;
 const PADDING = noise(PAYLOAD_BYTES - SERIAL_BYTES);
-
-export async function ask(
-  { http }: ClusterNode,
-  method: string,
-  path: string,
-  given?: string | object,
-): Promise<{ readonly status: number; readonly text: string }> {
-  const [body, type] =
-    typeof given === "object" ? [JSON.stringify(given), "application/json"] : [given, "text/plain"];
-  const headers = { "content-type": type };
-  const answer = await fetch(`http://${http.host}:${http.port}${path}`, {
-    method,
-    ...(body && { body, headers }),
-  });
-  return { status: answer.status, text: await answer.text() };
-}
 
 function payloadOf(serial: number): string {
   return `${serial} `.padEnd(SERIAL_BYTES) + PADDING;
@@ -46,11 +31,11 @@ export class Bulk {
   async publish(node: ClusterNode, topic: string): Promise<boolean> {
     this.#serial += 1;
     const serial = this.#serial;
-    const { status, text } = await ask(node, "POST", `/topics/${topic}/messages`, payloadOf(serial));
+    const { status, body } = await askOnce(node.http, "POST", `/topics/${topic}/messages`, payloadOf(serial));
     if (status === 507) this.refusals += 1;
     if (status === 504) this.#unknown.add(serial);
     if ([503, 504, 507].includes(status)) return false;
-    if (status >= 300) throw new Error(`a publish at node ${node.id}: ${status} ${text}`);
+    if (status >= 300) throw new Error(`a publish at node ${node.id}: ${status} ${body}`);
     this.#kept.get(topic)?.push(serial);
     this.acknowledgedBytes += PAYLOAD_BYTES;
     return true;
@@ -72,10 +57,10 @@ export class Bulk {
   /** Deletes all topics but the first `kept`, or shortens their retention to a second. */
   async free(node: ClusterNode, kept: number, byRetention: boolean): Promise<void> {
     for (const topic of TOPICS.slice(kept)) {
-      const { status, text } = byRetention
-        ? await ask(node, "PATCH", `/topics/${topic}`, { retention: { ageMs: 1_000 } })
-        : await ask(node, "DELETE", `/topics/${topic}`);
-      if (status >= 300) throw new Error(`freeing ${topic} at node ${node.id}: ${status} ${text}`);
+      const { status, body } = byRetention
+        ? await askOnce(node.http, "PATCH", `/topics/${topic}`, '{"retention":{"ageMs":1000}}', JSON_BODY)
+        : await askOnce(node.http, "DELETE", `/topics/${topic}`);
+      if (status >= 300) throw new Error(`freeing ${topic} at node ${node.id}: ${status} ${body}`);
       this.#kept.delete(topic);
     }
   }

@@ -1,14 +1,17 @@
 /** `npm run campaign full-disk -- [--only CASES] [--mib 300]`: nodes with default settings on small disks. Needs root. */
+
 import { statfsSync } from "node:fs";
 import type { ClusterNode } from "../../lib/cluster-node.js";
+import { JSON_BODY } from "../../lib/consumer-api.js";
+import { askOnce } from "../../lib/http-client.js";
 import { Options } from "../../lib/options.js";
 import { findProgram } from "../../lib/paths.js";
 import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
 import { SmallDiskTerrain, smallDisksUnavailable } from "../faults/failing-disk.js";
-import { inDirectory, type Log } from "../harness/campaign.js";
+import { type Log, runCases } from "../harness/campaign.js";
 import { stopCleanly } from "../harness/node-ends.js";
 import { type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { ask, Bulk } from "./bulk.js";
+import { Bulk } from "./bulk.js";
 import { type Prometheus, startPrometheus } from "./prometheus.js";
 
 // Each case fills the disks, restarts the nodes while they are full, frees the disks and checks the messages.
@@ -37,7 +40,7 @@ class Round {
   readonly #bulk = new Bulk();
   readonly #full: readonly ClusterNode[];
   /** The nodes that clients use. */
-  readonly #doors: readonly ClusterNode[];
+  readonly #serving: readonly ClusterNode[];
   /** The others are a majority, so the full member pauses. */
   readonly #pauses: boolean;
 
@@ -48,22 +51,22 @@ class Round {
     const { nodes } = course.cluster;
     this.#full = nodes.slice(0, given.small);
     this.#pauses = given.small < given.nodes / 2;
-    this.#doors = given.small < given.nodes ? nodes.slice(given.small) : nodes;
+    this.#serving = given.small < given.nodes ? nodes.slice(given.small) : nodes;
   }
 
   async fill(terrain: SmallDiskTerrain, diskBytes: number): Promise<void> {
     const { cluster } = this.#course;
     const { leader, filler } = this.#case;
     await this.#until(`node ${leader} leads`, async () => {
-      await ask(cluster.node(1), "POST", "/cluster/leader", { id: String(leader) });
+      await askOnce(cluster.node(1).http, "POST", "/cluster/leader", `{"id":"${leader}"}`, JSON_BODY);
       return (await cluster.leader()).id === leader;
     });
-    await this.#bulk.fill(this.#doors, diskBytes * (filler === undefined ? 1.3 : 0.5));
+    await this.#bulk.fill(this.#serving, diskBytes * (filler === undefined ? 1.3 : 0.5));
     if (filler === "down") await cluster.node(1).kill();
     if (filler !== undefined) await terrain.fill(1);
     if (filler === "down") await cluster.node(1).start();
     // The reserve and the log may give back enough for more publishes.
-    if (filler !== undefined) await this.#bulk.fill(this.#doors, diskBytes);
+    if (filler !== undefined) await this.#bulk.fill(this.#serving, diskBytes);
     const { acknowledgedBytes, refusals } = this.#bulk;
     if (this.#pauses && refusals > 0) throw new Error(`members with room refused ${refusals} publishes`);
     await this.#isFull(`full, with ${Math.round(acknowledgedBytes / MIB)} MiB acknowledged`);
@@ -75,7 +78,7 @@ class Round {
     await Promise.all(this.#full.map((node) => node.kill()));
     await Promise.all(this.#full.map((node) => node.start()));
     // A start forgets that the disk was below its lower bound.
-    if (!this.#pauses) await this.#bulk.fill(this.#doors, Number.POSITIVE_INFINITY);
+    if (!this.#pauses) await this.#bulk.fill(this.#serving, Number.POSITIVE_INFINITY);
     await this.#isFull("restarted after SIGTERM and after SIGKILL");
   }
 
@@ -97,12 +100,12 @@ class Round {
     let found = this.#course.cluster.node(1);
     await this.#until(what, async () => {
       for (found of this.#full) {
-        const ready = await ask(found, "GET", "/readyz");
-        if (ready.status === status && ready.text.includes(text)) return true;
+        const ready = await askOnce(found.http, "GET", "/readyz");
+        if (ready.status === status && ready.body.includes(text)) return true;
       }
       return false;
     });
-    const read = await ask(found, "GET", "/topics/bulk-0/messages?limit=1");
+    const read = await askOnce(found.http, "GET", "/topics/bulk-0/messages?limit=1");
     if (read.status !== status) throw new Error(`a read at node ${found.id} gives ${read.status}`);
     const due = ["JangadaDiskFull", ...(this.#pauses ? ["JangadaMemberPaused"] : [])];
     await this.#alerts(found, `${due.join(", ")} firing`, (names) =>
@@ -189,16 +192,9 @@ async function main(): Promise<number> {
   const obstacle = smallDisksUnavailable();
   if (obstacle !== null) throw new Error(obstacle);
   setDeadline(names.length * CASE_MS_MAX, "full-disk");
-  let violations = 0;
-  for (const name of names) {
-    console.log(name);
-    const report = await inDirectory("full-disk", (directory) =>
-      runCase(CASES[name], given.number("mib", 300), directory, console.log),
-    );
-    violations += report.violations.length;
-  }
-  console.log(`violations ${violations}`);
-  return violations === 0 ? 0 : 1;
+  return runCases("full-disk", names, (name, directory) =>
+    runCase(CASES[name], given.number("mib", 300), directory, console.log),
+  );
 }
 
 runMain(main);

@@ -2,6 +2,7 @@
  * `npm run campaign greedy -- [--only TRIES] [--memory-mib 512] [--disk-mib 300] [--old PATH]`: one user tries each kind of command at its
  * largest effect (tries.ts) on three members. No member may end, another user has to be served, and all have to start after `kill -9`.
  */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Cluster } from "../../lib/cluster.js";
@@ -9,7 +10,7 @@ import { JSON_BODY } from "../../lib/consumer-api.js";
 import { askOnce } from "../../lib/http-client.js";
 import { Options } from "../../lib/options.js";
 import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
-import { Campaign, inDirectory } from "../harness/campaign.js";
+import { Campaign, runCases } from "../harness/campaign.js";
 import { lastLine } from "../harness/node-ends.js";
 import { Neighbour, PATIENCE_MS } from "./neighbour.js";
 import { ConfinedTerrain, type Confines, confinesUnavailable } from "./terrain.js";
@@ -90,7 +91,7 @@ async function runTry(
     const cluster = await Cluster.start({ size: 3, terrain, flags });
     let mostMib = 0;
     const meter = setInterval(() => {
-      mostMib = Math.max(mostMib, ...cluster.nodes.map(({ id }) => terrain.usedMib(id)));
+      mostMib = Math.max(mostMib, terrain.groups.usedMib);
     }, 50);
     await campaign.step(() => attempt(attempted, cluster, campaign));
     clearInterval(meter);
@@ -113,16 +114,7 @@ async function main(): Promise<number> {
   if (obstacle !== null) throw new Error(obstacle);
   setDeadline(names.length * TRY_MS_MAX, "greedy");
   const loginUrl = await startLoginService();
-  let violations = 0;
-  for (const name of names) {
-    console.log(name);
-    const campaign = await inDirectory("greedy", (directory) =>
-      runTry(TRIES[name], directory, confines, loginUrl),
-    );
-    violations += campaign.violations.length;
-  }
-  console.log(`violations ${violations}`);
-  return violations === 0 ? 0 : 1;
+  return runCases("greedy", names, (name, directory) => runTry(TRIES[name], directory, confines, loginUrl));
 }
 
 runMain(main);

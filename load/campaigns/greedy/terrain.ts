@@ -1,15 +1,14 @@
 /** Each node in a memory group, with a small disk in a loop file: a file system in memory would count against the group. */
-import { mkdirSync, mkdtempSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
+
+import { mkdirSync, mkdtempSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
-import { waitUntil } from "../../lib/support.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
-import { hasMemoryGroups, MEMORY_GROUPS } from "../faults/scarcity.js";
-import { afterShell } from "../faults/tool-terrain.js";
+import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
 import { OPERATOR } from "./user.js";
 
-export const MIB = 1024 * 1024;
+const MIB = 1024 * 1024;
 
 export interface Confines {
   readonly memoryMib: number;
@@ -29,7 +28,7 @@ export class ConfinedTerrain extends LoopbackTerrain {
   /** Apart from the logs, which are kept after a violation. */
   readonly #directory = mkdtempSync(join(tmpdir(), "jangada-disks-"));
   readonly #confines: Confines;
-  readonly #groups: string[] = [];
+  readonly groups = new MemoryGroups();
   readonly #undo = new UndoList();
 
   constructor(directory: string, confines: Confines) {
@@ -40,11 +39,7 @@ export class ConfinedTerrain extends LoopbackTerrain {
 
   override async place(id: number): Promise<Place> {
     const { memoryMib, diskMib, program } = this.#confines;
-    const [group, disk] = [groupOf(id), join(this.#directory, `disk-${id}`)];
-    mkdirSync(group);
-    this.#groups.push(group);
-    this.#undo.push("rmdir", group);
-    writeFileSync(join(group, "memory.limit_in_bytes"), String(memoryMib * MIB));
+    const disk = join(this.#directory, `disk-${id}`);
     const image = `${disk}.img`;
     writeFileSync(image, "");
     truncateSync(image, diskMib * MIB);
@@ -57,26 +52,14 @@ export class ConfinedTerrain extends LoopbackTerrain {
       ...place,
       http: { ...place.http, login: OPERATOR },
       dataDir: join(disk, "data"),
-      launcher: afterShell(`echo $$ > ${join(group, "cgroup.procs")}`),
+      launcher: this.groups.add(memoryMib),
       ...(program && { program }),
     };
   }
 
-  /** Without the cache of files, which the system takes back. */
-  usedMib(id: number): number {
-    const stat = readFileSync(join(groupOf(id), "memory.stat"), "utf8");
-    return Number(/^rss (\d+)$/m.exec(stat)?.[1]) / MIB;
-  }
-
   /** The nodes must have ended. */
   override async close(): Promise<void> {
-    // A process that was killed a moment ago may still be in its group.
-    const isEmpty = (group: string): boolean => readFileSync(join(group, "cgroup.procs"), "utf8") === "";
-    await waitUntil(() => this.#groups.every(isEmpty), 30_000);
+    await this.groups.close();
     for (const complaint of await this.#undo.run()) console.error(complaint);
   }
-}
-
-function groupOf(id: number): string {
-  return join(MEMORY_GROUPS, `jangada-${process.pid}-${id}`);
 }

@@ -1,4 +1,5 @@
 /** The users of the campaign, the login service that knows them, and their requests. */
+
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -12,8 +13,8 @@ import { messageOf } from "../harness/campaign.js";
 import {
   type ClientEvents,
   type ClientOptions,
-  ClientStore,
-  StrictClient,
+  openClient,
+  type StrictClient,
 } from "../harness/strict-client.js";
 
 /** A user with this name has 250 grants. */
@@ -91,21 +92,11 @@ export class User {
     options: Partial<ClientOptions> = {},
     events: ClientEvents = {},
   ): Promise<StrictClient | null> {
-    const usual = {
-      clientId,
-      level: 5,
-      clean: false,
-      kept: true,
-      login: this.#login,
-      connectTimeoutMs: 30_000,
-    } as const;
-    const opened = await StrictClient.open(
-      this.address("mqtt"),
-      { ...usual, ...options },
-      new ClientStore(),
-      events,
-    ).catch((error) => void this.count(messageOf(error)));
-    if (opened !== undefined) this.count("ok");
-    return opened?.client ?? null;
+    const usual = { clientId, clean: false, kept: true, connectTimeoutMs: 30_000 };
+    const client = await openClient(this.address("mqtt"), { ...usual, ...options }, events).catch(
+      (error) => void this.count(messageOf(error)),
+    );
+    if (client !== undefined) this.count("ok");
+    return client ?? null;
   }
 }

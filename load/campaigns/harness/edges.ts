@@ -7,6 +7,7 @@ import { runCommand } from "../../lib/commands.js";
 import { JSON_BODY } from "../../lib/consumer-api.js";
 import { askOnce } from "../../lib/http-client.js";
 import { isReady, waitUntil } from "../../lib/support.js";
+import { until } from "./campaign.js";
 
 export type Role = "leader" | "follower";
 
@@ -24,10 +25,8 @@ const POLL_MS = 100;
 export const roleIn = (round: number): Role => (round % 2 === 1 ? "leader" : "follower");
 
 export async function waitUntilReady(nodes: readonly ClusterNode[]): Promise<void> {
-  for (const { id, http } of nodes) {
-    const url = `http://${http.host}:${http.port}`;
-    if (!(await waitUntil(() => isReady(url), TIMEOUT_MS, POLL_MS))) throw new Error(`${id} is not ready`);
-  }
+  for (const { id, http } of nodes)
+    await until(`node ${id} is ready`, () => isReady(`http://${http.host}:${http.port}`), TIMEOUT_MS);
 }
 
 /** The member that feeds the edge. The leadership is moved until that member has the role. */
@@ -83,8 +82,5 @@ export function killWorkers(node: ClusterNode, pids: readonly number[]): () => P
   const started = (): number => countInLogs([node], "a worker has started");
   const due = started() + pids.length;
   for (const pid of pids) process.kill(pid, "SIGKILL");
-  return async () => {
-    if (!(await waitUntil(() => started() >= due, TIMEOUT_MS, POLL_MS)))
-      throw new Error(`node ${node.id} did not replace its workers within ${TIMEOUT_MS} ms`);
-  };
+  return () => until(`node ${node.id} has replaced its workers`, () => started() >= due, TIMEOUT_MS);
 }

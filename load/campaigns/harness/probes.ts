@@ -1,4 +1,5 @@
-/** Schedules, requests and single jobs, as the campaigns of backups and upgrades try them. Each function rejects for a broken promise. */
+/** Schedules, requests, single jobs and backups, as several campaigns try them. Each function rejects for a broken promise. */
+
 import { strict as assert } from "node:assert";
 import { connectAsync, type MqttClient } from "mqtt";
 import { recordsOf } from "../../lib/ask-cluster.js";
@@ -7,10 +8,9 @@ import type { ClusterNode } from "../../lib/cluster-node.js";
 import { JSON_BODY, type Pulled } from "../../lib/consumer-api.js";
 import { askOnce, type Request } from "../../lib/http-client.js";
 import { type Ask, bodyOf, type Held, IDLE_TRANSACTION } from "../../lib/retained-api.js";
-import { waitUntil } from "../../lib/support.js";
+import type { Address } from "../../lib/server.js";
+import { until } from "./campaign.js";
 
-const PATIENCE_MS = 120_000;
-const POLL_MS = 200;
 const PERIOD_MS = 2_000;
 
 export function askAt({ http }: ClusterNode): Ask {
@@ -21,7 +21,7 @@ export function askAt({ http }: ClusterNode): Ask {
 export async function waitForTransactions({ nodes, edges }: Cluster): Promise<void> {
   for (const node of [...nodes, ...edges]) {
     const isTaken = async (): Promise<boolean> => (await askAt(node)(IDLE_TRANSACTION)).status === 201;
-    assert(await waitUntil(isTaken, PATIENCE_MS, POLL_MS), `node ${node.id} refuses transactions`);
+    await until(`node ${node.id} takes transactions`, isTaken);
   }
 }
 
@@ -105,10 +105,17 @@ export async function checkSchedules(cluster: Cluster, topic: string, sinceMs: n
         payload === key ? [new Date(timestamp).getTime()] : [],
       );
     const goesOn = async (): Promise<boolean> => (await times()).some((time) => time > sinceMs);
-    assert(await waitUntil(goesOn, PATIENCE_MS, POLL_MS), `the schedule "${key}" has stopped`);
+    await until(`the schedule "${key}" goes on`, goesOn);
     const periods = (await times()).map((time) => Math.floor((time - due) / PERIOD_MS));
     assert.deepEqual(periods, [...new Set(periods)], `the schedule "${key}" published twice in a period`);
     await ask(["DELETE", `/delayed?topic=${topic}&key=${key}`]);
   }
   assert.deepEqual(await delayedOf(ask, topic), []);
+}
+
+/** Reads a whole backup without keeping it. */
+export async function drainBackup({ host, port }: Address): Promise<void> {
+  const { status, body } = await fetch(`http://${host}:${port}/backup`, { method: "POST" });
+  assert.equal(status, 200, `the backup got ${status}`);
+  await body?.pipeTo(new WritableStream());
 }

@@ -10,7 +10,7 @@ import { LatencyHistogram } from "../../lib/statistics.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import type { Report } from "./campaign.js";
 import { type Attempt, type History, payloadOf } from "./history.js";
-import { ClientStore, PACKET_IDS, StrictClient } from "./strict-client.js";
+import { openClient, PACKET_IDS, type StrictClient } from "./strict-client.js";
 
 export interface PublisherPlan {
   readonly history: History;
@@ -160,8 +160,7 @@ async function openMqttLine(
     history.ok(sent.attempt);
     events.onAck(sent.dueMs);
   };
-  const options = { clientId, level: 4, clean: true, kept: false } as const;
-  const { client } = await StrictClient.open(address, options, new ClientStore(), { ...events, onDone });
+  const client = await openClient(address, { clientId, level: 4 }, { ...events, onDone });
   const publish = (attempt: Attempt, dueMs = 0): void => {
     const { packetId } = client.publish(attempt.topic, payloadOf(attempt.key, attempt.sequence), 1);
     waiting.set(packetId, { attempt, dueMs });

@@ -91,8 +91,6 @@ export interface CourseOptions {
   readonly withSessions?: boolean;
 }
 
-const ROUND_WARM_UP_ACKNOWLEDGED = 200;
-
 /** Founds a cluster and runs rounds on it until the first violation. `round` injects the fault under load. */
 export async function runCourse(
   conditions: Conditions,
@@ -114,7 +112,7 @@ export async function runCourse(
   await trial.run(conditions.rounds, async (number) => {
     trial.startLoad();
     crew?.startLoad();
-    await trial.waitForAcknowledged(ROUND_WARM_UP_ACKNOWLEDGED);
+    await trial.waitForAcknowledged();
     const told = await round(course, number);
     await Promise.all([trial.stopLoad(), crew?.stopLoad()]);
     await trial.check(`round ${number}`);

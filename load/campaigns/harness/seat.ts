@@ -1,20 +1,22 @@
-/**
- * One client of the campaign with its store: it stays connected to the node that it is told to use, connecting again and again until it
- * is let in, and writes down when it was away and whether its session was still there.
- */
+/** An MQTT client with a kept session. It reconnects until a node accepts it, and reports a lost session or a protocol error. */
 
 import type { Account } from "../../lib/accounts.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay, waitUntil } from "../../lib/support.js";
-import type { Report } from "./campaign.js";
-import { type ClientEvents, ClientStore, type Level, StrictClient } from "./strict-client.js";
+import { messageOf, type Report } from "./campaign.js";
+import { type ClientEvents, ClientStore, type Level, StrictClient, type Will } from "./strict-client.js";
 
 export interface SeatOptions {
   readonly name: string;
   readonly level: Level;
   readonly login?: Account | undefined;
   readonly ackDelayMs?: () => number;
+  readonly will?: Will | undefined;
   readonly events: Omit<ClientEvents, "onClose" | "onComplaint">;
+  /** Called as an attempt to connect begins. The returned function gets the reason of its failure, or `null`. */
+  readonly onAttempt?: (node: ClusterNode) => (refusal: string | null) => void;
+  /** A connection has ended, other than by `settle` or `leave`. */
+  readonly onLost?: (node: ClusterNode) => void;
   readonly report: Report;
 }
 
@@ -95,7 +97,8 @@ export class Seat {
 
   /** Resolves when the connection has ended; with null if it was refused. */
   async #connect(node: ClusterNode): Promise<Promise<void> | null> {
-    const { name, level, login, events, ackDelayMs, report } = this.#options;
+    const { name, level, login, events, ackDelayMs, will, report, onAttempt, onLost } = this.#options;
+    const onOutcome = onAttempt?.(node);
     let over: () => void = () => undefined;
     const closed = new Promise<void>((resolve) => {
       over = resolve;
@@ -103,17 +106,18 @@ export class Seat {
     try {
       const { client, sessionPresent } = await StrictClient.open(
         node.mqtt,
-        {
-          ...{ clientId: name, level, login, kept: true, clean: !this.#wasHere },
-          ...(ackDelayMs === undefined ? {} : { ackDelayMs }),
-        },
+        { clientId: name, level, login, will, ackDelayMs, kept: true, clean: !this.#wasHere },
         this.store,
         {
           ...events,
-          onClose: over,
+          onClose: () => {
+            if (!this.#isLeaving) onLost?.(node);
+            over();
+          },
           onComplaint: (what) => report("protocol", `node ${node.id} to ${name}: ${what}`),
         },
       );
+      onOutcome?.(null);
       if (sessionPresent !== this.#wasHere) {
         report("session_lost", `${name} at node ${node.id}: session present ${sessionPresent}`);
       }
@@ -125,7 +129,8 @@ export class Seat {
       // `leave` was called during the handshake and is waiting for this connection to end.
       if (this.#isLeaving) client.disconnect();
       return closed;
-    } catch {
+    } catch (error) {
+      onOutcome?.(messageOf(error));
       return null;
     }
   }

@@ -85,7 +85,7 @@ export interface ClientOptions {
   readonly kept: boolean;
   /** How long, in 5.0, where it does; an hour when left out. */
   readonly expirySeconds?: number;
-  readonly will?: Will;
+  readonly will?: Will | undefined;
   readonly login?: Account | undefined;
   /** Of the CONNECT, in 5.0. */
   readonly userProperties?: Record<string, string>;
@@ -94,7 +94,7 @@ export interface ClientOptions {
   /** How long the client waits for its CONNACK. */
   readonly connectTimeoutMs?: number;
   /** Between a message and its acknowledgement; 0 acknowledges at once. */
-  readonly ackDelayMs?: () => number;
+  readonly ackDelayMs?: (() => number) | undefined;
 }
 
 export interface ClientEvents {
@@ -366,4 +366,15 @@ export class StrictClient {
     this.#subscribing.get(messageId)?.(granted.map(Number));
     this.#subscribing.delete(messageId);
   }
+}
+
+/** Connects with a clean session of MQTT 5.0, unless the options say otherwise. Rejects like `StrictClient.open`. */
+export async function openClient(
+  address: Address,
+  options: Partial<ClientOptions> & Pick<ClientOptions, "clientId">,
+  events: ClientEvents = {},
+  store = new ClientStore(),
+): Promise<StrictClient> {
+  const usual = { level: 5, clean: true, kept: false, login: address.login } as const;
+  return (await StrictClient.open(address, { ...usual, ...options }, store, events)).client;
 }

@@ -184,8 +184,8 @@ export class Trial extends Campaign {
     return this.#ownDelayMs;
   }
 
-  /** Waits for so many more acknowledgements. */
-  async waitForAcknowledged(count: number, timeoutMs = 60_000): Promise<void> {
+  /** Waits for more acknowledgements, by default for enough to show that the cluster works. */
+  async waitForAcknowledged(count = 200, timeoutMs = 60_000): Promise<void> {
     await waitForMore(count, [["acknowledged", () => this.history.acknowledgedCount]], timeoutMs);
   }
 

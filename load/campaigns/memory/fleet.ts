@@ -1,9 +1,10 @@
 /** Devices with one retained message each, and the record of which of them were acknowledged. */
+
 import { connectAsync, ErrorWithReasonCode, type IClientOptions, type MqttClient } from "mqtt";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { waitUntil } from "../../lib/support.js";
 import type { Violation } from "../harness/campaign.js";
-import { ClientStore, type Outbound, StrictClient } from "../harness/strict-client.js";
+import { ClientStore, type Outbound, openClient, type StrictClient } from "../harness/strict-client.js";
 
 export const QUOTA_EXCEEDED = 0x97;
 export const PREFIX = "fleet/device-";
@@ -93,9 +94,8 @@ export class Fleet {
         send();
       };
       const events = { onDone, onComplaint: fail, onClose: () => fail("ended the connection") };
-      const options = { clientId: "fleet", level: 5, clean: true, kept: false } as const;
-      StrictClient.open(node.mqtt, options, store, events).then((opened) => {
-        client = opened.client;
+      openClient(node.mqtt, { clientId: "fleet" }, events, store).then((opened) => {
+        client = opened;
         for (let sent = 0; sent < IN_FLIGHT; sent += 1) send();
       }, reject);
     }).finally(() => client?.breakOff());

@@ -2,8 +2,7 @@
  * `npm run campaign memory -- [--only CASES] [--heap 259] [--bytes 32] [--old BUILT_CHECKOUT]`: nodes with the heap of a 512 MiB container get
  * retained messages until they refuse. `--old` adds the data of an earlier release that ran out of memory.
  */
-import { request } from "node:http";
-import { finished } from "node:stream/promises";
+
 import { Cluster } from "../../lib/cluster.js";
 import { ClusterNode } from "../../lib/cluster-node.js";
 import { askOnce } from "../../lib/http-client.js";
@@ -11,7 +10,8 @@ import { peakResidentMib } from "../../lib/machine.js";
 import { Options } from "../../lib/options.js";
 import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
-import { Campaign, inDirectory } from "../harness/campaign.js";
+import { Campaign, runCases } from "../harness/campaign.js";
+import { drainBackup } from "../harness/probes.js";
 import { connectTo, Fleet, PREFIX, QUOTA_EXCEEDED, reasonOf } from "./fleet.js";
 
 interface Sizes {
@@ -115,16 +115,6 @@ class Round extends Campaign {
     await (await connectTo(node, KEPT)).endAsync();
   }
 
-  async backUp(node: ClusterNode): Promise<void> {
-    await new Promise<void>((resolve, reject) => {
-      const asked = request({ ...node.http, method: "POST", path: "/backup" }, (response) => {
-        this.expect("the backup", response.statusCode, 200);
-        finished(response.resume()).then(resolve, reject);
-      });
-      asked.on("error", reject).end();
-    });
-  }
-
   async checkAll(nodes: readonly ClusterNode[], when: string): Promise<void> {
     for (const node of nodes) this.reportAll(`node ${node.id} ${when}`, await this.fleet.check(node));
     const peaks = nodes.map(({ child }) => Math.round(peakResidentMib(child.pid))).join(", ");
@@ -168,7 +158,7 @@ async function runFull(size: number, sizes: Sizes, directory: string): Promise<C
   await round.step(() => round.fill(cluster, last));
   if (size > 1) await round.step(() => round.bringBack(cluster, last));
   for (const node of nodes) await round.step(() => round.tryWhileFull(node));
-  await round.step(() => round.backUp(last));
+  await round.step(() => drainBackup(last.http));
   await round.step(() => round.checkAll(nodes, "while full"));
   await round.step(async () => {
     await round.fleet.renew(last, 3);
@@ -211,22 +201,12 @@ async function main(): Promise<number> {
   const old = given.oldProgram();
   const sizes = { heapMib: given.number("heap", 259), payloadBytes: given.number("bytes", 32, 16) };
   setDeadline(CASES.length * CASE_MS_MAX, "memory");
-  let violations = 0;
-  for (const name of given.words("only", CASES)) {
-    console.log(name);
-    if (name === "aborted" && old === undefined) {
-      console.log("  not run: it needs --old");
-      continue;
-    }
-    const report = await inDirectory("memory", (directory) =>
-      name === "aborted" && old !== undefined
-        ? runAborted(old, sizes, directory)
-        : runFull(name === "one" ? 1 : 3, sizes, directory),
-    );
-    violations += report.violations.length;
-  }
-  console.log(`violations ${violations}`);
-  return violations === 0 ? 0 : 1;
+  return runCases("memory", given.words("only", CASES), async (name, directory) => {
+    if (name !== "aborted") return runFull(name === "one" ? 1 : 3, sizes, directory);
+    if (old !== undefined) return runAborted(old, sizes, directory);
+    console.log("  not run: it needs --old");
+    return { violations: [] };
+  });
 }
 
 runMain(main);

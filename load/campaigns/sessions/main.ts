@@ -11,19 +11,17 @@ import { formatMs, formatNumber, renderText, type Table } from "../../lib/table.
 import { LoopbackTerrain } from "../../lib/terrain.js";
 import { inDirectory, type Violation } from "../harness/campaign.js";
 import { EDGES, NODES, WORKERS_OF_NODES } from "./deaths.js";
-import { EDGE_MOVES, type EdgeMove, runEdgeMoves } from "./edge-moves.js";
-import { MOVES, type MovesReport, runMoves } from "./moves.js";
+import { FAULTS, type Move, type MovesReport, runMoves } from "./moves.js";
 import { runWills, type WillsReport } from "./wills.js";
 
 const MORTALS = { wills: NODES, "edge-wills": EDGES, "worker-wills": WORKERS_OF_NODES };
 type Wills = keyof typeof MORTALS;
-const VARIANTS = [...MOVES, ...EDGE_MOVES, ...(Object.keys(MORTALS) as Wills[])];
+const VARIANTS = [...(Object.keys(FAULTS) as Move[]), ...(Object.keys(MORTALS) as Wills[])];
 type Variant = (typeof VARIANTS)[number];
 const VARIANT_SECONDS_MAX = 300;
 const ROUND_SECONDS_MAX = 120;
 
 const isWills = (variant: Variant): variant is Wills => variant in MORTALS;
-const isEdgeMove = (variant: Variant): variant is EdgeMove => EDGE_MOVES.some((move) => move === variant);
 
 const worst = (values: readonly number[]): string =>
   formatMs(values.length === 0 ? Number.NaN : Math.max(...values));
@@ -63,7 +61,7 @@ function movesTable(moves: ReadonlyMap<Variant, MovesReport>, seed: number): Tab
   };
 }
 
-function willsTable(reports: ReadonlyMap<Wills, WillsReport>, seed: number): Table {
+function willsTable(reports: ReadonlyMap<Variant, WillsReport>, seed: number): Table {
   return {
     title: `Wills of the clients of a dead process, seed ${seed}`,
     columns: ["", "rounds", "wills", "first, median", "last, median", "worst", "violations"],
@@ -87,29 +85,24 @@ async function main(): Promise<number> {
   );
   console.log(`sessions campaign: ${variants.join(", ")}; ${rounds} rounds each, --seed ${seed}`);
   const shared = { rounds, random: seededRandom(seed), log: (line: string) => console.log(line) };
+  const sizes = {
+    pauseMs: given.number("pause-ms", 5),
+    messages: given.number("messages", 300),
+    clients: given.number("clients", 1_000),
+  };
   const moves = new Map<Variant, MovesReport>();
-  const wills = new Map<Wills, WillsReport>();
+  const wills = new Map<Variant, WillsReport>();
   for (const variant of variants) {
     console.log(`${variant}:`);
-    if (!isWills(variant)) {
-      const figures = { pauseMs: given.number("pause-ms", 5), messages: given.number("messages", 300) };
-      moves.set(
-        variant,
-        await inDirectory("sessions", (path) =>
-          isEdgeMove(variant)
-            ? runEdgeMoves(variant, { ...shared, ...figures, terrain: LoopbackTerrain.withSecret(path) })
-            : runMoves([variant], { ...shared, ...figures, terrain: new LoopbackTerrain(path) }),
-        ),
-      );
-    } else {
-      const clients = given.number("clients", 1_000);
-      wills.set(
-        variant,
-        await inDirectory("sessions", (path) =>
-          runWills({ ...shared, clients, terrain: LoopbackTerrain.withSecret(path) }, MORTALS[variant]),
-        ),
-      );
-    }
+    await inDirectory("sessions", async (path) => {
+      const conditions = { ...shared, ...sizes, terrain: LoopbackTerrain.withSecret(path) };
+      const report = await (isWills(variant)
+        ? runWills(conditions, MORTALS[variant])
+        : runMoves([variant], conditions));
+      if ("wills" in report) wills.set(variant, report);
+      else moves.set(variant, report);
+      return report;
+    });
   }
   if (moves.size > 0) console.log(`\n${renderText(movesTable(moves, seed))}`);
   if (wills.size > 0) console.log(`\n${renderText(willsTable(wills, seed))}`);
@@ -117,7 +110,7 @@ async function main(): Promise<number> {
   if (file !== "")
     writeFileSync(file, `${JSON.stringify({ seed, moves: [...moves], wills: [...wills] }, null, 2)}\n`);
   const reports = [...moves.values(), ...wills.values()];
-  return reports.every(({ violations, roundsNotRun }) => violations.length + roundsNotRun === 0) ? 0 : 1;
+  return reports.every(({ violations }) => violations.length === 0) ? 0 : 1;
 }
 
 runMain(main);

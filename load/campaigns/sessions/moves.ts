@@ -1,18 +1,30 @@
 /**
- * Rounds in which a node goes away under subscribers, and in some under publishers too; they go on elsewhere, and nothing is lost,
- * doubled or out of order.
+ * Rounds in which sessions are at a member, at an edge or at the workers of a node. When their process ends they go on elsewhere, and when the
+ * member behind their edge fails they stay connected. Nothing is lost, doubled or out of order.
  */
 
 import { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import type { Terrain } from "../../lib/terrain.js";
-import { Campaign, pick, type Violation } from "../harness/campaign.js";
+import { Campaign, pick, type Report, type Violation } from "../harness/campaign.js";
 import { Crew } from "../harness/crew.js";
+import {
+  FORGIVEN_MS,
+  GIVEN_UP_MS,
+  killWorkers,
+  memberAs,
+  roleIn,
+  WORKER_FLAGS,
+  waitForOtherMember,
+  waitUntilReady,
+  workersOf,
+} from "../harness/edges.js";
 import { stopCleanly } from "../harness/node-ends.js";
 
+/** Those of members without edges or workers. */
 export const MOVES = ["kill-subscriber-node", "kill-leader", "both-move", "graceful"] as const;
-export type Move = (typeof MOVES)[number];
+export type Move = keyof typeof FAULTS;
 
 export interface Conditions {
   readonly terrain: Terrain;
@@ -28,7 +40,6 @@ export interface Conditions {
 
 export interface MovesReport {
   readonly rounds: number;
-  readonly roundsNotRun: number;
   readonly acknowledged: number;
   readonly refused: number;
   readonly delivered: number;
@@ -39,77 +50,190 @@ export interface MovesReport {
   readonly violations: readonly Violation[];
 }
 
-interface Places {
-  readonly victim: ClusterNode;
-  readonly publishers: ClusterNode;
+/** One round, with the subscribers at `home` and the load on. */
+interface Round {
+  readonly number: number;
+  readonly cluster: Cluster;
+  readonly crew: Crew;
+  readonly report: Report;
+  readonly home: ClusterNode;
   readonly refuge: ClusterNode;
+  /** Where the publishers are. */
+  readonly source: ClusterNode;
+  /** Resolves when every subscriber has got more messages. */
+  readonly flows: () => Promise<void>;
+}
+
+interface Outcome {
+  readonly told: string;
+  /** From the fault to each subscriber's new connection; empty where they stayed connected. */
+  readonly awayMs: readonly number[];
 }
 
 const JITTER_MS = 300;
-const EQUAL_TIMEOUT_MS = 60_000;
 const RESUME_TIMEOUT_MS = 30_000;
+const TIMEOUT_MS = 60_000;
 
-async function placesOf(move: Move, cluster: Cluster, random: () => number): Promise<Places> {
-  const leader = await cluster.leader();
-  const others = cluster.nodes.filter((node) => node !== leader);
-  const victim =
-    move === "kill-leader" ? leader : pick(move === "kill-subscriber-node" ? others : cluster.nodes, random);
-  const rest = cluster.nodes.filter((node) => node !== victim);
-  const refuge = pick(rest, random);
-  const publishers = move === "both-move" ? victim : (rest.find((node) => node !== refuge) ?? refuge);
-  return { victim, publishers, refuge };
+/** Waits until all clients of `home` have a connection to `node` that is newer than `sinceMs`. */
+async function reconnected(round: Round, node: ClusterNode, sinceMs: number): Promise<number[]> {
+  const { crew, report } = round;
+  const away = (): string[] =>
+    (round.source === round.home ? crew.seats : crew.subscribers)
+      .filter(({ home, connectedAtMs }) => home !== node || connectedAtMs < sinceMs)
+      .map(({ name }) => name);
+  if (!(await waitUntil(() => away().length === 0, RESUME_TIMEOUT_MS, 5)))
+    report("late", `${away().join(", ")}: not let in at ${node.id}`);
+  return crew.subscribers.map(({ connectedAtMs }) => connectedAtMs - sinceMs);
 }
 
-/** The moves take turns, one in each round, on one cluster. */
+async function leave(round: Round, end: () => Promise<void>): Promise<Outcome> {
+  const { crew, home, refuge, source } = round;
+  await crew.move(refuge, source === home ? refuge : source, false);
+  const goneAtMs = performance.now();
+  await end();
+  const awayMs = await reconnected(round, refuge, goneAtMs);
+  await round.flows();
+  await home.start();
+  return { told: `from ${home.id} to ${refuge.id}`, awayMs };
+}
+
+/**
+ * The edge wakes up with packets of clients that have long gone on elsewhere, and must not act on them. In odd rounds the cluster has
+ * given it up by then.
+ */
+async function leavePausedEdge(round: Round): Promise<Outcome> {
+  const { crew, home, refuge, number } = round;
+  const pausedMs = number % 2 === 1 ? GIVEN_UP_MS : FORGIVEN_MS;
+  await crew.move(refuge, refuge, false);
+  const goneAtMs = performance.now();
+  home.pause();
+  const isOver = delay(pausedMs);
+  await delay(JITTER_MS);
+  for (const seat of crew.seats) seat.hop(false);
+  const awayMs = await reconnected(round, refuge, goneAtMs);
+  await isOver;
+  const checkStayed = watchConnections(round);
+  home.resume();
+  await waitUntilReady([home]);
+  await round.flows();
+  checkStayed(`edge ${home.id} woke up`);
+  return { told: `from edge ${home.id}, paused for ${pausedMs} ms, to ${refuge.id}`, awayMs };
+}
+
+/** The returned function reports the clients whose connection has ended since. */
+function watchConnections({ crew, report }: Round): (when: string) => void {
+  const before = new Map(crew.seats.map((seat) => [seat, seat.client]));
+  return (when) => {
+    const names = crew.seats.filter((seat) => seat.client !== before.get(seat)).map(({ name }) => name);
+    if (names.length > 0) report("disconnected", `${names.join(", ")} lost the connection when ${when}`);
+  };
+}
+
+/** The member is the leader in odd rounds. */
+async function loseMember(round: Round, how: "killed" | "paused"): Promise<Outcome> {
+  const { cluster, home, number } = round;
+  const role = roleIn(number);
+  const member = await memberAs(role, cluster, home);
+  await round.flows();
+  const checkStayed = watchConnections(round);
+  const goneAtMs = performance.now();
+  if (how === "killed") await member.kill();
+  else member.pause();
+  await waitForOtherMember(home, member);
+  const changeMs = performance.now() - goneAtMs;
+  await round.flows();
+  if (how === "killed") await member.start();
+  else member.resume();
+  await round.flows();
+  checkStayed(`the ${role} ${member.id} was ${how}`);
+  const told = `edge ${home.id} went from the ${role} ${member.id} to node ${home.memberId} in ${changeMs.toFixed(0)} ms`;
+  return { told, awayMs: [] };
+}
+
+/** Each worker in turn, because a client cannot tell which one has its connection. */
+async function killEachWorker(round: Round): Promise<Outcome> {
+  const { crew, home } = round;
+  const pids = await workersOf(home);
+  const firstAtMs = performance.now();
+  const awayMs: number[] = [];
+  for (const pid of pids) {
+    const goneAtMs = performance.now();
+    const replaced = killWorkers(home, [pid]);
+    await replaced();
+    await round.flows();
+    awayMs.push(
+      ...crew.subscribers.map(({ connectedAtMs }) => connectedAtMs - goneAtMs).filter((ms) => ms > 0),
+    );
+  }
+  await reconnected(round, home, firstAtMs);
+  return { told: `${pids.length} workers of node ${home.id} were killed and replaced`, awayMs };
+}
+
+const kill = (round: Round): Promise<Outcome> => leave(round, () => round.home.kill());
+const stop = (round: Round): Promise<Outcome> => leave(round, () => stopCleanly(round.home, round.report));
+
+export const FAULTS = {
+  "kill-subscriber-node": kill,
+  "kill-leader": kill,
+  "both-move": kill,
+  graceful: stop,
+  "kill-edge": kill,
+  "stop-edge": stop,
+  "pause-edge": leavePausedEdge,
+  "kill-member": (round: Round) => loseMember(round, "killed"),
+  "pause-member": (round: Round) => loseMember(round, "paused"),
+  "kill-worker": killEachWorker,
+};
+
+async function placesOf(
+  move: Move,
+  cluster: Cluster,
+  random: () => number,
+): Promise<Pick<Round, "home" | "refuge" | "source">> {
+  const leader = await cluster.leader();
+  const homes = cluster.servers.filter((node) => move !== "kill-subscriber-node" || node !== leader);
+  const home = move === "kill-leader" ? leader : pick(homes, random);
+  const others = cluster.servers.filter((node) => node !== home);
+  const [refuge = home, third = home] = random() < 0.5 ? others : others.toReversed();
+  return { home, refuge, source: move === "both-move" ? home : third };
+}
+
+/** The moves take turns, one in each round. The first decides the cluster: three members, with two edges or none, or one with workers. */
 export async function runMoves(
   moves: readonly [Move, ...Move[]],
   conditions: Conditions,
 ): Promise<MovesReport> {
   const { terrain, random, log, pauseMs, messages } = conditions;
-  const cluster = await Cluster.start({ size: 3, terrain });
+  const edges = MOVES.some((move) => move === moves[0]) ? 0 : 2;
+  const cluster = await Cluster.start(
+    moves[0] === "kill-worker" ? { size: 1, terrain, flags: WORKER_FLAGS } : { size: 3, terrain, edges },
+  );
   const campaign = new Campaign(log);
   const { report } = campaign;
   const crew = new Crew({ cluster, random, report, pauseMs, window: 20 });
+  const flows = (): Promise<void> => crew.waitForDelivered(messages);
   const resumesMs: number[] = [];
   await campaign.step(() => crew.begin());
-  await campaign.run(conditions.rounds, async (round) => {
-    const move = moves[(round - 1) % moves.length] ?? moves[0];
-    const { victim, publishers, refuge } = await placesOf(move, cluster, random);
-    await crew.move(victim, publishers, true);
+  await campaign.run(conditions.rounds, async (number) => {
+    const move = moves[(number - 1) % moves.length] ?? moves[0];
+    const places = await placesOf(move, cluster, random);
+    await crew.move(places.home, places.source, true);
     crew.startLoad();
-    await crew.waitForDelivered(messages);
+    await flows();
     await delay(random() * JITTER_MS);
-    await crew.move(refuge, publishers === victim ? refuge : publishers, false);
-    const goneAtMs = performance.now();
-    await (move === "graceful" ? stopCleanly(victim, report) : victim.kill());
-    await waitUntil(() => crew.subscribers.every(({ home }) => home === refuge), RESUME_TIMEOUT_MS, 5);
-    for (const { home, name } of crew.subscribers) {
-      if (home !== refuge) report("late", `${name} was not let in at node ${refuge.id}`);
-    }
-    const awayMs = crew.subscribers.map(({ connectedAtMs }) => connectedAtMs - goneAtMs);
+    const { told, awayMs } = await FAULTS[move]({ number, cluster, crew, report, flows, ...places });
     resumesMs.push(...awayMs);
-    await crew.waitForDelivered(messages);
     await crew.stopLoad();
-    await victim.start();
-    const behind = await cluster.waitUntilEqual(EQUAL_TIMEOUT_MS);
+    const behind = await cluster.waitUntilEqual(TIMEOUT_MS);
     if (behind !== null) report("stuck", behind);
     await crew.check();
-    return `${move}: subscribers from node ${victim.id} to ${refuge.id} in ${Math.max(...awayMs).toFixed(0)} ms; ${crew.history.acknowledgedCount} acknowledged`;
+    return `${told}; ${crew.history.acknowledgedCount} acknowledged`;
   });
   await crew.close();
   await cluster.close();
-  return movesReport(campaign, crew, conditions.rounds, resumesMs);
-}
-
-export function movesReport(
-  { rounds, violations }: Campaign,
-  crew: Crew,
-  roundsDue: number,
-  resumesMs: readonly number[],
-): MovesReport {
+  const { rounds, violations } = campaign;
   return {
     rounds,
-    roundsNotRun: roundsDue - rounds,
     delivered: crew.figures.sessionDeliveries,
     again: crew.figures.sessionRepeatsAtQos1,
     acknowledged: crew.history.acknowledgedCount,

@@ -9,8 +9,8 @@ import { askOnce } from "../../lib/http-client.js";
 import { eventsOf, openTab } from "../../lib/presence.js";
 import { delay, inParallel, waitUntil } from "../../lib/support.js";
 import type { Terrain } from "../../lib/terrain.js";
-import { Campaign, pick, type Violation } from "../harness/campaign.js";
-import { ClientStore, type Level, StrictClient } from "../harness/strict-client.js";
+import { Campaign, pick, untilEqual, type Violation } from "../harness/campaign.js";
+import { type Level, openClient, type StrictClient } from "../harness/strict-client.js";
 import { type Death, type Mortal, NODES } from "./deaths.js";
 
 export interface WillConditions {
@@ -24,7 +24,6 @@ export interface WillConditions {
 
 export interface WillsReport {
   readonly rounds: number;
-  readonly roundsNotRun: number;
   /** From the death of the node to the first and to the last will, of each round. */
   readonly firstMs: readonly number[];
   readonly lastMs: readonly number[];
@@ -48,20 +47,14 @@ class Watcher {
   isConnected = true;
 
   async begin(node: ClusterNode, name: string, filter: string): Promise<void> {
-    const { client } = await StrictClient.open(
-      node.mqtt,
-      { clientId: name, level: 5, clean: true, kept: false },
-      new ClientStore(),
-      {
-        onClose: () => {
-          this.isConnected = false;
-        },
-        onMessage: (payload) => {
-          if (this.heardAtMs.has(payload)) this.again.push(payload);
-          else this.heardAtMs.set(payload, performance.now());
-        },
-      },
-    );
+    const onClose = (): void => {
+      this.isConnected = false;
+    };
+    const onMessage = (payload: string): void => {
+      if (this.heardAtMs.has(payload)) this.again.push(payload);
+      else this.heardAtMs.set(payload, performance.now());
+    };
+    const client = await openClient(node.mqtt, { clientId: name }, { onClose, onMessage });
     await client.subscribe([filter], 1);
   }
 }
@@ -97,9 +90,8 @@ class WillsCourse extends Campaign {
       const level: Level = at % 2 === 0 ? 4 : 5;
       const will = { topic: `wills/${round}/${at % 7}`, payload: `will-${round}-${at}`, qos: 1 as const };
       // Every third has a session that goes on: its will comes all the same.
-      const options = { clientId: `mortal-${round}-${at}`, level, clean: true, kept: at % 3 === 0, will };
-      const { client } = await StrictClient.open(node.mqtt, options, new ClientStore());
-      clients[at] = client;
+      const options = { clientId: `mortal-${round}-${at}`, level, kept: at % 3 === 0, will };
+      clients[at] = await openClient(node.mqtt, options);
     });
     return clients;
   }
@@ -146,16 +138,7 @@ class WillsCourse extends Campaign {
 
   /** Waits until each topic has exactly these events. */
   async #presences({ http }: ClusterNode, topics: readonly string[], expected: string): Promise<void> {
-    for (const topic of topics) {
-      let events = "";
-      const isReached = async (): Promise<boolean> => {
-        // A read fails during an election.
-        events = await eventsOf(http, topic).catch(() => events);
-        return events === expected;
-      };
-      if (!(await waitUntil(isReached, TIMEOUT_MS, 50)))
-        throw new Error(`${topic} has [${events}], not [${expected}]`);
-    }
+    for (const topic of topics) await untilEqual(topic, () => eventsOf(http, topic), expected, TIMEOUT_MS);
   }
 
   #judge(
@@ -184,5 +167,5 @@ export async function runWills(conditions: WillConditions, mortal = NODES): Prom
   await course.run(conditions.rounds, (number) => course.round(number));
   await cluster.close();
   const { firstMs, lastMs, wills, violations, rounds } = course;
-  return { rounds, roundsNotRun: conditions.rounds - rounds, firstMs, lastMs, wills, violations };
+  return { rounds, firstMs, lastMs, wills, violations };
 }

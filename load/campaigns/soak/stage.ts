@@ -22,7 +22,8 @@ import {
   type ClientEvents,
   type ClientOptions,
   ClientStore,
-  StrictClient,
+  openClient,
+  type StrictClient,
 } from "../harness/strict-client.js";
 import { type Site, SLOTS } from "./site.js";
 import type { Throttle } from "./throttle.js";
@@ -250,17 +251,10 @@ export class Stage implements StageOptions {
     events: ClientEvents = {},
     store = new ClientStore(),
   ): Promise<StrictClient | null> {
-    const usual = {
-      level: 5,
-      clean: true,
-      kept: false,
-      login: this.login,
-      connectTimeoutMs: this.#giveUpMs,
-    } as const;
+    const usual = { login: this.login, connectTimeoutMs: this.#giveUpMs };
     const onComplaint = (what: string): void =>
       this.report("protocol", `node ${node.id} to ${options.clientId}: ${what}`);
-    return StrictClient.open(node.mqtt, { ...usual, ...options }, store, { onComplaint, ...events }).then(
-      ({ client }) => client,
+    return openClient(node.mqtt, { ...usual, ...options }, { onComplaint, ...events }, store).catch(
       () => null,
     );
   }

@@ -1,18 +1,19 @@
 /**
- * The clients of the upgrade: MQTT.js, fetch and EventSource as applications use them, with the addresses of all nodes. Unlike the harness's
- * clients they report each failed attempt and each lost connection, because an upgrade may turn no client away.
+ * The clients of the upgrade, which know the addresses of all nodes. They report each failed attempt and each lost connection to `Doors`,
+ * because an upgrade may turn no client away.
  */
 
 import { EventSource } from "eventsource";
-import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import type { ClusterNode } from "../../lib/cluster-node.js";
-import { topicPath } from "../../lib/http-client.js";
-import { delay, waitUntil } from "../../lib/support.js";
+import { type HistoryRecord, topicPath } from "../../lib/http-client.js";
+import { delay } from "../../lib/support.js";
+import { type Report, until } from "../harness/campaign.js";
 import type { Seen } from "../harness/checker.js";
-import type { Audit } from "../harness/deliveries.js";
 import { type Attempt, keyInPayload, payloadOf } from "../harness/history.js";
+import { Seat, type SeatOptions } from "../harness/seat.js";
+import type { Level, Outbound } from "../harness/strict-client.js";
 import type { Book } from "./book.js";
-import type { Answer, Doors } from "./doors.js";
+import type { Doors } from "./doors.js";
 
 const RETRY_MS = 50;
 /** A node answers a publish within ten seconds, also without a leader. */
@@ -20,7 +21,7 @@ const ANSWER_TIMEOUT_MS = 15_000;
 const ATTEMPTS_MAX = 100;
 
 /** An HTTP client that stays with the node that answers, and asks the next when it does not. It reports each refusal to `Doors`. */
-export class HttpGuest {
+export class FailoverClient {
   readonly name: string;
   readonly #nodes: readonly ClusterNode[];
   readonly #doors: Doors;
@@ -97,281 +98,116 @@ function describe(error: unknown): string {
   return error.cause instanceof Error ? `${error.message}: ${error.cause.message}` : error.message;
 }
 
-export interface GuestTraits {
-  readonly name: string;
-  readonly level: 4 | 5;
-  /** The one that it begins with comes first. */
-  readonly nodes: readonly ClusterNode[];
-  readonly doors: Doors;
-  readonly report: (detail: string) => void;
-  readonly will?: NonNullable<IClientOptions["will"]>;
-}
-
-const RECONNECT_MS = 100;
-const CONNECT_TIMEOUT_MS = 10_000;
-const SESSION_SECONDS = 3_600;
-
-/**
- * An MQTT.js client with a kept session, which tries the nodes in turn. It reports each refusal and each lost connection to `Doors`.
- */
-export class MqttGuest {
-  readonly name: string;
-  readonly client: MqttClient;
-  /** Hears when a connection that there was has ended. */
-  onLost: () => void = () => undefined;
-  readonly #traits: GuestTraits;
-  #answer: Answer = () => undefined;
-  #isIn = false;
-  #wasIn = false;
-  #isLeaving = false;
-  #why = "closed";
-
-  constructor(traits: GuestTraits) {
-    const { name, level, nodes, will } = traits;
-    this.name = name;
-    this.#traits = traits;
-    this.client = mqtt.connect({
-      clientId: name,
-      protocol: "mqtt",
-      protocolVersion: level,
-      servers: nodes.map((node) => ({ ...node.mqtt, protocol: "mqtt" as const })),
-      clean: false,
-      ...(level === 5 ? { properties: { sessionExpiryInterval: SESSION_SECONDS } } : {}),
-      ...(will === undefined ? {} : { will }),
-      reconnectPeriod: RECONNECT_MS,
-      reconnectOnConnackError: true,
-      connectTimeout: CONNECT_TIMEOUT_MS,
-    });
-    this.#knock();
-    // The address of an attempt is chosen just before its CONNECT.
-    this.client.on("packetsend", ({ cmd }) => {
-      if (cmd === "connect") this.#knock();
-    });
-    this.client.on("connect", ({ sessionPresent }) => this.#enter(sessionPresent));
-    this.client.on("error", ({ message }) => {
-      this.#why = message;
-    });
-    this.client.on("close", () => this.#closed());
-  }
-
-  /** The node of the connection, or of the attempt. */
-  get #node(): ClusterNode {
-    const { port } = this.client.options;
-    const node = this.#traits.nodes.find(({ mqtt: address }) => address.port === port);
-    if (node === undefined) throw new Error(`${this.name} is at port ${port}, which is no node's`);
-    return node;
-  }
-
-  #knock(): void {
-    this.#why = "closed";
-    this.#answer = this.#traits.doors.knock(this.name, this.#node.id);
-  }
-
-  #enter(sessionPresent: boolean): void {
-    this.#answer(null);
-    if (sessionPresent !== this.#wasIn) {
-      this.#traits.report(`${this.name} at node ${this.#node.id}: session present is ${sessionPresent}`);
-    }
-    this.#isIn = true;
-    this.#wasIn = true;
-  }
-
-  #closed(): void {
-    if (this.#isLeaving) return;
-    if (!this.#isIn) {
-      this.#answer(this.#why);
-      return;
-    }
-    this.#isIn = false;
-    this.#traits.doors.lost(this.name, this.#node.id, this.#why);
-    this.onLost();
-  }
-
-  get isIn(): boolean {
-    return this.#isIn;
-  }
-
-  /** Resolves when it is connected. Rejects when it is not let in. */
-  async settle(): Promise<void> {
-    if (await waitUntil(() => this.#isIn, CONNECT_TIMEOUT_MS)) return;
-    throw new Error(`${this.name} was not let in for ${CONNECT_TIMEOUT_MS} ms`);
-  }
-
-  /** Breaks off: a goodbye would wait for answers that may never come. */
-  async leave(): Promise<void> {
-    this.#isLeaving = true;
-    await this.client.endAsync(true);
-  }
-}
-
-/**
- * A publisher that never gives a message up. MQTT.js resends the unanswered ones after a broken connection, and an HTTP request is
- * repeated with its Idempotency-Key.
- */
+/** A publisher that never gives a message up. */
 export interface Publisher {
   readonly name: string;
-  /** How many were acknowledged. */
-  readonly acknowledged: number;
-  start(): void;
-  /** Resolves when everything is answered; false when that took too long. */
-  stop(): Promise<boolean>;
+  acknowledged: number;
+  /** Resolves when `goesOn` is false and every publish is answered. */
+  run(goesOn: () => boolean): Promise<void>;
 }
 
 export interface PublisherPlan {
   readonly book: Book;
-  /** One after another. */
+  /** Used in turn. */
   readonly topics: readonly string[];
-  /** Each message is kept as the last of its topic. */
   readonly retain: boolean;
-  /** Between two looks at whether it may publish. */
-  readonly pauseMs: number;
-  readonly report: (detail: string) => void;
+  readonly report: Report;
 }
 
+const PAUSE_MS = 40;
 const WINDOW = 5;
-const ANSWERS_TIMEOUT_MS = 30_000;
-/** Of so many requests one is asked again at another node, though it was answered. */
+/** One request in so many is repeated at another node, although it was answered. */
 const REPEATED_EACH = 8;
 
-export class MqttPublisher implements Publisher {
-  acknowledged = 0;
-  readonly #guest: MqttGuest;
-  readonly #qos: 1 | 2;
-  readonly #plan: PublisherPlan;
-  readonly #underWay = new Set<Attempt>();
-  #sequence = 0;
-  #timer: NodeJS.Timeout | undefined;
-
-  constructor(guest: MqttGuest, qos: 1 | 2, plan: PublisherPlan) {
-    this.#guest = guest;
-    this.#qos = qos;
-    this.#plan = plan;
-    guest.onLost = () => {
-      if (qos === 1) for (const attempt of this.#underWay) plan.book.sentAgain(attempt);
-    };
-  }
-
-  get name(): string {
-    return this.#guest.name;
-  }
-
-  start(): void {
-    this.#timer = setInterval(() => {
-      if (this.#guest.isIn && this.#underWay.size < WINDOW) this.#publish();
-    }, this.#plan.pauseMs);
-  }
-
-  #publish(): void {
-    const { book, topics, retain, report } = this.#plan;
-    const topic = topics[this.#sequence % topics.length] ?? "";
-    const attempt = book.invoke(this.name, this.#sequence, topic, { qos: this.#qos });
-    this.#sequence += 1;
-    this.#underWay.add(attempt);
-    const payload = payloadOf(attempt.key, attempt.sequence);
-    this.#guest.client.publish(topic, payload, { qos: this.#qos, retain }, (error) => {
-      this.#underWay.delete(attempt);
-      if (error instanceof Error) {
-        book.refused(attempt);
-        report(`${attempt.key} was refused: ${error.message}`);
-        return;
-      }
-      book.ok(attempt);
-      this.acknowledged += 1;
-    });
-  }
-
-  stop(): Promise<boolean> {
-    clearInterval(this.#timer);
-    return waitUntil(() => this.#underWay.size === 0, ANSWERS_TIMEOUT_MS);
-  }
+/** Connects a kept session to the first node. After each failure it goes to the next one. */
+export async function openSession(
+  nodes: readonly ClusterNode[],
+  doors: Doors,
+  options: SeatOptions,
+): Promise<Seat> {
+  const seat = new Seat({
+    ...options,
+    onAttempt: ({ id }) => doors.knock(options.name, id),
+    onLost(node) {
+      doors.lost(options.name, node.id, "closed");
+      options.onLost?.(node);
+    },
+  });
+  await seat.settle(nodes[0] as ClusterNode, true);
+  let attempts = 0;
+  seat.roam(() => nodes[++attempts % nodes.length]);
+  return seat;
 }
 
-interface Acknowledgement {
-  readonly id: string;
-  readonly offset: number;
-}
-
-export class HttpPublisher implements Publisher {
-  acknowledged = 0;
-  readonly #guest: HttpGuest;
-  /** Repeats some answered requests at other nodes. */
-  readonly #doubter: HttpGuest;
-  readonly #plan: PublisherPlan;
-  #goesOn = false;
-  #work: Promise<void> = Promise.resolve();
-
-  constructor(guest: HttpGuest, doubter: HttpGuest, plan: PublisherPlan) {
-    this.#guest = guest;
-    this.#doubter = doubter;
-    this.#plan = plan;
-  }
-
-  get name(): string {
-    return this.#guest.name;
-  }
-
-  start(): void {
-    this.#goesOn = true;
-    this.#work = this.#run().catch((error: Error) => this.#plan.report(error.message));
-  }
-
-  async stop(): Promise<boolean> {
-    this.#goesOn = false;
-    return await Promise.race([this.#work.then(() => true), delay(ANSWERS_TIMEOUT_MS).then(() => false)]);
-  }
-
-  async #run(): Promise<void> {
-    const { book, topics, pauseMs, report } = this.#plan;
-    for (let sequence = 0; this.#goesOn; sequence++) {
-      const topic = topics[sequence % topics.length] ?? "";
-      const attempt = book.invoke(this.name, sequence, topic, { qos: 2 });
-      const { id, offset } = await this.#ask(this.#guest, attempt);
-      book.ok(attempt, id, offset);
-      this.acknowledged += 1;
-      if (sequence % REPEATED_EACH === 0) {
-        const again = await this.#ask(this.#doubter, attempt);
-        if (again.id !== id || again.offset !== offset) {
-          report(
-            `${attempt.key} is id ${id} offset ${offset}, and asked again id ${again.id} offset ${again.offset}`,
-          );
-        }
-        this.#doubter.moveOn();
-      }
-      await delay(pauseMs);
-    }
-  }
-
-  async #ask(guest: HttpGuest, { key, sequence, topic }: Attempt): Promise<Acknowledgement> {
-    const query = this.#plan.retain ? "?qos=2&retain=true" : "?qos=2";
-    const said = await guest.ask(`${topicPath(topic)}/messages${query}`, {
-      method: "POST",
-      headers: { "content-type": "application/json", "idempotency-key": key },
-      body: payloadOf(key, sequence),
-    });
-    return JSON.parse(said) as Acknowledgement;
-  }
-}
-
-/** Of so many acknowledgements one is late, and holds up those behind it. All of them late would be a client that cannot keep up. */
-const LATE_EACH = 10;
-const LATE_MS = 10;
-
-/** Subscribes; the messages go to the audit, which members of a share have in common. */
-export async function subscribe(guest: MqttGuest, filter: string, qos: 1 | 2, audit: Audit): Promise<void> {
-  let taken = 0;
-  guest.client.handleMessage = (_packet, done) => {
-    taken += 1;
-    if (taken % LATE_EACH === 0) setTimeout(done, LATE_MS);
-    else done();
+/** Its session resends the unanswered publishes after a broken connection. */
+export async function mqttPublisher(
+  nodes: readonly ClusterNode[],
+  doors: Doors,
+  { name, level, qos }: { readonly name: string; readonly level: Level; readonly qos: 1 | 2 },
+  { book, topics, retain, report }: PublisherPlan,
+): Promise<Publisher> {
+  const attemptOf = ({ payload }: Outbound): Attempt => book.attempt(keyInPayload(payload)) as Attempt;
+  const onDone = (sent: Outbound, reason: number): void => {
+    if (reason >= 0x80)
+      return void report("wrong_answer", `${attemptOf(sent).key} was refused with ${reason}`);
+    book.ok(attemptOf(sent));
+    publisher.acknowledged += 1;
   };
-  guest.client.on("message", (_topic, payload) => audit.deliver(keyInPayload(payload.toString())));
-  const granted = await guest.client.subscribeAsync(filter, { qos });
-  if (granted[0]?.qos !== qos) throw new Error(`${guest.name} was granted QoS ${granted[0]?.qos} of ${qos}`);
+  const onLost = (): void => {
+    if (qos === 1) for (const sent of seat.store.outbound) book.sentAgain(attemptOf(sent));
+  };
+  const seat = await openSession(nodes, doors, { name, level, report, onLost, events: { onDone } });
+  const run: Publisher["run"] = async (goesOn) => {
+    for (let sequence = 0; goesOn(); await delay(PAUSE_MS)) {
+      if (seat.client === undefined || seat.store.outboundCount >= WINDOW) continue;
+      const { topic, key } = book.invoke(name, sequence, topics[sequence % topics.length] ?? "", { qos });
+      seat.client.publish(topic, payloadOf(key, sequence++), qos, retain);
+    }
+    await until(
+      `${name} has all its answers`,
+      () => seat.store.outboundCount === 0,
+      2 * ANSWER_TIMEOUT_MS,
+    ).finally(() => seat.leave());
+  };
+  const publisher = { name, acknowledged: 0, run };
+  return publisher;
 }
 
-interface EventRecord {
-  readonly topic: string;
-  readonly payload: string;
+/** It repeats a failed request under its Idempotency-Key. `repeater` also repeats some answered ones, and must get the same answer. */
+export function httpPublisher(
+  client: FailoverClient,
+  repeater: FailoverClient,
+  { book, topics, retain, report }: PublisherPlan,
+): Publisher {
+  const post = async (through: FailoverClient, { key, sequence, topic }: Attempt): Promise<HistoryRecord> => {
+    const headers = { "content-type": "application/json", "idempotency-key": key };
+    const path = `${topicPath(topic)}/messages?qos=2&retain=${retain}`;
+    return JSON.parse(await through.ask(path, { method: "POST", headers, body: payloadOf(key, sequence) }));
+  };
+  return {
+    name: client.name,
+    acknowledged: 0,
+    async run(goesOn) {
+      for (let sequence = 0; goesOn(); sequence++) {
+        const attempt = book.invoke(client.name, sequence, topics[sequence % topics.length] ?? "", {
+          qos: 2,
+        });
+        const { id, offset } = await post(client, attempt);
+        book.ok(attempt, id, offset);
+        this.acknowledged += 1;
+        if (sequence % REPEATED_EACH === 0) {
+          const again = await post(repeater, attempt);
+          if (again.id !== id || again.offset !== offset)
+            report(
+              "ack_mismatch",
+              `${attempt.key} is ${id} at ${offset}, then ${again.id} at ${again.offset}`,
+            );
+          repeater.moveOn();
+        }
+        await delay(PAUSE_MS);
+      }
+    },
+  };
 }
 
 /** An EventSource whose requests go to the node that is next. */
@@ -380,18 +216,18 @@ export class StreamReader {
   readonly seen: Seen[] = [];
   readonly #source: EventSource;
 
-  constructor(guest: HttpGuest, filter: string, doors: Doors, report: (detail: string) => void) {
-    this.name = guest.name;
+  constructor(client: FailoverClient, filter: string, doors: Doors, report: (detail: string) => void) {
+    this.name = client.name;
     const path = `${topicPath(filter)}/stream?format=json`;
     let isOpen = false;
     this.#source = new EventSource(`http://any-node${path}`, {
-      fetch: (_url, init) => guest.open(path, init),
+      fetch: (_url, init) => client.open(path, init),
     });
     this.#source.addEventListener("open", () => {
       isOpen = true;
     });
     this.#source.addEventListener("message", ({ data, lastEventId }) => {
-      const { topic, payload } = JSON.parse(String(data)) as EventRecord;
+      const { topic, payload = "" } = JSON.parse(String(data)) as HistoryRecord;
       this.seen.push({ id: lastEventId, topic, key: keyInPayload(payload) });
     });
     for (const unexpected of ["gap", "deleted", "binary"]) {
@@ -401,9 +237,9 @@ export class StreamReader {
     }
     this.#source.addEventListener("error", ({ message = "ended" }) => {
       if (this.#source.readyState === EventSource.CLOSED) report(`${this.name} gave up: ${message}`);
-      else if (isOpen) doors.lost(this.name, guest.node.id, message);
+      else if (isOpen) doors.lost(this.name, client.node.id, message);
       isOpen = false;
-      guest.moveOn();
+      client.moveOn();
     });
   }
 

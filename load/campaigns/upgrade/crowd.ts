@@ -2,91 +2,54 @@
  * All clients of a round and the judgement over it: none was turned away, every node has the same and all of it, and each subscriber got
  * everything once and in order.
  */
-import mqtt from "mqtt";
+
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { waitUntil } from "../../lib/support.js";
-import { type Campaign, type ViolationKind, waitForMore } from "../harness/campaign.js";
+import { type Campaign, messageOf, type Report, until, waitForMore } from "../harness/campaign.js";
 import type { StoredTopics } from "../harness/checker.js";
 import { Audit } from "../harness/deliveries.js";
 import { type Attempt, keyInPayload, payloadOf } from "../harness/history.js";
 import { checkSessions, checkStores, checkStreams, readStore } from "../harness/inspect.js";
+import type { Seat } from "../harness/seat.js";
 import { StallMeter } from "../harness/stall-meter.js";
+import { type ClientEvents, type Level, openClient, type Will } from "../harness/strict-client.js";
 import { Book } from "./book.js";
 import {
-  HttpGuest,
-  HttpPublisher,
-  MqttGuest,
-  MqttPublisher,
+  FailoverClient,
+  httpPublisher,
+  mqttPublisher,
+  openSession,
   type Publisher,
-  type PublisherPlan,
   StreamReader,
-  subscribe,
 } from "./clients.js";
 import { Doors } from "./doors.js";
 
 const WILLS_TOPIC = "upgrade/wills";
 /** Longer than a node takes to stop, shorter than a round. */
 const WILL_DELAY_SECONDS = 2;
-const SESSION_SECONDS = 60;
+
 const RETAINED_TIMEOUT_MS = 10_000;
 
-/** A will that names itself, as the message that it becomes. */
-function willOf({ key }: Attempt, delaySeconds: number) {
-  return {
-    ...{ topic: WILLS_TOPIC, payload: Buffer.from(payloadOf(key, 0)), qos: 2 as const, retain: false },
-    ...(delaySeconds === 0 ? {} : { properties: { willDelayInterval: delaySeconds } }),
-  };
+/** The will's payload has the attempt's key. Only MQTT 5.0 sends the delay. */
+function willOf({ key }: Attempt, willDelayInterval: number): Will {
+  return { topic: WILLS_TOPIC, payload: payloadOf(key, 0), qos: 2, properties: { willDelayInterval } };
 }
 
-/** Lets a client in whose death, which is the function's other half, leaves a will: at once, or after the delay that MQTT 5.0 knows. */
-export async function admitMortal(
+/** Connects a client with a will, and resolves with the function that breaks its connection. */
+export async function connectWithWill(
   node: ClusterNode,
-  name: string,
-  level: 4 | 5,
+  clientId: string,
+  level: Level,
   book: Book,
-): Promise<() => Promise<void>> {
-  const will = book.invoke(name, 0, WILLS_TOPIC, { qos: 2 });
-  const client = await mqtt.connectAsync({
-    ...node.mqtt,
-    clientId: name,
-    protocolVersion: level,
-    reconnectPeriod: 0,
-    will: willOf(will, level === 5 ? WILL_DELAY_SECONDS : 0),
-    ...(level === 5 ? { properties: { sessionExpiryInterval: SESSION_SECONDS } } : {}),
-  });
-  return async () => {
-    await client.endAsync(true);
-    book.ok(will);
+): Promise<() => void> {
+  const attempt = book.invoke(clientId, 0, WILLS_TOPIC, { qos: 2 });
+  const will = willOf(attempt, WILL_DELAY_SECONDS);
+  const client = await openClient(node.mqtt, { clientId, level, kept: level === 5, will });
+  return () => {
+    client.breakOff();
+    book.ok(attempt);
   };
-}
-
-/** Asks this node, as a newcomer does, for the last message of each of these topics. A complaint for each that is another. */
-async function retainedComplaints(
-  node: ClusterNode,
-  topics: readonly string[],
-  book: Book,
-): Promise<string[]> {
-  const due = new Map(topics.map((topic) => [topic, book.lastOf(topic)]));
-  const given = new Map<string, string>();
-  const client = await mqtt.connectAsync({ ...node.mqtt, protocolVersion: 5, reconnectPeriod: 0 });
-  try {
-    client.on("message", (topic, payload, { retain }) => {
-      if (retain) given.set(topic, keyInPayload(payload.toString()));
-    });
-    await client.subscribeAsync([...topics], { qos: 1 });
-    await waitUntil(() => given.size === due.size, RETAINED_TIMEOUT_MS);
-  } finally {
-    await client.endAsync();
-  }
-  return [...due].flatMap(([topic, last]) => {
-    const key = given.get(topic) ?? "nothing";
-    const attempt = book.attempt(key);
-    const isLast = attempt?.topic === topic && attempt.sequence >= last;
-    return isLast
-      ? []
-      : [`node ${node.id} gives ${key} as the last of ${topic}, where number ${last} was acknowledged`];
-  });
 }
 
 export const TOPICS = ["upgrade/a", "upgrade/b/deep/er", "upgrade/praça"];
@@ -98,7 +61,14 @@ const LAST_TOPICS = {
 const ALL_TOPICS = [...TOPICS, ...LAST_TOPICS.http, ...LAST_TOPICS.mqtt, WILLS_TOPIC];
 const FILTER = "upgrade/#";
 const SHARE = `$share/crew/${FILTER}`;
-const PAUSE_MS = 40;
+const SESSIONS = [
+  { level: 4, qos: 1 },
+  { level: 5, qos: 1 },
+  { level: 4, qos: 2 },
+  { level: 5, qos: 2 },
+] as const;
+/** So that a node's end always finds deliveries that are not acknowledged. */
+const ACK_DELAY_MS = 10;
 /** A will that is due long after the round: its client always comes back before. */
 const NEVER_SECONDS = 3_600;
 const PROGRESS_TIMEOUT_MS = 120_000;
@@ -109,14 +79,16 @@ export class Crowd {
   readonly book = new Book(() => this.#meter.acknowledged(performance.now()));
   /** The longest time without any acknowledgement while the load was on. */
   pauseMs = Number.NaN;
-  readonly doors = new Doors((detail) => this.report(detail));
+  readonly doors = new Doors((detail) => this.#report("disconnected", detail));
   readonly #cluster: Cluster;
-  readonly #guests: MqttGuest[] = [];
+  readonly #subscribers: Seat[] = [];
   readonly #publishers: Publisher[] = [];
   /** Of each session, and one of the members of the share together. */
   readonly #audits: Audit[] = [];
   readonly #streams: StreamReader[] = [];
   readonly #campaign: Campaign;
+  #load: Promise<void>[] = [];
+  #isLoaded = false;
   #isOver = false;
 
   constructor(cluster: Cluster, campaign: Campaign) {
@@ -124,9 +96,9 @@ export class Crowd {
     this.#campaign = campaign;
   }
 
-  report(detail: string, kind: ViolationKind = "wrong_answer"): void {
+  readonly #report: Report = (kind, detail) => {
     if (!this.#isOver) this.#campaign.report(kind, detail);
-  }
+  };
 
   /** All edges and members in turns, beginning elsewhere for each client. */
   #nodesFrom(seat: number): readonly ClusterNode[] {
@@ -135,94 +107,64 @@ export class Crowd {
     return nodes.map((_, at) => nodes[(at + seat) % nodes.length]).filter((node) => node !== undefined);
   }
 
-  #mqttGuest(name: string, level: 4 | 5, seat: number, will?: ReturnType<typeof willOf>): MqttGuest {
-    const report = (detail: string): void => this.report(detail);
-    const traits = { name, level, nodes: this.#nodesFrom(seat), doors: this.doors, report };
-    const guest = new MqttGuest({ ...traits, ...(will === undefined ? {} : { will }) });
-    this.#guests.push(guest);
-    return guest;
+  #httpClient(name: string, first: number): FailoverClient {
+    return new FailoverClient(name, this.#nodesFrom(first), this.doors);
   }
 
-  #httpGuest(name: string, seat: number): HttpGuest {
-    return new HttpGuest(name, this.#nodesFrom(seat), this.doors);
-  }
-
-  /** All clients connect, at all nodes, and the subscribers subscribe. */
-  async begin(): Promise<void> {
-    await this.#beginSessions();
-    await this.#beginShare();
-    for (const seat of [0, 1, 2]) this.#openStream(`stream-${seat}`, FILTER, seat);
-    if (!(await waitUntil(() => this.#streams.every(({ isOpen }) => isOpen), PROGRESS_TIMEOUT_MS))) {
-      throw new Error("not every stream opened");
-    }
-    this.#addPublishers();
-    await Promise.all(this.#guests.map((guest) => guest.settle()));
-  }
-
-  #openStream(name: string, filter: string, seat: number): void {
-    const report = (detail: string): void => this.report(detail);
-    this.#streams.push(new StreamReader(this.#httpGuest(name, seat), filter, this.doors, report));
-  }
-
-  async #beginSessions(): Promise<void> {
-    const sessions = [
-      [4, 1],
-      [5, 1],
-      [4, 2],
-      [5, 2],
-    ] as const;
-    for (const [seat, [level, qos]] of sessions.entries()) {
-      const name = `session-${level}-qos${qos}`;
-      const audit = new Audit(this.book, name, qos, (kind, detail) => this.report(detail, kind));
-      this.#audits.push(audit);
-      const never = level === 5 ? this.book.invoke(`will-of-${name}`, 0, WILLS_TOPIC, { qos: 2 }) : null;
-      if (never !== null) this.book.refused(never);
-      const guest = this.#mqttGuest(
-        name,
-        level,
-        seat,
-        never === null ? undefined : willOf(never, NEVER_SECONDS),
-      );
-      await guest.settle();
-      await subscribe(guest, FILTER, qos, audit);
-    }
-  }
-
-  /** Its members are not equally fast: the order that a session alone has is not theirs together. */
-  async #beginShare(): Promise<void> {
-    const audit = new Audit(this.book, "share", 2, (kind, detail) => {
-      if (kind !== "reordered") this.report(detail, kind);
+  async #subscribe(audit: Audit, filter: string, { level, qos }: (typeof SESSIONS)[number]): Promise<void> {
+    const name = `${audit.name}-${this.#subscribers.length}`;
+    const never = level === 5 ? this.book.invoke(`will-of-${name}`, 0, WILLS_TOPIC, { qos: 2 }) : undefined;
+    if (never !== undefined) this.book.refused(never);
+    const seat = await openSession(this.#nodesFrom(this.#subscribers.length), this.doors, {
+      name,
+      level,
+      report: this.#report,
+      will: never && willOf(never, NEVER_SECONDS),
+      ackDelayMs: () => ACK_DELAY_MS,
+      events: { onMessage: (payload) => audit.deliver(keyInPayload(payload)) },
     });
-    this.#audits.push(audit);
-    for (const seat of [0, 1, 2]) {
-      const guest = this.#mqttGuest(`share-${seat}`, seat === 0 ? 4 : 5, seat);
-      await guest.settle();
-      await subscribe(guest, SHARE, 2, audit);
+    this.#subscribers.push(seat);
+    const granted = await seat.client?.subscribe([filter], qos);
+    if (granted?.[0] !== qos) throw new Error(`${name} was granted QoS ${granted} of ${qos}`);
+  }
+
+  /** Connects all clients, spread over all nodes, and starts the load. */
+  async begin(): Promise<void> {
+    const { book, doors } = this;
+    const report = this.#report;
+    const plan = { book, topics: TOPICS, retain: false, report };
+    for (const [at, session] of SESSIONS.entries()) {
+      const name = `mqtt${session.level}-qos${session.qos}`;
+      const audit = new Audit(book, `session-${name}`, session.qos, report);
+      this.#audits.push(audit);
+      await this.#subscribe(audit, FILTER, session);
+      this.#publishers.push(await mqttPublisher(this.#nodesFrom(at), doors, { ...session, name }, plan));
     }
-  }
-
-  #addPublishers(): void {
-    const report = (detail: string): void => this.report(detail);
-    const plan: PublisherPlan = { book: this.book, topics: TOPICS, retain: false, pauseMs: PAUSE_MS, report };
-    const mqtt = (name: string, level: 4 | 5, qos: 1 | 2, seat: number, its = plan): Publisher =>
-      new MqttPublisher(this.#mqttGuest(name, level, seat), qos, its);
-    const http = (name: string, seat: number, its = plan): Publisher =>
-      new HttpPublisher(this.#httpGuest(name, seat), this.#httpGuest(`${name}-again`, seat + 1), its);
-    this.#publishers.push(
-      mqtt("mqtt4-qos1", 4, 1, 0),
-      mqtt("mqtt5-qos1", 5, 1, 1),
-      mqtt("mqtt4-qos2", 4, 2, 2),
-      mqtt("mqtt5-qos2", 5, 2, 0),
-      mqtt("mqtt5-last", 5, 2, 1, { ...plan, topics: LAST_TOPICS.mqtt, retain: true }),
-      http("http-0", 0),
-      http("http-1", 1),
-      http("http-last", 2, { ...plan, topics: LAST_TOPICS.http, retain: true }),
-    );
-  }
-
-  startLoad(): void {
+    // The members of a share have no order among them.
+    const share = new Audit(book, "share", 2, (kind, detail) => {
+      if (kind !== "reordered") report(kind, detail);
+    });
+    this.#audits.push(share);
+    for (const at of [0, 1, 2]) {
+      await this.#subscribe(share, SHARE, { level: at === 0 ? 4 : 5, qos: 2 });
+      const reader = this.#httpClient(`stream-${at}`, at);
+      this.#streams.push(new StreamReader(reader, FILTER, doors, (detail) => report("gap", detail)));
+      const [client, repeater] = [
+        this.#httpClient(`http-${at}`, at),
+        this.#httpClient(`again-${at}`, at + 1),
+      ];
+      const retained = at === 2 && { topics: LAST_TOPICS.http, retain: true };
+      this.#publishers.push(httpPublisher(client, repeater, { ...plan, ...retained }));
+    }
+    const last = { name: "mqtt5-last", level: 5, qos: 2 } as const;
+    const retaining = { ...plan, topics: LAST_TOPICS.mqtt, retain: true };
+    this.#publishers.push(await mqttPublisher(this.#nodesFrom(1), doors, last, retaining));
+    await until("every stream is open", () => this.#streams.every(({ isOpen }) => isOpen));
     this.#meter.begin(performance.now(), []);
-    for (const publisher of this.#publishers) publisher.start();
+    this.#isLoaded = true;
+    this.#load = this.#publishers.map((publisher) =>
+      publisher.run(() => this.#isLoaded).catch((error) => report("stuck", messageOf(error))),
+    );
   }
 
   /** Waits until every publisher was answered so often, and every subscriber got so many messages, as from now on. */
@@ -236,17 +178,28 @@ export class Crowd {
   }
 
   async stopLoad(): Promise<void> {
-    const stopped = await Promise.all(this.#publishers.map((publisher) => publisher.stop()));
+    this.#isLoaded = false;
+    await Promise.all(this.#load);
     this.pauseMs = this.#meter.end(performance.now()).overallMs;
-    for (const [at, isDone] of stopped.entries()) {
-      if (!isDone) this.report(`${this.#publishers[at]?.name} has publishes without an answer`);
-    }
   }
 
-  /** A newcomer at this node gets the last message of each topic that keeps one. */
-  async checkRetained(node: ClusterNode): Promise<void> {
+  /** A new subscriber at this node gets the last acknowledged message of each retained topic, or a later one. */
+  async checkRetained({ id, mqtt }: ClusterNode): Promise<void> {
     const topics = [...LAST_TOPICS.http, ...LAST_TOPICS.mqtt];
-    for (const detail of await retainedComplaints(node, topics, this.book)) this.report(detail);
+    const due = new Map(topics.map((topic) => [topic, this.book.lastOf(topic)]));
+    const given = new Map<string, Attempt | undefined>();
+    const onMessage: ClientEvents["onMessage"] = (payload, { topic, retain }) => {
+      if (retain) given.set(topic, this.book.attempt(keyInPayload(payload)));
+    };
+    const client = await openClient(mqtt, { clientId: `newcomer-${id}` }, { onMessage });
+    void client.subscribe(topics, 1);
+    await waitUntil(() => given.size === due.size, RETAINED_TIMEOUT_MS);
+    client.disconnect();
+    for (const [topic, last] of due) {
+      const attempt = given.get(topic);
+      if (attempt?.topic !== topic || attempt.sequence < last)
+        this.#report("wrong_answer", `node ${id} retains ${attempt?.key} in ${topic}, not number ${last}`);
+    }
   }
 
   /** With the load off and all nodes running: everything is everywhere, once. */
@@ -254,7 +207,7 @@ export class Crowd {
     const { book } = this;
     await checkSessions(book, this.#audits, this.#campaign.report);
     const behind = await this.#cluster.waitUntilEqual(CATCH_UP_TIMEOUT_MS);
-    if (behind !== null) this.report(behind, "stuck");
+    if (behind !== null) this.#report("stuck", behind);
     const stores = new Map<number, StoredTopics>();
     for (const node of [...this.#cluster.nodes, ...this.#cluster.edges]) {
       const store = await readStore(node.http, ALL_TOPICS);
@@ -276,8 +229,8 @@ export class Crowd {
   /** Ends all clients, in the middle of their work too: their complaints do not count any more. */
   async close(): Promise<void> {
     this.#isOver = true;
-    for (const publisher of this.#publishers) void publisher.stop();
+    this.#isLoaded = false;
     for (const stream of this.#streams) stream.close();
-    await Promise.all(this.#guests.map((guest) => guest.leave()));
+    await Promise.all(this.#subscribers.map((seat) => seat.leave()));
   }
 }

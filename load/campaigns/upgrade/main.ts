@@ -14,13 +14,14 @@ import { formatMs, formatNumber, renderText } from "../../lib/table.js";
 import { inDirectory } from "../harness/campaign.js";
 import { hasEdges, ORDERS, type RoundReport, runRound } from "./round.js";
 
+const { log } = console;
 const PROGRAM = ["dist", "jangada.js"] as const;
 
 /**
  * The build that the nodes begin with: a built checkout, or a commit of this repository that is built in a temporary directory. The
  * file that Node runs. Rejects where there is neither a checkout nor a commit of that name, and for a commit that cannot be built.
  */
-async function oldProgram(refOrPath: string, log: (line: string) => void): Promise<string> {
+async function oldProgram(refOrPath: string): Promise<string> {
   const built = resolve(refOrPath, ...PROGRAM);
   if (existsSync(built)) return built;
   const root = repositoryRoot();
@@ -53,7 +54,7 @@ async function main(): Promise<number> {
   setDeadline((BUILD_SECONDS_MAX + rounds * orders.length * ROUND_SECONDS_MAX) * 1000, "upgrade");
   log(`rolling upgrade, ${rounds} x ${orders.join(", ")}, --seed ${seed}`);
   const to = builtFile("jangada.js");
-  const from = await oldProgram(given.text("old", LAST_RELEASE), log);
+  const from = await oldProgram(given.text("old", LAST_RELEASE));
   const knowsEdges = (await runCommand(process.execPath, from, "serve", "--help")).includes("--edge-of");
   const possible = orders.filter((order) => knowsEdges || !hasEdges(order));
   if (!knowsEdges) log("the older build has no edges, so the orders with edges are left out");
@@ -94,10 +95,6 @@ function print(reports: readonly (readonly [string, RoundReport])[]): number {
   const violations = reports.reduce((sum, [, report]) => sum + report.violations.length, 0);
   log(`violations ${violations}`);
   return violations === 0 ? 0 : 1;
-}
-
-function log(line: string): void {
-  console.log(line);
 }
 
 runMain(main);

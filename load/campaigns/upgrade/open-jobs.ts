@@ -1,22 +1,10 @@
-/**
- * A queue, a webhook and a bridge that the older build has stored, each with unfinished jobs. They stay unfinished through the
- * upgrade, and must then go on without any change of their settings.
- */
-import { ask, askJson, publishBatch, recordsOf, withJson } from "../../lib/ask-cluster.js";
+import { askJson, publishBatch, recordsOf, withJson } from "../../lib/ask-cluster.js";
 import { Cluster } from "../../lib/cluster.js";
 import type { Acknowledged, ConsumerView, Pulled, PulledJob } from "../../lib/consumer-api.js";
 import { freePort, temporaryDirectory, waitUntil } from "../../lib/support.js";
 import { LoopbackTerrain } from "../../lib/terrain.js";
 import { Receiver } from "../harness/webhook-receiver.js";
-
-type Report = (detail: string) => void;
-
-/** A consumer's part in the three steps of `OpenJobs`. */
-interface Subject {
-  release?(): Promise<void>;
-  check(): Promise<string>;
-  close?(): Promise<void> | void;
-}
+import type { Feature } from "./feature.js";
 
 const TOPICS = 100;
 /** Together more than the older build takes into a consumer's table. */
@@ -47,13 +35,13 @@ async function reach(cluster: Cluster, name: string, wanted: Partial<ConsumerVie
 }
 
 /** One job is leased, one rests and one is dead. A second job of its topic waits behind each, and a backlog behind all. */
-async function queue(cluster: Cluster, report: Report): Promise<Subject> {
+async function queue(cluster: Cluster): Promise<Feature> {
   const path = "/consumers/chores";
   const pull = async (max: number): Promise<readonly PulledJob[]> =>
     (await askJson<Pulled>(cluster, `${path}/pull?max=${max}&wait=2`, { method: "POST" })).messages;
   const answer = async (body: object): Promise<void> => {
     const { stale } = await askJson<Acknowledged>(cluster, `${path}/ack`, withJson("POST", body));
-    if (stale.length > 0) report(`${stale.length} receipts of the queue were stale`);
+    if (stale.length > 0) throw new Error(`${stale.length} receipts of the queue were stale`);
   };
   await askJson(
     cluster,
@@ -82,7 +70,7 @@ async function queue(cluster: Cluster, report: Report): Promise<Subject> {
         const hasRested = payload === "resting 0";
         const isEarly = hasRested && performance.now() < dueMs - 1_000;
         if (offset !== (next.get(topic) ?? 0) || attempt !== (hasRested ? 2 : 1) || isEarly)
-          report(`the job "${payload}" came out of turn, as attempt ${attempt}`);
+          throw new Error(`the job "${payload}" came out of turn, as attempt ${attempt}`);
         next.set(topic, offset + 1);
       }
       if (jobs.length > 0) await answer({ done: jobs.map(({ receipt }) => receipt) });
@@ -93,7 +81,7 @@ async function queue(cluster: Cluster, report: Report): Promise<Subject> {
     await askJson(cluster, `${path}/redrive`, { method: "POST" });
     const redriven = await pull(1_000);
     if (String(redriven.map(({ payload }) => payload)) !== "dead 0")
-      report(`the redrive brought ${JSON.stringify(redriven)}`);
+      throw new Error(`the redrive brought ${JSON.stringify(redriven)}`);
     await answer({ done: redriven.map(({ receipt }) => receipt) });
     await reach(cluster, "chores", { lag: 0, dead: 0, lost: 0, done: total });
     return `a queue finished ${total} jobs`;
@@ -102,7 +90,7 @@ async function queue(cluster: Cluster, report: Report): Promise<Subject> {
 }
 
 /** It has delivered one message and has one dead letter. Then its endpoint is gone. */
-async function webhook(cluster: Cluster, report: Report): Promise<Subject> {
+async function webhook(cluster: Cluster): Promise<Feature> {
   const port = await freePort();
   const settings = { filters: ["hooks/#"], to: `http://127.0.0.1:${port}/hook`, maxAttempts: 1 };
   const { secret } = await askJson<{ secret: string }>(
@@ -123,14 +111,16 @@ async function webhook(cluster: Cluster, report: Report): Promise<Subject> {
     await publishBatch(cluster, "hooks/refused", ["refused"]);
     await reach(cluster, "hooks", { lag: 0, dead: 2 });
     if (receiver.ids.size !== TOPICS * EACH + 1 || Object.values(receiver.faults).some(Boolean))
-      report(`the webhook delivered ${receiver.ids.size} messages, with ${JSON.stringify(receiver.faults)}`);
+      throw new Error(
+        `the webhook delivered ${receiver.ids.size} messages, with ${JSON.stringify(receiver.faults)}`,
+      );
     return `a webhook delivered ${receiver.ids.size}`;
   };
-  return { release: () => receiver.start(), check, close: () => receiver.stop() };
+  return { use: () => receiver.start(), check, close: () => receiver.stop() };
 }
 
 /** It has carried one message each way. Then the other broker is gone. */
-async function bridge(cluster: Cluster, report: Report): Promise<Subject> {
+async function bridge(cluster: Cluster): Promise<Feature> {
   const far = await Cluster.start({ size: 1, terrain: new LoopbackTerrain(temporaryDirectory("far")) });
   const broker = far.node(1);
   const settings = {
@@ -146,7 +136,9 @@ async function bridge(cluster: Cluster, report: Report): Promise<Subject> {
     await waitUntil(async () => (await stored()).length >= payloads.length, PATIENCE_MS, POLL_MS);
     const got = await stored();
     if (String(got) !== String(payloads))
-      report(`the bridge brought ${got.length} of ${payloads.length} messages to ${topic}, or not in order`);
+      throw new Error(
+        `the bridge brought ${got.length} of ${payloads.length} messages to ${topic}, or not in order`,
+      );
   };
   await askJson(cluster, "/consumers/uplink", withJson("PUT", settings));
   await publishBatch(cluster, "up/a", ["first"]);
@@ -156,7 +148,7 @@ async function bridge(cluster: Cluster, report: Report): Promise<Subject> {
   await broker.kill();
   const backlog = numbered("up", TOPICS * EACH);
   await publishBatch(cluster, "up/a", backlog);
-  const release = async (): Promise<void> => {
+  const use = async (): Promise<void> => {
     await broker.start();
     await publishBatch(far, "down/a", ["second"]);
   };
@@ -166,31 +158,8 @@ async function bridge(cluster: Cluster, report: Report): Promise<Subject> {
     await arrive(cluster, "down/a", ["first", "second"]);
     return `a bridge carried ${backlog.length + 1} out and 2 in`;
   };
-  return { release, check, close: () => far.close() };
+  return { use, check, close: () => far.close() };
 }
 
-export class OpenJobs {
-  readonly #subjects: Subject[] = [];
-
-  /** While all nodes run the older build. Does nothing if that has no consumers. */
-  async begin(cluster: Cluster, report: Report): Promise<void> {
-    if ((await ask(cluster, "/consumers")).status === 404) return;
-    for (const make of [webhook, bridge, queue]) this.#subjects.push(await make(cluster, report));
-  }
-
-  /** When all nodes are replaced, the endpoint and the other broker return. */
-  async release(): Promise<void> {
-    for (const subject of this.#subjects) await subject.release?.();
-  }
-
-  /** Resolves with a line for the log. */
-  async check(): Promise<string> {
-    const lines: string[] = [];
-    for (const subject of this.#subjects) lines.push(await subject.check());
-    return `of the older build's open jobs, ${lines.join(", ") || "there were none"}`;
-  }
-
-  async close(): Promise<void> {
-    for (const subject of this.#subjects) await subject.close?.();
-  }
-}
+/** The endpoint and the other broker return when all nodes are replaced. */
+export const OPEN_JOBS = [webhook, bridge, queue];

@@ -7,20 +7,22 @@ import { join } from "node:path";
 import { Cluster } from "../../lib/cluster.js";
 import { ClusterNode } from "../../lib/cluster-node.js";
 import type { Address } from "../../lib/server.js";
-import { freePort, isReady, waitUntil } from "../../lib/support.js";
+import { freePort, waitUntil } from "../../lib/support.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
 import { Campaign, type Violation } from "../harness/campaign.js";
-import { countInLogs, WORKER_FLAGS } from "../harness/edges.js";
+import { countInLogs, WORKER_FLAGS, waitUntilReady } from "../harness/edges.js";
 import { stopCleanly } from "../harness/node-ends.js";
-import { Alarms } from "./alarms.js";
-import { ConsumersAndDelays } from "./consumers.js";
-import { admitMortal, Crowd } from "./crowd.js";
-import { OpenJobs } from "./open-jobs.js";
+import { alarms } from "./alarms.js";
+import { consumersAndDelays } from "./consumers.js";
+import { Crowd, connectWithWill } from "./crowd.js";
+import { type Feature, lacks } from "./feature.js";
+import { OPEN_JOBS } from "./open-jobs.js";
 import { patchAtAll } from "./patches.js";
-import { Presence } from "./presence.js";
-import { Rules } from "./rules.js";
-import { Transactions } from "./transactions.js";
+import { presence } from "./presence.js";
+import { retentionRules } from "./rules.js";
+import { transactions } from "./transactions.js";
 
+const FEATURES = [consumersAndDelays, presence, retentionRules, transactions, alarms];
 const WORKS = "works";
 /** The leader asks all members every second. */
 const ADOPTED_TIMEOUT_MS = 120_000;
@@ -118,7 +120,6 @@ const NODES = 3;
 const EDGES = 2;
 const NODE_WITH_WORKERS = 1;
 const NEWCOMER = NODES + EDGES + 1;
-const READY_TIMEOUT_MS = 60_000;
 /** Messages of each client between two steps. */
 const BETWEEN = 30;
 
@@ -160,38 +161,32 @@ class BuildTerrain extends LoopbackTerrain {
   }
 }
 
-class Round {
+class Round extends Campaign {
+  readonly crowd: Crowd;
+  readonly features: Feature[] = [];
   readonly #options: RoundOptions;
   readonly #terrain: BuildTerrain;
   readonly #cluster: Cluster;
-  readonly #crowd: Crowd;
 
-  constructor(options: RoundOptions, terrain: BuildTerrain, cluster: Cluster, crowd: Crowd) {
+  constructor(options: RoundOptions, terrain: BuildTerrain, cluster: Cluster) {
+    super(options.log);
     this.#options = options;
     this.#terrain = terrain;
     this.#cluster = cluster;
-    this.#crowd = crowd;
+    this.crowd = new Crowd(cluster, this);
   }
 
-  async run(openJobs: OpenJobs): Promise<void> {
+  async upgrade(): Promise<void> {
     const { order, random } = this.#options;
-    await openJobs.begin(this.#cluster, (detail) => this.#crowd.report(detail));
-    await this.#crowd.begin();
-    this.#crowd.startLoad();
-    await this.#crowd.waitForProgress(BETWEEN);
-    const consumers = new ConsumersAndDelays(this.#cluster, (detail) => this.#crowd.report(detail));
-    await consumers.begin();
-    const presence = new Presence(this.#cluster, (detail) => this.#crowd.report(detail));
-    await presence.begin();
-    const rules = new Rules(this.#cluster, (detail) => this.#crowd.report(detail));
-    await rules.begin();
-    const transactions = new Transactions(this.#cluster);
-    await transactions.begin();
-    const alarms = new Alarms(this.#cluster);
-    await alarms.begin();
+    const { features } = this;
+    if (!(await lacks(this.#cluster, "GET", "/consumers")))
+      for (const begin of OPEN_JOBS) features.push(await begin(this.#cluster));
+    await this.crowd.begin();
+    await this.crowd.waitForProgress(BETWEEN);
+    for (const begin of FEATURES) features.push(await begin(this.#cluster));
     for (const edge of order === "edges-first" ? this.#cluster.edges : []) {
       await this.#replace(edge, false);
-      await transactions.expectRefusal(edge);
+      for (const feature of features) if (feature.isServedByEdges) await feature.midway?.(edge);
     }
     const killedAt = order === "killed" ? Math.floor(random() * NODES) : -1;
     const left = new Set(this.#cluster.nodes);
@@ -200,10 +195,8 @@ class Round {
       left.delete(node);
       await this.#replace(node, step === killedAt);
       if (left.size > 0) {
-        await consumers.tryMidway(node);
-        for (const feature of [rules, transactions, alarms]) await feature.expectRefusal(node);
-        this.#options.log(`  ${await presence.expectNothing(node)}`);
-        await this.#crowd.waitForProgress(BETWEEN);
+        for (const feature of features) await feature.midway?.(node);
+        await this.crowd.waitForProgress(BETWEEN);
         await patchAtAll(this.#cluster);
         if (this.#isAdopted()) throw new Error("the upgrade did not wait for the older members");
         for (const { id, running } of left)
@@ -211,30 +204,29 @@ class Round {
       }
       const isFirstOfMany = step === 0 && order === "leader-last";
       if (isFirstOfMany && (await this.#goBack(node)) !== WORKS) {
-        this.#crowd.report(`node ${node.id} cannot go back, though others have not been replaced yet`);
+        this.report(
+          "wrong_answer",
+          `node ${node.id} cannot go back, though others have not been replaced yet`,
+        );
       }
     }
     if (order === "edges-last") {
-      for (const feature of [rules, transactions, alarms])
-        await feature.expectRefusal(await this.#cluster.leader());
+      for (const feature of features) await feature.midway?.(await this.#cluster.leader());
       await this.#replaceLastEdges();
     }
     const behaviour = await adoptedBehaviour(this.#cluster.nodes);
     if (behaviour === null)
-      this.#crowd.report("the group adopted no behaviour, though all its members know one");
-    else this.#options.log(`  all nodes are replaced, and the group works by behaviour ${behaviour}`);
-    for (const feature of [consumers, presence, rules, transactions, alarms]) await feature.use();
+      this.report("wrong_answer", "the group adopted no behaviour, though all its members know one");
+    else this.log(`  all nodes are replaced, and the group works by behaviour ${behaviour}`);
+    for (const feature of features) await feature.use?.();
     await patchAtAll(this.#cluster);
-    await openJobs.release();
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
     // Whether it works or refuses: it may harm nothing.
     await this.#goBack(await this.#cluster.follower());
     await this.#admitOlder();
-    await this.#crowd.stopLoad();
-    await this.#crowd.check();
-    // The schedules end first, because the check of the delays waits until none is left.
-    for (const feature of [transactions, consumers, presence, rules, alarms, openJobs])
-      this.#options.log(`  ${await feature.check()}`);
+    await this.crowd.stopLoad();
+    await this.crowd.check();
+    for (const feature of features) this.log(`  ${await feature.check()}`);
   }
 
   #isAdopted(): boolean {
@@ -273,33 +265,31 @@ class Round {
     await this.#end(node, isKilled);
     await this.#begin(node);
     const how = isKilled ? "killed" : "stopped";
-    this.#options.log(
+    this.log(
       `  ${node.isEdge ? "edge" : "node"} ${node.id} ${how} and ready again in ${Math.round(node.readyMs)} ms`,
     );
-    await this.#crowd.checkRetained(node);
-    await this.#crowd.waitForProgress(BETWEEN);
+    await this.crowd.checkRetained(node);
+    await this.crowd.waitForProgress(BETWEEN);
   }
 
   /** Ends a node, and beside it clients that leave a will: one of its own, one of another node. */
   async #end(node: ClusterNode, isKilled: boolean): Promise<void> {
-    const { doors, book } = this.#crowd;
+    const { doors, book } = this.crowd;
     const other = this.#cluster.nodes.find((one) => one !== node) ?? node;
     const wills = `${book.attempted}-at-${node.id}`;
-    const mortals = [
-      await admitMortal(node, `mortal-5-${wills}`, 5, book),
-      await admitMortal(other, `mortal-4-${wills}`, 4, book),
+    const clients = [
+      await connectWithWill(node, `mortal-5-${wills}`, 5, book),
+      await connectWithWill(other, `mortal-4-${wills}`, 4, book),
     ];
     doors.close(node.id);
-    await Promise.all(mortals.map((die) => die()));
-    await (isKilled ? node.kill() : stopCleanly(node, (kind, detail) => this.#crowd.report(detail, kind)));
+    for (const breakOff of clients) breakOff();
+    await (isKilled ? node.kill() : stopCleanly(node, this.report));
   }
 
   async #begin(node: ClusterNode): Promise<void> {
     await node.start();
-    const { host, port } = node.http;
-    const ready = await waitUntil(() => isReady(`http://${host}:${port}`), READY_TIMEOUT_MS);
-    if (!ready) throw new Error(`node ${node.id} was not ready for ${READY_TIMEOUT_MS} ms`);
-    this.#crowd.doors.open(node.id);
+    await waitUntilReady([node]);
+    this.crowd.doors.open(node.id);
   }
 
   /** Gives a node's directory back to the older build for a while, and tells whether it works there. */
@@ -309,7 +299,7 @@ class Round {
     this.#terrain.give(node.id, from);
     const outcome = await outcomeOf(node);
     log(`  the older build on the directory of node ${node.id} ${outcome}`);
-    if (node.running) await this.#crowd.waitForProgress(BETWEEN);
+    if (node.running) await this.crowd.waitForProgress(BETWEEN);
     await node.kill();
     this.#terrain.give(node.id, to);
     await this.#begin(node);
@@ -328,7 +318,7 @@ class Round {
     const path = `/cluster/members/${NEWCOMER}`;
     const isGone = (status: number): boolean => status < 300 || status === 404;
     await this.#cluster.command(`remove node ${NEWCOMER}`, "DELETE", path, isGone);
-    await this.#crowd.waitForProgress(BETWEEN);
+    await this.crowd.waitForProgress(BETWEEN);
   }
 }
 
@@ -336,16 +326,16 @@ class Round {
 export async function runRound(options: RoundOptions): Promise<RoundReport> {
   const terrain = new BuildTerrain(options.directory, options.from, hasEdges(options.order));
   const cluster = await Cluster.start({ size: NODES, terrain, edges: hasEdges(options.order) ? EDGES : 0 });
-  const campaign = new Campaign(options.log);
-  const crowd = new Crowd(cluster, campaign);
-  const openJobs = new OpenJobs();
+  const campaign = new Round(options, terrain, cluster);
+  const { crowd, features } = campaign;
   await campaign.step(async () => {
-    await new Round(options, terrain, cluster, crowd).run(openJobs);
+    await campaign.upgrade();
     const { encrypted, plain } = terrain.wiretap.links;
     options.log(`  links between the nodes: ${encrypted} encrypted, ${plain} plain`);
-    if (plain > 0 || encrypted === 0) crowd.report("the upgraded nodes do not encrypt every link");
+    if (plain > 0 || encrypted === 0)
+      campaign.report("wrong_answer", "the upgraded nodes do not encrypt every link");
   });
-  await openJobs.close();
+  for (const feature of features) await feature.close?.();
   await crowd.close();
   await cluster.close();
   terrain.wiretap.close();

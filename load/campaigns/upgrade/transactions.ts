@@ -1,12 +1,8 @@
-/**
- * Conditions, patches, transactions, requests and schedules in an upgrade: refused without a trace while an older process is left, and then
- * good for the values and the leases of the older build too. Each method rejects for a broken promise.
- */
 import { strict as assert } from "node:assert";
 import { recordsOf } from "../../lib/ask-cluster.js";
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
-import type { Answer, Request } from "../../lib/http-client.js";
+import type { Answer } from "../../lib/http-client.js";
 import {
   bodyOf,
   committing,
@@ -33,6 +29,7 @@ import {
   waitForTransactions,
   withMqtt,
 } from "../harness/probes.js";
+import { expectPending, type Feature, lacks } from "./feature.js";
 
 const OLD = '{"old":1}';
 const NEW = '{"new":2}';
@@ -46,121 +43,91 @@ const CONSUMER = "shop";
 
 const topicOf = (way: Way): string => `shop/${way}`;
 
-export class Transactions {
-  readonly #cluster: Cluster;
-  #isNew = true;
-  readonly #versions = new Map<Way, string>();
-  /** The changes over HTTP. Each is sent with one Idempotency-Key, which a refusal must not use up. */
-  #changes: readonly Request[] = [];
-  readonly #answers: Answer[] = [];
-  #refusals = 0;
-
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster;
+export async function transactions(cluster: Cluster): Promise<Feature> {
+  const isNew = await lacks(cluster, ...IDLE_TRANSACTION);
+  const ask = askAt(await cluster.leader());
+  const versions = new Map<Way, string>();
+  const old = (way: Way): { readonly version: string } => ({ version: versions.get(way) ?? "" });
+  for (const way of WAYS) versions.set(way, bodyOf(await ask(writing(topicOf(way), OLD)), 201).id);
+  const done: Held[] = [];
+  if ((await ask(["GET", "/consumers"])).status !== 404) {
+    await addJobs(ask, CONSUMER, "shop/jobs", 1);
+    done.push(await takeJob(ask, CONSUMER));
   }
-
-  /** While all nodes run the older build. */
-  async begin(): Promise<void> {
-    const ask = askAt(await this.#cluster.leader());
-    this.#isNew = (await ask(IDLE_TRANSACTION)).status === 404;
-    for (const way of WAYS) this.#versions.set(way, bodyOf(await ask(writing(topicOf(way), OLD)), 201).id);
-    const done: Held[] = [];
-    if ((await ask(["GET", "/consumers"])).status !== 404) {
-      await addJobs(ask, CONSUMER, "shop/jobs", 1);
-      done.push(await takeJob(ask, CONSUMER));
-    }
-    const topic = topicOf("transaction");
-    this.#changes = [
-      writing(topicOf("write"), NEW, this.#old("write")),
-      patching(topicOf("patch"), NEW, this.#old("patch")),
-      committing({
-        if: [{ topic, ...this.#old("transaction") }],
-        publish: [{ topic, payload: NEW, retain: true }],
-        done,
-      }),
-    ].map(repeatable);
-  }
-
-  /** At a replaced node or edge, while an older one is left. */
-  async expectRefusal(node: ClusterNode): Promise<void> {
-    if (!this.#isNew) return;
-    const ask = askAt(node);
-    for (const request of [
-      ...this.#changes,
-      writing(topicOf("write"), "", { absent: false }),
-      writing(topicOf("write"), NEW, { absent: true }),
-      patching(topicOf("patch"), NEW),
-      requesting(CALLS, "early"),
-      ...scheduling(TICKS),
-    ]) {
-      const { status, body } = await ask(request);
-      const told = `${request[0]} ${request[1]} got ${status} ${body} at node ${node.id}, though an older process is left`;
-      assert(status === 503 && body.includes('"upgrade_pending"'), told);
-      this.#refusals += 1;
-    }
-    const answer = await this.#changeOverMqtt(node);
-    assert(
-      answer && answer.reasonCode >= 0x80 && answer.reason.includes("upgrade"),
-      `a condition over MQTT got ${JSON.stringify(answer)} at node ${node.id}`,
-    );
-    this.#refusals += 1;
-    await this.#expectUnchanged(node);
-  }
-
-  /** When all are replaced. */
-  async use(): Promise<void> {
-    await waitForTransactions(this.#cluster);
-    const node = this.#cluster.edges[0] ?? (await this.#cluster.follower());
-    await this.#expectUnchanged(node);
-    const ask = askAt(node);
-    for (const request of this.#changes) {
-      const answer = await ask(request);
-      bodyOf(answer, request[0] === "PATCH" ? 200 : 201);
-      this.#answers.push(answer);
-    }
-    assert(
-      (await this.#changeOverMqtt(node))?.reasonCode === 0,
-      "a condition over MQTT is refused after the upgrade",
-    );
-    for (const request of scheduling(TICKS)) bodyOf(await ask(request), 201);
-    await checkRequests(this.#cluster, CALLS);
-  }
-
-  /** After a restart of every node. Resolves with a line for the log. */
-  async check(): Promise<string> {
-    // The links between the nodes pass through this process, and its check of the crowd can hold them up long enough for an election.
-    await waitForTransactions(this.#cluster);
-    const sinceMs = Date.now();
-    for (const node of [...this.#cluster.nodes, ...this.#cluster.edges]) {
-      const ask = askAt(node);
-      assert.deepEqual(await Promise.all(this.#changes.map(ask)), this.#answers);
-      assert.equal((await this.#changeOverMqtt(node))?.reasonCode, MQTT_CONFLICT);
-      for (const way of WAYS) {
-        const { version, payload } = await readValue(ask, topicOf(way));
-        assert.equal(payload, CHANGED[way]);
-        expectConflict(await ask(writing(topicOf(way), "late", this.#old(way))), { version });
-      }
-    }
-    await checkRequests(this.#cluster, CALLS);
-    await checkSchedules(this.#cluster, TICKS, sinceMs);
-    return `conditions, patches, transactions, requests and schedules were refused ${this.#refusals} times, and then worked, on values of the older build`;
-  }
-
-  #old(way: Way): { readonly version: string } {
-    return { version: this.#versions.get(way) ?? "" };
-  }
-
-  #changeOverMqtt(node: ClusterNode): Promise<MqttAnswer | null> {
-    return withMqtt(node, (client) =>
-      writeOverMqtt(client, { topic: topicOf("mqtt"), payload: NEW }, this.#old("mqtt")),
-    );
-  }
-
-  async #expectUnchanged(replaced: ClusterNode): Promise<void> {
+  const topic = topicOf("transaction");
+  // Each is always sent with the same Idempotency-Key, which a refusal must not use up.
+  const changes = [
+    writing(topicOf("write"), NEW, old("write")),
+    patching(topicOf("patch"), NEW, old("patch")),
+    committing({
+      if: [{ topic, ...old("transaction") }],
+      publish: [{ topic, payload: NEW, retain: true }],
+      done,
+    }),
+  ].map(repeatable);
+  const answers: Answer[] = [];
+  const changeOverMqtt = (node: ClusterNode): Promise<MqttAnswer | null> =>
+    withMqtt(node, (client) => writeOverMqtt(client, { topic: topicOf("mqtt"), payload: NEW }, old("mqtt")));
+  const expectUnchanged = async (replaced: ClusterNode): Promise<void> => {
     assert.deepEqual(await delayedOf(askAt(replaced), TICKS), []);
-    for (const ask of this.#cluster.nodes.map(askAt))
+    for (const ask of cluster.nodes.map(askAt))
       for (const way of WAYS)
-        assert.deepEqual(await readValue(ask, topicOf(way)), { ...this.#old(way), payload: OLD });
-    for (const topic of [TICKS, CALLS]) assert.deepEqual(await recordsOf(this.#cluster, topic), []);
-  }
+        assert.deepEqual(await readValue(ask, topicOf(way)), { ...old(way), payload: OLD });
+    for (const topic of [TICKS, CALLS]) assert.deepEqual(await recordsOf(cluster, topic), []);
+  };
+  return {
+    isServedByEdges: true,
+    async midway(node) {
+      if (!isNew) return;
+      await expectPending(node, [
+        ...changes,
+        writing(topicOf("write"), "", { absent: false }),
+        writing(topicOf("write"), NEW, { absent: true }),
+        patching(topicOf("patch"), NEW),
+        requesting(CALLS, "early"),
+        ...scheduling(TICKS),
+      ]);
+      const answer = await changeOverMqtt(node);
+      assert(
+        answer && answer.reasonCode >= 0x80 && answer.reason.includes("upgrade"),
+        `a condition over MQTT got ${JSON.stringify(answer)} at node ${node.id}`,
+      );
+      await expectUnchanged(node);
+    },
+    async use() {
+      await waitForTransactions(cluster);
+      const node = cluster.edges[0] ?? (await cluster.follower());
+      await expectUnchanged(node);
+      const ask = askAt(node);
+      for (const request of changes) {
+        const answer = await ask(request);
+        bodyOf(answer, request[0] === "PATCH" ? 200 : 201);
+        answers.push(answer);
+      }
+      assert(
+        (await changeOverMqtt(node))?.reasonCode === 0,
+        "a condition over MQTT is refused after the upgrade",
+      );
+      for (const request of scheduling(TICKS)) bodyOf(await ask(request), 201);
+      await checkRequests(cluster, CALLS);
+    },
+    async check() {
+      // The links between the nodes pass through this process, and its check of the crowd can hold them up long enough for an election.
+      await waitForTransactions(cluster);
+      const sinceMs = Date.now();
+      for (const node of [...cluster.nodes, ...cluster.edges]) {
+        const ask = askAt(node);
+        assert.deepEqual(await Promise.all(changes.map(ask)), answers);
+        assert.equal((await changeOverMqtt(node))?.reasonCode, MQTT_CONFLICT);
+        for (const way of WAYS) {
+          const { version, payload } = await readValue(ask, topicOf(way));
+          assert.equal(payload, CHANGED[way]);
+          expectConflict(await ask(writing(topicOf(way), "late", old(way))), { version });
+        }
+      }
+      await checkRequests(cluster, CALLS);
+      await checkSchedules(cluster, TICKS, sinceMs);
+      return "conditions, patches, transactions, requests and schedules work, on values of the older build";
+    },
+  };
 }

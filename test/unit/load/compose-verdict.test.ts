@@ -1,5 +1,7 @@
-/** How the compose check judges: each kind of fault is planted and must be found. */
-import { describe, expect, it } from "vitest";
+/** How the compose check judges: each kind of fault is planted and must be found. And its clients, without containers. */
+
+import { describe, expect, it, onTestFinished } from "vitest";
+import { Clients } from "../../../load/campaigns/compose/clients.js";
 import {
   atLeastOnce,
   exactlyOnceComplaints,
@@ -7,6 +9,8 @@ import {
   type Received,
   streamComplaints,
 } from "../../../load/campaigns/compose/verdict.js";
+import { startServer } from "../../../load/lib/server.js";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 
 function event(number: number, topic: string, offset: number): Received {
   return { id: `1-${number}`, topic, offset, payload: `${topic}${offset}` };
@@ -47,15 +51,40 @@ describe("exactly once", () => {
 
 describe("at least once", () => {
   it.each([
-    [["m0", "m1"], ["m0", "m1"], [], 0],
-    [["m0", "m0", "m1"], ["m0", "m1"], [], 1],
-    [["m0"], ["m0", "m1"], ["m1 was acknowledged and is missing"], 0],
-  ])("%j of %j", (payloads, written, complaints, doubles) => {
-    expect(atLeastOnce(payloads, written)).toEqual({ complaints, doubles });
+    [["m0", "m1"], ["m0", "m1"], []],
+    [["m0", "m0", "m1"], ["m0", "m1"], []],
+    [["m0"], ["m0", "m1"], ["m1 was acknowledged and is missing"]],
+  ])("%j of %j", (payloads, written, complaints) => {
+    expect(atLeastOnce(payloads, written)).toEqual(complaints);
   });
 });
 
 it("the longest pause counts from the fault on", () => {
   expect(longestPause([100, 900, 1_000, 1_300, 1_350], 950)).toBe(300);
   expect(longestPause([100], 950)).toBe(0);
+});
+
+it("the clients go on after a kill of their node, and lose nothing", async () => {
+  const options = {
+    dataDir: temporaryDirectory("compose"),
+    httpPort: await freePort(),
+    mqttPort: await freePort(),
+  };
+  let node = await startServer(options);
+  const clients = new Clients(`http://127.0.0.1:${options.httpPort}`);
+  onTestFinished(async () => {
+    clients.close();
+    await node.child.stop("SIGKILL");
+    removeDirectory(options.dataDir);
+  });
+  const allGoOn = (sinceMs: number): Promise<void> =>
+    expect
+      .poll(() => clients.progress.every(([, moments]) => moments.filter((ms) => ms > sinceMs).length > 100))
+      .toBe(true);
+  await clients.start(`mqtt://127.0.0.1:${options.mqttPort}`);
+  await allGoOn(0);
+  await node.child.stop("SIGKILL");
+  node = await startServer(options);
+  await allGoOn(performance.now());
+  expect(Object.values(await clients.judge()).flat()).toEqual([]);
 });

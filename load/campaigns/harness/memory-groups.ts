@@ -1,0 +1,52 @@
+/** The kernel's limit on all of a process's memory (cgroup v1). */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { isRoot, UndoList } from "../../lib/commands.js";
+import { waitUntil } from "../../lib/support.js";
+import { afterShell } from "../faults/tool-terrain.js";
+
+const ROOT = "/sys/fs/cgroup/memory";
+const MIB = 1024 * 1024;
+
+export function hasMemoryGroups(): boolean {
+  return isRoot() && existsSync(join(ROOT, "memory.limit_in_bytes"));
+}
+
+export class MemoryGroups {
+  readonly #groups: string[] = [];
+  readonly #undo = new UndoList();
+
+  /** Makes a group, and returns the launcher that runs a program in it. */
+  add(limitMib: number): readonly string[] {
+    const group = join(ROOT, `jangada-${process.pid}-${this.#groups.length}`);
+    mkdirSync(group);
+    this.#groups.push(group);
+    this.#undo.push("rmdir", group);
+    const withSwap = [join(group, "memory.memsw.limit_in_bytes")].filter(existsSync);
+    for (const file of [join(group, "memory.limit_in_bytes"), ...withSwap])
+      writeFileSync(file, String(limitMib * MIB));
+    return afterShell(`echo $$ > ${join(group, "cgroup.procs")}`);
+  }
+
+  /** Of the fullest group, without the cache of files, which the kernel takes back. */
+  get usedMib(): number {
+    return Math.max(
+      0,
+      ...this.#read("memory.stat").map((text) => Number(/^rss (\d+)/m.exec(text)?.[1]) / MIB),
+    );
+  }
+
+  get hasKilled(): boolean {
+    return this.#read("memory.oom_control").some((text) => /^oom_kill [1-9]/m.test(text));
+  }
+
+  async close(): Promise<void> {
+    // A process that was killed a moment ago may still be in its group.
+    await waitUntil(() => this.#read("cgroup.procs").join("") === "", 30_000);
+    for (const complaint of await this.#undo.run()) console.error(complaint);
+  }
+
+  #read(file: string): string[] {
+    return this.#groups.map((group) => readFileSync(join(group, file), "utf8"));
+  }
+}
