@@ -1,6 +1,6 @@
 /** One run: the same lines and the same script for mosquitto's bridge and for ours. */
 import { join } from "node:path";
-import { LinkProxy } from "../../lib/link-proxy.js";
+import { TcpProxy } from "../../lib/tcp-proxy.js";
 import { Campaign, type Log } from "../harness/campaign.js";
 import { type Broker, mosquittoIn, nodeIn } from "./brokers.js";
 import { Judge } from "./judge.js";
@@ -24,7 +24,7 @@ async function pairOf(
   nearIn: (directory: string, bridge: readonly string[]) => Promise<Broker>,
 ): Promise<Pair> {
   const far = await mosquittoIn(join(directory, "far"), []);
-  const link = await LinkProxy.start({ host: "127.0.0.1", port: far.port }, 0);
+  const link = await TcpProxy.start({ host: "127.0.0.1", port: far.port }, 0);
   const near = await nearIn(
     join(directory, "near"),
     bridgeLines(LINE_SETS[set], protocol, link.address.port),

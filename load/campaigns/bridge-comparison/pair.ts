@@ -1,7 +1,7 @@
 /** A broker with a bridge and its own far mosquitto. It goes through the steps of a script, and notes what each end sees. */
 import mqtt, { type MqttClient } from "mqtt";
-import type { LinkProxy } from "../../lib/link-proxy.js";
 import { delay, waitUntil } from "../../lib/support.js";
+import type { TcpProxy } from "../../lib/tcp-proxy.js";
 import { type Broker, PATIENCE_MS } from "./brokers.js";
 import type { Heard, Seen } from "./judge.js";
 import { ENDS, type End, fenceOf, type LineSet } from "./lines.js";
@@ -25,7 +25,7 @@ async function waitFor(what: string, condition: () => boolean): Promise<void> {
 
 export class Pair {
   readonly #brokers: Readonly<Record<End, Broker>>;
-  readonly #link: LinkProxy;
+  readonly #link: TcpProxy;
   readonly #prefixes: Readonly<Record<End, string>>;
   /** Each publishes at its end, and hears all that arrives there. */
   readonly #clients = new Map<End, MqttClient>();
@@ -34,7 +34,7 @@ export class Pair {
   readonly #crossed = { near: 0, far: 0 };
   #fence = 0;
 
-  constructor(brokers: Readonly<Record<End, Broker>>, link: LinkProxy, { prefixes }: LineSet) {
+  constructor(brokers: Readonly<Record<End, Broker>>, link: TcpProxy, { prefixes }: LineSet) {
     this.#brokers = brokers;
     this.#link = link;
     this.#prefixes = prefixes ?? { near: "", far: "" };

@@ -41,14 +41,14 @@ export function runRolling(conditions: Conditions): Promise<ScenarioReport> {
 async function publishWithOneRetry(
   { cluster, history, report }: Trial,
   name: string,
-  seat: number,
+  shift: number,
   goesOn: () => boolean,
 ): Promise<number> {
   let retried = 0;
   for (let sequence = 0; goesOn(); sequence++) {
-    const topic = LOAD_TOPICS[(sequence + seat) % LOAD_TOPICS.length] ?? "";
+    const topic = LOAD_TOPICS[(sequence + shift) % LOAD_TOPICS.length] ?? "";
     const attempt = history.invoke(name, sequence, topic);
-    const first = cluster.nodes[(sequence + seat) % cluster.nodes.length];
+    const first = cluster.nodes[(sequence + shift) % cluster.nodes.length];
     const second = cluster.running.find((node) => node !== first);
     const publish = {
       topic,

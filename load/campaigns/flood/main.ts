@@ -4,9 +4,11 @@
  */
 
 import { strict as assert } from "node:assert";
-import { connectMqtt } from "../../bench/clients/mqtt-socket.js";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { bytesUnder } from "../../lib/disk-use.js";
 import { askOnce } from "../../lib/http-client.js";
-import { publishPacket } from "../../lib/mqtt-packets.js";
+import { openBatchPublisher } from "../../lib/mqtt-socket.js";
 import { Options } from "../../lib/options.js";
 import { type Server, startServer } from "../../lib/server.js";
 import {
@@ -31,41 +33,31 @@ const topicOf = (device: number): string => `fleet/${device}/reading`;
 
 async function flood(node: Server, topics: number, readings: number): Promise<string> {
   const random = seededRandom(1);
-  let answered = 0;
-  const { socket } = await connectMqtt({
-    ...node.mqtt,
-    clientId: "flood",
-    onPacket: () => {
-      answered += 1;
-    },
-    onClose: () => undefined,
-  });
-  const answeredUpTo = async (count: number): Promise<void> => {
-    await waitUntil(() => socket.destroyed || answered >= count, PATIENCE_MS, 1);
-    assert(answered >= count, `only ${answered} readings were acknowledged`);
-  };
-  for (let sent = 0; sent < readings; await answeredUpTo(sent - UNDER_WAY)) {
-    const packets: Buffer[] = [];
-    for (; packets.length < PER_WRITE && sent < readings; sent += 1) {
-      const [temperature, rssi] = [(18 + 4 * random()).toFixed(2), Math.floor(50 + 25 * random())];
-      const reading = `{"temperature":${temperature},"humidity":${40 + (sent % 20)},"round":${Math.floor(sent / topics)},"rssi":-${rssi}}`;
-      packets.push(publishPacket(topicOf(sent % topics), Buffer.from(reading), 1 + (sent % 65_535)));
-    }
-    socket.write(Buffer.concat(packets));
+  const publisher = await openBatchPublisher(node.mqtt, "flood");
+  for (let sent = 0; sent < readings; sent += 1) {
+    const [temperature, rssi] = [(18 + 4 * random()).toFixed(2), Math.floor(50 + 25 * random())];
+    const reading = `{"temperature":${temperature},"humidity":${40 + (sent % 20)},"round":${Math.floor(sent / topics)},"rssi":-${rssi}}`;
+    if (publisher.add(topicOf(sent % topics), Buffer.from(reading)) === PER_WRITE)
+      await publisher.flush(UNDER_WAY);
   }
-  await answeredUpTo(readings);
-  socket.destroy();
-  return `${answered} readings acknowledged`;
+  await publisher.flush();
+  publisher.close();
+  return `${readings} readings acknowledged`;
 }
 
-/** All but the newest file. */
-async function awaitPacking({ http }: Server): Promise<string> {
+/** The newest file stays unpacked. It is under a quarter of a large store, but may be most of a small one. */
+async function awaitPacking({ http }: Server, dataDir: string): Promise<string> {
+  const folder = join(dataDir, "groups/0/messages");
+  const newest = readdirSync(folder)
+    .sort()
+    .findLast((name) => name.endsWith(".seg"));
+  const newestMib = Math.ceil(bytesUnder(join(folder, String(newest))) / MIB);
   let [stored, packed] = [0, 0];
   const isPacked = async (): Promise<boolean> => {
     const { body } = await askOnce(http, "GET", "/metrics");
     const mib = (name: string): number => Number(new RegExp(`^${name} (.*)`, "m").exec(body)?.[1]) / MIB;
     [stored, packed] = [mib("jangada_store_bytes"), mib("jangada_store_packed_bytes")];
-    return packed > 0.75 * stored;
+    return packed > 0 && stored - packed <= Math.max(stored / 4, newestMib);
   };
   assert(await waitUntil(isPacked, PATIENCE_MS, 1_000), `${packed} of ${stored} MiB are packed`);
   return `${Math.round(packed)} of ${Math.round(stored)} MiB packed`;
@@ -111,7 +103,7 @@ async function main(): Promise<number> {
     const first = await startServer(options);
     node = first;
     await step(() => flood(first, topics, readings));
-    await step(() => awaitPacking(first));
+    await step(() => awaitPacking(first, options.dataDir));
     await step(async () => {
       const [series] = await Promise.all([askSeries(first, topics, readings), drainBackup(first.http)]);
       return `a backup, and ${series}`;

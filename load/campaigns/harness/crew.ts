@@ -11,8 +11,8 @@ import { type Report, waitForMore } from "./campaign.js";
 import { Audit } from "./deliveries.js";
 import { History, keyInPayload, payloadOf } from "./history.js";
 import { checkSessions } from "./inspect.js";
+import { KeptSession } from "./kept-session.js";
 import { publishUntilAnswered } from "./publishers.js";
-import { Seat } from "./seat.js";
 
 export interface CrewOptions {
   readonly cluster: Cluster;
@@ -47,11 +47,11 @@ const DISCONNECT_CHANCE = 0.3;
 
 export class Crew {
   readonly history = new History();
-  readonly subscribers: Seat[] = [];
-  readonly #publishers: { readonly seat: Seat; readonly qos: 1 | 2 }[] = [];
+  readonly subscribers: KeptSession[] = [];
+  readonly #publishers: { readonly session: KeptSession; readonly qos: 1 | 2 }[] = [];
   readonly #audits: Audit[] = [];
   readonly #options: CrewOptions;
-  readonly #hops = new Map<Seat, NodeJS.Timeout>();
+  readonly #hops = new Map<KeptSession, NodeJS.Timeout>();
   #ticker: NodeJS.Timeout | undefined;
   #wanders = false;
   #httpNode: ClusterNode | undefined;
@@ -61,8 +61,8 @@ export class Crew {
     this.#options = options;
   }
 
-  get seats(): Seat[] {
-    return [...this.subscribers, ...this.#publishers.map(({ seat }) => seat)];
+  get sessions(): KeptSession[] {
+    return [...this.subscribers, ...this.#publishers.map(({ session }) => session)];
   }
 
   readonly #anyNode = (): ClusterNode | undefined =>
@@ -79,17 +79,24 @@ export class Crew {
     for (const { name, level, qos, filters } of KINDS) {
       const audit = new Audit(this.history, `sub-${name}`, qos, report);
       const onMessage = (payload: string): void => audit.deliver(keyInPayload(payload));
-      const seat = new Seat({ name: audit.name, level, login, ackDelayMs, report, events: { onMessage } });
+      const session = new KeptSession({
+        name: audit.name,
+        level,
+        login,
+        ackDelayMs,
+        report,
+        events: { onMessage },
+      });
       this.#audits.push(audit);
-      this.subscribers.push(seat);
+      this.subscribers.push(session);
       this.#publishers.push({
-        seat: new Seat({ name: `pub-${name}`, level, login, report, events: { onDone } }),
+        session: new KeptSession({ name: `pub-${name}`, level, login, report, events: { onDone } }),
         qos,
       });
-      await seat.settle(first, true);
-      const granted = await seat.client?.subscribe(filters, qos);
+      await session.settle(first, true);
+      const granted = await session.client?.subscribe(filters, qos);
       if (granted?.every((one) => one === qos) !== true)
-        throw new Error(`${seat.name} was granted ${granted}`);
+        throw new Error(`${session.name} was granted ${granted}`);
     }
     await this.move(first, second, true);
   }
@@ -98,44 +105,47 @@ export class Crew {
   async move(subscribersTo: ClusterNode, publishersTo: ClusterNode, now: boolean): Promise<void> {
     this.#httpNode = publishersTo;
     await Promise.all([
-      ...this.subscribers.map((seat) => seat.settle(subscribersTo, now)),
-      ...this.#publishers.map(({ seat }) => seat.settle(publishersTo, now)),
+      ...this.subscribers.map((session) => session.settle(subscribersTo, now)),
+      ...this.#publishers.map(({ session }) => session.settle(publishersTo, now)),
     ]);
   }
 
   /** From now on the clients change to random nodes while the load is on, with or without a DISCONNECT. */
   wander(): void {
     this.#wanders = true;
-    for (const seat of this.seats) seat.roam(this.#anyNode);
+    for (const session of this.sessions) session.roam(this.#anyNode);
   }
 
   /** Keeps the subscribers offline until the returned function is called. */
   away(): () => void {
-    for (const seat of this.subscribers) {
-      seat.roam(() => undefined);
-      seat.hop(true);
+    for (const session of this.subscribers) {
+      session.roam(() => undefined);
+      session.hop(true);
     }
     return () => this.wander();
   }
 
   startLoad(): void {
     this.#ticker = setInterval(() => this.#publish(), this.#options.pauseMs);
-    if (this.#wanders) for (const seat of this.seats) this.#scheduleHop(seat);
+    if (this.#wanders) for (const session of this.sessions) this.#scheduleHop(session);
   }
 
-  #scheduleHop(seat: Seat): void {
+  #scheduleHop(session: KeptSession): void {
     const { random, stretch = () => 1 } = this.#options;
     const hop = (): void => {
-      seat.hop(random() < DISCONNECT_CHANCE);
-      this.#scheduleHop(seat);
+      session.hop(random() < DISCONNECT_CHANCE);
+      this.#scheduleHop(session);
     };
-    this.#hops.set(seat, setTimeout(hop, stretch() * (STAY_MS.min + random() * (STAY_MS.max - STAY_MS.min))));
+    this.#hops.set(
+      session,
+      setTimeout(hop, stretch() * (STAY_MS.min + random() * (STAY_MS.max - STAY_MS.min))),
+    );
   }
 
   #publish(): void {
-    for (const { seat, qos } of this.#publishers) {
-      while (seat.client !== undefined && seat.store.outboundCount < this.#options.window) {
-        seat.client.publish(TOPIC, this.#invoke(seat.name, qos).body, qos);
+    for (const { session, qos } of this.#publishers) {
+      while (session.client !== undefined && session.store.outboundCount < this.#options.window) {
+        session.client.publish(TOPIC, this.#invoke(session.name, qos).body, qos);
       }
     }
     if (!this.#httpIsBusy) void this.#publishOverHttp();
@@ -170,7 +180,7 @@ export class Crew {
   async stopLoad(): Promise<void> {
     this.#stopTimers();
     const waiting = (): string[] => [
-      ...this.#publishers.flatMap(({ seat }) => (seat.store.outboundCount > 0 ? [seat.name] : [])),
+      ...this.#publishers.flatMap(({ session }) => (session.store.outboundCount > 0 ? [session.name] : [])),
       ...(this.#httpIsBusy ? ["pub-http"] : []),
     ];
     await waitUntil(() => waiting().length === 0, TIMEOUT_MS);
@@ -199,12 +209,12 @@ export class Crew {
       sessionPublishes: this.history.acknowledgedCount,
       sessionDeliveries: this.#audits.reduce((sum, { delivered }) => sum + delivered, 0),
       sessionRepeatsAtQos1: this.#audits.reduce((sum, { again }) => sum + again, 0),
-      sessionsResumed: this.seats.reduce((sum, { resumed }) => sum + resumed, 0),
+      sessionsResumed: this.sessions.reduce((sum, { resumed }) => sum + resumed, 0),
     };
   }
 
   async close(): Promise<void> {
     this.#stopTimers();
-    await Promise.all(this.seats.map((seat) => seat.leave()));
+    await Promise.all(this.sessions.map((session) => session.leave()));
   }
 }

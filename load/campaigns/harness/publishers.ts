@@ -105,7 +105,7 @@ function settleBatch(history: History, attempts: readonly Attempt[], body: strin
 }
 
 /** `size` messages a request; more than one are sent as NDJSON. */
-export function httpPublisher(name: string, seat: number, size = 1): Publisher {
+export function httpPublisher(name: string, shift: number, size = 1): Publisher {
   let sequence = 0;
   let session = 0;
   return {
@@ -115,7 +115,7 @@ export function httpPublisher(name: string, seat: number, size = 1): Publisher {
       const connection = new HttpConnection(http);
       session += 1;
       while (goOn()) {
-        const topic = topicAt(topics, sequence / size + seat);
+        const topic = topicAt(topics, sequence / size + shift);
         const [first, batch] = [sequence, `${name}/${sequence}`];
         sequence += size;
         const attempts = Array.from({ length: size }, (_, at) =>
@@ -169,7 +169,7 @@ async function openMqttLine(
 }
 
 /** QoS 1 with `window` publishes in flight. */
-export function mqttPublisher(name: string, seat: number, window: number): Publisher {
+export function mqttPublisher(name: string, shift: number, window: number): Publisher {
   let sequence = 0;
   let session = 0;
   return {
@@ -180,7 +180,7 @@ export function mqttPublisher(name: string, seat: number, window: number): Publi
       await new Promise<void>((resolve) => {
         const fill = (): void => {
           while (line?.client.isOpen === true && line.waiting.size < window && goOn()) {
-            line.publish(history.invoke(name, sequence, topicAt(topics, sequence + seat), { session }));
+            line.publish(history.invoke(name, sequence, topicAt(topics, sequence + shift), { session }));
             sequence += 1;
           }
           if (line?.waiting.size === 0) resolve();

@@ -31,7 +31,7 @@ export interface TrialOptions {
   readonly pauseMs: number;
 }
 
-interface Seat {
+interface Writer {
   readonly publisher: Publisher;
   readonly home: number;
 }
@@ -48,7 +48,7 @@ export class Trial extends Campaign {
   readonly #meter = new StallMeter();
   /** The node that each publisher is connected to. */
   readonly #whereabouts = new Map<string, number>();
-  #seats: Seat[] = [];
+  #writers: Writer[] = [];
   #followers: Audience[] = [];
   /** The records read so far, by node id and topic. */
   readonly #stores = new Map<number, Map<string, Stored[]>>();
@@ -85,10 +85,10 @@ export class Trial extends Campaign {
 
   /** Subscribers and publishers of a node that has none yet. */
   async attend(node: ClusterNode): Promise<void> {
-    const seat = this.#running.indexOf(node);
+    const shift = this.#running.indexOf(node);
     const addressAt = (failures: number): Address | undefined => {
       const running = this.#running;
-      return running[(seat + failures) % running.length]?.http;
+      return running[(shift + failures) % running.length]?.http;
     };
     // A late subscriber replays from the start, so that all streams can be compared.
     const replays = this.history.attempted > 0;
@@ -109,9 +109,9 @@ export class Trial extends Campaign {
       httpPublisher(`batch-${node.id}`, node.id, BATCH_SIZE),
       mqttPublisher(`mqtt-${node.id}`, node.id, MQTT_WINDOW),
     ];
-    const seats = publishers.map((publisher) => ({ publisher, home: node.id }));
-    this.#seats.push(...seats);
-    if (this.#publishing) this.#load.push(...seats.map((seat) => this.#roam(seat)));
+    const writers = publishers.map((publisher) => ({ publisher, home: node.id }));
+    this.#writers.push(...writers);
+    if (this.#publishing) this.#load.push(...writers.map((writer) => this.#roam(writer)));
   }
 
   /** A topic that the scenario fills and that is checked with the others; its pages are of `pageLimit` records. */
@@ -123,10 +123,10 @@ export class Trial extends Campaign {
   startLoad(): void {
     if (this.#publishing) throw new Error("the load is on already");
     this.#publishing = true;
-    this.#load = this.#seats.map((seat) => this.#roam(seat));
+    this.#load = this.#writers.map((writer) => this.#roam(writer));
   }
 
-  async #roam({ publisher, home }: Seat): Promise<void> {
+  async #roam({ publisher, home }: Writer): Promise<void> {
     const goOn = (): boolean => this.#publishing;
     const plan = {
       ...{ history: this.history, topics: LOAD_TOPICS, goOn },
@@ -215,7 +215,7 @@ export class Trial extends Campaign {
   #dismiss(): void {
     const belongs = ({ home }: { readonly home: number }): boolean =>
       this.cluster.servers.some(({ id }) => id === home);
-    this.#seats = this.#seats.filter(belongs);
+    this.#writers = this.#writers.filter(belongs);
     for (const { follower } of this.#followers.filter((one) => !belongs(one))) follower.stream.stop();
     this.#followers = this.#followers.filter(belongs);
   }

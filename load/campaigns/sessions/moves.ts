@@ -78,7 +78,7 @@ const TIMEOUT_MS = 60_000;
 async function reconnected(round: Round, node: ClusterNode, sinceMs: number): Promise<number[]> {
   const { crew, report } = round;
   const away = (): string[] =>
-    (round.source === round.home ? crew.seats : crew.subscribers)
+    (round.source === round.home ? crew.sessions : crew.subscribers)
       .filter(({ home, connectedAtMs }) => home !== node || connectedAtMs < sinceMs)
       .map(({ name }) => name);
   if (!(await waitUntil(() => away().length === 0, RESUME_TIMEOUT_MS, 5)))
@@ -109,7 +109,7 @@ async function leavePausedEdge(round: Round): Promise<Outcome> {
   home.pause();
   const isOver = delay(pausedMs);
   await delay(JITTER_MS);
-  for (const seat of crew.seats) seat.hop(false);
+  for (const session of crew.sessions) session.hop(false);
   const awayMs = await reconnected(round, refuge, goneAtMs);
   await isOver;
   const checkStayed = watchConnections(round);
@@ -122,9 +122,11 @@ async function leavePausedEdge(round: Round): Promise<Outcome> {
 
 /** The returned function reports the clients whose connection has ended since. */
 function watchConnections({ crew, report }: Round): (when: string) => void {
-  const before = new Map(crew.seats.map((seat) => [seat, seat.client]));
+  const before = new Map(crew.sessions.map((session) => [session, session.client]));
   return (when) => {
-    const names = crew.seats.filter((seat) => seat.client !== before.get(seat)).map(({ name }) => name);
+    const names = crew.sessions
+      .filter((session) => session.client !== before.get(session))
+      .map(({ name }) => name);
     if (names.length > 0) report("disconnected", `${names.join(", ")} lost the connection when ${when}`);
   };
 }

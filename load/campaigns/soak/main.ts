@@ -7,6 +7,7 @@
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import { GROWTH_MINUTES_MIN } from "../../lib/growth.js";
 import { Options } from "../../lib/options.js";
 import { delay, runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.js";
 import { formatNumber, renderText } from "../../lib/table.js";
@@ -14,7 +15,7 @@ import { Campaign, inDirectory, messageOf, PATIENCE_MS, type Report } from "../h
 import { lastCode } from "../harness/node-ends.js";
 import { Faults, KINDS, type Kind } from "./faults.js";
 import { waitForRoom } from "./full-disk.js";
-import { GROWTH_MINUTES_MIN, Growth, tableOf } from "./growth.js";
+import { Growth, tableOf } from "./growth.js";
 import { LASTING_NODE, type Site, startSite } from "./site.js";
 import { type Begin, type Feature, RETRY_MS, Stage } from "./stage.js";
 import { Throttle } from "./throttle.js";
@@ -162,6 +163,10 @@ class Soak {
     );
   }
 
+  async cleanUp(): Promise<void> {
+    for (const cleanUp of this.#features.flatMap(({ stage }) => stage.cleanUps)) await cleanUp();
+  }
+
   /** A worker that fails is replaced, so only the log shows it. */
   checkLogs(): void {
     const { directory } = this.#site;
@@ -203,6 +208,7 @@ async function main(): Promise<number> {
     const { campaign, growth } = soak;
     await campaign.step(() => soak.run());
     soak.checkLogs();
+    await soak.cleanUp();
     await site.cluster.close();
     await site.terrain.close();
     const trends = isLong && soak.isFinished ? growth.judge(seconds, campaign.report) : [];

@@ -3,12 +3,12 @@ import { join } from "node:path";
 import { type Account, Administrator } from "../../lib/accounts.js";
 import { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
+import { ProxyNetwork } from "../../lib/proxy-network.js";
 import type { Address } from "../../lib/server.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
 import { WallClocks } from "../../lib/wall-clocks.js";
 import { WORKER_FLAGS } from "../harness/edges.js";
 import { probeArgs } from "./memory.js";
-import { RelayTerrain } from "./relay-terrain.js";
 
 /** It is never restarted and serves its clients in its own process, so a slow leak shows there. */
 export const LASTING_NODE = 1;
@@ -29,7 +29,7 @@ export interface Site {
   /** The HTTP addresses of its nodes have the administrator's login. */
   readonly cluster: Cluster;
   readonly edge: ClusterNode;
-  readonly terrain: RelayTerrain;
+  readonly terrain: ProxyNetwork;
   readonly clocks: WallClocks;
 }
 
@@ -42,7 +42,7 @@ export function fullDiskFile(directory: string): string {
 export async function startSite(directory: string, program?: string): Promise<Site> {
   const loopback = LoopbackTerrain.withSecret(directory);
   let account: Account | undefined;
-  const terrain = new RelayTerrain({
+  const terrain = new ProxyNetwork({
     async place(id): Promise<Place> {
       const place = await loopback.place(id);
       const http = {

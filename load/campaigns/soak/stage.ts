@@ -69,6 +69,8 @@ export class Stage implements StageOptions {
   readonly throttle: Throttle;
   /** The load is on. */
   goesOn = false;
+  /** They end the feature's own processes, before the directory is removed. */
+  readonly cleanUps: (() => Promise<unknown>)[] = [];
   readonly #tasks: (() => Promise<void>)[] = [];
   readonly #idle = new Map<string, HttpConnection>();
 
@@ -309,11 +311,14 @@ export class Stage implements StageOptions {
 }
 
 /** One feature that consists of several parts. */
-export function allOf(parts: readonly Omit<Feature, "close">[]): Feature {
+export function allOf(parts: readonly Feature[]): Feature {
   return {
     work: () => Object.assign({}, ...parts.map((part) => part.work())),
     figures: () => Object.assign({}, ...parts.map((part) => part.figures?.())),
     check: async () => void (await Promise.all(parts.map((part) => part.check?.()))),
+    async close() {
+      for (const part of parts) await part.close?.();
+    },
   };
 }
 

@@ -10,7 +10,7 @@ import { delay } from "../../lib/support.js";
 import { type Report, until } from "../harness/campaign.js";
 import type { Seen } from "../harness/checker.js";
 import { type Attempt, keyInPayload, payloadOf } from "../harness/history.js";
-import { Seat, type SeatOptions } from "../harness/seat.js";
+import { KeptSession, type KeptSessionOptions } from "../harness/kept-session.js";
 import type { Level, Outbound } from "../harness/strict-client.js";
 import type { Book } from "./book.js";
 import type { Doors } from "./doors.js";
@@ -123,9 +123,9 @@ const REPEATED_EACH = 8;
 export async function openSession(
   nodes: readonly ClusterNode[],
   doors: Doors,
-  options: SeatOptions,
-): Promise<Seat> {
-  const seat = new Seat({
+  options: KeptSessionOptions,
+): Promise<KeptSession> {
+  const session = new KeptSession({
     ...options,
     onAttempt: ({ id }) => doors.knock(options.name, id),
     onLost(node) {
@@ -133,10 +133,10 @@ export async function openSession(
       options.onLost?.(node);
     },
   });
-  await seat.settle(nodes[0] as ClusterNode, true);
+  await session.settle(nodes[0] as ClusterNode, true);
   let attempts = 0;
-  seat.roam(() => nodes[++attempts % nodes.length]);
-  return seat;
+  session.roam(() => nodes[++attempts % nodes.length]);
+  return session;
 }
 
 /** Its session resends the unanswered publishes after a broken connection. */
@@ -154,20 +154,20 @@ export async function mqttPublisher(
     publisher.acknowledged += 1;
   };
   const onLost = (): void => {
-    if (qos === 1) for (const sent of seat.store.outbound) book.sentAgain(attemptOf(sent));
+    if (qos === 1) for (const sent of session.store.outbound) book.sentAgain(attemptOf(sent));
   };
-  const seat = await openSession(nodes, doors, { name, level, report, onLost, events: { onDone } });
+  const session = await openSession(nodes, doors, { name, level, report, onLost, events: { onDone } });
   const run: Publisher["run"] = async (goesOn) => {
     for (let sequence = 0; goesOn(); await delay(PAUSE_MS)) {
-      if (seat.client === undefined || seat.store.outboundCount >= WINDOW) continue;
+      if (session.client === undefined || session.store.outboundCount >= WINDOW) continue;
       const { topic, key } = book.invoke(name, sequence, topics[sequence % topics.length] ?? "", { qos });
-      seat.client.publish(topic, payloadOf(key, sequence++), qos, retain);
+      session.client.publish(topic, payloadOf(key, sequence++), qos, retain);
     }
     await until(
       `${name} has all its answers`,
-      () => seat.store.outboundCount === 0,
+      () => session.store.outboundCount === 0,
       2 * ANSWER_TIMEOUT_MS,
-    ).finally(() => seat.leave());
+    ).finally(() => session.leave());
   };
   const publisher = { name, acknowledged: 0, run };
   return publisher;

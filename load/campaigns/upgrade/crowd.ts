@@ -11,7 +11,7 @@ import type { StoredTopics } from "../harness/checker.js";
 import { Audit } from "../harness/deliveries.js";
 import { type Attempt, keyInPayload, payloadOf } from "../harness/history.js";
 import { checkSessions, checkStores, checkStreams, readStore } from "../harness/inspect.js";
-import type { Seat } from "../harness/seat.js";
+import type { KeptSession } from "../harness/kept-session.js";
 import { StallMeter } from "../harness/stall-meter.js";
 import { type ClientEvents, type Level, openClient, type Will } from "../harness/strict-client.js";
 import { Book } from "./book.js";
@@ -81,7 +81,7 @@ export class Crowd {
   pauseMs = Number.NaN;
   readonly doors = new Doors((detail) => this.#report("disconnected", detail));
   readonly #cluster: Cluster;
-  readonly #subscribers: Seat[] = [];
+  readonly #subscribers: KeptSession[] = [];
   readonly #publishers: Publisher[] = [];
   /** Of each session, and one of the members of the share together. */
   readonly #audits: Audit[] = [];
@@ -101,10 +101,10 @@ export class Crowd {
   };
 
   /** All edges and members in turns, beginning elsewhere for each client. */
-  #nodesFrom(seat: number): readonly ClusterNode[] {
+  #nodesFrom(first: number): readonly ClusterNode[] {
     const { nodes: members, edges } = this.#cluster;
     const nodes = members.flatMap((member, at) => [...edges.slice(at, at + 1), member]);
-    return nodes.map((_, at) => nodes[(at + seat) % nodes.length]).filter((node) => node !== undefined);
+    return nodes.map((_, at) => nodes[(at + first) % nodes.length]).filter((node) => node !== undefined);
   }
 
   #httpClient(name: string, first: number): FailoverClient {
@@ -115,7 +115,7 @@ export class Crowd {
     const name = `${audit.name}-${this.#subscribers.length}`;
     const never = level === 5 ? this.book.invoke(`will-of-${name}`, 0, WILLS_TOPIC, { qos: 2 }) : undefined;
     if (never !== undefined) this.book.refused(never);
-    const seat = await openSession(this.#nodesFrom(this.#subscribers.length), this.doors, {
+    const session = await openSession(this.#nodesFrom(this.#subscribers.length), this.doors, {
       name,
       level,
       report: this.#report,
@@ -123,8 +123,8 @@ export class Crowd {
       ackDelayMs: () => ACK_DELAY_MS,
       events: { onMessage: (payload) => audit.deliver(keyInPayload(payload)) },
     });
-    this.#subscribers.push(seat);
-    const granted = await seat.client?.subscribe([filter], qos);
+    this.#subscribers.push(session);
+    const granted = await session.client?.subscribe([filter], qos);
     if (granted?.[0] !== qos) throw new Error(`${name} was granted QoS ${granted} of ${qos}`);
   }
 
@@ -231,6 +231,6 @@ export class Crowd {
     this.#isOver = true;
     this.#isLoaded = false;
     for (const stream of this.#streams) stream.close();
-    await Promise.all(this.#subscribers.map((seat) => seat.leave()));
+    await Promise.all(this.#subscribers.map((session) => session.leave()));
   }
 }

@@ -1,13 +1,13 @@
 /** One upgrade: three nodes of one build under load, replaced by another build one after the other on the same directories and ports. */
 
-import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import { connect, createServer, type Server, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import { join } from "node:path";
 import { Cluster } from "../../lib/cluster.js";
 import { ClusterNode } from "../../lib/cluster-node.js";
 import type { Address } from "../../lib/server.js";
-import { freePort, waitUntil } from "../../lib/support.js";
+import { waitUntil } from "../../lib/support.js";
+import { TcpProxy } from "../../lib/tcp-proxy.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
 import { Campaign, type Violation } from "../harness/campaign.js";
 import { countInLogs, WORKER_FLAGS, waitUntilReady } from "../harness/edges.js";
@@ -56,7 +56,7 @@ const TLS_HANDSHAKE_RECORD = 0x1603;
 
 /** Relays in front of the peer ports, which see whether each link is encrypted. */
 class Wiretap {
-  readonly #servers: Server[] = [];
+  readonly #proxies: TcpProxy[] = [];
   readonly #isTls = new Map<Socket, boolean>();
 
   /** The links that are open now. */
@@ -67,25 +67,17 @@ class Wiretap {
 
   /** The address to dial in place of `target`. */
   async before(target: Address): Promise<Address> {
-    const server = createServer({ noDelay: true }, (near) => {
-      const far = connect({ ...target, noDelay: true });
-      near.once("data", (start) => this.#isTls.set(near, start.readUInt16BE() === TLS_HANDSHAKE_RECORD));
-      const end = (): void => {
-        this.#isTls.delete(near);
-        near.destroy();
-        far.destroy();
-      };
-      for (const socket of [near, far]) socket.on("error", end).on("close", end);
-      near.pipe(far).pipe(near);
+    const proxy = await TcpProxy.start((client, first) => {
+      this.#isTls.set(client, first.readUInt16BE() === TLS_HANDSHAKE_RECORD);
+      client.once("close", () => this.#isTls.delete(client));
+      return { to: target };
     });
-    this.#servers.push(server);
-    const address = { host: target.host, port: await freePort() };
-    await once(server.listen(address), "listening");
-    return address;
+    this.#proxies.push(proxy);
+    return proxy.address;
   }
 
   close(): void {
-    for (const server of this.#servers) server.close();
+    for (const proxy of this.#proxies) proxy.close();
   }
 }
 

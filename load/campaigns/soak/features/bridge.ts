@@ -5,10 +5,10 @@
 
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
-import { LinkProxy } from "../../../lib/link-proxy.js";
 import { findProgram } from "../../../lib/paths.js";
 import { type Address, startServer } from "../../../lib/server.js";
-import { delay, freePort, waitUntil } from "../../../lib/support.js";
+import { delay, freePort, inParallel, waitUntil } from "../../../lib/support.js";
+import { TcpProxy } from "../../../lib/tcp-proxy.js";
 import { mosquittoIn } from "../../bridge-comparison/brokers.js";
 import { PATIENCE_MS, until } from "../../harness/campaign.js";
 import { judge, type SideName, type Taken, type Verdict, violationsOf } from "../bridge-checker.js";
@@ -22,6 +22,7 @@ const ROUND_TRIP_MS = 10;
 /** Several messages of one topic are then on the link at once. */
 const RUN = 3;
 const OUTAGE = { everyRuns: 25, lastsMs: 1_000 } as const;
+const BACKLOG_RUNS = 800;
 /** Longer than an echo would take. */
 const QUIET_MS = 2_000;
 
@@ -30,7 +31,6 @@ interface FarBroker {
   /** Exactly once, provided that the broker does not restart meanwhile. */
   publish(topic: string, payload: string): Promise<unknown>;
   restart(): Promise<void>;
-  stop(): Promise<unknown>;
 }
 
 /** `take` gets each message as often as the broker has taken it. */
@@ -41,6 +41,7 @@ const jangada: Start = async (stage, take) => {
   const options = { dataDir, httpPort: await freePort(), mqttPort: await freePort() };
   let server = await startServer(options);
   await stage.follow("#", take, () => server.http);
+  stage.cleanUps.push(() => server.child.stop());
   return {
     mqtt: server.mqtt,
     publish: (topic, payload) => stage.publish(topic, payload, "?qos=1", () => server.http),
@@ -48,7 +49,6 @@ const jangada: Start = async (stage, take) => {
       await server.child.stop("SIGKILL");
       server = await startServer(options);
     },
-    stop: () => server.child.stop(),
   };
 };
 
@@ -66,11 +66,11 @@ const mosquitto: Start = async (stage, take) => {
     payloads.set(messageId, String(payload));
   });
   await client.subscribeAsync("#", { qos: 1 });
+  stage.cleanUps.push(broker.stop);
   return {
     mqtt,
     publish: (topic, payload) => client.publishAsync(topic, payload, { qos: 1 }),
     restart: () => broker.stop().then(() => broker.start(false)),
-    stop: () => client.endAsync(true).then(broker.stop),
   };
 };
 
@@ -98,7 +98,7 @@ async function bridge(stage: Stage, name: string, start: Start, protocol: string
     };
   await stage.follow(`${root}/#`, takeAt("near", ""));
   const far = await start(stage, takeAt("far", PREFIX));
-  const link = await LinkProxy.start(far.mqtt, ROUND_TRIP_MS);
+  const link = await TcpProxy.start(far.mqtt, ROUND_TRIP_MS);
   await stage.manage("PUT", path, {
     to: `mqtt://${link.address.host}:${link.address.port}`,
     prefix: PREFIX,
@@ -141,16 +141,31 @@ async function bridge(stage: Stage, name: string, start: Start, protocol: string
       }),
     );
   const title = `${name} with ${protocol}`;
+  const check = async (): Promise<void> => {
+    const done = acknowledged.near.length;
+    await stage.expectConsumer(path, { state: "active", done, lag: 0, dead: 0, lost: 0, refused: 0 });
+    await delay(QUIET_MS);
+    await waitUntil(() => verdicts().flatMap(violationsOf).length === 0, PATIENCE_MS, RETRY_MS);
+    for (const { kind, detail } of verdicts().flatMap(violationsOf)) stage.report(kind, detail);
+  };
   return {
     work: () => ({ [`${title}, out`]: crossed.near.size, [`${title}, in`]: crossed.far.size }),
     figures: () => ({ [`${title}, repeats`]: verdicts().reduce((sum, { repeats }) => sum + repeats, 0) }),
-    async check() {
-      const done = acknowledged.near.length;
-      await stage.expectConsumer(path, { state: "active", done, lag: 0, dead: 0, lost: 0, refused: 0 });
-      await delay(QUIET_MS);
-      await waitUntil(() => verdicts().flatMap(violationsOf).length === 0, PATIENCE_MS, RETRY_MS);
-      for (const { kind, detail } of verdicts().flatMap(violationsOf)) stage.report(kind, detail);
-      await far.stop();
+    check,
+    // A backlog gathers at both ends, so that the bridging member dies with full windows.
+    async close() {
+      link.set("closed");
+      for (const side of SIDES) {
+        const runs = acknowledged[side].length / RUN;
+        await inParallel(BACKLOG_RUNS, 32, (nth) => publishRun(side, runs + nth));
+      }
+      const leader = await stage.site.cluster.leader();
+      const before = crossed.near.size;
+      link.set("open");
+      await waitUntil(() => crossed.near.size > before, PATIENCE_MS, 1);
+      await leader.kill();
+      await leader.start();
+      await check();
     },
   };
 }

@@ -3,7 +3,7 @@
 import { repeatable } from "../../../lib/retained-api.js";
 import { delay, inParallel } from "../../../lib/support.js";
 import { untilEqual } from "../../harness/campaign.js";
-import { Seat } from "../../harness/seat.js";
+import { KeptSession } from "../../harness/kept-session.js";
 import { type Feature, jsonOf, type Request, type Stage } from "../stage.js";
 import { Timetable } from "../timetable.js";
 
@@ -38,17 +38,17 @@ export async function begin(stage: Stage): Promise<Feature> {
   const onDone = (): void => {
     work["sent over MQTT"] += 1;
   };
-  const seat = new Seat({ name: "delayer", level: 5, login, report, events: { onDone } });
-  await seat.settle(stage.anyNode(), true);
-  seat.roam(stage.anyNode);
-  stage.repeat(5_000, () => seat.hop(false));
+  const session = new KeptSession({ name: "delayer", level: 5, login, report, events: { onDone } });
+  await session.settle(stage.anyNode(), true);
+  session.roam(stage.anyNode);
+  stage.repeat(5_000, () => session.hop(false));
   stage.repeat(500, (number) => {
-    if (seat.client === undefined) return;
+    if (session.client === undefined) return;
     const delayMs = nextDelayMs();
     const entry = timetable.add(`mqtt-${number}`, delayMs);
     // The session repeats it until it is stored.
     entry.fate = "due";
-    seat.client.publish(`$delayed/${delayMs}ms/${TOPIC}`, entry.payload, 2);
+    session.client.publish(`$delayed/${delayMs}ms/${TOPIC}`, entry.payload, 2);
   });
   return {
     work: () => ({ ...work, published: timetable.count }),

@@ -122,8 +122,8 @@ async function loseMember(stage: Stage, role: "leader" | "follower", fault: "kil
   };
   await stage.untilAllApplied();
   const tabs = [await open(victim, "back", LONG_GRACE_SECONDS)];
-  for (const name of ["gone", "gone", "shared"]) tabs.push(await open(victim, name));
-  const lastTab = await open(other, "shared");
+  for (const name of ["gone", "gone"]) tabs.push(await open(victim, name));
+  const shared = [await open(victim, "shared"), await open(other, "shared")];
   const userProperties = { "jangada-presence": topicOf("device"), "jangada-grace": String(GRACE_SECONDS) };
   await stage.connect(victim, { clientId, userProperties });
   (await open(other, "device")).close();
@@ -137,7 +137,7 @@ async function loseMember(stage: Stage, role: "leader" | "follower", fault: "kil
   if (fault === "kill") tabs.push(await open(other, "back", LONG_GRACE_SECONDS));
   await (fault === "kill" ? victim.start() : victim.resume());
   await expectEvents("shared", "arrives");
-  lastTab.close();
+  for (const stream of shared) stream.close();
   await Promise.all([expectEnd("shared", performance.now()), longGrace]);
   for (const node of cluster.nodes) {
     await expectEvents("back", "arrives", node);

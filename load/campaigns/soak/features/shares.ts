@@ -3,7 +3,7 @@ import { until } from "../../harness/campaign.js";
 import { Audit } from "../../harness/deliveries.js";
 import { History } from "../../harness/history.js";
 import { checkSessions } from "../../harness/inspect.js";
-import { Seat } from "../../harness/seat.js";
+import { KeptSession } from "../../harness/kept-session.js";
 import { counterIn, type Feature, type Stage } from "../stage.js";
 
 const TOPIC = "shares/work";
@@ -25,11 +25,11 @@ export async function begin(stage: Stage): Promise<Feature> {
       count();
       audit.deliver(key);
     };
-    const seat = new Seat({ name, level, login, report, events: { onMessage } });
-    await seat.settle(stage.nodeAt(slot), true);
-    await until(`${name} has joined`, () => stage.subscribe(seat.client, `$share/crew/${TOPIC}`, 2));
-    seat.roam(stage.anyNode);
-    stage.repeat(STAY_MS, (stay) => seat.hop(stay % 3 === 0));
+    const session = new KeptSession({ name, level, login, report, events: { onMessage } });
+    await session.settle(stage.nodeAt(slot), true);
+    await until(`${name} has joined`, () => stage.subscribe(session.client, `$share/crew/${TOPIC}`, 2));
+    session.roam(stage.anyNode);
+    stage.repeat(STAY_MS, (stay) => session.hop(stay % 3 === 0));
   }
   stage.repeat(150, async (number) => {
     const attempt = history.invoke("http", number, TOPIC, { qos: 2 });

@@ -11,7 +11,7 @@ import {
   repeatable,
   writing,
 } from "../../../lib/retained-api.js";
-import { delay } from "../../../lib/support.js";
+import { delay, inParallel } from "../../../lib/support.js";
 import { until } from "../../harness/campaign.js";
 import { Bank } from "../bank.js";
 import { audit, countFenced, type Entry, type Outcome, resultsIn } from "../bank-audit.js";
@@ -21,6 +21,7 @@ import { expectWaited } from "../timetable.js";
 const RIVALS = ["a", "b"] as const;
 /** Of the lock, and of a job's lease. */
 const HOLD_SECONDS = 3;
+const BURST = { jobs: 500, workers: 8 } as const;
 const OVERSLEEP_MS = (HOLD_SECONDS + 1) * 1000;
 
 export async function begin(stage: Stage): Promise<Feature> {
@@ -145,31 +146,40 @@ async function jobs(stage: Stage, ask: Ask): Promise<Feature> {
   };
   const work = async (): Promise<void> => {
     for (const job of await pull()) {
-      if (job.attempt === 1 && Number(job.payload) % 11 === 5) await delay(OVERSLEEP_MS);
+      if (stage.goesOn && job.attempt === 1 && Number(job.payload) % 11 === 5) await delay(OVERSLEEP_MS);
       const outcome = await bank.work(ask, job);
       outcomes.push(outcome);
       if (outcome.isCommitted) committed += 1;
     }
   };
   for (const _ of RIVALS) stage.repeat(200, work);
+  const check = async (): Promise<void> => {
+    // One worker wakes up only when its job is done, so that every run has a result to refuse.
+    await stage.publish(bank.jobs, String(published++));
+    const overslept: PulledJob[] = [];
+    await until("a job is leased", async () => overslept.push(...(await pull())) > 0);
+    await until("all transfers are done", () => work().then(() => resultsIn(journal).length >= published));
+    for (const job of overslept) outcomes.push(await bank.work(ask, job));
+    if (countFenced(journal, outcomes) === 0) stage.report("forbidden", "no replaced worker was refused");
+    await stage.expectConsumer(path, { done: published });
+    await compareMembers();
+    for (const node of stage.site.cluster.nodes) {
+      const balances = await bank.balances((request) => stage.insist(request, () => stage.http(node)));
+      for (const { kind, detail } of audit({ published, journal, balances, outcomes }))
+        stage.report(kind, `node ${node.id}: ${detail}`);
+    }
+  };
   return {
     work: () => ({ transfers: committed }),
     figures: () => ({ "results of replaced workers refused": countFenced(journal, outcomes) }),
-    async check() {
-      // One worker wakes up only when its job is done, so that every run has a result to refuse.
-      await stage.publish(bank.jobs, String(published++));
-      const overslept: PulledJob[] = [];
-      await until("a job is leased", async () => overslept.push(...(await pull())) > 0);
-      await until("all transfers are done", () => work().then(() => resultsIn(journal).length >= published));
-      for (const job of overslept) outcomes.push(await bank.work(ask, job));
-      if (countFenced(journal, outcomes) === 0) stage.report("forbidden", "no replaced worker was refused");
-      await stage.expectConsumer(path, { done: published });
-      await compareMembers();
-      for (const node of stage.site.cluster.nodes) {
-        const balances = await bank.balances((request) => stage.insist(request, () => stage.http(node)));
-        for (const { kind, detail } of audit({ published, journal, balances, outcomes }))
-          stage.report(kind, `node ${node.id}: ${detail}`);
-      }
+    check,
+    async close() {
+      await stage.publishAll(
+        bank.jobs,
+        Array.from({ length: BURST.jobs }, () => published++),
+      );
+      await Promise.all([inParallel(BURST.jobs, BURST.workers, work), stage.killLeader()]);
+      await check();
     },
   };
 }

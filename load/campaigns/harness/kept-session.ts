@@ -6,7 +6,7 @@ import { delay, waitUntil } from "../../lib/support.js";
 import { messageOf, type Report } from "./campaign.js";
 import { type ClientEvents, ClientStore, type Level, StrictClient, type Will } from "./strict-client.js";
 
-export interface SeatOptions {
+export interface KeptSessionOptions {
   readonly name: string;
   readonly level: Level;
   readonly login?: Account | undefined;
@@ -23,10 +23,10 @@ export interface SeatOptions {
 const RETRY_MS = 25;
 const CONNECTED_TIMEOUT_MS = 30_000;
 
-export class Seat {
+export class KeptSession {
   readonly name: string;
   readonly store = new ClientStore();
-  readonly #options: SeatOptions;
+  readonly #options: KeptSessionOptions;
   #client: StrictClient | undefined;
   #target: ClusterNode | undefined;
   #home: ClusterNode | undefined;
@@ -39,7 +39,7 @@ export class Seat {
   resumed = 0;
   #next: (() => ClusterNode | undefined) | undefined;
 
-  constructor(options: SeatOptions) {
+  constructor(options: KeptSessionOptions) {
     this.name = options.name;
     this.#options = options;
   }

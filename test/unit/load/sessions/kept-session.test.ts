@@ -1,7 +1,7 @@
 /** A client of the campaign that goes away: whenever it is told to, also while a node lets it in. */
 import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, expect, test } from "vitest";
-import { Seat } from "../../../../load/campaigns/harness/seat.js";
+import { KeptSession } from "../../../../load/campaigns/harness/kept-session.js";
 import { ClusterNode } from "../../../../load/lib/cluster-node.js";
 import { until } from "../../../support/until.js";
 
@@ -36,11 +36,11 @@ test("one who is told to leave while it is let in leaves", async () => {
       resolve(address !== null && typeof address === "object" ? address.port : 0);
     });
   });
-  const seat = new Seat({ name: "guest", level: 4, events: {}, report: () => undefined });
-  await seat.settle(nodeAt(port), true);
-  seat.hop(false);
+  const session = new KeptSession({ name: "guest", level: 4, events: {}, report: () => undefined });
+  await session.settle(nodeAt(port), true);
+  session.hop(false);
   await until(() => asking.length === 2);
-  const left = seat.leave().then(() => "left");
+  const left = session.leave().then(() => "left");
   asking[1]?.write(CONNACK);
   expect(await left).toBe("left");
 });
