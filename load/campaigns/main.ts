@@ -1,55 +1,132 @@
 /** `npm run campaign`: the programs that make things fail, and check the promises meanwhile. RELIABILITY.md describes them. */
+
+import { accessSync } from "node:fs";
+import { join } from "node:path";
 import { launch, type Program } from "../lib/launcher.js";
+import { repositoryRoot } from "../lib/paths.js";
 
-function here(name: string, summary: string): Program {
-  return { file: `load/campaigns/${name}/main.js`, summary };
+interface Campaign extends Program {
+  /** Its form in CI: the options of each short run, or a test that runs its code. */
+  readonly short: readonly [string, ...string[]] | { readonly test: string };
 }
 
-/** These reach into the node's modules, so they live with the tests. */
-function inTests(folder: string, summary: string): Program {
-  return { file: `test/${folder}/main.js`, summary };
-}
-
-await launch("campaign", {
-  crash: here("crash", "kill -9 of one node under load"),
-  faults: here(
-    "faults",
-    "kills, pauses, partitions, clocks and failing disks in a cluster, also with edges; in full as root on Linux",
-  ),
-  sessions: here("sessions", "kept sessions, QoS 2 and wills while nodes, edges and workers die"),
-  "bridge-comparison": here(
-    "bridge-comparison",
-    "mosquitto's bridge and ours under the same lines and events; needs mosquitto",
-  ),
-  linearizable: here(
-    "linearizable",
-    "conditional writes and transactions under faults, checked by Porcupine; needs Go and Linux",
-  ),
-  crowd: here("crowd", "thousands of clients that arrive and return at once"),
-  memory: here("memory", "nodes whose memory fills"),
-  flood: here("flood", "ten million readings at a node with 256 MiB; needs root on Linux"),
-  "full-disk": here("full-disk", "nodes whose disks fill; needs root on Linux"),
-  greedy: here(
-    "greedy",
-    "one user tries each command at its largest effect, in 512 MiB and on small disks; needs root on Linux",
-  ),
-  upgrade: here("upgrade", "a rolling upgrade from the last release under load"),
-  backup: here("backup", "restore and recovery of a cluster under load"),
-  soak: here("soak", "an hour of all features at once under faults, with flat memory; needs Linux"),
-  compose: here(
-    "compose",
-    "the compose file while nodes are killed, cut off and paused; needs Docker or Podman",
-  ),
-  "home-assistant": here(
-    "home-assistant",
-    "Home Assistant with 200 devices while it restarts and nodes die; needs a Python that has it",
-  ),
-  "crash-places": inTests("integration/crash-places", "a kill at each named place of the code"),
-  "disk-calls": inTests("integration/disk-calls", "each call to the disk fails in turn"),
-  corruption: inTests("integration/corruption", "damage to each kind of file"),
-  mutants: inTests("sim/mutants", "planted bugs, which the simulator has to find"),
+/** Those in test/ reach into the node's modules. */
+const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
+  crash: {
+    file: "load/campaigns/crash/main.js",
+    summary: "kill -9 of one node under load",
+    short: { test: "test/integration/crash/kill.test.ts" },
+  },
+  faults: {
+    file: "load/campaigns/faults/main.js",
+    summary:
+      "kills, pauses, partitions, clocks and failing disks in a cluster, also with edges; in full as root on Linux",
+    short: { test: "test/integration/cluster/faults.test.ts" },
+  },
+  sessions: {
+    file: "load/campaigns/sessions/main.js",
+    summary: "kept sessions, QoS 2 and wills while nodes, edges and workers die",
+    short: { test: "test/integration/cluster/sessions.test.ts" },
+  },
+  "bridge-comparison": {
+    file: "load/campaigns/bridge-comparison/main.js",
+    summary: "mosquitto's bridge and ours under the same lines and events; needs mosquitto",
+    short: { test: "test/integration/import/comparison.test.ts" },
+  },
+  linearizable: {
+    file: "load/campaigns/linearizable/main.js",
+    summary: "conditional writes and transactions under faults, checked by Porcupine; needs Go and Linux",
+    short: ["--only cut --stale-reads"],
+  },
+  crowd: {
+    file: "load/campaigns/crowd/main.js",
+    summary: "thousands of clients that arrive and return at once",
+    short: ["--only plain,streams --plain 500 --streams 500 --rate 500"],
+  },
+  memory: {
+    file: "load/campaigns/memory/main.js",
+    summary: "nodes whose memory fills",
+    short: ["--only one --heap 96"],
+  },
+  flood: {
+    file: "load/campaigns/flood/main.js",
+    summary: "ten million readings at a node with 256 MiB; needs root on Linux",
+    short: ["--topics 500 --readings 300000"],
+  },
+  "full-disk": {
+    file: "load/campaigns/full-disk/main.js",
+    summary: "nodes whose disks fill; needs root on Linux",
+    short: ["--only alone"],
+  },
+  greedy: {
+    file: "load/campaigns/greedy/main.js",
+    summary:
+      "one user tries each command at its largest effect, in 512 MiB and on small disks; needs root on Linux",
+    short: ["--only retained"],
+  },
+  upgrade: {
+    file: "load/campaigns/upgrade/main.js",
+    summary: "a rolling upgrade from the last release under load",
+    short: ["--only leader-first"],
+  },
+  backup: {
+    file: "load/campaigns/backup/main.js",
+    summary: "restore and recovery of a cluster under load",
+    short: ["--only one --megabytes 1"],
+  },
+  soak: {
+    file: "load/campaigns/soak/main.js",
+    summary: "an hour of all features, or those of --features, under faults, with flat memory; needs Linux",
+    short: [
+      "--minutes 2 --fault-seconds 5 --only kill,pause,cut,one-way,restart,kill-worker,wipe --no-closing",
+    ],
+  },
+  compose: {
+    file: "load/campaigns/compose/main.js",
+    summary: "the compose file while nodes are killed, cut off and paused; needs Docker or Podman",
+    // CI has no container engine, so it runs only the clients and their checks.
+    short: { test: "test/unit/load/compose-verdict.test.ts" },
+  },
+  "home-assistant": {
+    file: "load/campaigns/home-assistant/main.js",
+    summary: "Home Assistant with 200 devices while it restarts and nodes die; needs a Python that has it",
+    short: ["--python python3.14 --devices 10 --protocols 5 --only commands,wills"],
+  },
+  "crash-places": {
+    file: "test/integration/crash-places/main.js",
+    summary: "a kill at each named place of the code",
+    short: { test: "test/integration/crash-places/crash-places.test.ts" },
+  },
+  "disk-calls": {
+    file: "test/integration/disk-calls/main.js",
+    summary: "each call to the disk fails in turn",
+    short: { test: "test/integration/disk-calls/disk-calls.test.ts" },
+  },
+  corruption: {
+    file: "test/integration/corruption/main.js",
+    summary: "damage to each kind of file",
+    short: ["--only 'raft log: bit flipped'"],
+  },
+  mutants: {
+    file: "test/sim/mutants/main.js",
+    summary: "planted bugs, which the simulator has to find",
+    short: ["--only 'an append resolves before'"],
+  },
   conformance: {
     file: "load/conformance/main.js",
     summary: "the MQTT suites of Eclipse Paho, mosquitto and MQTT.js; needs their checkouts",
+    // CI cannot fetch the checkouts, so it runs only the suite that is in this repository.
+    short: { test: "test/integration/mqtt/outside-clients.test.ts" },
   },
-});
+};
+
+/** Prints a line with the name and the options of each short run, for .ci/run. Throws if a named test is gone. */
+function listShortRuns(): void {
+  for (const [name, { short }] of Object.entries(CAMPAIGNS)) {
+    if ("test" in short) accessSync(join(repositoryRoot(), short.test));
+    else for (const options of short) console.log(`${name} ${options}`);
+  }
+}
+
+if (process.argv[2] === "--short-runs") listShortRuns();
+else await launch("campaign", CAMPAIGNS);
