@@ -40,7 +40,7 @@ type Listed = (typeof TABLE)[number];
 type KindsOf<One> = One extends { readonly commands: infer Commands } ? keyof Commands : never;
 type None<Missing extends never> = Missing;
 
-/** The compiler names any command, and any stored field of `State`, that no feature in the table declares. */
+/** The compiler names any command, and any stored field of `State`, that no feature in the table declares. @public */
 export type Undeclared = None<
   Exclude<Command["kind"], KindsOf<Listed>> | Exclude<StoredName, Listed["stored"][number]>
 >;
