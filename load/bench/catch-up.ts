@@ -16,7 +16,7 @@ import { Options } from "../lib/options.js";
 import { builtFile } from "../lib/paths.js";
 import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/support.js";
 import { formatMs, renderText } from "../lib/table.js";
-import { LoopbackTerrain } from "../lib/terrain.js";
+import { LoopbackTestbed } from "../lib/testbed.js";
 
 /** `--snapshot-log-bytes` decides whether the leader still has the missed entries. */
 const LOG_KEPT = { log: "64GiB", snapshot: "32MiB" } as const;
@@ -98,11 +98,11 @@ async function comeBack(cluster: Cluster, away: ClusterNode): Promise<Sample> {
 
 async function measure(plan: Plan): Promise<Sample> {
   const directory = temporaryDirectory("catch-up");
-  const terrain = new LoopbackTerrain(directory);
-  const place = terrain.place.bind(terrain);
-  terrain.place = async (id) => ({ ...(await place(id)), program: plan.program });
+  const testbed = new LoopbackTestbed(directory);
+  const place = testbed.place.bind(testbed);
+  testbed.place = async (id) => ({ ...(await place(id)), program: plan.program });
   const flags = ["--retention-bytes", "64GiB", "--snapshot-log-bytes", LOG_KEPT[plan.by]];
-  const cluster = await Cluster.start({ size: 3, terrain, flags });
+  const cluster = await Cluster.start({ size: 3, testbed, flags });
   try {
     const away = await cluster.follower();
     await away.kill();

@@ -3,7 +3,7 @@ import { appendFileSync } from "node:fs";
 import type { Child } from "./children.js";
 import { HttpConnection, metricOf } from "./http-client.js";
 import { type Address, type Server, type ServerOptions, spawnServer, startServer } from "./server.js";
-import type { Place } from "./terrain.js";
+import type { Place } from "./testbed.js";
 
 /** `GET /cluster`. */
 export interface ClusterStatus {

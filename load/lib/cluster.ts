@@ -3,11 +3,11 @@ import { ClusterNode, type ClusterStatus } from "./cluster-node.js";
 import { type Answer, HttpConnection } from "./http-client.js";
 import { type Address, edgeFlags } from "./server.js";
 import { delay, waitUntil } from "./support.js";
-import type { Place, Terrain } from "./terrain.js";
+import type { Place, Testbed } from "./testbed.js";
 
 export interface ClusterOptions {
   readonly size: number;
-  readonly terrain: Terrain;
+  readonly testbed: Testbed;
   /** So many edges of all nodes are started too. */
   readonly edges?: number;
   /** More flags of every node. */
@@ -22,15 +22,15 @@ const CHANGE_RETRY_MS = 200;
 const POLL_MS = 50;
 
 export class Cluster {
-  readonly terrain: Terrain;
+  readonly testbed: Testbed;
   readonly #flags: readonly string[];
   readonly #nodeArgs: readonly string[];
   readonly #nodes = new Map<number, ClusterNode>();
   readonly #edges: ClusterNode[] = [];
   #nextId = 1;
 
-  private constructor({ terrain, flags = [], nodeArgs = [] }: ClusterOptions) {
-    this.terrain = terrain;
+  private constructor({ testbed, flags = [], nodeArgs = [] }: ClusterOptions) {
+    this.testbed = testbed;
     this.#flags = flags;
     this.#nodeArgs = nodeArgs;
   }
@@ -39,7 +39,7 @@ export class Cluster {
   static async start(options: ClusterOptions): Promise<Cluster> {
     const cluster = new Cluster(options);
     const places: [number, Place][] = [];
-    for (let id = 1; id <= options.size; id++) places.push([id, await options.terrain.place(id)]);
+    for (let id = 1; id <= options.size; id++) places.push([id, await options.testbed.place(id)]);
     const founders = places
       .map(([id, { advertised }]) => `${id}=${advertised.host}:${advertised.port}`)
       .join(",");
@@ -132,7 +132,7 @@ export class Cluster {
     const id = this.#nextId;
     this.#nextId += 1;
     const { host, port } = (await this.leader()).http;
-    const place = await this.terrain.place(id);
+    const place = await this.testbed.place(id);
     const flags = ["--join", `http://${host}:${port}`, ...(learner ? ["--learner"] : []), ...this.#flags];
     const node = new ClusterNode(id, place, flags, this.#nodeArgs);
     await node.start();
@@ -151,7 +151,7 @@ export class Cluster {
   } = {}): Promise<ClusterNode> {
     const id = this.#nextId;
     this.#nextId += 1;
-    const place = await this.terrain.place(id);
+    const place = await this.testbed.place(id);
     const edge = new ClusterNode(id, place, [...edgeFlags(members), ...flags], this.#nodeArgs);
     this.#edges.push(edge);
     await edge.start();
@@ -236,7 +236,7 @@ export class Cluster {
     return `after ${timeoutMs} ms, ${seen.length} of ${this.nodes.length} nodes answer: ${shown.join("; ")}`;
   }
 
-  /** Ends all nodes and edges; the terrain is its owner's. */
+  /** Ends all nodes and edges; the testbed is its owner's. */
   async close(): Promise<void> {
     await Promise.all([...this.nodes, ...this.#edges].map((node) => node.kill()));
   }

@@ -4,7 +4,7 @@
  */
 import type { Address } from "./server.js";
 import { TcpProxy } from "./tcp-proxy.js";
-import type { Cut, Place, Terrain } from "./terrain.js";
+import type { Cut, Place, Testbed } from "./testbed.js";
 
 /**
  * How a proxy learns which member has dialled it.
@@ -17,15 +17,15 @@ const ID_IN_HELLO = /"id":"(\d+)"/;
 /** No member has this id, so it is never cut off. */
 const UNKNOWN = -1;
 
-export class ProxyNetwork implements Terrain {
-  readonly #loopback: Pick<Terrain, "place">;
+export class ProxyNetwork implements Testbed {
+  readonly #loopback: Pick<Testbed, "place">;
   readonly #identifyBy: Identification;
   readonly #proxies: TcpProxy[] = [];
   /** By the address that each member dials from. */
   readonly #ids = new Map<string | undefined, number>();
   readonly #cuts = new Map<number, Cut>();
 
-  constructor(loopback: Pick<Terrain, "place">, identifyBy: Identification = "address") {
+  constructor(loopback: Pick<Testbed, "place">, identifyBy: Identification = "address") {
     this.#loopback = loopback;
     this.#identifyBy = identifyBy;
   }

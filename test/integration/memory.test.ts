@@ -6,14 +6,14 @@ import { connectTo, Fleet, PREFIX, QUOTA_EXCEEDED, reasonOf } from "../../load/c
 import { ClusterNode } from "../../load/lib/cluster-node.js";
 import { askOnce } from "../../load/lib/http-client.js";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
-import { LoopbackTerrain } from "../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../load/lib/testbed.js";
 
 /** With its usual young generation beside so small an old one, V8 spends half of its time on full collections. */
 const SMALL_HEAP = ["--max-old-space-size=56", "--max-semi-space-size=1"];
 
 it("refuses what grows with a reason, starts again on all that it took, and is freed by deleting", async () => {
   const directory = temporaryDirectory("memory");
-  const place = await new LoopbackTerrain(directory).place(1);
+  const place = await new LoopbackTestbed(directory).place(1);
   const node = new ClusterNode(1, place, [], SMALL_HEAP);
   onTestFinished(() => node.kill().then(() => removeDirectory(directory)));
   const get = async (path: string): Promise<string> => (await askOnce(node.http, "GET", path)).body;

@@ -1,5 +1,5 @@
 /**
- * The real HTTP edge on a free port of 127.0.0.1 over the tests' broker (production proposer, state machine and topic brokers, no
+ * The real HTTP server on a free port of 127.0.0.1 over the tests' broker (production proposer, state machine and topic brokers, no
  * disk), for what a whole node cannot be told to do: refuse, hold commits, trim, be not ready.
  */
 
@@ -37,8 +37,8 @@ export interface HttpHost {
   readonly port: number;
   readonly broker: HttpTestBroker;
   readonly cluster: FakeCluster;
-  readonly edge: HttpServer;
-  /** What the edge logged as an error. */
+  readonly httpServer: HttpServer;
+  /** What the server logged as an error. */
   readonly errors: readonly object[];
   metrics(): Promise<string>;
   close(): Promise<void>;
@@ -46,7 +46,7 @@ export interface HttpHost {
 
 type HostOptions = Partial<HttpServerOptions & Monitoring & Pick<MemberServices, "damage">>;
 
-/** Starts an edge; `overrides` change its options. */
+/** Starts a server; `overrides` change its options. */
 export async function startHttpHost(
   overrides: HostOptions = {},
   broker = new HttpTestBroker(),
@@ -65,8 +65,8 @@ export async function startHttpHost(
     machine: () => broker.machine,
     selection: (filters) => broker.brokers.selection(filters),
     status: () => broker.status(),
-    clients: () => edge.clients(),
-    clientCount: () => edge.clientCount,
+    clients: () => httpServer.clients(),
+    clientCount: () => httpServer.clientCount,
     memories: () => [],
     disks: () => new Map(),
     ownProblems: () => [],
@@ -75,20 +75,20 @@ export async function startHttpHost(
   });
   const clientEvents = new ClientEvents(clock, 1024 * 1024);
   const links = { self: () => "1", nodes: () => ["1"], serve: () => undefined, ask: async () => null };
-  const clients = overrides.clients ?? (() => edge.clients());
+  const clients = overrides.clients ?? (() => httpServer.clients());
   const nodeClients = new NodeClients({ links, meters, lags: overview.lags, clients, kick: () => false });
   const clientFinder = new ClientFinder({
     clock,
     meters,
     links,
-    clients: () => edge.clients(),
+    clients: () => httpServer.clients(),
     events: clientEvents,
     lags: overview.lags,
     sessions: () => broker.state.sessions.page(0, Number.POSITIVE_INFINITY),
     sessionOf: (clientId) => broker.state.sessions.byClientId(clientId),
     dateOf: (timeMs) => broker.state.calendar.dateOf(timeMs),
   });
-  const edge: HttpServer = createHttpServer({
+  const httpServer: HttpServer = createHttpServer({
     clientEvents,
     meters,
     consumers: NO_CONSUMERS,
@@ -114,7 +114,7 @@ export async function startHttpHost(
       clientFinder,
       nodeClients,
       clients,
-      kick: (id) => edge.kick(id),
+      kick: (id) => httpServer.kick(id),
       expose: metrics.expose,
       memberFacts: async () => null,
       facts: () => ({
@@ -145,15 +145,15 @@ export async function startHttpHost(
     serveMqtt: (stream) => stream.destroy(),
     ...overrides,
   });
-  const address = await edge.start();
+  const address = await httpServer.start();
   return {
     url: `http://${address}`,
     port: Number(address.slice(address.lastIndexOf(":") + 1)),
     broker,
     cluster,
-    edge,
+    httpServer,
     errors,
     metrics: async () => (await metrics.expose()).text,
-    close: () => edge.stop(),
+    close: () => httpServer.stop(),
   };
 }

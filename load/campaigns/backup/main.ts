@@ -13,7 +13,7 @@ import { noise } from "../../lib/noise.js";
 import { Options } from "../../lib/options.js";
 import { builtFile } from "../../lib/paths.js";
 import { runMain, setDeadline } from "../../lib/support.js";
-import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 import { Campaign, runCases, until, waitForMore } from "../harness/campaign.js";
 import type { Stored, StoredTopics } from "../harness/checker.js";
 import { History, keyInPayload } from "../harness/history.js";
@@ -28,7 +28,7 @@ const MESSAGES = 500;
 const FLIPS = 3;
 
 /** Gives a new cluster the addresses of the old one, where its clients look for it. */
-class SamePlaces extends LoopbackTerrain {
+class SamePlaces extends LoopbackTestbed {
   readonly #places = new Map<number, Place>();
 
   override async place(id: number): Promise<Place> {
@@ -185,9 +185,9 @@ async function restore(scene: Scene, size: number, from: "leader" | "follower"):
   await flipBits(file);
   for (const { place } of cluster.nodes) await rm(place.dataDir, { recursive: true });
   for (let id = 1; id <= size; id++)
-    await jangada("restore", file, "--data-dir", (await cluster.terrain.place(id)).dataDir);
+    await jangada("restore", file, "--data-dir", (await cluster.testbed.place(id)).dataDir);
   const downToMs = Date.now();
-  scene.cluster = await Cluster.start({ size, terrain: cluster.terrain });
+  scene.cluster = await Cluster.start({ size, testbed: cluster.testbed });
   await check(scene, inventory);
   await checkAlarms(scene.cluster, downFromMs, downToMs);
 }
@@ -231,7 +231,7 @@ async function play(
   megabytes: number,
   scenario: (scene: Scene) => Promise<void>,
 ): Promise<void> {
-  const cluster = await Cluster.start({ size: 3, terrain: new SamePlaces(directory) });
+  const cluster = await Cluster.start({ size: 3, testbed: new SamePlaces(directory) });
   const readers = new Readers(cluster.node(1));
   await readers.subscribe();
   for (let part = 0; part < megabytes * 4; part++) {

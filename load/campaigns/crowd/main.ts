@@ -12,7 +12,7 @@ import type { Address } from "../../lib/server.js";
 import { median } from "../../lib/statistics.js";
 import { delay, runMain, setDeadline, temporaryDirectory } from "../../lib/support.js";
 import { formatMs, formatNumber, renderText } from "../../lib/table.js";
-import { LoopbackTerrain } from "../../lib/terrain.js";
+import { LoopbackTestbed } from "../../lib/testbed.js";
 import { makeCertificate, tlsFlags, trusting } from "../../lib/tls.js";
 import { History } from "../harness/history.js";
 import { publishDuring } from "../harness/publishers.js";
@@ -239,7 +239,7 @@ async function runScenario(scenario: Scenario, size: number, perSecond: number):
   const directory = temporaryDirectory("crowd");
   const certificate = hasTls ? await makeCertificate() : null;
   const flags = certificate === null ? [] : tlsFlags(certificate);
-  const cluster = await Cluster.start({ size, terrain: LoopbackTerrain.withSecret(directory), flags });
+  const cluster = await Cluster.start({ size, testbed: LoopbackTestbed.withSecret(directory), flags });
   const devices = await Loader.start("load/campaigns/crowd/devices.js");
   const steps: Step[] = [];
   const stage: Stage = {

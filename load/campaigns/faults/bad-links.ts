@@ -1,12 +1,12 @@
 /** Links that are neither up nor down: cut and healed many times, lossy, doubling; and a member replaced while it is cut off. */
 
 import { delay, waitUntil } from "../../lib/support.js";
-import type { Cut } from "../../lib/terrain.js";
+import type { Cut } from "../../lib/testbed.js";
 import { pick, until } from "../harness/campaign.js";
 import { roleIn } from "../harness/edges.js";
 import { lastCode, lastLine } from "../harness/node-ends.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import type { NamespaceTerrain } from "./namespaces.js";
+import type { NamespaceTestbed } from "./namespaces.js";
 
 const FLAPS = 12;
 /** A cut shorter than an election, and longer ones. */
@@ -19,15 +19,15 @@ const STOP_TIMEOUT_MS = 60_000;
 export function runFlapping(conditions: Conditions): Promise<ScenarioReport> {
   return runCourse(conditions, async (course) => {
     const { trial, cluster } = course;
-    const { random, terrain } = conditions;
+    const { random, testbed } = conditions;
     const pauseMs = (): number => FLAP_MS.min + random() * (FLAP_MS.max - FLAP_MS.min);
     trial.beginStall([]);
     for (let flap = 0; flap < FLAPS; flap++) {
       const victim = pick(cluster.nodes, random);
       const cut = pick(CUTS, random);
-      await terrain.cut(victim.id, cut);
+      await testbed.cut(victim.id, cut);
       await delay(pauseMs());
-      await terrain.heal();
+      await testbed.heal();
       await delay(pauseMs());
     }
     const stallMs = course.endStall();
@@ -38,15 +38,15 @@ export function runFlapping(conditions: Conditions): Promise<ScenarioReport> {
 
 export function runLossy(
   conditions: Conditions,
-  terrain: NamespaceTerrain,
+  testbed: NamespaceTestbed,
   doubles: boolean,
 ): Promise<ScenarioReport> {
   return runCourse(conditions, async (course) => {
     const { trial, cluster } = course;
     trial.beginStall([]);
-    for (const { id } of cluster.nodes) await terrain.disturb(id, LOST, doubles ? DOUBLED : 0);
+    for (const { id } of cluster.nodes) await testbed.disturb(id, LOST, doubles ? DOUBLED : 0);
     await delay(conditions.holdMs);
-    await terrain.heal();
+    await testbed.heal();
     const stallMs = course.endStall();
     await trial.waitForAcknowledged();
     course.figures["lostPercent"] = LOST * 100;
@@ -61,13 +61,13 @@ export function runReplacedInPartition(conditions: Conditions): Promise<Scenario
   return runCourse(conditions, async (course, round) => {
     const { trial, cluster } = course;
     const victim = await cluster[roleIn(round)]();
-    await conditions.terrain.cut(victim.id, "both");
+    await conditions.testbed.cut(victim.id, "both");
     await until("another node leads", async () => (await cluster.leader()) !== victim, STOP_TIMEOUT_MS);
     const successor = await cluster.add();
     await trial.attend(successor);
     await removeSilently(course, victim.id);
     await trial.waitForAcknowledged();
-    await conditions.terrain.heal();
+    await conditions.testbed.heal();
     const stopped = await waitUntil(() => !victim.running, STOP_TIMEOUT_MS);
     if (!stopped) trial.report("wrong_answer", `removed node ${victim.id} goes on after the partition`);
     else if (lastCode(victim.child.tail) !== "member_removed") {

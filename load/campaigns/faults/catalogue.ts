@@ -1,10 +1,10 @@
 /** All scenarios of the fault campaign: their names, their requirements, and how they are run. */
 
-import { LoopbackTerrain, type Terrain } from "../../lib/terrain.js";
+import { LoopbackTestbed, type Testbed } from "../../lib/testbed.js";
 import { inDirectory } from "../harness/campaign.js";
 import { type Conditions, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { runFlapping, runLossy, runReplacedInPartition } from "./bad-links.js";
-import { ClockTerrain, clocksUnavailable, proveClocks, runClockJumps } from "./clock-jumps.js";
+import { ClockTestbed, clocksUnavailable, proveClocks, runClockJumps } from "./clock-jumps.js";
 import {
   runEdgeBehind,
   runEdgeCutOff,
@@ -14,25 +14,25 @@ import {
   runMemberFault,
 } from "./edge-faults.js";
 import {
-  FailingDiskTerrain,
+  FailingDiskTestbed,
   proveFailingDisk,
   proveSmallDisks,
   runFailingDisk,
   runFullDisk,
-  SmallDiskTerrain,
+  SmallDiskTestbed,
   shimUnavailable,
   smallDisksUnavailable,
 } from "./failing-disk.js";
 import { runMembers, runWiped } from "./members.js";
-import { NamespaceTerrain, namespacesUnavailable } from "./namespaces.js";
+import { NamespaceTestbed, namespacesUnavailable } from "./namespaces.js";
 import { runNewcomer } from "./newcomer.js";
-import { PowerTerrain, powerUnavailable, runPowerLoss, runPowerLossOfOne } from "./power.js";
+import { PowerTestbed, powerUnavailable, runPowerLoss, runPowerLossOfOne } from "./power.js";
 import { proveLossy, proveNamespaces, provePowerLoss } from "./proofs.js";
 import { runRevocation } from "./revocation.js";
 import { runRolling } from "./rolling.js";
 import {
   fewFiles,
-  LittleMemoryTerrain,
+  LittleMemoryTestbed,
   proveFewFiles,
   proveLittleMemory,
   runFewFiles,
@@ -51,8 +51,8 @@ import {
 import { runSlow } from "./slow.js";
 import { runSnapshot } from "./snapshot.js";
 
-/** Conditions without a terrain: the catalogue knows which one a scenario needs. */
-export interface CampaignConditions extends Omit<Conditions, "terrain"> {
+/** Conditions without a testbed: the catalogue knows which one a scenario needs. */
+export interface CampaignConditions extends Omit<Conditions, "testbed"> {
   /** Bytes published while a node is down, in the snapshot scenario. */
   readonly bulkBytes: number;
 }
@@ -65,10 +65,10 @@ interface Entry {
   readonly run: (conditions: CampaignConditions) => Promise<ScenarioReport>;
 }
 
-type Run<Ground> = (conditions: Conditions & CampaignConditions, terrain: Ground) => Promise<ScenarioReport>;
+type Run<Ground> = (conditions: Conditions & CampaignConditions, testbed: Ground) => Promise<ScenarioReport>;
 
-function on<Ground extends Terrain>(
-  makeTerrain: (directory: string) => Ground | Promise<Ground>,
+function on<Ground extends Testbed>(
+  makeTestbed: (directory: string) => Ground | Promise<Ground>,
   run: Run<Ground>,
   prove: Entry["prove"] = async () => [],
   unavailable: Entry["unavailable"] = () => null,
@@ -78,28 +78,28 @@ function on<Ground extends Terrain>(
     prove,
     run: (campaign) =>
       inDirectory("faults", async (directory) => {
-        const terrain = await makeTerrain(directory);
-        return run({ ...campaign, terrain }, terrain).finally(() => terrain.close());
+        const testbed = await makeTestbed(directory);
+        return run({ ...campaign, testbed }, testbed).finally(() => testbed.close());
       }),
   };
 }
 
-const onLoopback = (run: Run<Terrain>): Entry => on((path) => new LoopbackTerrain(path), run);
-const withSecret = (run: Run<Terrain>): Entry => on(LoopbackTerrain.withSecret, run);
-const inNamespaces = (run: Run<NamespaceTerrain>, prove = proveNamespaces): Entry =>
-  on(NamespaceTerrain.create, run, prove, namespacesUnavailable);
+const onLoopback = (run: Run<Testbed>): Entry => on((path) => new LoopbackTestbed(path), run);
+const withSecret = (run: Run<Testbed>): Entry => on(LoopbackTestbed.withSecret, run);
+const inNamespaces = (run: Run<NamespaceTestbed>, prove = proveNamespaces): Entry =>
+  on(NamespaceTestbed.create, run, prove, namespacesUnavailable);
 const lossy = (doubles: boolean): Entry =>
   inNamespaces(
-    (conditions, terrain) => runLossy(conditions, terrain, doubles),
+    (conditions, testbed) => runLossy(conditions, testbed, doubles),
     () => proveLossy(doubles),
   );
 
-function single(fault: Fault): Run<Terrain> {
+function single(fault: Fault): Run<Testbed> {
   return (conditions) => runCourse(conditions, (course, round) => faultRound(fault, course, round));
 }
 
-const withPower = (run: Run<PowerTerrain>): Entry =>
-  on((path) => new PowerTerrain(path), run, provePowerLoss, powerUnavailable);
+const withPower = (run: Run<PowerTestbed>): Entry =>
+  on((path) => new PowerTestbed(path), run, provePowerLoss, powerUnavailable);
 
 export const CATALOGUE = {
   "kill-leader": onLoopback(single(KILL_LEADER)),
@@ -114,11 +114,11 @@ export const CATALOGUE = {
   "replaced-in-partition": inNamespaces(runReplacedInPartition),
   "power-loss": withPower(runPowerLoss),
   "power-loss-of-one": withPower(runPowerLossOfOne),
-  "clock-jumps": on((path) => new ClockTerrain(path), runClockJumps, proveClocks, clocksUnavailable),
-  "failing-disk": on(FailingDiskTerrain.create, runFailingDisk, proveFailingDisk, shimUnavailable),
-  "full-disk": on((path) => new SmallDiskTerrain(path), runFullDisk, proveSmallDisks, smallDisksUnavailable),
+  "clock-jumps": on((path) => new ClockTestbed(path), runClockJumps, proveClocks, clocksUnavailable),
+  "failing-disk": on(FailingDiskTestbed.create, runFailingDisk, proveFailingDisk, shimUnavailable),
+  "full-disk": on((path) => new SmallDiskTestbed(path), runFullDisk, proveSmallDisks, smallDisksUnavailable),
   "few-descriptors": on(fewFiles, runFewFiles, proveFewFiles),
-  "little-memory": on((path) => new LittleMemoryTerrain(path), runLittleMemory, proveLittleMemory),
+  "little-memory": on((path) => new LittleMemoryTestbed(path), runLittleMemory, proveLittleMemory),
   "slow-subscriber": onLoopback(runSlow),
   members: onLoopback(runMembers),
   newcomer: onLoopback(runNewcomer),

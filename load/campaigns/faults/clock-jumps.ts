@@ -12,7 +12,7 @@ import { pick, until } from "../harness/campaign.js";
 import { countInLogs } from "../harness/edges.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { openClient } from "../harness/strict-client.js";
-import { startScript, ToolTerrain, withVariables } from "./tool-terrain.js";
+import { startScript, ToolTestbed, withVariables } from "./tool-testbed.js";
 
 const HOURS = 25;
 const SHORT_SESSION_SECONDS = 2;
@@ -46,7 +46,7 @@ function setClock(file: string, hours: number): void {
   writeFileSync(file, `${hours < 0 ? "-" : "+"}${Math.abs(hours)}h\n`);
 }
 
-export class ClockTerrain extends ToolTerrain {
+export class ClockTestbed extends ToolTestbed {
   readonly #directory: string;
 
   constructor(directory: string) {
@@ -105,7 +105,7 @@ async function hasSession(node: ClusterNode, clientId: string): Promise<boolean>
   return (await askOnce(node.http, "GET", `/sessions/${clientId}`)).status === 200;
 }
 
-export function runClockJumps(conditions: Conditions, terrain: ClockTerrain): Promise<ScenarioReport> {
+export function runClockJumps(conditions: Conditions, testbed: ClockTestbed): Promise<ScenarioReport> {
   return runCourse(conditions, async (course, round) => {
     const { cluster, conditions: given, crew } = course;
     const victim = pick(cluster.nodes, given.random);
@@ -113,10 +113,10 @@ export function runClockJumps(conditions: Conditions, terrain: ClockTerrain): Pr
     const key = `key-${round}`;
     const first = await publishWithKey(victim, key);
     const back = crew?.away();
-    terrain.set(victim.id, hours);
+    testbed.set(victim.id, hours);
     await delay(given.holdMs);
     await keyIsKnown(course, key, first, "while it was wrong");
-    terrain.set(victim.id, 0);
+    testbed.set(victim.id, 0);
     back?.();
     await somethingRunsOut(course, round);
     await keyIsKnown(course, key, first, "when it was right again");

@@ -20,7 +20,7 @@ import {
   type ScenarioReport,
 } from "../harness/scenario.js";
 import { BULK_PAGE, BULK_TOPIC, publishBulk } from "./bulk.js";
-import type { NamespaceTerrain } from "./namespaces.js";
+import type { NamespaceTestbed } from "./namespaces.js";
 import type { Fault } from "./single-faults.js";
 
 type Heal = () => unknown;
@@ -108,11 +108,11 @@ export function runEdgeBehind(conditions: Conditions): Promise<ScenarioReport> {
 
 export function runEdgeCutOff(conditions: Conditions): Promise<ScenarioReport> {
   const cuts = ["both", "hearing", "speaking"] as const;
-  return runAtEdges(conditions, async ({ cluster: { terrain } }, edge, round) => {
+  return runAtEdges(conditions, async ({ cluster: { testbed } }, edge, round) => {
     const cut = cuts[(round - 1) % cuts.length] ?? "both";
-    await terrain.cut(edge.id, cut);
+    await testbed.cut(edge.id, cut);
     await delay(silenceMsIn(round));
-    return [`cut off (${cut}) for ${silenceMsIn(round)} ms`, () => terrain.heal()];
+    return [`cut off (${cut}) for ${silenceMsIn(round)} ms`, () => testbed.heal()];
   });
 }
 
@@ -131,9 +131,9 @@ export function runMemberFault(conditions: Conditions, harm: Fault["inject"]): P
 }
 
 /** The edge still reaches its member, and has to find out that the member has lost the others. */
-export function runMemberCutOff(conditions: Conditions, terrain: NamespaceTerrain): Promise<ScenarioReport> {
+export function runMemberCutOff(conditions: Conditions, testbed: NamespaceTestbed): Promise<ScenarioReport> {
   return runMemberFault(conditions, async (cluster, member) => {
-    for (const other of cluster.nodes) if (other !== member) await terrain.separate(member.id, other.id);
-    return () => terrain.heal();
+    for (const other of cluster.nodes) if (other !== member) await testbed.separate(member.id, other.id);
+    return () => testbed.heal();
   });
 }

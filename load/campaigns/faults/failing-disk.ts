@@ -11,7 +11,7 @@ import { delay, temporaryDirectory, waitUntil } from "../../lib/support.js";
 import { roleIn } from "../harness/edges.js";
 import { lastCode, lastLine } from "../harness/node-ends.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
-import { startScript, ToolTerrain, withVariables } from "./tool-terrain.js";
+import { startScript, ToolTestbed, withVariables } from "./tool-testbed.js";
 
 const ENDED_WITHIN_MS = 30_000;
 const DISK_MIB = 600;
@@ -61,7 +61,7 @@ async function compileShim(directory: string): Promise<string> {
   return library;
 }
 
-export class FailingDiskTerrain extends ToolTerrain {
+export class FailingDiskTestbed extends ToolTestbed {
   readonly #directory: string;
 
   private constructor(directory: string, library: string) {
@@ -71,8 +71,8 @@ export class FailingDiskTerrain extends ToolTerrain {
     this.#directory = directory;
   }
 
-  static async create(directory: string): Promise<FailingDiskTerrain> {
-    return new FailingDiskTerrain(directory, await compileShim(directory));
+  static async create(directory: string): Promise<FailingDiskTestbed> {
+    return new FailingDiskTestbed(directory, await compileShim(directory));
   }
 
   #flag(id: number): string {
@@ -110,14 +110,14 @@ export async function proveFailingDisk(): Promise<readonly string[]> {
 }
 
 /** The leader's in odd rounds, a follower's in even ones. Such a node has to stop: nothing on that disk is certain any more. */
-export function runFailingDisk(conditions: Conditions, terrain: FailingDiskTerrain): Promise<ScenarioReport> {
+export function runFailingDisk(conditions: Conditions, testbed: FailingDiskTestbed): Promise<ScenarioReport> {
   return runCourse(conditions, async (course, round) => {
     const { trial, cluster } = course;
     const victim = await cluster[roleIn(round)]();
     trial.beginStall(cluster.nodes.filter((node) => node !== victim));
-    terrain.fail(victim.id, true);
+    testbed.fail(victim.id, true);
     await endsWith(course, victim, ["disk_failed"]);
-    terrain.fail(victim.id, false);
+    testbed.fail(victim.id, false);
     await victim.start();
     const stallMs = course.endStall();
     await trial.waitForAcknowledged();
@@ -141,7 +141,7 @@ export function smallDisksUnavailable(): string | null {
 }
 
 /** Each node's directory is a file system in memory of its own size. */
-export class SmallDiskTerrain extends ToolTerrain {
+export class SmallDiskTestbed extends ToolTestbed {
   readonly #directory: string;
 
   constructor(directory: string, mibOf = (_id: number): number => DISK_MIB, flags = SMALL_FILES) {
@@ -201,24 +201,24 @@ export class SmallDiskTerrain extends ToolTerrain {
 }
 
 export async function proveSmallDisks(): Promise<readonly string[]> {
-  const terrain = new SmallDiskTerrain(temporaryDirectory("proof"));
+  const testbed = new SmallDiskTestbed(temporaryDirectory("proof"));
   try {
-    return await terrain.proveOn(1);
+    return await testbed.proveOn(1);
   } finally {
-    await terrain.close();
+    await testbed.close();
   }
 }
 
 /** The node refuses publishes that it cannot store, or stops and says why; when there is room it goes on, or is started again. */
-export function runFullDisk(conditions: Conditions, terrain: SmallDiskTerrain): Promise<ScenarioReport> {
+export function runFullDisk(conditions: Conditions, testbed: SmallDiskTestbed): Promise<ScenarioReport> {
   return runCourse(conditions, async (course, round) => {
     const { trial, cluster } = course;
     const victim = await cluster[roleIn(round)]();
-    await terrain.fill(victim.id);
+    await testbed.fill(victim.id);
     await delay(conditions.holdMs);
     const stopped = !victim.running;
     if (stopped) await endsWith(course, victim, ["disk_full", "disk_failed"]);
-    terrain.free(victim.id);
+    testbed.free(victim.id);
     if (stopped) await victim.start();
     course.figures["stopped"] = (course.figures["stopped"] ?? 0) + Number(stopped);
     await trial.waitForAcknowledged();

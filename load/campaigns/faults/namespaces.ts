@@ -5,7 +5,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
-import type { Cut, Place, Terrain } from "../../lib/terrain.js";
+import type { Cut, Place, Testbed } from "../../lib/testbed.js";
 
 const PORTS = { http: 8080, mqtt: 1883, peer: 7000 } as const;
 /** Nodes are .1 to .127 of a /24, this process is .254: one rule names all nodes and not us. */
@@ -20,7 +20,7 @@ export function namespacesUnavailable(): string | null {
   return missing.length === 0 ? null : `not installed: ${missing.join(", ")} (packages iproute2, iptables)`;
 }
 
-export class NamespaceTerrain implements Terrain {
+export class NamespaceTestbed implements Testbed {
   /** Begins the names of all namespaces and links; the kernel allows 15 characters. */
   readonly #name = `jf${process.pid}`;
   /** The first three numbers of all addresses. */
@@ -37,17 +37,17 @@ export class NamespaceTerrain implements Terrain {
   }
 
   /** Makes the bridge and our leg in it. Data directories and the cluster's secret are made in `directory`. */
-  static async create(directory: string): Promise<NamespaceTerrain> {
-    const terrain = new NamespaceTerrain(directory, await freeNet());
+  static async create(directory: string): Promise<NamespaceTestbed> {
+    const testbed = new NamespaceTestbed(directory, await freeNet());
     const secret = "a secret of the fault campaign, long enough\n";
-    writeFileSync(terrain.#secretFile, secret, { mode: 0o600 });
+    writeFileSync(testbed.#secretFile, secret, { mode: 0o600 });
     try {
-      await terrain.#makeBridge();
+      await testbed.#makeBridge();
     } catch (error) {
-      await terrain.close();
+      await testbed.close();
       throw error;
     }
-    return terrain;
+    return testbed;
   }
 
   get #switch(): string {

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { Child } from "../../lib/children.js";
 import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
 import { delay, waitUntil } from "../../lib/support.js";
-import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const DISK_BYTES = 3 * 1024 ** 3;
@@ -40,7 +40,7 @@ interface Disk {
   readonly mountedAt: string;
 }
 
-export class PowerTerrain extends LoopbackTerrain {
+export class PowerTestbed extends LoopbackTestbed {
   readonly #directory: string;
   readonly #disks = new Map<number, Disk>();
   readonly #undo = new UndoList();
@@ -131,24 +131,24 @@ const JITTER_MS = 3_000;
 /** Elections fit in, or do not. */
 const PAUSE_MS_MAX = 3_000;
 
-export function runPowerLoss(conditions: Conditions, terrain: PowerTerrain): Promise<ScenarioReport> {
-  return runCourse(conditions, (course) => killAll(course, terrain));
+export function runPowerLoss(conditions: Conditions, testbed: PowerTestbed): Promise<ScenarioReport> {
+  return runCourse(conditions, (course) => killAll(course, testbed));
 }
 
 /**
  * One node loses its power while another, the leader, stands still: the third is alone, the first comes back with its synced data, and
  * the leader wakes up among others that have gone on.
  */
-export function runPowerLossOfOne(conditions: Conditions, terrain: PowerTerrain): Promise<ScenarioReport> {
+export function runPowerLossOfOne(conditions: Conditions, testbed: PowerTestbed): Promise<ScenarioReport> {
   return runCourse(conditions, async ({ trial, cluster }) => {
     await delay(conditions.random() * JITTER_MS);
     const leader = await cluster.leader();
     const victim = await cluster.follower();
     leader.pause();
     await delay(conditions.random() * PAUSE_MS_MAX);
-    await terrain.cutPower([victim.id]);
+    await testbed.cutPower([victim.id]);
     await victim.kill();
-    await terrain.restorePower([victim.id]);
+    await testbed.restorePower([victim.id]);
     const back = victim.start();
     await delay(conditions.random() * PAUSE_MS_MAX);
     leader.resume();
@@ -159,7 +159,7 @@ export function runPowerLossOfOne(conditions: Conditions, terrain: PowerTerrain)
 }
 
 /** Without `power` only the processes die, and unsynced writes survive. */
-export async function killAll({ trial, cluster, conditions }: Course, power?: PowerTerrain): Promise<string> {
+export async function killAll({ trial, cluster, conditions }: Course, power?: PowerTestbed): Promise<string> {
   await delay(conditions.random() * JITTER_MS);
   await power?.cutPower();
   // The disks take no more writes, so a publish that is acknowledged from here on is lost.

@@ -8,10 +8,10 @@ import { join } from "node:path";
 import type { Child } from "../../lib/children.js";
 import type { Address } from "../../lib/server.js";
 import { accepts, delay, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import type { Cut } from "../../lib/terrain.js";
-import { NamespaceTerrain } from "./namespaces.js";
-import { PowerTerrain } from "./power.js";
-import { startScript } from "./tool-terrain.js";
+import type { Cut } from "../../lib/testbed.js";
+import { NamespaceTestbed } from "./namespaces.js";
+import { PowerTestbed } from "./power.js";
+import { startScript } from "./tool-testbed.js";
 
 const UDP_PORT = 9000;
 const HEARD_WITHIN_MS = 1_000;
@@ -45,9 +45,9 @@ class Host {
     });
   }
 
-  static async start(terrain: NamespaceTerrain, id: number): Promise<Host> {
-    const { launcher } = await terrain.place(id);
-    const address = { host: terrain.addressOf(id), port: UDP_PORT };
+  static async start(testbed: NamespaceTestbed, id: number): Promise<Host> {
+    const { launcher } = await testbed.place(id);
+    const address = { host: testbed.addressOf(id), port: UDP_PORT };
     const child = await startScript(launcher, HOST_PROGRAM, address.host, String(address.port));
     const host = new Host(address, child);
     await child.waitForLine((line) => (line === "up" ? true : undefined), 10_000, "up");
@@ -77,24 +77,24 @@ class Host {
 }
 
 async function withTwoHosts(
-  prove: (terrain: NamespaceTerrain, one: Host, two: Host, complaints: string[]) => Promise<void>,
+  prove: (testbed: NamespaceTestbed, one: Host, two: Host, complaints: string[]) => Promise<void>,
 ): Promise<readonly string[]> {
-  const terrain = await NamespaceTerrain.create(temporaryDirectory("proof"));
+  const testbed = await NamespaceTestbed.create(temporaryDirectory("proof"));
   const complaints: string[] = [];
   try {
-    const [one, two] = [await Host.start(terrain, 1), await Host.start(terrain, 2)];
-    await prove(terrain, one, two, complaints).finally(() => Promise.all([one.stop(), two.stop()]));
+    const [one, two] = [await Host.start(testbed, 1), await Host.start(testbed, 2)];
+    await prove(testbed, one, two, complaints).finally(() => Promise.all([one.stop(), two.stop()]));
   } finally {
-    await terrain.close();
+    await testbed.close();
   }
   return complaints;
 }
 
 /** Resolves with the failed checks. */
 export async function proveNamespaces(): Promise<readonly string[]> {
-  return withTwoHosts(async (terrain, one, two, complaints) => {
+  return withTwoHosts(async (testbed, one, two, complaints) => {
     for (const cut of ["none", "both", "hearing", "speaking", "none"] as const) {
-      if (cut !== "none") await terrain.cut(1, cut);
+      if (cut !== "none") await testbed.cut(1, cut);
       const left = [await two.hears(one), await one.hears(two)];
       if (String(left) !== String(LEFT[cut])) {
         complaints.push(`cut "${cut}": 2 hears 1, 1 hears 2: ${left}, not ${LEFT[cut]}`);
@@ -104,7 +104,7 @@ export async function proveNamespaces(): Promise<readonly string[]> {
           complaints.push(`cut "${cut}": ${address.host} cannot be reached by its clients`);
         }
       }
-      await terrain.heal();
+      await testbed.heal();
     }
   });
 }
@@ -113,12 +113,12 @@ const DATAGRAMS = 500;
 
 /** Resolves with the failed checks: loss drops some datagrams but not all, and duplication adds some. */
 export async function proveLossy(doubles: boolean): Promise<readonly string[]> {
-  return withTwoHosts(async (terrain, one, two, complaints) => {
+  return withTwoHosts(async (testbed, one, two, complaints) => {
     const share = async (lost: number, doubled: number): Promise<number> => {
-      await terrain.disturb(1, lost, doubled);
-      await terrain.disturb(2, lost, doubled);
+      await testbed.disturb(1, lost, doubled);
+      await testbed.disturb(2, lost, doubled);
       const heard = await two.hearsOf(one, DATAGRAMS);
-      await terrain.heal();
+      await testbed.heal();
       return heard / DATAGRAMS;
     };
     const [calm, lossy] = [await share(0, 0), await share(0.3, 0)];
@@ -143,11 +143,11 @@ function readOrEmpty(file: string): string {
 
 /** Resolves with the failed checks. */
 export async function provePowerLoss(): Promise<readonly string[]> {
-  const terrain = new PowerTerrain(temporaryDirectory("proof"));
+  const testbed = new PowerTestbed(temporaryDirectory("proof"));
   const complaints: string[] = [];
   try {
     for (const id of [1, 2]) {
-      const { dataDir } = await terrain.place(id);
+      const { dataDir } = await testbed.place(id);
       mkdirSync(dataDir);
       const [kept, lost] = [join(dataDir, "kept"), join(dataDir, "lost")];
       write(kept, true);
@@ -155,15 +155,15 @@ export async function provePowerLoss(): Promise<readonly string[]> {
       fsyncSync(directory);
       closeSync(directory);
       write(lost, false);
-      await terrain.cutPower([id]);
+      await testbed.cutPower([id]);
       await delay(10);
-      await terrain.restorePower([id]);
+      await testbed.restorePower([id]);
       const lines = readOrEmpty(kept).split("\n").length - 1;
       if (lines !== 100) complaints.push(`disk ${id}: ${lines} of 100 synced lines are left`);
       if (readOrEmpty(lost) !== "") complaints.push(`disk ${id}: what was never synced is there`);
     }
   } finally {
-    await terrain.close();
+    await testbed.close();
   }
   return complaints;
 }

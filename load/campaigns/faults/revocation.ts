@@ -224,7 +224,7 @@ class RevocationCourse extends Campaign {
 export async function runRevocation(conditions: Conditions): Promise<ScenarioReport> {
   const cluster = await Cluster.start({
     size: 3,
-    terrain: conditions.terrain,
+    testbed: conditions.testbed,
     flags: SHORT_LOG_FLAGS,
     edges: 2,
   });

@@ -4,12 +4,12 @@ import { connect, type Socket } from "node:net";
 import { askOnce, HttpConnection, topicPath } from "../../lib/http-client.js";
 import { openSse, type SseStream } from "../../lib/sse-stream.js";
 import { delay, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 import { pick } from "../harness/campaign.js";
 import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { openClient, type StrictClient } from "../harness/strict-client.js";
-import { afterShell, startScript, ToolTerrain, withVariables } from "./tool-terrain.js";
+import { afterShell, startScript, ToolTestbed, withVariables } from "./tool-testbed.js";
 
 const FILES_MAX = 200;
 const CONNECTIONS = 400;
@@ -24,8 +24,8 @@ const SMALL_FILES = ["--log-segment-bytes", "17MiB", "--message-segment-bytes", 
 const KEPT = "16GiB";
 const FLAGS = [...SMALL_FILES, "--snapshot-log-bytes", "34MiB", "--retention-bytes", KEPT];
 
-export const fewFiles = (directory: string): ToolTerrain =>
-  new ToolTerrain(directory, async () => ({
+export const fewFiles = (directory: string): ToolTestbed =>
+  new ToolTestbed(directory, async () => ({
     launcher: afterShell(`ulimit -n ${FILES_MAX}`),
     flags: SMALL_FILES,
   }));
@@ -66,7 +66,7 @@ export function runFewFiles(conditions: Conditions): Promise<ScenarioReport> {
 }
 
 /** Every node in a memory group of its own; where there are none, with a small heap. */
-export class LittleMemoryTerrain extends LoopbackTerrain {
+export class LittleMemoryTestbed extends LoopbackTestbed {
   readonly groups = new MemoryGroups();
 
   override async place(id: number): Promise<Place> {
@@ -88,15 +88,15 @@ setInterval(() => eaten.push(Buffer.alloc(16 * 1024 * 1024, 1), Array.from({ len
 `;
 
 export async function proveLittleMemory(): Promise<readonly string[]> {
-  const terrain = new LittleMemoryTerrain(temporaryDirectory("proof"));
+  const testbed = new LittleMemoryTestbed(temporaryDirectory("proof"));
   try {
-    const { launcher } = await terrain.place(1);
+    const { launcher } = await testbed.place(1);
     const child = await startScript(launcher, EAT);
     const ended = await waitUntil(() => child.ended, 20_000);
     if (!ended) await child.stop("SIGKILL");
     return ended ? [] : [`a program that eats memory lives on under the limit`];
   } finally {
-    await terrain.close();
+    await testbed.close();
   }
 }
 
@@ -153,7 +153,7 @@ async function stalled({ cluster }: Course, round: number): Promise<() => void> 
 /** No node dies of it. */
 export function runLittleMemory(
   conditions: Conditions,
-  terrain: LittleMemoryTerrain,
+  testbed: LittleMemoryTestbed,
 ): Promise<ScenarioReport> {
   return runCourse(
     conditions,
@@ -167,7 +167,7 @@ export function runLittleMemory(
       const endMs = performance.now() + conditions.holdMs * 2;
       let most = 0;
       while (performance.now() < endMs) {
-        most = Math.max(most, terrain.groups.usedMib);
+        most = Math.max(most, testbed.groups.usedMib);
         await delay(100);
       }
       goesOn = false;

@@ -3,7 +3,7 @@
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay } from "../../lib/support.js";
-import type { Cut } from "../../lib/terrain.js";
+import type { Cut } from "../../lib/testbed.js";
 import type { Course } from "../harness/scenario.js";
 
 export interface Fault {
@@ -27,9 +27,9 @@ async function pause(_: Cluster, victim: ClusterNode): Promise<() => Promise<voi
 }
 
 function cutOff(cutOf: (round: number) => Cut): Fault["inject"] {
-  return async ({ terrain }, victim, round) => {
-    await terrain.cut(victim.id, cutOf(round));
-    return () => terrain.heal();
+  return async ({ testbed }, victim, round) => {
+    await testbed.cut(victim.id, cutOf(round));
+    return () => testbed.heal();
   };
 }
 

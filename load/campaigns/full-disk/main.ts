@@ -7,7 +7,7 @@ import { askOnce } from "../../lib/http-client.js";
 import { Options } from "../../lib/options.js";
 import { findProgram } from "../../lib/paths.js";
 import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
-import { SmallDiskTerrain, smallDisksUnavailable } from "../faults/failing-disk.js";
+import { SmallDiskTestbed, smallDisksUnavailable } from "../faults/failing-disk.js";
 import { type Log, runCases } from "../harness/campaign.js";
 import { stopCleanly } from "../harness/node-ends.js";
 import { type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
@@ -54,7 +54,7 @@ class Round {
     this.#serving = given.small < given.nodes ? nodes.slice(given.small) : nodes;
   }
 
-  async fill(terrain: SmallDiskTerrain, diskBytes: number): Promise<void> {
+  async fill(testbed: SmallDiskTestbed, diskBytes: number): Promise<void> {
     const { cluster } = this.#course;
     const { leader, filler } = this.#case;
     await this.#until(`node ${leader} leads`, async () => {
@@ -63,7 +63,7 @@ class Round {
     });
     await this.#bulk.fill(this.#serving, diskBytes * (filler === undefined ? 1.3 : 0.5));
     if (filler === "down") await cluster.node(1).kill();
-    if (filler !== undefined) await terrain.fill(1);
+    if (filler !== undefined) await testbed.fill(1);
     if (filler === "down") await cluster.node(1).start();
     // The reserve and the log may give back enough for more publishes.
     if (filler !== undefined) await this.#bulk.fill(this.#serving, diskBytes);
@@ -140,9 +140,9 @@ class Round {
 
 /** The usual publishers and event streams of a course run beside the large messages, and are checked at the end. */
 async function runCase(given: Case, diskMib: number, directory: string, log: Log): Promise<ScenarioReport> {
-  const terrain = new SmallDiskTerrain(directory, (id) => (id <= given.small ? diskMib : 10 * diskMib), []);
+  const testbed = new SmallDiskTestbed(directory, (id) => (id <= given.small ? diskMib : 10 * diskMib), []);
   const conditions = {
-    terrain,
+    testbed,
     rounds: 1,
     random: Math.random,
     log,
@@ -157,7 +157,7 @@ async function runCase(given: Case, diskMib: number, directory: string, log: Log
       program === null ? null : await startPrometheus(program, directory, course.cluster.nodes);
     try {
       const round = new Round(course, given, prometheus);
-      await round.fill(terrain, diskMib * MIB);
+      await round.fill(testbed, diskMib * MIB);
       if (given.byRetention !== true) await round.restart();
       return await round.free();
     } finally {
@@ -170,7 +170,7 @@ async function runCase(given: Case, diskMib: number, directory: string, log: Log
       withSessions: given.byRetention === true,
     });
   } finally {
-    await terrain.close();
+    await testbed.close();
   }
 }
 

@@ -13,7 +13,7 @@ import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
 import { Campaign, runCases } from "../harness/campaign.js";
 import { lastLine } from "../harness/node-ends.js";
 import { Neighbour, PATIENCE_MS } from "./neighbour.js";
-import { ConfinedTerrain, type Confines, confinesUnavailable } from "./terrain.js";
+import { ConfinedTestbed, type Confines, confinesUnavailable } from "./testbed.js";
 import { type Scene, TRIES, type Try } from "./tries.js";
 import { startLoginService, User } from "./user.js";
 
@@ -79,7 +79,7 @@ async function runTry(
   loginUrl: string,
 ): Promise<Campaign> {
   const campaign = new Campaign(console.log);
-  const terrain = new ConfinedTerrain(directory, confines);
+  const testbed = new ConfinedTestbed(directory, confines);
   const flags = [
     ...["--login-url", loginUrl],
     // The default is larger than the disk.
@@ -88,17 +88,17 @@ async function runTry(
     ...["--election-timeout", "4s", "--login-timeout", "20s"],
   ];
   await campaign.step(async () => {
-    const cluster = await Cluster.start({ size: 3, terrain, flags });
+    const cluster = await Cluster.start({ size: 3, testbed, flags });
     let mostMib = 0;
     const meter = setInterval(() => {
-      mostMib = Math.max(mostMib, terrain.groups.usedMib);
+      mostMib = Math.max(mostMib, testbed.groups.usedMib);
     }, 50);
     await campaign.step(() => attempt(attempted, cluster, campaign));
     clearInterval(meter);
     campaign.log(`  memory: ${Math.round(mostMib)} of ${confines.memoryMib} MiB at most`);
     await cluster.close();
   });
-  await terrain.close();
+  await testbed.close();
   return campaign;
 }
 

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isRoot, UndoList } from "../../lib/commands.js";
 import { waitUntil } from "../../lib/support.js";
-import { afterShell } from "../faults/tool-terrain.js";
+import { afterShell } from "../faults/tool-testbed.js";
 
 const ROOT = "/sys/fs/cgroup/memory";
 const MIB = 1024 * 1024;

@@ -1,13 +1,13 @@
 /** The course of a scenario on a cluster: load, a fault, no load, a complete check, round after round. */
 
 import { Cluster } from "../../lib/cluster.js";
-import type { Terrain } from "../../lib/terrain.js";
+import type { Testbed } from "../../lib/testbed.js";
 import type { Violation } from "./campaign.js";
 import { Crew } from "./crew.js";
 import { Trial } from "./trial.js";
 
 export interface Conditions {
-  readonly terrain: Terrain;
+  readonly testbed: Testbed;
   readonly rounds: number;
   /** Decides moments and victims. */
   readonly random: () => number;
@@ -97,7 +97,7 @@ export async function runCourse(
   round: (course: Course, number: number) => Promise<string>,
   { size = 3, edges = 0, flags = [], withSessions = true }: CourseOptions = {},
 ): Promise<ScenarioReport> {
-  const cluster = await Cluster.start({ size, edges, terrain: conditions.terrain, flags });
+  const cluster = await Cluster.start({ size, edges, testbed: conditions.testbed, flags });
   const trial = new Trial({ cluster, log: conditions.log, pauseMs: conditions.pauseMs });
   const { random } = conditions;
   const crew = withSessions
@@ -121,7 +121,7 @@ export async function runCourse(
   });
   trial.forgetReadings();
   await trial.step(() => trial.check("end"));
-  await conditions.terrain.heal();
+  await conditions.testbed.heal();
   await crew?.close();
   await trial.close();
   return course.report();

@@ -5,7 +5,7 @@ import { post } from "../../lib/accounts.js";
 import { Cluster } from "../../lib/cluster.js";
 import { payloadsOf } from "../../lib/presence.js";
 import { inParallel, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import { LoopbackTerrain } from "../../lib/terrain.js";
+import { LoopbackTestbed } from "../../lib/testbed.js";
 import { Assistant, type States } from "./assistant.js";
 import { Balancer } from "./balancer.js";
 import { Device, STATUS_TOPIC } from "./device.js";
@@ -50,7 +50,7 @@ export class House {
 
   static async open(python: string): Promise<House> {
     const directory = temporaryDirectory("home-assistant");
-    const cluster = await Cluster.start({ size: 3, terrain: new LoopbackTerrain(directory) });
+    const cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory) });
     const fronts = [await Balancer.open(cluster), await Balancer.open(cluster)] as const;
     return new House(python, directory, cluster, ...fronts);
   }

@@ -137,7 +137,7 @@ runMain(async () => {
     const race = new Race(site, seed);
     await race.carryOut(rounds, kinds, readsStale);
     await site.cluster.close();
-    await site.terrain.close();
+    await site.testbed.close();
     clearTimeout(deadline);
     const operations = race.histories.flatMap((history) => history.operations);
     console.log(`\n${renderText(tableOf(operations))}\n`);

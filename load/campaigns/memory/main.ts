@@ -9,7 +9,7 @@ import { askOnce } from "../../lib/http-client.js";
 import { peakResidentMib } from "../../lib/machine.js";
 import { Options } from "../../lib/options.js";
 import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
-import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 import { Campaign, runCases } from "../harness/campaign.js";
 import { drainBackup } from "../harness/probes.js";
 import { connectTo, Fleet, PREFIX, QUOTA_EXCEEDED, reasonOf } from "./fleet.js";
@@ -33,7 +33,7 @@ function withHeap(place: Place, mib: number): Place {
 }
 
 /** Of several nodes the first has twice the heap: it takes the publishes, and must refuse them for the others. */
-class SmallHeaps extends LoopbackTerrain {
+class SmallHeaps extends LoopbackTestbed {
   readonly #heapOf: (id: number) => number;
 
   constructor(directory: string, nodes: number, heapMib: number) {
@@ -150,7 +150,7 @@ async function runFull(size: number, sizes: Sizes, directory: string): Promise<C
   const round = new Round(sizes);
   const cluster = await Cluster.start({
     size,
-    terrain: new SmallHeaps(directory, size, sizes.heapMib),
+    testbed: new SmallHeaps(directory, size, sizes.heapMib),
     flags: SHORT_LOG,
   });
   const { nodes } = cluster;

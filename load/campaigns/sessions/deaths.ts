@@ -22,7 +22,7 @@ export interface Death {
 }
 
 export interface Mortal {
-  readonly cluster: Omit<ClusterOptions, "terrain">;
+  readonly cluster: Omit<ClusterOptions, "testbed">;
   /** Called before the clients of each round connect. */
   readonly prepare?: (cluster: Cluster) => Promise<void>;
   /** `round` counts from 1. */

@@ -8,7 +8,7 @@ import { Options } from "../../lib/options.js";
 import { median } from "../../lib/statistics.js";
 import { runMain, seededRandom, setDeadline } from "../../lib/support.js";
 import { formatMs, formatNumber, renderText, type Table } from "../../lib/table.js";
-import { LoopbackTerrain } from "../../lib/terrain.js";
+import { LoopbackTestbed } from "../../lib/testbed.js";
 import { inDirectory, type Violation } from "../harness/campaign.js";
 import { EDGES, NODES, WORKERS_OF_NODES } from "./deaths.js";
 import { FAULTS, type Move, type MovesReport, runMoves } from "./moves.js";
@@ -95,7 +95,7 @@ async function main(): Promise<number> {
   for (const variant of variants) {
     console.log(`${variant}:`);
     await inDirectory("sessions", async (path) => {
-      const conditions = { ...shared, ...sizes, terrain: LoopbackTerrain.withSecret(path) };
+      const conditions = { ...shared, ...sizes, testbed: LoopbackTestbed.withSecret(path) };
       const report = await (isWills(variant)
         ? runWills(conditions, MORTALS[variant])
         : runMoves([variant], conditions));

@@ -6,7 +6,7 @@
 import { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay, waitUntil } from "../../lib/support.js";
-import type { Terrain } from "../../lib/terrain.js";
+import type { Testbed } from "../../lib/testbed.js";
 import { Campaign, pick, type Report, type Violation } from "../harness/campaign.js";
 import { Crew } from "../harness/crew.js";
 import {
@@ -27,7 +27,7 @@ export const MOVES = ["kill-subscriber-node", "kill-leader", "both-move", "grace
 export type Move = keyof typeof FAULTS;
 
 export interface Conditions {
-  readonly terrain: Terrain;
+  readonly testbed: Testbed;
   readonly rounds: number;
   /** Decides victims and moments. */
   readonly random: () => number;
@@ -205,10 +205,10 @@ export async function runMoves(
   moves: readonly [Move, ...Move[]],
   conditions: Conditions,
 ): Promise<MovesReport> {
-  const { terrain, random, log, pauseMs, messages } = conditions;
+  const { testbed, random, log, pauseMs, messages } = conditions;
   const edges = MOVES.some((move) => move === moves[0]) ? 0 : 2;
   const cluster = await Cluster.start(
-    moves[0] === "kill-worker" ? { size: 1, terrain, flags: WORKER_FLAGS } : { size: 3, terrain, edges },
+    moves[0] === "kill-worker" ? { size: 1, testbed, flags: WORKER_FLAGS } : { size: 3, testbed, edges },
   );
   const campaign = new Campaign(log);
   const { report } = campaign;

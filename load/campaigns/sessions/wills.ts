@@ -8,13 +8,13 @@ import type { ClusterNode } from "../../lib/cluster-node.js";
 import { askOnce } from "../../lib/http-client.js";
 import { eventsOf, openTab } from "../../lib/presence.js";
 import { delay, inParallel, waitUntil } from "../../lib/support.js";
-import type { Terrain } from "../../lib/terrain.js";
+import type { Testbed } from "../../lib/testbed.js";
 import { Campaign, pick, untilEqual, type Violation } from "../harness/campaign.js";
 import { type Level, openClient, type StrictClient } from "../harness/strict-client.js";
 import { type Death, type Mortal, NODES } from "./deaths.js";
 
 export interface WillConditions {
-  readonly terrain: Terrain;
+  readonly testbed: Testbed;
   readonly rounds: number;
   readonly random: () => number;
   readonly log: (line: string) => void;
@@ -162,7 +162,7 @@ class WillsCourse extends Campaign {
 }
 
 export async function runWills(conditions: WillConditions, mortal = NODES): Promise<WillsReport> {
-  const cluster = await Cluster.start({ ...mortal.cluster, terrain: conditions.terrain });
+  const cluster = await Cluster.start({ ...mortal.cluster, testbed: conditions.testbed });
   const course = new WillsCourse(cluster, conditions, mortal);
   await course.run(conditions.rounds, (number) => course.round(number));
   await cluster.close();

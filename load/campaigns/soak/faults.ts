@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay } from "../../lib/support.js";
-import type { Cut } from "../../lib/terrain.js";
+import type { Cut } from "../../lib/testbed.js";
 import { type Log, PATIENCE_MS, pick, type Report, until, waitForMore } from "../harness/campaign.js";
 import { killWorkers, workersOf } from "../harness/edges.js";
 import { stopCleanly, wipeAndReplace } from "../harness/node-ends.js";
@@ -160,12 +160,12 @@ export class Faults {
 
   async #cut({ id }: ClusterNode, cut: Cut): Promise<void> {
     const { site, log } = this.#options;
-    const { heldBytes } = site.terrain;
-    await site.terrain.cut(id, cut);
-    await waitForMore(1, [["bytes held back", () => site.terrain.heldBytes]], PATIENCE_MS);
+    const { heldBytes } = site.testbed;
+    await site.testbed.cut(id, cut);
+    await waitForMore(1, [["bytes held back", () => site.testbed.heldBytes]], PATIENCE_MS);
     await this.#letLast();
-    log(`  ${cut}: ${site.terrain.heldBytes - heldBytes} bytes were held back`);
-    await site.terrain.heal();
+    log(`  ${cut}: ${site.testbed.heldBytes - heldBytes} bytes were held back`);
+    await site.testbed.heal();
   }
 
   async #start(node: ClusterNode): Promise<void> {

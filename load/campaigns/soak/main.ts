@@ -210,7 +210,7 @@ async function main(): Promise<number> {
     soak.checkLogs();
     await soak.cleanUp();
     await site.cluster.close();
-    await site.terrain.close();
+    await site.testbed.close();
     const trends = isLong && soak.isFinished ? growth.judge(seconds, campaign.report) : [];
     const { figures } = soak;
     const tooShort = `Growth is judged in runs of all features for ${GROWTH_MINUTES_MIN} minutes or more.`;

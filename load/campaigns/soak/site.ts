@@ -5,7 +5,7 @@ import { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { ProxyNetwork } from "../../lib/proxy-network.js";
 import type { Address } from "../../lib/server.js";
-import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 import { WallClocks } from "../../lib/wall-clocks.js";
 import { WORKER_FLAGS } from "../harness/edges.js";
 import { probeArgs } from "./memory.js";
@@ -29,7 +29,7 @@ export interface Site {
   /** The HTTP addresses of its nodes have the administrator's login. */
   readonly cluster: Cluster;
   readonly edge: ClusterNode;
-  readonly terrain: ProxyNetwork;
+  readonly testbed: ProxyNetwork;
   readonly clocks: WallClocks;
 }
 
@@ -40,9 +40,9 @@ export function fullDiskFile(directory: string): string {
 
 /** `program` is another build than this one. */
 export async function startSite(directory: string, program?: string): Promise<Site> {
-  const loopback = LoopbackTerrain.withSecret(directory);
+  const loopback = LoopbackTestbed.withSecret(directory);
   let account: Account | undefined;
-  const terrain = new ProxyNetwork({
+  const testbed = new ProxyNetwork({
     async place(id): Promise<Place> {
       const place = await loopback.place(id);
       const http = {
@@ -59,14 +59,14 @@ export async function startSite(directory: string, program?: string): Promise<Si
   const littleRoom = new URL("little-room.js", import.meta.url);
   littleRoom.searchParams.set("while", fullDiskFile(directory));
   const nodeArgs = [...probeArgs(), ...clocks.nodeArgs, "--import", littleRoom.href];
-  const cluster = await Cluster.start({ size: MEMBERS, terrain, flags: FLAGS, nodeArgs });
+  const cluster = await Cluster.start({ size: MEMBERS, testbed, flags: FLAGS, nodeArgs });
   const members: Address[] = [];
   for (const slot of SLOTS.slice(0, MEMBERS)) {
     const target = (): ClusterNode => cluster.nodes[slot] ?? cluster.node(LASTING_NODE);
-    members.push(await terrain.relay(() => ({ id: target().id, address: target().http }), EDGE));
+    members.push(await testbed.relay(() => ({ id: target().id, address: target().http }), EDGE));
   }
   // Before the edge starts, which then knows the administrator from its first request.
   account = (await Administrator.first(cluster.node(LASTING_NODE).http)).account;
   const edge = await cluster.addEdge({ members });
-  return { directory, cluster, edge, terrain, clocks };
+  return { directory, cluster, edge, testbed, clocks };
 }

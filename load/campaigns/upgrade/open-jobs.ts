@@ -2,7 +2,7 @@ import { askJson, publishBatch, recordsOf, withJson } from "../../lib/ask-cluste
 import { Cluster } from "../../lib/cluster.js";
 import type { Acknowledged, ConsumerView, Pulled, PulledJob } from "../../lib/consumer-api.js";
 import { freePort, temporaryDirectory, waitUntil } from "../../lib/support.js";
-import { LoopbackTerrain } from "../../lib/terrain.js";
+import { LoopbackTestbed } from "../../lib/testbed.js";
 import { Receiver } from "../harness/webhook-receiver.js";
 import type { Feature } from "./feature.js";
 
@@ -121,7 +121,7 @@ async function webhook(cluster: Cluster): Promise<Feature> {
 
 /** It has carried one message each way. Then the other broker is gone. */
 async function bridge(cluster: Cluster): Promise<Feature> {
-  const far = await Cluster.start({ size: 1, terrain: new LoopbackTerrain(temporaryDirectory("far")) });
+  const far = await Cluster.start({ size: 1, testbed: new LoopbackTestbed(temporaryDirectory("far")) });
   const broker = far.node(1);
   const settings = {
     filters: ["up/#"],

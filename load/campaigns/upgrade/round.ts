@@ -8,7 +8,7 @@ import { ClusterNode } from "../../lib/cluster-node.js";
 import type { Address } from "../../lib/server.js";
 import { waitUntil } from "../../lib/support.js";
 import { TcpProxy } from "../../lib/tcp-proxy.js";
-import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 import { Campaign, type Violation } from "../harness/campaign.js";
 import { countInLogs, WORKER_FLAGS, waitUntilReady } from "../harness/edges.js";
 import { stopCleanly } from "../harness/node-ends.js";
@@ -116,7 +116,7 @@ const NEWCOMER = NODES + EDGES + 1;
 const BETWEEN = 30;
 
 /** Loopback with a cluster secret, where each node runs the build that was given to it last. */
-class BuildTerrain extends LoopbackTerrain {
+class BuildTestbed extends LoopbackTestbed {
   readonly #programs = new Map<number, string>();
   readonly #first: string;
   readonly #secretFile: string;
@@ -157,13 +157,13 @@ class Round extends Campaign {
   readonly crowd: Crowd;
   readonly features: Feature[] = [];
   readonly #options: RoundOptions;
-  readonly #terrain: BuildTerrain;
+  readonly #testbed: BuildTestbed;
   readonly #cluster: Cluster;
 
-  constructor(options: RoundOptions, terrain: BuildTerrain, cluster: Cluster) {
+  constructor(options: RoundOptions, testbed: BuildTestbed, cluster: Cluster) {
     super(options.log);
     this.#options = options;
-    this.#terrain = terrain;
+    this.#testbed = testbed;
     this.#cluster = cluster;
     this.crowd = new Crowd(cluster, this);
   }
@@ -240,7 +240,7 @@ class Round extends Campaign {
   }
 
   #replace(node: ClusterNode, isKilled: boolean): Promise<void> {
-    this.#terrain.give(node.id, this.#options.to);
+    this.#testbed.give(node.id, this.#options.to);
     return this.#restart(node, isKilled);
   }
 
@@ -288,12 +288,12 @@ class Round extends Campaign {
   async #goBack(node: ClusterNode): Promise<string> {
     const { from, to, log } = this.#options;
     await this.#end(node, false);
-    this.#terrain.give(node.id, from);
+    this.#testbed.give(node.id, from);
     const outcome = await outcomeOf(node);
     log(`  the older build on the directory of node ${node.id} ${outcome}`);
     if (node.running) await this.crowd.waitForProgress(BETWEEN);
     await node.kill();
-    this.#terrain.give(node.id, to);
+    this.#testbed.give(node.id, to);
     await this.#begin(node);
     return outcome;
   }
@@ -302,8 +302,8 @@ class Round extends Campaign {
   async #admitOlder(): Promise<void> {
     const { from, log } = this.#options;
     const { http } = await this.#cluster.leader();
-    this.#terrain.give(NEWCOMER, from);
-    const place = await this.#terrain.place(NEWCOMER);
+    this.#testbed.give(NEWCOMER, from);
+    const place = await this.#testbed.place(NEWCOMER);
     const newcomer = new ClusterNode(NEWCOMER, place, ["--join", `http://${http.host}:${http.port}`]);
     log(`  the older build as a newcomer ${await outcomeOf(newcomer)}`);
     await newcomer.kill();
@@ -316,13 +316,13 @@ class Round extends Campaign {
 
 /** A round that cannot be carried through is a violation too. */
 export async function runRound(options: RoundOptions): Promise<RoundReport> {
-  const terrain = new BuildTerrain(options.directory, options.from, hasEdges(options.order));
-  const cluster = await Cluster.start({ size: NODES, terrain, edges: hasEdges(options.order) ? EDGES : 0 });
-  const campaign = new Round(options, terrain, cluster);
+  const testbed = new BuildTestbed(options.directory, options.from, hasEdges(options.order));
+  const cluster = await Cluster.start({ size: NODES, testbed, edges: hasEdges(options.order) ? EDGES : 0 });
+  const campaign = new Round(options, testbed, cluster);
   const { crowd, features } = campaign;
   await campaign.step(async () => {
     await campaign.upgrade();
-    const { encrypted, plain } = terrain.wiretap.links;
+    const { encrypted, plain } = testbed.wiretap.links;
     options.log(`  links between the nodes: ${encrypted} encrypted, ${plain} plain`);
     if (plain > 0 || encrypted === 0)
       campaign.report("wrong_answer", "the upgraded nodes do not encrypt every link");
@@ -330,7 +330,7 @@ export async function runRound(options: RoundOptions): Promise<RoundReport> {
   for (const feature of features) await feature.close?.();
   await crowd.close();
   await cluster.close();
-  terrain.wiretap.close();
+  testbed.wiretap.close();
   const { book, doors, pauseMs } = crowd;
   return {
     violations: campaign.violations,

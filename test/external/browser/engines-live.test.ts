@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import { Cluster } from "../../../load/lib/cluster.js";
 import type { ClusterNode } from "../../../load/lib/cluster-node.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { type Account, Admin } from "../../integration/clients/closed-node.js";
 import { as, ask } from "../../integration/http/access/closed-host.js";
 import { startTlsNode } from "../../integration/tls/support.js";
@@ -33,7 +33,7 @@ let shop: Account;
 beforeAll(async () => {
   pages = await servePage();
   otherSite = pages.origin.replace("127.0.0.1", "localhost");
-  cluster = await Cluster.start({ size: 3, terrain: new LoopbackTerrain(directory) });
+  cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory) });
   const admin = await Admin.close(urlOf(cluster.node(1)));
   root = admin.account;
   shop = await admin.addUser("shop", "private/#");

@@ -9,7 +9,7 @@ import { Jangada } from "../../../clients/js/src/index.js";
 import { Cluster } from "../../../load/lib/cluster.js";
 import type { ClusterNode } from "../../../load/lib/cluster-node.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { HttpListener } from "../../../src/protocols/http/server/listener.js";
@@ -34,7 +34,7 @@ beforeAll(async () => {
   pages = await serveClientPage();
   const flags = ["--cors-origins", pages.origin];
   closed = await startTestNode({ corsOrigins: [pages.origin] });
-  cluster = await Cluster.start({ size: 3, terrain: new LoopbackTerrain(directory), flags });
+  cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory), flags });
   admin = await Admin.close(closed.url);
 });
 afterAll(async () => {

@@ -11,7 +11,7 @@ import { Jangada } from "../../../clients/js/src/index.js";
 import { Cluster } from "../../../load/lib/cluster.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import {
   brokenRules,
   DESK,
@@ -225,7 +225,7 @@ it("shows problems, trends and a member's progress as text, and works below a pr
 
 it("tells no figures of others that nobody knows: without a leader, how far each node is; and says so on every tab", async () => {
   const directory = temporaryDirectory("dashboard-cluster");
-  const cluster = await Cluster.start({ size: 3, terrain: new LoopbackTerrain(directory) });
+  const cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory) });
   try {
     const asked = await cluster.follower();
     await page.goto(`http://${asked.http.host}:${asked.http.port}/#/cluster`);

@@ -6,7 +6,7 @@ import type { BrowserContext } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
 import { delay, waitUntil } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { readText } from "../../tidy/source.js";
 import { launchBrowser, servePage } from "../browser/support.js";
 import { certify } from "./certificate.js";
@@ -29,7 +29,7 @@ beforeAll(async () => {
   // The addresses of recipes are others here, and this is none of them.
   otherSite = { server, origin: origin.replace("127.0.0.1", "localhost") };
   const flags = ["--cors-origins", otherSite.origin];
-  cluster = await Cluster.start({ size: 3, terrain: new LoopbackTerrain(stage.directory), flags });
+  cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(stage.directory), flags });
   const nodes = portsOf(cluster);
   const certificate = certify(stage.directory);
   await stage.build("plain", nodes);

@@ -4,7 +4,7 @@ import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
 import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { publishMessage, urlOf } from "../../support/http-calls.js";
 import { readText } from "../../tidy/source.js";
 import { Front } from "./front.js";
@@ -21,7 +21,7 @@ let cluster: Cluster;
 let nodes: Ports["nodes"];
 
 beforeAll(async () => {
-  cluster = await Cluster.start({ size: 3, terrain: new LoopbackTerrain(stage.directory) });
+  cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(stage.directory) });
   nodes = cluster.nodes.map(({ http, mqtt }) => ({ http: http.port, mqtt: mqtt.port }));
   await stage.build("plain", nodes);
 });

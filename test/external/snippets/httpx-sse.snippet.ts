@@ -34,7 +34,7 @@ it("httpx-sse gets a message for each publish, and no other", async () => {
   });
   const events: unknown[] = [];
   createInterface(python.stdout).on("line", (line) => events.push(JSON.parse(line)));
-  await expect.poll(() => host.edge.clientCount, { timeout: 90_000 }).toBe(1);
+  await expect.poll(() => host.httpServer.clientCount, { timeout: 90_000 }).toBe(1);
   const published: unknown[] = [];
   for (const body of ['{"n":1}', "two\nlines", "", "a\u2028b\u0085c"]) {
     clock.advance(15_000);

@@ -2,7 +2,7 @@
  * The HTTP edge as a stranger sees it: bytes into a connection, in pieces as the first byte says. Every answer is HTTP and none is a 500, nothing is logged as
  * an error, and when he is gone nothing of him is left.
  */
-import { leave, mustHaveLoggedNothing, NodeForInputs, publishToAll, say, untilGone } from "../edges.js";
+import { leave, mustHaveLoggedNothing, NodeForInputs, publishToAll, say, untilGone } from "../servers.js";
 import { must, type Target } from "../target.js";
 
 const TURNS = 6;

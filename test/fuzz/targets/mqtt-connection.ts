@@ -14,7 +14,7 @@ import {
   subscribePacket as subscribe5,
 } from "../../integration/mqtt/support/v5.js";
 import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.js";
-import { leave, mustHaveLoggedNothing, NodeForInputs, publishToAll, say, untilGone } from "../edges.js";
+import { leave, mustHaveLoggedNothing, NodeForInputs, publishToAll, say, untilGone } from "../servers.js";
 import { must, type Target } from "../target.js";
 
 const CONNACK = 2;

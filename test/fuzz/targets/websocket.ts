@@ -9,7 +9,7 @@ import { WebSocketServer } from "ws";
 import { WebSocketStream } from "../../../src/protocols/http/server/websocket-stream.js";
 import { connectPacket, publishPacket, subscribePacket } from "../../integration/mqtt/support/raw-client.js";
 import { serverFrames } from "../../support/websocket-frames.js";
-import { FuzzSocket, leave, turnOfLoop } from "../edges.js";
+import { FuzzSocket, leave, turnOfLoop } from "../servers.js";
 import { must, type Target } from "../target.js";
 
 /** Much less than the edge allows, so that inputs reach it. */

@@ -3,7 +3,7 @@ import type { IClientOptions } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { ClusterNode } from "../../../load/lib/cluster-node.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { autoClose } from "../../support/cleanup.js";
 import { connectMqttJs } from "../../support/mqtt-js.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -63,7 +63,7 @@ it.each([
 
 it("delayed messages and filters fill only their user's share of the memory, and the remedy frees it", async () => {
   const directory = temporaryDirectory("fair");
-  const place = await new LoopbackTerrain(directory).place(1);
+  const place = await new LoopbackTestbed(directory).place(1);
   const node = new ClusterNode(1, place, [], ["--max-old-space-size=72", "--max-semi-space-size=1"]);
   onTestFinished(() => node.kill().then(() => removeDirectory(directory)));
   await node.start();

@@ -8,7 +8,7 @@ import { type Account, Administrator, basic } from "../../../load/lib/accounts.j
 import { Cluster } from "../../../load/lib/cluster.js";
 import type { Address } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { PATIENCE_MS } from "../../support/until.js";
 
 export interface Ports {
@@ -84,7 +84,7 @@ export class Stage {
 
   static async start(size: number, flags: readonly string[] = []): Promise<Stage> {
     const directory = temporaryDirectory("access");
-    const cluster = await Cluster.start({ size, flags, terrain: new LoopbackTerrain(directory) });
+    const cluster = await Cluster.start({ size, flags, testbed: new LoopbackTestbed(directory) });
     const stage = new Stage(cluster, await Administrator.first(cluster.node(1).http), directory);
     const issuer = {
       audience: "jangada",

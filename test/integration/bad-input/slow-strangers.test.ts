@@ -59,7 +59,7 @@ describe("over HTTP", () => {
     const raw = await RawConnection.open(host.port);
     expect(parsedResponse(await dripped(raw.send(start), drop)).status).toBe(408);
     expect((await fetch(`${host.url}/healthz`)).status).toBe(200);
-    expect(host.edge.connectionsOpen).toBeLessThanOrEqual(1);
+    expect(host.httpServer.connectionsOpen).toBeLessThanOrEqual(1);
   });
 
   it("a connection that is kept alive gets no more time for its next request than a new one", async () => {
@@ -80,7 +80,7 @@ describe("over HTTP", () => {
       strangers.map(async (raw) => parsedResponse(await raw.closed()).status),
     );
     expect(new Set(statuses)).toEqual(new Set([408]));
-    await until(() => host.edge.connectionsOpen <= 1);
+    await until(() => host.httpServer.connectionsOpen <= 1);
   });
 });
 
@@ -117,8 +117,8 @@ describe("on a WebSocket", () => {
     const raw = await RawConnection.open(host.port);
     sendOpening(raw);
     await raw.until((text) => text.includes(" 101 "));
-    expect(host.edge.connectionsOpen).toBe(1);
+    expect(host.httpServer.connectionsOpen).toBe(1);
     raw.close();
-    await until(() => host.edge.connectionsOpen === 0);
+    await until(() => host.httpServer.connectionsOpen === 0);
   });
 });

@@ -1,7 +1,7 @@
 /** A bridge and the life of its cluster. */
 import { expect, it } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { autoClose, testDirectory } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
 import { until } from "../../support/until.js";
@@ -14,7 +14,7 @@ import { CONNECTED } from "./support.js";
 
 it("what comes in is acknowledged only when a majority has it", async () => {
   const directory = testDirectory("bridge");
-  const cluster = await autoClose(Cluster.start({ size: 2, terrain: new LoopbackTerrain(directory) }));
+  const cluster = await autoClose(Cluster.start({ size: 2, testbed: new LoopbackTestbed(directory) }));
   const other = await PlayedBroker.start();
   const api = new Api(urlOf(cluster.node(1), ""));
   // A new cluster takes consumers once its nodes have agreed on their behaviour.
@@ -40,7 +40,7 @@ it("what comes in is acknowledged only when a majority has it", async () => {
 
 it("the bundled program loads what a WebSocket needs", async () => {
   const directory = testDirectory("bridge");
-  const cluster = await autoClose(Cluster.start({ size: 1, terrain: new LoopbackTerrain(directory) }));
+  const cluster = await autoClose(Cluster.start({ size: 1, testbed: new LoopbackTestbed(directory) }));
   const other = await nodeIn(emptyFolder());
   const api = new Api(urlOf(cluster.node(1), ""));
   await eventually(() => api.add("up", { to: `ws://127.0.0.1:${other.httpPort}/mqtt` }));

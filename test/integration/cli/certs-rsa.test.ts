@@ -5,8 +5,9 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { quoted } from "../../../common/format.js";
+import { eventually } from "../../support/eventually.js";
 import { Admin } from "../clients/closed-node.js";
-import { askJson, eventually, mqttAt, startTlsNode } from "../tls/support.js";
+import { askJson, mqttAt, startTlsNode } from "../tls/support.js";
 import { jangada } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 

@@ -1,7 +1,7 @@
 /** `jangada chat` at a real node: what was said before, what is said, who comes and goes; how one leaves; and what it refuses. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
-import { TcpProxy } from "../../support/tcp-proxy.js";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { node, outcomeOf, run, saying, start } from "./support.js";
 
@@ -112,10 +112,10 @@ describe("one can leave", () => {
     const node = await startedNode();
     const cable = await TcpProxy.to(`127.0.0.1:${node.mqttPort}`);
     onTestFinished(() => cable.close());
-    const ana = enter(node, "ana", { mqtt: `mqtt://${cable.address}` });
+    const ana = enter(node, "ana", { mqtt: `mqtt://${cable.authority}` });
     ana.stdin.write("/who\n");
     await saying(ana.stdout, "here: ana");
-    cable.swallow(true);
+    cable.set("dropping");
     ana.stdin.write("/quit\n");
     expect(await outcomeOf(ana)).toMatchObject({ code: 0, stderr: "" });
   });

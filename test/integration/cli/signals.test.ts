@@ -7,8 +7,9 @@ import { connect } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { quoted } from "../../../common/format.js";
 import { freePort } from "../../../load/lib/support.js";
+import { eventually } from "../../support/eventually.js";
 import { certify, root } from "../tls/certificates.js";
-import { eventually, type Line, placeOf } from "../tls/support.js";
+import { type Line, placeOf } from "../tls/support.js";
 import { emptyFolder, needs } from "./pseudo-terminal.js";
 import { outcomeOf, PROGRAM, node as standIn, start } from "./support.js";
 

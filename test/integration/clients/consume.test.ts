@@ -1,7 +1,7 @@
 /** `consume` and delayed publishes, at a real node and at played ones. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type ConnectionState, Jangada, type Job } from "../../../clients/js/src/index.js";
-import { TcpProxy } from "../../support/tcp-proxy.js";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { standIn } from "../cli/support.js";
 import { addConsumer, askConsumer } from "./consumer-admin.js";
@@ -104,13 +104,13 @@ describe("the loop", () => {
     const cable = () => TcpProxy.to(`127.0.0.1:${node.httpPort}`);
     const [first, second] = [await cable(), await cable()];
     const states: ConnectionState["state"][] = [];
-    const worker = new Jangada([`http://${first.address}`, `http://${second.address}`, node.url]);
+    const worker = new Jangada([`http://${first.authority}`, `http://${second.authority}`, node.url]);
     const jobs = worker.consume("moving", { onConnection: ({ state }) => states.push(state) });
     onTestFinished(async () => void (await jobs.return()));
     const job = await nextOf(jobs);
-    await first.close();
+    first.close();
     expect(await job.done()).toBe(true);
-    await second.close();
+    second.close();
     await client.publish("moving/a", Uint8Array.of(0xff));
     expect((await nextOf(jobs)).bytes()).toEqual(Uint8Array.of(0xff));
     expect(states).toEqual(["open", "lost", "open"]);

@@ -2,8 +2,8 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type ConnectionState, Jangada } from "../../../clients/js/src/index.js";
 import { freePort } from "../../../load/lib/support.js";
+import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { eventually } from "../../support/eventually.js";
-import { TcpProxy } from "../../support/tcp-proxy.js";
 import { startTestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { answer, hangUp, playNode, saysNothing, stream } from "./played-node.js";
@@ -203,7 +203,7 @@ describe("a subscription", () => {
     const doors = new Map<string, TcpProxy>();
     for (let i = 0; i < 3; i += 1) {
       const door = await TcpProxy.to(`127.0.0.1:${node.httpPort}`);
-      doors.set(`http://${door.address}`, door);
+      doors.set(`http://${door.authority}`, door);
     }
     try {
       const client = new Jangada([...doors.keys()]);
@@ -222,12 +222,12 @@ describe("a subscription", () => {
         if (i !== 100 && i !== 200) continue;
         // The wait before a reconnect is random, and may outlast a hundred publishes.
         await expect.poll(() => open).toHaveLength(i / 100);
-        await doors.get(open.at(-1) ?? "")?.close();
+        doors.get(open.at(-1) ?? "")?.close();
       }
       expect((await reading).map((message) => message.text())).toEqual(texts);
       expect(new Set(open).size).toBe(3);
     } finally {
-      for (const door of doors.values()) await door.close().catch(() => undefined);
+      for (const door of doors.values()) door.close();
       await node.close();
     }
   });

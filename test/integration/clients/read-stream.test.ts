@@ -30,7 +30,7 @@ it("gives once what is retained while the connection is away, though retained me
   for await (const message of client.subscribe("kept/+", { retained: true })) {
     texts.push(message.text());
     if (texts.length === 1) {
-      for (const { id } of host.edge.clients()) host.edge.kick(id);
+      for (const { id } of host.httpServer.clients()) host.httpServer.kick(id);
       await client.publish("kept/2", "meanwhile", { retain: true });
       await client.publish("kept/3", "end");
     }

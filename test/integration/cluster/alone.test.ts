@@ -3,11 +3,11 @@ import { connectAsync } from "mqtt";
 import { expect, it } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 
 it("a node without a majority exits 0 on SIGTERM, and acknowledges nothing on the way", async () => {
   const directory = temporaryDirectory("alone-test");
-  const cluster = await Cluster.start({ size: 3, terrain: new LoopbackTerrain(directory) });
+  const cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory) });
   try {
     const last = await cluster.leader();
     const { host, port } = last.mqtt;

@@ -14,7 +14,7 @@ import {
 import { type Conditions, runCourse } from "../../../load/campaigns/harness/scenario.js";
 import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
 import { removeDirectory, seededRandom, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { sample } from "../../support/effort.js";
 
 const SEED = 3;
@@ -28,11 +28,11 @@ it("three nodes keep each acknowledged message, once and in order: the leader lo
   timeout: TIMEOUT_MS,
 }, async () => {
   const directory = temporaryDirectory("cluster-test");
-  const network = new ProxyNetwork(new LoopbackTerrain(directory), "hello");
+  const network = new ProxyNetwork(new LoopbackTestbed(directory), "hello");
   const lines: string[] = [];
   const conditions: Conditions = {
     ...{
-      terrain: network,
+      testbed: network,
       rounds: FAULTS.length + 1,
       random: seededRandom(SEED),
       log: (line) => lines.push(line),

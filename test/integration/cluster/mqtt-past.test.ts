@@ -4,7 +4,7 @@ import { ClientStore, StrictClient } from "../../../load/campaigns/harness/stric
 import { Cluster } from "../../../load/lib/cluster.js";
 import type { ClusterNode } from "../../../load/lib/cluster-node.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { until } from "../../support/until.js";
 
 const STORED = 2_000;
@@ -20,7 +20,7 @@ async function connect(...asked: Parameters<typeof StrictClient.open>): Promise<
 
 it("a kept session gets each message once at QoS 2, although its edge and then the leader are killed midway", async () => {
   const directory = temporaryDirectory("mqtt-past-test");
-  const cluster = await Cluster.start({ size: 3, terrain: new LoopbackTerrain(directory), edges: 1 });
+  const cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory), edges: 1 });
   onTestFinished(() => cluster.close().then(() => removeDirectory(directory)));
   const [leader, follower] = [await cluster.leader(), await cluster.follower()];
   const session = { level: 5, clean: false, kept: true } as const;

@@ -3,14 +3,14 @@ import { connect, createServer, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
 import { delay, waitUntil } from "../../../load/lib/support.js";
-import { type Cut, LoopbackTerrain, type Place } from "../../../load/lib/terrain.js";
+import { type Cut, LoopbackTestbed, type Place } from "../../../load/lib/testbed.js";
 import { PATIENCE_MS, until } from "../../support/until.js";
 
 const QUIET_MS = 50;
 
 /** Node 2 answers each byte with "!"; node 1 dials it. */
 describe("ProxyNetwork", () => {
-  const network = new ProxyNetwork(new LoopbackTerrain("/nowhere"), "hello");
+  const network = new ProxyNetwork(new LoopbackTestbed("/nowhere"), "hello");
   const heard = { byOne: "", byTwo: "" };
   let dialer: Socket;
   let place: Place;

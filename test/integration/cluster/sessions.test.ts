@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { MOVES, type Move, runMoves } from "../../../load/campaigns/sessions/moves.js";
 import { runWills } from "../../../load/campaigns/sessions/wills.js";
 import { removeDirectory, seededRandom, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { sample } from "../../support/effort.js";
 
 const SEED = 4;
@@ -21,7 +21,7 @@ beforeEach(() => {
 afterEach(() => removeDirectory(directory));
 
 const conditions = () => ({
-  ...{ terrain: new LoopbackTerrain(directory), random: seededRandom(SEED), rounds: 1 },
+  ...{ testbed: new LoopbackTestbed(directory), random: seededRandom(SEED), rounds: 1 },
   log: (line: string) => lines.push(line),
 });
 

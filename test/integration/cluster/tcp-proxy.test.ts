@@ -6,7 +6,7 @@ import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
 import type { Address } from "../../../load/lib/server.js";
 import { delay } from "../../../load/lib/support.js";
 import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { autoClose } from "../../support/cleanup.js";
 import { listening } from "../../support/endpoints.js";
 import { until } from "../../support/until.js";
@@ -44,7 +44,7 @@ it("delays by the round trip, and a silenced connection carries neither bytes no
 it.runIf(process.platform === "linux")(
   "a network knows a member by the address that it dials from",
   async () => {
-    const network = new ProxyNetwork(new LoopbackTerrain("/nowhere"));
+    const network = new ProxyNetwork(new LoopbackTestbed("/nowhere"));
     onTestFinished(() => network.close());
     await network.place(1);
     const { peer, advertised } = await network.place(2);

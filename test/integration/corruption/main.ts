@@ -7,7 +7,7 @@ import { inDirectory } from "../../../load/campaigns/harness/campaign.js";
 import { type Course, runCourse } from "../../../load/campaigns/harness/scenario.js";
 import { Options } from "../../../load/lib/options.js";
 import { runMain, seededRandom } from "../../../load/lib/support.js";
-import { ArmedTerrain } from "../crash-places/group.js";
+import { ArmedTestbed } from "../crash-places/group.js";
 import { type Damage, damagesOf, FILE_KINDS, type FileKind } from "./damage.js";
 import { corruptionRound, type Outcome } from "./round.js";
 import { trimOnAll } from "./trimmed.js";
@@ -58,9 +58,9 @@ async function runKind(
     count[outcome] += 1;
     return told;
   };
-  // The nodes of this terrain have small files. None is armed.
+  // The nodes of this testbed have small files. None is armed.
   const report = await inDirectory("corruption", (directory) =>
-    runCourse({ ...conditions, terrain: new ArmedTerrain(directory) }, damageAndRestart),
+    runCourse({ ...conditions, testbed: new ArmedTestbed(directory) }, damageAndRestart),
   );
   return damages.map((damage) => {
     const figures = counts.get(damage) ?? { "no such file": 0, "went on": 0, stopped: 0, "refused reads": 0 };

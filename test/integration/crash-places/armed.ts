@@ -1,5 +1,5 @@
 /** Starting the node that kills itself (node.ts), and reading the points that it printed. */
-import { withVariables } from "../../../load/campaigns/faults/tool-terrain.js";
+import { withVariables } from "../../../load/campaigns/faults/tool-testbed.js";
 import { builtFile } from "../../../load/lib/paths.js";
 
 /** Where a node is to die: the point, and at which passing of it, counted from its start. */

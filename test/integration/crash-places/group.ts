@@ -12,7 +12,7 @@ import {
 } from "../../../load/campaigns/harness/scenario.js";
 import type { ClusterNode } from "../../../load/lib/cluster-node.js";
 import { waitUntil } from "../../../load/lib/support.js";
-import { LoopbackTerrain, type Place } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed, type Place } from "../../../load/lib/testbed.js";
 import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.js";
 
 const HIT_TIMEOUT_MS = 6_000;
@@ -22,7 +22,7 @@ const ABSENT_ACKNOWLEDGED = 4_000;
 const AFTERMATH_ACKNOWLEDGED = 50;
 
 /** Loopback, with nodes that can be armed between two starts. */
-export class ArmedTerrain extends LoopbackTerrain {
+export class ArmedTestbed extends LoopbackTestbed {
   readonly #aims = new Map<number, Aim>();
 
   arm(id: number, aim: Aim | null): void {
@@ -56,24 +56,24 @@ function crashesOf(node: ClusterNode): number {
 async function comeBackArmed(
   course: Course,
   victim: ClusterNode,
-  terrain: ArmedTerrain,
+  testbed: ArmedTestbed,
   aim: Aim | null,
 ): Promise<boolean> {
   const crashes = crashesOf(victim);
   await victim.kill();
   await course.trial.waitForAcknowledged(ABSENT_ACKNOWLEDGED);
-  terrain.arm(victim.id, aim);
+  testbed.arm(victim.id, aim);
   await victim.start().catch((error: unknown) => {
     if (crashesOf(victim) === crashes) throw error;
   });
   await waitUntil(() => !victim.running, HIT_TIMEOUT_MS, POLL_MS);
   await victim.kill();
-  terrain.arm(victim.id, null);
+  testbed.arm(victim.id, null);
   return crashesOf(victim) > crashes;
 }
 
 /** The caller's rounds are its aims. */
-export type GroupConditions = Omit<Conditions, "terrain" | "rounds">;
+export type GroupConditions = Omit<Conditions, "testbed" | "rounds">;
 
 export interface GroupReport extends ScenarioReport {
   readonly hits: readonly Aim[];
@@ -84,17 +84,17 @@ export interface GroupReport extends ScenarioReport {
 /** A round for each aim. */
 export async function runGroup(
   conditions: GroupConditions,
-  terrain: ArmedTerrain,
+  testbed: ArmedTestbed,
   aims: readonly Aim[],
 ): Promise<GroupReport> {
   const hits: Aim[] = [];
   let begun = 0;
-  const report = await runCourse({ ...conditions, terrain, rounds: aims.length }, async (course, round) => {
+  const report = await runCourse({ ...conditions, testbed, rounds: aims.length }, async (course, round) => {
     const aim = aims[round - 1];
     begun = round;
     if (aim === undefined) throw new Error(`there is no aim for round ${round}`);
     const victim = round % 2 === 1 ? await course.cluster.leader() : await course.cluster.follower();
-    const isHit = await comeBackArmed(course, victim, terrain, aim);
+    const isHit = await comeBackArmed(course, victim, testbed, aim);
     if (isHit) hits.push(aim);
     await victim.start();
     await course.trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
@@ -106,12 +106,12 @@ export async function runGroup(
 /** The points that three nodes pass while a follower leaves and returns. */
 export async function pointsOfGroup(
   conditions: GroupConditions,
-  terrain: ArmedTerrain,
+  testbed: ArmedTestbed,
 ): Promise<ScenarioReport & { readonly points: ReadonlySet<string> }> {
   const points = new Set<string>();
-  const report = await runCourse({ ...conditions, terrain, rounds: 2 }, async (course) => {
+  const report = await runCourse({ ...conditions, testbed, rounds: 2 }, async (course) => {
     const victim = await course.cluster.follower();
-    await comeBackArmed(course, victim, terrain, null);
+    await comeBackArmed(course, victim, testbed, null);
     await victim.start();
     for (const node of course.cluster.nodes) {
       for (const line of linesOf(node)) {

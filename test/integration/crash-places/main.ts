@@ -8,7 +8,7 @@ import { Campaign, inDirectory } from "../../../load/campaigns/harness/campaign.
 import { Options } from "../../../load/lib/options.js";
 import { removeDirectory, runMain, seededRandom, temporaryDirectory } from "../../../load/lib/support.js";
 import type { Aim } from "./armed.js";
-import { ArmedTerrain, type GroupConditions, pointsOfGroup, runGroup } from "./group.js";
+import { ArmedTestbed, type GroupConditions, pointsOfGroup, runGroup } from "./group.js";
 import { SingleNode } from "./single.js";
 import { type Scope, Table } from "./table.js";
 
@@ -49,7 +49,7 @@ async function twoLives(table: Table, aim: Aim, directory: string): Promise<Camp
 async function ofThree(table: Table, only: string, ordinals: readonly number[], seed: number): Promise<void> {
   const conditions = { random: seededRandom(seed), log, holdMs: 0, aftermathMs: 0, pauseMs: 4 };
   const { points: passed, violations } = await inDirectory("crash-places", (directory) =>
-    pointsOfGroup(conditions, new ArmedTerrain(directory)),
+    pointsOfGroup(conditions, new ArmedTestbed(directory)),
   );
   const { length: found } = violations;
   if (found > 0) table.add("one of three", "unarmed", true, found);
@@ -66,7 +66,7 @@ async function ofThree(table: Table, only: string, ordinals: readonly number[], 
 /** Gives how many of the aims had their round. */
 async function oneGroup(table: Table, conditions: GroupConditions, aims: readonly Aim[]): Promise<number> {
   const { violations, hits, begun } = await inDirectory("crash-places", (directory) =>
-    runGroup(conditions, new ArmedTerrain(directory), aims),
+    runGroup(conditions, new ArmedTestbed(directory), aims),
   );
   const { length: found } = violations;
   for (const [at, aim] of aims.slice(0, begun).entries()) {

@@ -84,7 +84,7 @@ describe("what is not HTTP", () => {
     await raw.until((text) => text.includes("retry:"));
     const text = await raw.send("garbage\r\n\r\n").closed();
     expect(text).not.toContain("400");
-    await expect.poll(() => host.edge.clients()).toEqual([]);
+    await expect.poll(() => host.httpServer.clients()).toEqual([]);
   });
 });
 
@@ -169,7 +169,7 @@ describe("too many connections", () => {
       "too_many_connections",
     ]);
     inside[0]?.close();
-    await expect.poll(() => small.edge.connectionsOpen).toBe(1);
+    await expect.poll(() => small.httpServer.connectionsOpen).toBe(1);
     const next = await RawConnection.open(small.port);
     await next.sendHead(...get).until((text) => text.includes("200 OK"));
     expect(await small.metrics()).toContain(
@@ -187,12 +187,12 @@ it("too many sockets of all protocol servers together: the connection is closed,
   const inside = await RawConnection.open(small.port);
   await inside.sendHead(...get).until((text) => text.includes("200 OK"));
   expect(await (await RawConnection.open(small.port)).closed()).toBe("");
-  expect(small.edge.connectionsOpen).toBe(1);
+  expect(small.httpServer.connectionsOpen).toBe(1);
   sockets.release();
   const next = await RawConnection.open(small.port);
   await next.sendHead(...get).until((text) => text.includes("200 OK"));
   inside.close();
-  await expect.poll(() => small.edge.connectionsOpen).toBe(1);
+  await expect.poll(() => small.httpServer.connectionsOpen).toBe(1);
   const another = await RawConnection.open(small.port);
   await another.sendHead(...get).until((text) => text.includes("200 OK"));
   await small.close();

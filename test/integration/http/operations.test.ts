@@ -217,19 +217,19 @@ describe("starting and stopping", () => {
   });
 
   it("a server that stops accepting goes on answering", async () => {
-    const { port, edge, broker } = await host();
+    const { port, httpServer, broker } = await host();
     const raw = await RawConnection.open(port);
     const commit = broker.holdCommits();
     raw.sendHead("POST /topics/a/messages HTTP/1.1", "Host: x", "Content-Length: 1").send("x");
     await expect.poll(() => broker.commands.length).toBe(1);
-    edge.stopAccepting();
+    httpServer.stopAccepting();
     await expect(RawConnection.open(port)).rejects.toMatchObject({ code: "ECONNREFUSED" });
     commit();
     expect(await raw.closed()).toMatch(/^HTTP\/1\.1 201[\s\S]*Connection: close/);
   });
 
   it("streams end in order, idle connections are closed, and stopping is done", async () => {
-    const { url, port, edge } = await host();
+    const { url, port, httpServer } = await host();
     const stream = await RawConnection.open(port);
     await stream
       .sendHead("GET /topics/a/stream HTTP/1.1", "Host: x")
@@ -237,29 +237,29 @@ describe("starting and stopping", () => {
     const idle = await RawConnection.open(port);
     await idle.sendHead("GET /healthz HTTP/1.1", "Host: x").until((text) => text.includes("ok"));
     const silent = await RawConnection.open(port);
-    await expect.poll(() => edge.connectionsOpen).toBe(3);
-    await edge.stop();
+    await expect.poll(() => httpServer.connectionsOpen).toBe(3);
+    await httpServer.stop();
     expect(await silent.closed()).toBe("");
     expect(await stream.closed()).toMatch(/\r\n0\r\n\r\n$/);
     await idle.closed();
-    await expect.poll(() => edge.connectionsOpen).toBe(0);
+    await expect.poll(() => httpServer.connectionsOpen).toBe(0);
     await expect(fetch(url)).rejects.toThrow();
   });
 
   it("stops although a reader does not read", async () => {
-    const { port, edge, broker } = await host();
+    const { port, httpServer, broker } = await host();
     const raw = await RawConnection.open(port);
     await raw.sendHead("GET /topics/a/stream HTTP/1.1", "Host: x").until((text) => text.includes("retry:"));
     raw.socket.pause();
     for (let i = 0; i < 12; i += 1) await broker.perform(publishOf("a", "\0".repeat(900_000)));
-    await edge.stop();
-    await expect.poll(() => edge.connectionsOpen).toBe(0);
+    await httpServer.stop();
+    await expect.poll(() => httpServer.connectionsOpen).toBe(0);
     raw.close();
   });
 
   it("may be stopped before it was started", async () => {
-    const { edge } = await host();
-    await edge.stop();
-    await edge.stop();
+    const { httpServer } = await host();
+    await httpServer.stop();
+    await httpServer.stop();
   });
 });

@@ -146,6 +146,6 @@ it("what waits on a connection that ends is forgotten", async () => {
     for (const raw of raws) raw.close();
     open();
     expect(statuses(await late.closed())).toEqual(["200", "503"]);
-    await expect.poll(() => host.edge.connectionsOpen).toBeLessThan(3);
+    await expect.poll(() => host.httpServer.connectionsOpen).toBeLessThan(3);
   }
 });

@@ -353,7 +353,7 @@ it("a client that goes away in the middle of a body leaves nothing behind", asyn
   raw.sendHead("POST /topics/a/messages HTTP/1.1", "Host: x", "Content-Length: 10").send("abc");
   await new Promise((resolve) => setImmediate(resolve));
   raw.close();
-  while (host.edge.connectionsOpen > 0) {
+  while (host.httpServer.connectionsOpen > 0) {
     await fetch(`${host.url}/healthz`, { headers: { connection: "close" } });
   }
   expect(host.broker.commands.length).toBe(before);

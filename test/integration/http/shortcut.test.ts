@@ -210,7 +210,7 @@ it("a client that leaves before its answer is forgotten", async () => {
   raw.send(post("second"));
   await until(() => payloads().length === 2);
   raw.socket.end();
-  await until(() => host.edge.connectionsOpen === 0);
+  await until(() => host.httpServer.connectionsOpen === 0);
   commit();
   await fetch(`${host.url}/healthz`);
   expect(host.errors).toEqual([]);

@@ -226,9 +226,9 @@ it("clients that go away while their pages are read take nobody's room", async (
     raws.push(raw.sendHead("GET /topics/large/messages?limit=1000 HTTP/1.1", "Host: x"));
   }
   await expect.poll(() => broker.lookUps, SOON).toBe(8);
-  const before = host.edge.connectionsOpen;
+  const before = host.httpServer.connectionsOpen;
   for (const raw of raws) raw.close();
-  await expect.poll(() => host.edge.connectionsOpen, SOON).toBe(before - 8);
+  await expect.poll(() => host.httpServer.connectionsOpen, SOON).toBe(before - 8);
   open();
   const next = await fetch(url);
   expect([next.status, (await next.arrayBuffer()).byteLength > 8_000_000]).toEqual([200, true]);
@@ -266,7 +266,7 @@ it("pages that nobody reads: past the ceiling the next waits, then is 503, other
   expect(problemCodeIn(late.text)).toBe("overloaded");
   expect((await fetch(`${host.url}/topics`)).status).toBe(200);
   for (const raw of raws) raw.close();
-  await expect.poll(() => host.edge.connectionsOpen, SOON).toBeLessThan(standing);
+  await expect.poll(() => host.httpServer.connectionsOpen, SOON).toBeLessThan(standing);
   const next = await fetch(url);
   expect([next.status, (await next.arrayBuffer()).byteLength > 8_000_000]).toEqual([200, true]);
   await host.close();

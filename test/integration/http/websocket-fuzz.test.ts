@@ -54,7 +54,7 @@ it("any conversation ends with its connection", async () => {
     }),
     { numRuns: 300, endOnFailure: true },
   );
-  while (host.edge.connectionsOpen > 0) await new Promise((resolve) => setImmediate(resolve));
+  while (host.httpServer.connectionsOpen > 0) await new Promise((resolve) => setImmediate(resolve));
   expect(host.errors).toEqual([]);
   expect((await fetch(`${host.url}/healthz`)).status).toBe(200);
 });

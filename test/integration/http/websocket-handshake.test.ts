@@ -173,8 +173,8 @@ describe("when there is no place for it", () => {
   it("none is taken while the server stops", async () => {
     const { host } = await startServing();
     const raw = await openRaw(host);
-    while (host.edge.connectionsOpen === 0) await new Promise((resolve) => setImmediate(resolve));
-    host.edge.stopAccepting();
+    while (host.httpServer.connectionsOpen === 0) await new Promise((resolve) => setImmediate(resolve));
+    host.httpServer.stopAccepting();
     sendOpening(raw);
     expect(problemCodeIn(await raw.closed())).toBe("shutting_down");
   });

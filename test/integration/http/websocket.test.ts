@@ -244,7 +244,7 @@ describe("what a client may cost", () => {
     const closed = once(stream.resume(), "close");
     raw.close();
     await closed;
-    while (host.edge.connectionsOpen > 0) await new Promise((resolve) => setImmediate(resolve));
+    while (host.httpServer.connectionsOpen > 0) await new Promise((resolve) => setImmediate(resolve));
     expect(sockets.take()).toBe(true);
   });
 });
@@ -296,7 +296,7 @@ describe("how it ends", () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     (await served()).resume();
-    const stopped = host.edge.stop();
+    const stopped = host.httpServer.stop();
     expect(await closeCodeOn(raw)).toBe(1001);
     raw.send(clientFrame(Opcode.Close, Buffer.of(3, 233)));
     await stopped;
@@ -305,7 +305,7 @@ describe("how it ends", () => {
   it("when the server stops, one that does not answer is cut off", async () => {
     const { host } = await startServing();
     const raw = await openUpgraded(host);
-    await host.edge.stop();
+    await host.httpServer.stop();
     await raw.closed();
   });
 });

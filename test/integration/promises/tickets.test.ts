@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { post } from "../../../load/lib/accounts.js";
 import { Cluster } from "../../../load/lib/cluster.js";
 import type { ClusterNode } from "../../../load/lib/cluster-node.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { testDirectory } from "../../support/cleanup.js";
 
 /** Member 3 is an hour ahead, and the edge an hour behind. */
@@ -20,7 +20,7 @@ it("a node whose clock is an hour off takes fresh tickets and refuses expired on
   const cluster = await Cluster.start({
     size: 3,
     edges: 1,
-    terrain: LoopbackTerrain.withSecret(directory),
+    testbed: LoopbackTestbed.withSecret(directory),
     nodeArgs,
   });
   onTestFinished(() => cluster.close());

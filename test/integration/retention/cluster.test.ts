@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { WORKER_FLAGS, waitForWorkers } from "../../../load/campaigns/harness/edges.js";
 import { Cluster } from "../../../load/lib/cluster.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { autoClose, testDirectory } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
 import { urlOf } from "../../support/http-calls.js";
@@ -25,7 +25,7 @@ const numbers = (from: number, to: number): string[] =>
 
 async function clusterIn(directory: string, flags: readonly string[], size = 3): Promise<Cluster> {
   mkdirSync(directory, { recursive: true });
-  return autoClose(Cluster.start({ size, terrain: new LoopbackTerrain(directory), flags }));
+  return autoClose(Cluster.start({ size, testbed: new LoopbackTestbed(directory), flags }));
 }
 
 async function scratch(): Promise<string> {

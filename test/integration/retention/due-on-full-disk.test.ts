@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { ClusterNode } from "../../../load/lib/cluster-node.js";
 import { askOnce } from "../../../load/lib/http-client.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { WallClocks } from "../../../load/lib/wall-clocks.js";
 
 const preload = (marker: string): string => `
@@ -19,7 +19,7 @@ const preload = (marker: string): string => `
 it("starts with messages that are due, lets them wait, takes deletions, and publishes them once there is room", async () => {
   const directory = temporaryDirectory("due");
   const marker = join(directory, "full");
-  const place = await new LoopbackTerrain(directory).place(1);
+  const place = await new LoopbackTestbed(directory).place(1);
   const clocks = new WallClocks(directory);
   const node = new ClusterNode(
     1,

@@ -11,7 +11,7 @@ it("streams that end at once are closed over several turns, so that heartbeats g
   const readers = Array.from({ length: 200 }, () => connect(host.port, "127.0.0.1"));
   for (const reader of readers) reader.write("GET /stream?topic=a HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n");
   await Promise.all(readers.map((reader) => once(reader, "data")));
-  const open = (): number => host.edge.clients().length;
+  const open = (): number => host.httpServer.clients().length;
   expect(open()).toBe(200);
   for (const reader of readers) reader.destroy();
   const closedInTurn: number[] = [];

@@ -105,7 +105,7 @@ describe("an EventSource that drops ids without data", () => {
 
   async function cutOff(source: EventSource): Promise<void> {
     const lost = new Promise((resolve) => source.addEventListener("error", resolve, { once: true }));
-    for (const { id } of host.edge.clients()) host.edge.kick(id);
+    for (const { id } of host.httpServer.clients()) host.httpServer.kick(id);
     await lost;
   }
 

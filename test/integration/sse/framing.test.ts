@@ -60,7 +60,7 @@ describe("the head", () => {
     const raw = await request("HEAD /topics/head/stream HTTP/1.1", "Host: x", "Connection: close");
     const { status, headers, body } = parsedResponse(await raw.closed());
     expect([status, headers["content-type"], body]).toEqual([200, "text/event-stream", ""]);
-    expect(host.edge.clients()).toEqual([]);
+    expect(host.httpServer.clients()).toEqual([]);
   });
 });
 
@@ -183,7 +183,7 @@ describe("the end", () => {
     await fetch(`${host.url}/topics/dead`, { method: "DELETE" });
     const text = await raw.until((received) => received.endsWith("0\r\n\r\n"));
     expect(chunksOf(text)).toEqual(['event: deleted\ndata: {"topic":"dead"}\n\n', ""]);
-    await expect.poll(() => host.edge.clients()).toEqual([]);
+    await expect.poll(() => host.httpServer.clients()).toEqual([]);
   });
 
   it("leaves the connection fit for the next request", async () => {
@@ -200,9 +200,9 @@ describe("the end", () => {
   it("by the reader leaves nothing behind", async () => {
     const raw = await request("GET /topics/left/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
-    expect(host.edge.clients()).toHaveLength(1);
+    expect(host.httpServer.clients()).toHaveLength(1);
     raw.close();
-    await expect.poll(() => host.edge.clients()).toEqual([]);
+    await expect.poll(() => host.httpServer.clients()).toEqual([]);
     await post("left", "to nobody");
   });
 });

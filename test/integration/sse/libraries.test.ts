@@ -146,7 +146,7 @@ describe.each(Object.entries(RECONNECTING))("%s misses nothing when the connecti
     const commit = host.broker.holdCommits();
     const published = publish("a", "missed");
     await expect.poll(() => host.broker.publishes).toHaveLength(2);
-    (host.edge.clients()[0] as EventStream).destroy();
+    (host.httpServer.clients()[0] as EventStream).destroy();
     commit();
     await published;
     await expect.poll(() => messages).toEqual([...first, "missed"]);

@@ -2,7 +2,7 @@
 import { EventSource } from "eventsource";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
-import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { expectProblem } from "../../support/answers.js";
 import { eventually } from "../../support/eventually.js";
 import { connectMqttJs } from "../../support/mqtt-js.js";
@@ -10,7 +10,7 @@ import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { NDJSON, placeOf, siteAt, told } from "./live-site.js";
 
-const network = new ProxyNetwork(new LoopbackTerrain("/nowhere"), "hello");
+const network = new ProxyNetwork(new LoopbackTestbed("/nowhere"), "hello");
 const nodes: TestNode[] = [];
 const { publish, stream, status } = siteAt(() => nodes[0]!.url);
 const other = siteAt(() => nodes[1]!.url);

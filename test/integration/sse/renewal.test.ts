@@ -17,7 +17,7 @@ const AS_EVENT_SOURCE = { accept: "text/event-stream", "cache-control": "no-cach
 async function start() {
   const clock = new ManualClock();
   const host = await startHttpHost({ clock });
-  const { broker, edge } = host;
+  const { broker, httpServer } = host;
   const commit = (command: Command) => new Promise((done) => broker.submit(command, done));
   await commit({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR });
   onTestFinished(async () => {
@@ -26,7 +26,7 @@ async function start() {
     await closed;
   });
   const passMinute = async (): Promise<void> => {
-    await until(() => edge.clients().every((client) => !client.view().behind));
+    await until(() => httpServer.clients().every((client) => !client.view().behind));
     clock.advance(60_000);
     for (let round = 0; round < 3; round += 1) await commit({ kind: "tick" });
   };
@@ -35,17 +35,17 @@ async function start() {
     await commit({ kind: "tick" });
     return broker.messages.retained(new FilterSet([{ filter: "#", qos: 0 }])).map(({ topic }) => topic.name);
   };
-  return { ...host, commit, passMinute, presentAfter, ids: () => edge.clients().map(({ id }) => id) };
+  return { ...host, commit, passMinute, presentAfter, ids: () => httpServer.clients().map(({ id }) => id) };
 }
 
 it("a page that does not come back loses its presence after a minute, and other streams stay open", async () => {
-  const { url, edge, passMinute, presentAfter } = await start();
+  const { url, httpServer, passMinute, presentAfter } = await start();
   await StreamClient.open(`${url}/stream?presence=page&grace=0`, AS_EVENT_SOURCE);
   await StreamClient.open(`${url}/stream?presence=curl`);
   await StreamClient.open(`${url}/stream?topic=a`, AS_EVENT_SOURCE);
   await passMinute();
   expect(await presentAfter(4_000)).toEqual(["page", "curl"]);
-  expect([await presentAfter(1_000), edge.clientCount]).toEqual([["curl"], 2]);
+  expect([await presentAfter(1_000), httpServer.clientCount]).toEqual([["curl"], 2]);
 });
 
 it("an EventSource comes back without a loss, a repeat or a departure, even without a grace", async () => {
@@ -89,14 +89,14 @@ it("the client in a page comes back without telling of a lost connection", async
 });
 
 it("a stream is not renewed while the node would refuse its presence", async () => {
-  const { url, broker, edge, passMinute } = await start();
+  const { url, broker, httpServer, passMinute } = await start();
   await StreamClient.open(`${url}/stream?presence=ana`, AS_EVENT_SOURCE);
   const full = vi
     .spyOn(broker, "submit")
     .mockImplementation((_, done) => done({ kind: "failed", code: "disk_full" }));
   await passMinute();
-  expect(edge.clientCount).toBe(1);
+  expect(httpServer.clientCount).toBe(1);
   full.mockRestore();
   await passMinute();
-  expect(edge.clientCount).toBe(0);
+  expect(httpServer.clientCount).toBe(0);
 });

@@ -340,7 +340,7 @@ describe("an EventSource of somebody else's making", () => {
     await new Promise((resolve) => source.addEventListener("open", resolve, { once: true }));
     const ids = await publish("s/es", ["0"]);
     await expect.poll(() => received).toEqual([`${ids[0]} 0`]);
-    for (const { id } of host.edge.clients()) host.edge.kick(id);
+    for (const { id } of host.httpServer.clients()) host.httpServer.kick(id);
     ids.push(...(await publish("s/es", ["1", "2"])));
     await expect.poll(() => received).toHaveLength(3);
     ids.push(...(await publish("s/es", ["3\nlines"])));

@@ -85,9 +85,9 @@ describe("a reader that does not read", () => {
   it("can be disconnected at once", async () => {
     const slow = await stalled("kick");
     for (let i = 0; i < 600; i += 1) await broker.perform(command("kick", i));
-    const [client] = host.edge.clients().filter((one) => one.view().subscriptions.includes("kick"));
-    expect(host.edge.kick(client!.id)).toBe(true);
-    await expect.poll(() => host.edge.clients().some(({ id }) => id === client!.id)).toBe(false);
+    const [client] = host.httpServer.clients().filter((one) => one.view().subscriptions.includes("kick"));
+    expect(host.httpServer.kick(client!.id)).toBe(true);
+    await expect.poll(() => host.httpServer.clients().some(({ id }) => id === client!.id)).toBe(false);
     slow.close();
   });
 });

@@ -46,7 +46,7 @@ async function start(
 }
 
 test("streams with a presence end within 40 s when their client answers no PING, and other streams stay", async () => {
-  const { https, edge, clock, broker } = await start();
+  const { https, httpServer, clock, broker } = await start();
   await new Promise((done) => broker.submit({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, done));
   const proxy = await proxyTo(https);
   const session = await sessionAt(proxy.authority);
@@ -57,30 +57,30 @@ test("streams with a presence end within 40 s when their client answers no PING,
     clock.advance(6_000);
     await pinged(session);
   }
-  expect(edge.clientCount).toBe(13);
+  expect(httpServer.clientCount).toBe(13);
   proxy.set("dropping");
   clock.advance(40_000);
-  expect(edge.clientCount).toBe(1);
+  expect(httpServer.clientCount).toBe(1);
   await until(() => [...broker.machine.presences.all()].every(({ holders }) => holders.size === 0));
 });
 
 test("a stream that is not read falls behind alone, and catches up without loss", async () => {
-  const { https, edge } = await start();
+  const { https, httpServer } = await start();
   const session = await sessionAt(https);
   const [slow, quick] = [await follow2(session, "a"), await follow2(session, "a")];
   slow.stream.pause();
   const marks = Array.from({ length: 30 }, (_, nth) => `<${nth}>`);
   for (const mark of marks) await ask2(session, PUBLISH, {}, mark.padStart(64 * 1024, "x"));
   await quick.through("<29>");
-  expect(edge.clients().map((client) => client.view().behind)).toEqual([true, false]);
-  const written = (edge.clients()[0]!.backlog()?.cursor ?? marks.length) * 64 * 1024;
+  expect(httpServer.clients().map((client) => client.view().behind)).toEqual([true, false]);
+  const written = (httpServer.clients()[0]!.backlog()?.cursor ?? marks.length) * 64 * 1024;
   expect(written).toBeLessThan(3 * limits.subscriberBufferBytesMax);
   slow.stream.resume();
   expect((await slow.through("<29>")).text.match(/<\d+>/g)).toEqual(marks);
 });
 
 test("a kick ends one stream: cleanly if it keeps up, otherwise by a reset", async () => {
-  const { https, edge } = await start();
+  const { https, httpServer } = await start();
   const session = await sessionAt(https);
   const [stalled, kicked, spared] = [
     await follow2(session, "a"),
@@ -90,28 +90,28 @@ test("a kick ends one stream: cleanly if it keeps up, otherwise by a reset", asy
   stalled.stream.pause();
   await ask2(session, PUBLISH, {}, "x".repeat(900_000));
   await pinged(session);
-  expect([edge.kick("sse-1"), edge.kick("sse-2")]).toEqual([true, true]);
+  expect([httpServer.kick("sse-1"), httpServer.kick("sse-2")]).toEqual([true, true]);
   await Promise.all([stalled.closed(), kicked.closed()]);
   expect([stalled.stream.rstCode, kicked.stream.rstCode]).toEqual([constants.NGHTTP2_INTERNAL_ERROR, 0]);
   await ask2(session, "POST /topics/b/messages", {}, "after");
   await spared.through("after");
-  await until(() => edge.clientCount === 1 && edge.connectionsOpen === 1);
+  await until(() => httpServer.clientCount === 1 && httpServer.connectionsOpen === 1);
 });
 
 test("each stream counts as a connection, and frees its place", async () => {
-  const { https, edge } = await start({ connectionsMax: 3 });
+  const { https, httpServer } = await start({ connectionsMax: 3 });
   const session = await sessionAt(https);
   const streams = await Promise.all([1, 2, 3].map(() => follow2(session, "a")));
-  expect(edge.connectionsOpen).toBe(3);
+  expect(httpServer.connectionsOpen).toBe(3);
   expect((await ask2(session, PUBLISH)).json).toMatchObject({ code: "too_many_connections" });
   const late = await sessionAt(https);
   expect((await ask2(late, "GET /healthz")).status).toBe(503);
   streams[0]!.stream.close();
-  await until(() => late.destroyed && edge.connectionsOpen === 2);
+  await until(() => late.destroyed && httpServer.connectionsOpen === 2);
   await ask2(session, PUBLISH, {}, "room again");
   await streams[1]!.through("room again");
   session.destroy();
-  await until(() => edge.connectionsOpen === 0 && edge.clientCount === 0);
+  await until(() => httpServer.connectionsOpen === 0 && httpServer.clientCount === 0);
 });
 
 test("a stalled body gets 408 and holds up no other publish; a slow one arrives", async () => {
@@ -179,10 +179,10 @@ test.each<[string, (nth: number) => Buffer[]]>([
   ["settings", () => [frame(4, 0, 0)]],
   ["pieces of one head", (nth) => [frame(nth === 0 ? 1 : 9, 0, 1)]],
 ])("a connection with too many %s is closed, and others go on", async (_name, framesOf) => {
-  const { https, edge, clock } = await start();
+  const { https, httpServer, clock } = await start();
   const other = await sessionAt(https);
   const socket = await bare(https);
-  await until(() => edge.connectionsOpen === 2);
+  await until(() => httpServer.connectionsOpen === 2);
   for (let nth = 0; nth <= limits.http2ControlBurst + 200 && !socket.readableEnded; nth += 200) {
     socket.write(Buffer.concat(Array.from({ length: 200 }, (_, more) => framesOf(nth + more)).flat()));
     await expectServed(other);
@@ -190,12 +190,12 @@ test.each<[string, (nth: number) => Buffer[]]>([
   await until(() => socket.readableEnded || socket.destroyed);
   await pinged(other);
   clock.advance(1_000);
-  await until(() => edge.connectionsOpen === 1 && edge.clientCount === 0);
+  await until(() => httpServer.connectionsOpen === 1 && httpServer.clientCount === 0);
   await expectServed(other);
 });
 
 test("a connection that resets its streams as fast as it opens them is served no further", async () => {
-  const { https, edge, clock } = await start();
+  const { https, httpServer, clock } = await start();
   const other = await sessionAt(https);
   await follow2(other, "a");
   const socket = await bare(https);
@@ -207,34 +207,34 @@ test("a connection that resets its streams as fast as it opens them is served no
   // Which limit comes first, Node's or ours, depends on the release of Node.
   await until(() => Buffer.concat(chunks).includes(goAway) || socket.readableEnded || socket.destroyed);
   await expectServed(other);
-  await until(() => edge.clientCount === 1);
+  await until(() => httpServer.clientCount === 1);
   clock.advance(limits.httpKeepAliveMs + 1_000);
-  await until(() => edge.connectionsOpen === 1);
+  await until(() => httpServer.connectionsOpen === 1);
 });
 
 test("a node that sends its clients away, or cannot serve a stream, says GOAWAY", async () => {
-  const { https, edge } = await start({ connectionsMax: 1 });
+  const { https, httpServer } = await start({ connectionsMax: 1 });
   const session = await sessionAt(https);
   const stream = await follow2(session, "a");
   await follow2(session, "a", { accept: "text/event-stream", "cache-control": "no-cache" });
   await until(() => session.closed);
   expect(stream.isClosed).toBe(false);
   session.destroy();
-  await until(() => edge.connectionsOpen === 0);
+  await until(() => httpServer.connectionsOpen === 0);
   const next = await sessionAt(https);
-  edge.endPulls();
+  httpServer.endPulls();
   await until(() => next.destroyed);
 });
 
 test("a connection gets no more streams than it was told", async () => {
-  const { https, edge } = await start();
+  const { https, httpServer } = await start();
   const other = await sessionAt(https);
   expect(other.remoteSettings.maxConcurrentStreams).toBe(limits.http2StreamsMax);
   const socket = await bare(https);
   socket.write(Buffer.concat(Array.from({ length: limits.http2StreamsMax + 20 }, (_, nth) => request(nth))));
-  await until(() => edge.clientCount >= limits.http2StreamsMax);
+  await until(() => httpServer.clientCount >= limits.http2StreamsMax);
   await pinged(other);
-  expect(edge.clientCount).toBe(limits.http2StreamsMax);
+  expect(httpServer.clientCount).toBe(limits.http2StreamsMax);
 });
 
 test("twenty tabs with five streams each may all be reloaded again and again", async () => {

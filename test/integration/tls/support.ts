@@ -10,7 +10,6 @@ import type { IClientOptions, MqttClient } from "mqtt";
 import { createLogger, type Logger } from "../../../src/base/runtime/logger.js";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { type RunningNode, startNode } from "../../../src/node/node.js";
-import { eventually } from "../../support/eventually.js";
 import { connectMqttJs } from "../../support/mqtt-js.js";
 import { middle, root, server } from "./certificates.js";
 
@@ -28,8 +27,6 @@ export interface TlsNode {
 export function loggerInto(lines: Line[]): Logger {
   return createLogger("info", { write: (line) => void lines.push(JSON.parse(line)) });
 }
-
-export { eventually };
 
 export function placeOf(address: string): { host: string; port: number } {
   return { host: "127.0.0.1", port: Number(address.split(":").at(-1)) };

@@ -102,12 +102,12 @@ export async function begin(stage: Stage): Promise<Feature> {
  * comes once, and later by the length of the outage.
  */
 async function outlastOutages(stage: Stage): Promise<void> {
-  const { cluster, terrain } = stage.site;
+  const { cluster, testbed } = stage.site;
   const outages = {
     async cut() {
-      for (const { id } of cluster.nodes) await terrain.cut(id, "both");
+      for (const { id } of cluster.nodes) await testbed.cut(id, "both");
       await delay(STEP_DOWN_MS + OUTAGE_MS);
-      await terrain.heal();
+      await testbed.heal();
     },
     async stop() {
       await Promise.all(cluster.nodes.map((node) => stopCleanly(node, stage.report)));

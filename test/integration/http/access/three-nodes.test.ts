@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ProxyNetwork } from "../../../../load/lib/proxy-network.js";
-import { LoopbackTerrain } from "../../../../load/lib/terrain.js";
+import { LoopbackTestbed } from "../../../../load/lib/testbed.js";
 import { silentLogger } from "../../../../src/base/runtime/logger.js";
 import { joinCluster } from "../../../../src/node/join.js";
 import { JOIN_PROOF_HEADER, joinProof } from "../../../../src/services/security/join-proof.js";
@@ -15,7 +15,7 @@ import { startTestNode, type TestNode } from "../../../support/test-node.js";
 import { as, ask, type Headers } from "./closed-host.js";
 
 const SECRET = Buffer.from("the secret of this test's cluster");
-const network = new ProxyNetwork(new LoopbackTerrain("/nowhere"), "hello");
+const network = new ProxyNetwork(new LoopbackTestbed("/nowhere"), "hello");
 const nodes: TestNode[] = [];
 let folder: string;
 let root: Headers = {};

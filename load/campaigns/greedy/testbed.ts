@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { missingPrograms, runCommand, UndoList } from "../../lib/commands.js";
-import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
 import { OPERATOR } from "./user.js";
 
@@ -24,7 +24,7 @@ export function confinesUnavailable(): string | null {
   return missing.length === 0 ? null : `not installed: ${missing.join(", ")}`;
 }
 
-export class ConfinedTerrain extends LoopbackTerrain {
+export class ConfinedTestbed extends LoopbackTestbed {
   /** Apart from the logs, which are kept after a violation. */
   readonly #directory = mkdtempSync(join(tmpdir(), "jangada-disks-"));
   readonly #confines: Confines;

@@ -26,7 +26,7 @@ export interface Place {
   readonly flags: readonly string[];
 }
 
-export interface Terrain {
+export interface Testbed {
   /** A new place. Ids are asked for once. */
   place(id: number): Promise<Place>;
   /** Cuts a node off from all its peers; its clients still reach it. */
@@ -39,7 +39,7 @@ export interface Terrain {
 const LOOPBACK = "127.0.0.1";
 
 /** Everything on 127.0.0.1; nothing can be cut. */
-export class LoopbackTerrain implements Terrain {
+export class LoopbackTestbed implements Testbed {
   readonly #directory: string;
   readonly #flags: readonly string[];
 
@@ -50,10 +50,10 @@ export class LoopbackTerrain implements Terrain {
   }
 
   /** With a cluster secret, which edges need as soon as the cluster has users. */
-  static withSecret(directory: string): LoopbackTerrain {
+  static withSecret(directory: string): LoopbackTestbed {
     const file = join(directory, "cluster-secret");
     writeFileSync(file, randomBytes(32).toString("hex"), { mode: 0o600 });
-    return new LoopbackTerrain(directory, ["--cluster-secret-file", file]);
+    return new LoopbackTestbed(directory, ["--cluster-secret-file", file]);
   }
 
   async place(id: number): Promise<Place> {

@@ -1,12 +1,12 @@
 /** Loopback, where a launcher in front of each node changes its clock, its disk or its limits. */
 import { Child } from "../../lib/children.js";
 import { findProgram } from "../../lib/paths.js";
-import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 
 /** Returns the changes to a node's place. */
 export type Equipment = (id: number, place: Place) => Promise<Partial<Place>>;
 
-export class ToolTerrain extends LoopbackTerrain {
+export class ToolTestbed extends LoopbackTestbed {
   readonly #equip: Equipment;
   readonly #putAway: () => Promise<void>;
 

@@ -225,7 +225,7 @@ export class NodeForInputs {
 export async function untilGone(node: FuzzNode): Promise<void> {
   for (
     let turn = 0;
-    (node.host?.edge.connectionsOpen ?? 0) > 0 || node.mqtt.clients().length > 0;
+    (node.host?.httpServer.connectionsOpen ?? 0) > 0 || node.mqtt.clients().length > 0;
     turn += 1
   ) {
     must(turn < TURNS_MAX, "a connection is left though its client is gone");

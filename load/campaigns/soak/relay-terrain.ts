@@ -1,2 +1,0 @@
-/** The former name of `ProxyNetwork`. */
-export { ProxyNetwork as RelayTerrain } from "../../lib/proxy-network.js";
