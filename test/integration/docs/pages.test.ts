@@ -49,102 +49,11 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^kubectl /, "test/external/deploy/kubernetes.test.ts (npm run suite deploy)"],
 ];
 
-/** Sections that are run one after the other on the same machines, and what is there before the first. */
-interface Chapter {
-  readonly page: string;
-  readonly sections: readonly string[];
-  readonly begins: "with one node" | "with nothing" | "with three machines";
-}
-
-const CHAPTERS: readonly Chapter[] = [
-  { page: "README.md", sections: ["Run it"], begins: "with one node" },
-  {
-    page: "docs/retention.md",
-    sections: [
-      "How long messages are kept",
-      "Rules",
-      "Which retention holds",
-      "After a wrong setting or clock",
-      "Changing a rule",
-      "Sessions that are behind",
-    ],
-    begins: "with one node",
-  },
-  {
-    page: "docs/http.md",
-    sections: ["Publishing", "Batches", "MQTT properties", "Streams", "Topics, clients and sessions"],
-    begins: "with one node",
-  },
-  {
-    page: "docs/http.md",
-    sections: [
-      "Named events",
-      "Streams that end",
-      "Beginning in the past",
-      "Names and ends in batches, records and MQTT",
-    ],
-    begins: "with one node",
-  },
-  {
-    page: "docs/http.md",
-    sections: ["History", "One topic's retained message", "The tree of topics", "Finding a client"],
-    begins: "with one node",
-  },
-  {
-    page: "docs/history.md",
-    sections: [
-      "A chart in one request",
-      "Meters and switches",
-      "The device's own time",
-      "Picking messages",
-      "Several lines",
-      "A range of messages",
-      "Paging backwards",
-    ],
-    begins: "with one node",
-  },
-  { page: "docs/mqtt.md", sections: ["MQTT reference", "Beginning in the past"], begins: "with one node" },
-  { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
-  {
-    page: "docs/cluster.md",
-    sections: ["Three nodes on one machine", "How fresh an answer is"],
-    begins: "with nothing",
-  },
-  { page: "docs/cluster.md", sections: ["One node becomes three"], begins: "with nothing" },
-  {
-    page: "docs/cluster.md",
-    sections: ["On several machines", "Adding a node", "Removing, replacing, handing over"],
-    begins: "with nothing",
-  },
-  {
-    page: "docs/monitoring.md",
-    sections: ["Problems", "Rates"],
-    begins: "with one node",
-  },
-  {
-    page: "docs/monitoring.md",
-    sections: ["What to watch"],
-    begins: "with one node",
-  },
-  {
-    page: "docs/storage.md",
-    sections: ["Deleting by prefix", "Erasing", "Copying a topic", "Copying a data directory"],
-    begins: "with one node",
-  },
-  { page: "docs/cluster.md", sections: ["Replacing a node"], begins: "with three machines" },
-  {
-    page: "docs/tutorial.md",
-    sections: ["A message", "Thermometers", "Coming back"],
-    begins: "with one node",
-  },
-  { page: "docs/tutorial.md", sections: ["A page"], begins: "with nothing" },
-  { page: "docs/tutorial.md", sections: ["Three nodes"], begins: "with nothing" },
-  { page: "clients/chat/README.md", sections: ["Chat"], begins: "with one node" },
-  { page: "docs/edges.md", sections: ["Starting worker processes"], begins: "with nothing" },
-  { page: "docs/edges.md", sections: ["Starting an edge"], begins: "with nothing" },
-  { page: "docs/edges.md", sections: ["Edges on other machines"], begins: "with three machines" },
-  { page: "docs/deploying.md", sections: ["Behind nginx or Caddy"], begins: "with nothing" },
-];
+/**
+ * A comment such as `<!-- run with one node -->` begins a chapter, and says what is there before its first command. The commands up to the
+ * next such comment are run one after the other on the same machines.
+ */
+const CHAPTER = /^<!-- run (with one node|with nothing|with three machines) -->$/gm;
 
 /** The README's section that fleet.test.ts runs. */
 const REAL_DEVICE = "Connect a real device";
@@ -159,13 +68,25 @@ function commandsOf(page: string, sections: readonly string[]): readonly DocComm
   return sections.flatMap((section) => commands.filter((command) => command.section === section));
 }
 
+/** Those before a place in the page. */
+const commandsBefore = (page: string, end?: number): readonly DocCommand[] =>
+  commandsIn(readText(page).slice(0, end)).filter((command) => !isElsewhere(command));
+
+const marksOf = (page: string) => [...readText(page).matchAll(CHAPTER)];
+
+const CHAPTERS = PAGES.flatMap((page) =>
+  marksOf(page).map(({ 1: begins, index }, at, marks) => {
+    const commands = commandsBefore(page, marks[at + 1]?.index).slice(commandsBefore(page, index).length);
+    return { page, section: commands[0]?.section, begins, commands };
+  }),
+);
+
 describe("every command", () => {
   const all = PAGES.flatMap((page) => commandsIn(readText(page)).map((command) => ({ page, ...command })));
 
   it("of a page is run here, or shown elsewhere", () => {
-    const isRun = ({ page, section }: (typeof all)[number]): boolean =>
-      CHAPTERS.some((chapter) => chapter.page === page && chapter.sections.includes(section));
-    expect(all.filter((command) => !isElsewhere(command) && !isRun(command))).toEqual([]);
+    expect(PAGES.flatMap((page) => commandsBefore(page, marksOf(page)[0]?.index))).toEqual([]);
+    expect(CHAPTERS.filter(({ commands }) => commands.length === 0)).toEqual([]);
     const used = ELSEWHERE.filter(([pattern]) => all.some(({ text }) => pattern.test(text)));
     expect(used).toEqual(ELSEWHERE);
   });
@@ -180,14 +101,14 @@ describe("every command", () => {
 
   // One after the other, they would outlast all other files of the suite.
   it.concurrent.for(CHAPTERS)(
-    "of $page, $sections, works",
-    async ({ page, sections, begins }, { onTestFinished }) => {
+    "of $page, from $section, works",
+    async ({ commands, begins }, { onTestFinished }) => {
       const terminal = await Terminal.open();
       onTestFinished(() => terminal.close());
       if (begins === "with one node") await terminal.type(["npx jangada serve"]);
       if (begins === "with three machines")
         await terminal.type(textsOf("docs/cluster.md", ["On several machines"]));
-      await terminal.type(textsOf(page, sections));
+      await terminal.type(commands.flatMap(typed));
     },
   );
 
@@ -213,12 +134,14 @@ describe("every command", () => {
   });
 });
 
-/** As they are written; the page that says "and on the others with their own number" is followed. */
 function textsOf(page: string, sections: readonly string[]): readonly string[] {
-  return commandsOf(page, sections).flatMap(({ text, section }) => {
-    const isOnEach = section === "On several machines" && text.includes("--node-id 1 ");
-    return isOnEach ? [1, 2, 3].map((id) => text.replace("--node-id 1 ", `--node-id ${id} `)) : [text];
-  });
+  return commandsOf(page, sections).flatMap(typed);
+}
+
+/** As it is written; the page that says "and on the others with their own number" is followed. */
+function typed({ text, section }: DocCommand): readonly string[] {
+  const isOnEach = section === "On several machines" && text.includes("--node-id 1 ");
+  return isOnEach ? [1, 2, 3].map((id) => text.replace("--node-id 1 ", `--node-id ${id} `)) : [text];
 }
 
 describe("a command is run as it is written, but for", () => {
