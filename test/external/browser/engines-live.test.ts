@@ -19,7 +19,7 @@ import { servePage } from "./support.js";
 const BACK = { timeout: 45_000 } as const;
 const TABS = 20;
 /** The lines of the manual that open a new EventSource when the browser has given up. */
-const FOLLOW = /```js\n(async function follow.*?)```/s.exec(readText("docs/live-pages.md"))?.[1];
+const FOLLOW = /```js\n(async function follow.*?)```/s.exec(readText("docs/tickets.md"))?.[1];
 
 const directory = temporaryDirectory("engines-live");
 let pages: Awaited<ReturnType<typeof servePage>>;

@@ -252,7 +252,7 @@ it("the scripts of the guide do what it says", async () => {
   /** Afterwards `seen` can read the script's variables, and `heard` has the data of its stream. */
   const run = async (heading: string): Promise<void> => {
     const [, code] = new RegExp(`^#+ ${heading}$.*?^\`\`\`js$(.*?)^\`\`\`$`, "ms").exec(
-      readText("docs/live-pages.md"),
+      readText("docs/live-pages.md") + readText("docs/presence.md"),
     )!;
     await page.goto(origin);
     await page.evaluate(`(async (node, heard) => {

@@ -47,7 +47,8 @@ it("the app shows who is online and each user's own notifications, at an open an
 });
 
 it("the other commands hold a presence and make a ticket", async () => {
-  const others = commandsIn(GUIDE).filter(({ section }) => section !== APP && section !== PRIVATE);
+  const pages = GUIDE + readText("docs/presence.md") + readText("docs/tickets.md");
+  const others = commandsIn(pages).filter(({ section }) => section !== APP && section !== PRIVATE);
   expect(others.map(({ section }) => section)).toEqual(["Holding a presence", "Making a ticket"]);
   const [hold, ticket = ""] = others.map(({ text }) => text);
   const shell = await Shell.open();

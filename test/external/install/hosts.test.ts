@@ -6,7 +6,8 @@ import { EventSourceParserStream } from "eventsource-parser/stream";
 import { beforeAll, expect, it, onTestFinished } from "vitest";
 import { Child } from "../../../load/lib/children.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
-import { freePort } from "../../../load/lib/support.js";
+import { accepts, freePort } from "../../../load/lib/support.js";
+import { commandsIn } from "../../integration/docs/doc-commands.js";
 import { autoClose } from "../../support/cleanup.js";
 import { PATIENCE_MS } from "../../support/until.js";
 import { readText } from "../../tidy/source.js";
@@ -46,7 +47,9 @@ function write(folder: string, file: string, text: string): void {
 /** Each block of the section goes into the first file that the paragraph before it names. */
 function writeApp(title: string, folder: string): void {
   const section = SECTIONS.find((text) => text.startsWith(`${title}\n`)) ?? "";
-  for (const [, file, code] of section.matchAll(/`([\w./]+\.m?js)`(?:[^\n]|\n(?!\n))*\n\n```js\n(.*?)```/gs))
+  for (const [, file, code] of section.matchAll(
+    /`([\w./]+\.(?:m?js|html))`(?:[^\n]|\n(?!\n))*\n\n```\w+\n(.*?)```/gs,
+  ))
     write(folder, file!, code!);
 }
 
@@ -170,6 +173,20 @@ it("the tracer of Next.js's builds with webpack finds a broker's threads and bin
   for (const file of fileList) cpSync(join(project, file), join(elsewhere, file));
   write(elsewhere, "app.mjs", HELLO);
   expect(await sh(elsewhere, "node app.mjs")).toBe("hello");
+});
+
+it("the page of the Express app shows only its user's note", async () => {
+  const [folder, port] = [join(project, "notifications"), await freePort()];
+  writeApp("Express", folder);
+  await started(folder, "app.mjs", { PORT: String(port) });
+  await expect.poll(() => accepts(port)).toBe(true);
+  const browser = await launchBrowser(emptyFolder());
+  onTestFinished(() => browser.close());
+  const { page } = await newPage(browser);
+  await Promise.all([page.waitForResponse("**/events"), page.goto(`http://127.0.0.1:${port}/`)]);
+  for (const { text } of commandsIn(readText("docs/frameworks.md")))
+    await sh(folder, text.replace("3000", String(port)));
+  await expect.poll(() => page.locator("p").allTextContents()).toEqual(["For Ana"]);
 });
 
 it("with Yarn's Plug'n'Play a broker runs in a program, and the command names its remedy", async () => {
