@@ -2,7 +2,6 @@
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
-import { findProgram } from "../../../load/lib/paths.js";
 import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 import { needs } from "../cli/pseudo-terminal.js";
@@ -16,7 +15,6 @@ const DOCUMENTED_URL = "http://127.0.0.1:8080";
 
 it("the commands do what the page says", { timeout: 120_000 }, async (context) => {
   needs(context, "curl");
-  if (findProgram("mosquitto_pub") === null) context.skip("mosquitto_pub is not installed here");
   const shell = await Shell.open();
   const printed = await shell.type(commandsIn(PAGE).map(({ text }) => text));
   for (const job of ["welcome Bia", "remind Ana"]) expect(printed).toContain(`\njobs/mail: ${job}\n`);
@@ -24,9 +22,6 @@ it("the commands do what the page says", { timeout: 120_000 }, async (context) =
   expect(printed).toMatch(
     /"jangada-reason","exit status 3".*\noffered 1 dead letter again\nbroken\njobs\tactive\tlag 0\t/s,
   );
-  expect(printed).toMatch(/\nlamp\/off\thall\t.*\ncancelled hall of lamp\/off\n.*"key":"hall".*"count":1/s);
-  const waiting = await shell.type(["npx jangada delayed ls lamp/off"]);
-  expect(waiting).toMatch(/^lamp\/off\t.*\nlamp\/off\thall\t.*\n$/);
 });
 
 const WORK = "print(topic, payload.decode(), flush=True)";

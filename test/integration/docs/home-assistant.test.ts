@@ -6,14 +6,46 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { Page } from "../../../load/campaigns/home-assistant/page.js";
 import { connectMqttJs } from "../../support/mqtt-js.js";
 import { startTestNode } from "../../support/test-node.js";
+import { jangada } from "../cli/in-process.js";
 import { commandsIn } from "./doc-commands.js";
 
 const CONFIG = "homeassistant/sensor/porch/heat/config";
 
-it("do what the page says", { timeout: 120_000 }, async () => {
+/** The topics that each firmware uses when it is set up as the page says, and some that belong to others. */
+const DEVICES = {
+  zigbee2mqtt: {
+    reads: ["zigbee2mqtt/#", "homeassistant/#", "homeassistant/status"],
+    writes: ["zigbee2mqtt/bridge/state", "zigbee2mqtt/hall", "homeassistant/sensor/0x01/battery/config"],
+    foreign: ["cmnd/kettle/POWER"],
+  },
+  kettle: {
+    reads: ["cmnd/kettle/#", "cmnd/tasmotas/#", "cmnd/id-of-kettle_fb/#"],
+    // Tasmota publishes an empty command to itself when it connects.
+    writes: [
+      "tele/kettle/LWT",
+      "stat/kettle/RESULT",
+      "cmnd/kettle/POWER",
+      "tasmota/discovery/A4CF12000001/config",
+    ],
+    foreign: ["cmnd/oven/POWER", "cmnd/tasmotas/POWER", "tele/oven/SENSOR"],
+  },
+  boiler: {
+    reads: ["shellies/command", "shellies/boiler/relay/0/command", "shellies/boiler/rpc"],
+    writes: [
+      "shellies/announce",
+      "shellies/boiler/online",
+      "shellies/boiler/events/rpc",
+      "homeassistant/rpc",
+    ],
+    foreign: ["shellies/command", "shellies/gate/rpc"],
+  },
+};
+
+it("do what the page says", { timeout: 240_000 }, async () => {
   const { url, mqttPort, dataDir, close } = await startTestNode();
   onTestFinished(close);
-  const logIn = (username = "", password = "") => connectMqttJs(mqttPort, { username, password });
+  const logIn = (username = "", password = "") =>
+    connectMqttJs(mqttPort, { username, password, clientId: `id-of-${username}`, protocolVersion: 5 });
   const page = new Page();
   await page.type("Users", dataDir);
   await page.type("Discovery", dataDir);
@@ -40,6 +72,28 @@ it("do what the page says", { timeout: 120_000 }, async () => {
   ])
     await expect(porch.publishAsync(topic, "x", { qos: 1 })).rejects.toThrow("Not authorized");
   await porch.endAsync();
+
+  await page.type("A chart and an alarm", dataDir);
+  const headers = { authorization: `Basic ${btoa(`admin:${page.variable("ADMIN")}`)}` };
+  const read = async (path: string): Promise<string> => (await fetch(url + path, { headers })).text();
+  expect(await read(`/topic/series?topic=${stateTopic}`)).toMatch(/"max":21\.5.*"last":1\.5/);
+  expect(await read(`/topic/messages?topic=$alarms/frost/${stateTopic}`)).toContain("raised");
+
+  const realDevices = page.commands("Real devices");
+  const passwords = new Map<string, string>();
+  for (const command of realDevices) {
+    const { out } = await jangada(command.replace("npx jangada ", ""), { JANGADA_DATA_DIR: dataDir });
+    const user = /user add (\S+)/.exec(command)?.[1];
+    if (user !== undefined) passwords.set(user, out.trim());
+  }
+  page.typed.push(...realDevices);
+  for (const [user, { reads, writes, foreign }] of Object.entries(DEVICES)) {
+    const device = await logIn(user, passwords.get(user));
+    for (const filter of reads) expect(await device.subscribeAsync(filter)).toMatchObject([{ qos: 0 }]);
+    for (const topic of writes) await device.publishAsync(topic, "x", { qos: 1 });
+    for (const topic of foreign)
+      await expect(device.publishAsync(topic, "x", { qos: 1 }), topic).rejects.toThrow("Not authorized");
+  }
 
   await page.type("Removing a device", dataDir);
   await vi.waitFor(() => expect(heard.get(CONFIG)).toBe(""), 10_000);

@@ -1,15 +1,21 @@
-/** The commands of docs/schedules.md. */
+/** The commands of docs/schedules.md in one shell, in their order. */
 import { expect, it } from "vitest";
-import { autoClose } from "../../support/cleanup.js";
+import { findProgram } from "../../../load/lib/paths.js";
 import { readText } from "../../tidy/source.js";
+import { needs } from "../cli/pseudo-terminal.js";
 import { ask } from "../http/access/closed-host.js";
 import { commandsIn } from "./doc-commands.js";
-import { Terminal } from "./terminal.js";
+import { Shell } from "./shell.js";
 
-it("leave one nightly report, and no sweep", async () => {
-  const terminal = await autoClose(Terminal.open());
-  await terminal.type(["npx jangada serve"]);
-  await terminal.type(commandsIn(readText("docs/schedules.md")).map(({ text }) => text));
-  const { json } = await ask(`http://127.0.0.1:${terminal.ports.http}`, "GET /delayed?topic=jobs/%23");
+it("leave two delays, one nightly report, and no sweep", { timeout: 120_000 }, async (context) => {
+  needs(context, "curl");
+  if (findProgram("mosquitto_pub") === null) context.skip("mosquitto_pub is not installed here");
+  const shell = await Shell.open();
+  await shell.type(["npx jangada serve"]);
+  const printed = await shell.type(commandsIn(readText("docs/schedules.md")).map(({ text }) => text));
+  expect(printed).toMatch(/\nlamp\/off\thall\t.*\ncancelled hall of lamp\/off\n.*"key":"hall".*"count":1/s);
+  const waiting = await shell.type(["npx jangada delayed ls lamp/off"]);
+  expect(waiting).toMatch(/^lamp\/off\t.*\nlamp\/off\thall\t.*\n$/);
+  const { json } = await ask(shell.localised("http://127.0.0.1:8080"), "GET /delayed?topic=jobs/%23");
   expect(json.delayed).toMatchObject([{ key: "nightly", cron: "0 3 * * *", zone: "Europe/Berlin" }]);
 });
