@@ -52,8 +52,9 @@ function nodeFlags(text: string, ports: Ports): string {
   const added = missing.filter(([flag]) => !text.includes(flag)).map(([flag, value]) => ` ${flag} ${value}`);
   return text
     .replace(/--(mqtt|http)-port (\d+)/g, (_, what, port) => `--${what}-port ${portFor(ports, Number(port))}`)
-    .replace(/--peer-host 10\.0\.0\.(\d+) --peer-port (\d+)/, (_, host, port) => {
-      return `--peer-host 127.0.0.1 --peer-port ${portFor(ports, Number(port), Number(host))}`;
+    .replace(/(?:--peer-host 10\.0\.0\.(\d+) )?--peer-port (\d+)/, (_, host, port) => {
+      const flag = `--peer-port ${portFor(ports, Number(port), Number(host ?? 1))}`;
+      return host === undefined ? flag : `--peer-host 127.0.0.1 ${flag}`;
     })
     .replace("--host 0.0.0.0", "--host 127.0.0.1")
     .concat(...added);
