@@ -109,7 +109,7 @@ it("is refused by Chromium until the CA is in its NSS store", async () => {
 it("serves the renewed certificate, as doctor shows", async () => {
   await follow("Renewing");
   await expect
-    .poll(() => follow("Checking"), { timeout: 60_000 })
+    .poll(() => follow("The TLS handshake fails"), { timeout: 60_000 })
     .toMatch(
       /ok {2}the certificate is for localhost, 127.0.0.1, broker.example\n.*trusted here.*ok {2}node 1 runs at https/s,
     );

@@ -1,4 +1,4 @@
-/** Nodes with the variables of the files of docs/tls.md, and its HAProxy files. Paths and ports differ, and hosts are loopback. */
+/** Nodes with the variables of the files of docs/tls-recipes.md, and its HAProxy files. Paths and ports differ, and hosts are loopback. */
 import { execFile } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -27,7 +27,7 @@ import { PROGRAM } from "../cli/support.js";
 type Variables = Readonly<Record<string, string>>;
 
 const run = promisify(execFile);
-const PAGE = readText("docs/tls.md");
+const PAGE = readText("docs/tls-recipes.md");
 const cwd = temporaryDirectory("tls-recipes");
 const at = (file: string): string => join(cwd, file);
 const read = (file: string): string => readFileSync(at(file), "utf8");
