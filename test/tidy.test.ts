@@ -72,7 +72,7 @@ describe("determinism", () => {
   });
 });
 
-describe("docs/errors.md", () => {
+describe("docs/reference/errors.md", () => {
   const find = (path: string): SourceFile => {
     const file = core.find((candidate) => candidate.path === path);
     if (file === undefined) throw new Error(`there is no ${path}`);
@@ -89,7 +89,7 @@ describe("docs/errors.md", () => {
       ...thrownCodes(core),
     ]);
     expect(codes.size).toBeGreaterThan(Object.keys(ERROR_CODES).length);
-    const documented = documentedCodes(readText("docs/errors.md"));
+    const documented = documentedCodes(readText("docs/reference/errors.md"));
     expect(documented.sort()).toEqual([...codes].sort());
   });
 });

@@ -1,6 +1,6 @@
 /**
  * Every error that a client can meet, with all that HTTP, MQTT and the manual say about it. A code never changes: it labels
- * `jangada_refused_total` and appears in the log. test/unit/errors.test.ts generates the tables of docs/errors.md from these rows.
+ * `jangada_refused_total` and appears in the log. test/reference generates docs/reference/errors.md from these rows.
  */
 
 export interface ErrorRow<ReasonName extends string = string> {
@@ -19,7 +19,7 @@ export interface ErrorRow<ReasonName extends string = string> {
   readonly redirects?: true;
   /** The cause and the remedy, as the client or the log gets them by default. */
   readonly text?: string;
-  /** What docs/errors.md says after `text`, in Markdown. */
+  /** What the manual says after `text`, in Markdown. Links start from docs/. */
   readonly manual?: string;
 }
 
@@ -37,7 +37,7 @@ export const REQUEST_ERRORS = {
     reasons: ["TopicFilterInvalid"],
     text: "the topic filter is not valid: '#' only as the last level, '+' only as a whole level",
     manual:
-      "It may also be [too long or too deep](mqtt.md#limits), or a `$share/` filter that lacks its name or its filter.",
+      "It may also be [too long or too deep](reference/limits.md), or a `$share/` filter that lacks its name or its filter.",
   },
   invalid_request: {
     status: 400,
@@ -106,7 +106,7 @@ export const REQUEST_ERRORS = {
     status: 421,
     text: "this node does not answer to the name in Host: name it in --http-hosts, or ask for an address or localhost",
     manual:
-      "This guards a node on loopback against DNS rebinding; see [proxies](configuration.md#behind-a-reverse-proxy).",
+      "This guards a node on loopback against DNS rebinding; see [proxies](reference/configuration.md#behind-a-reverse-proxy).",
   },
   topic_not_found: {
     status: 404,
@@ -259,7 +259,7 @@ export const REQUEST_ERRORS = {
     reasons: ["QuotaExceeded"],
     resend: "recoverable",
     text: "the quota of delayed messages is reached; wait until some are due, or cancel some with DELETE /delayed",
-    manual: "A user also gets this at its share of [the limit](background-work.md#limits-of-delays).",
+    manual: "A user also gets this at its share of [the limit](reference/limits.md).",
   },
   retention_full: {
     status: 507,
@@ -321,7 +321,7 @@ export const REQUEST_ERRORS = {
     redirects: true,
     text: "the cluster has no leader now; retry after the Retry-After seconds",
     manual:
-      "An election is under way, or [a majority is down](cluster.md#a-majority-is-down). If the request changed the members, check `jangada cluster status` first.",
+      "An election is under way, or [a majority is down](outages.md#a-majority-is-down). If the request changed the members, check `jangada cluster status` first.",
   },
   outcome_unknown: {
     status: 504,
@@ -388,7 +388,7 @@ export const MQTT_ERRORS = {
   },
   properties_too_large: {
     reasons: ["QuotaExceeded"],
-    manual: "The MQTT properties exceed [their limit](mqtt.md#limits). Send fewer properties.",
+    manual: "The MQTT properties exceed [their limit](reference/limits.md). Send fewer properties.",
   },
   malformed_packet: {
     reasons: ["MalformedPacket"],
@@ -431,12 +431,12 @@ export const MQTT_ERRORS = {
   connect_timeout: {
     reasons: ["MaximumConnectTime", "UnspecifiedError"],
     manual:
-      "No complete CONNECT arrived [in time](mqtt.md#limits) (clause 3.1.4), so the client usually gets no packet. Check which program connects.",
+      "No complete CONNECT arrived [in time](reference/limits.md) (clause 3.1.4), so the client usually gets no packet. Check which program connects.",
   },
   packet_too_large: {
     reasons: ["PacketTooLarge", "QuotaExceeded"],
     manual:
-      "A packet other than PUBLISH exceeds [its size limit](mqtt.md#limits) (clause 4.13). Send less in one packet.",
+      "A packet other than PUBLISH exceeds [its size limit](reference/limits.md) (clause 4.13). Send less in one packet.",
   },
   login_expired: {
     reasons: ["MaximumConnectTime", "NotAuthorized"],

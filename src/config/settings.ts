@@ -1,5 +1,5 @@
 /**
- * The one table of settings: flags, environment variables, file keys, checks, defaults, `--help` and docs/configuration.md
+ * The one table of settings: flags, environment variables, file keys, checks, defaults, `--help` and docs/reference/configuration.md
  * all come from its rows.
  */
 import { limits } from "../base/limits/limits.js";

@@ -94,7 +94,7 @@ export function registerServingGauges(
     () => brokers.stats().queuedMessages,
   );
   metrics.gauge("queued_bytes", "Bytes waiting for the next flush", () => brokers.stats().queuedBytes);
-  metrics.gauges("connections", "Connected clients, by edge", "edge", () => {
+  metrics.gauges("connections", "Connected clients, by protocol", "edge", () => {
     const counts = new Map<string, number>([
       ["mqtt", 0],
       ["sse", 0],
@@ -130,7 +130,11 @@ function registerDiskGauges(metrics: Metrics, { disk, raft }: GaugeSources): voi
     "Free bytes on the data directory's disk",
     () => disk.space?.freeBytes ?? Number.NaN,
   );
-  metrics.gauge("disk_size_bytes", "Size of that disk", () => disk.space?.totalBytes ?? Number.NaN);
+  metrics.gauge(
+    "disk_size_bytes",
+    "Size of the data directory's disk",
+    () => disk.space?.totalBytes ?? Number.NaN,
+  );
   metrics.gauge("disk_reserve_bytes", "Bytes set aside for a disk that runs out", () => disk.reserveBytes);
   metrics.gauge("disk_full", "1 while this node refuses publishes because of its disk", () =>
     Number(disk.full || raft.diskPressure.isPaused),

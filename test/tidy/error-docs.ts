@@ -1,9 +1,9 @@
-/** Error codes in the sources against the codes in docs/errors.md, both ways. */
+/** Error codes in the sources against the codes in docs/reference/errors.md, both ways. */
 import { isNode, nameOf, type SourceFile, stringOf, walk } from "./source.js";
 
-/** Codes that the page documents: the first cell of each row of its tables, as code. */
+/** Codes that the page documents: each has a heading. */
 export function documentedCodes(page: string): string[] {
-  return [...page.matchAll(/^\| `([a-z0-9_]+)` \|/gm)].map(([, code = ""]) => code);
+  return [...page.matchAll(/^### `([a-z0-9_]+)`$/gm)].map(([, code = ""]) => code);
 }
 
 /** The words of a union type of a file: `type Name = "a" | "b"`. */

@@ -73,7 +73,7 @@ describe("determinism", () => {
 
 describe("error codes", () => {
   it("are read from the page, the unions and the throws", () => {
-    const page = "# x\n| code | meaning |\n| --- | --- |\n| `a_b` | it is `c_d` |\n| other | `e` |\n";
+    const page = "# x\n### `a_b`\nIt is `c_d`.\n### Other `e`\n";
     expect(documentedCodes(page)).toEqual(["a_b"]);
     const text =
       'type Code = "a" | "b"; type Other = "c"; new FatalError("d", "x"); new ClusterError(x ? "e" : "f", "y"); new Error("g");';

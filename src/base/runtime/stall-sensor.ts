@@ -69,7 +69,7 @@ export class StallSensor {
     const by = (figure: "count" | "seconds") => (): [string, number][] =>
       Array.from(this.#totals, ([cause, total]) => [cause, total[figure]]);
     reports?.metrics.totals("stalls", "Stalls of 100 ms or more, by cause", "cause", by("count"));
-    reports?.metrics.totals("stall_seconds", "The time of those stalls, by cause", "cause", by("seconds"));
+    reports?.metrics.totals("stall_seconds", "The time spent in stalls, by cause", "cause", by("seconds"));
     reports?.metrics.loopDelays(() => this.#takeDelays());
   }
 

@@ -1,6 +1,5 @@
 /** The configuration: flag beats variable beats file; what is wrong is one line that says which, where and why. */
 
-import { readFileSync } from "node:fs";
 import { describe, expect, it, test } from "vitest";
 import { ConfigError } from "../../../src/base/errors.js";
 import {
@@ -9,7 +8,7 @@ import {
   loadConfig,
   type ServeConfig,
 } from "../../../src/config/config.js";
-import { settingSections, settingsHelp } from "../../../src/config/help.js";
+import { settingsHelp } from "../../../src/config/help.js";
 import { isLoopback } from "../../../src/config/hosts.js";
 import { nearestWord } from "../../../src/config/nearest.js";
 import { SETTINGS, settingKeys, variableOf } from "../../../src/config/settings.js";
@@ -357,28 +356,6 @@ describe("the nearest word", () => {
 });
 
 describe("the table", () => {
-  it("writes docs/configuration.md (vitest -u writes it anew)", async () => {
-    const tables = settingSections().map(({ title, rows }) => {
-      const lines = rows.map(({ flag, variable, defaultText, expected, help }) => {
-        const cells = [
-          `\`${flag}\`<br>\`${variable}\``,
-          help.replaceAll("*", "\\*"),
-          `\`${defaultText}\``,
-          expected,
-        ];
-        return `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |\n`;
-      });
-      const head = "| flag and variable | what it does | default | must be |\n| --- | --- | --- | --- |";
-      return `### ${title}\n\n${head}\n${lines.join("")}\n`;
-    });
-    const page = readFileSync("docs/configuration.md", "utf8");
-    const generated = /(^### .*\n\n\| flag and variable .*\n(\|.*\n)+\n)+/m;
-    expect(page).toMatch(generated);
-    await expect(page.replace(generated, () => tables.join(""))).toMatchFileSnapshot(
-      "../../../docs/configuration.md",
-    );
-  });
-
   it("writes help with every flag", () => {
     for (const key of settingKeys()) expect(settingsHelp()).toContain(SETTINGS[key].name);
   });

@@ -30,7 +30,9 @@ const alerts = readText("docker/alerts.yml");
 const dashboard = readText("docker/grafana/dashboards/jangada.json");
 
 it("every metric that a page, an alert or the dashboard names exists", () => {
-  const pages = readdirSync(join(repositoryRoot(), "docs")).filter((name) => name.endsWith(".md"));
+  const pages = readdirSync(join(repositoryRoot(), "docs"), { recursive: true, encoding: "utf8" }).filter(
+    (name) => name.endsWith(".md"),
+  );
   const texts = [
     ...pages.map((name) => `docs/${name}`),
     "README.md",

@@ -1,4 +1,4 @@
-/** What an operator is told to do about a damaged directory: the same everywhere, as docs/errors.md has it. */
+/** What an operator is told to do about a damaged directory: the same everywhere, as docs/reference/errors.md has it. */
 import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { logCorrupt } from "../../../cluster/log/recovery.js";
@@ -22,9 +22,9 @@ test.each<[string, string]>([
   ["a message segment", segmentCorrupt("f", "damaged").message],
   ["the state store", recordCorrupt("damaged").message],
 ])("of %s: only a node that is alone restores a backup", async (_what, message) => {
-  const page = await readFile(new URL("../../../docs/errors.md", import.meta.url), "utf8");
-  const documented = [...page.matchAll(/check the disk; (in a cluster,.*) \|$/gm)].map(([, remedy = ""]) =>
-    remedy.replaceAll("`", ""),
+  const page = await readFile(new URL("../../../docs/reference/errors.md", import.meta.url), "utf8");
+  const documented = [...page.replaceAll("\n", " ").matchAll(/Check the disk; (in a cluster,[^.]*)/g)].map(
+    ([, remedy = ""]) => remedy.replaceAll("`", ""),
   );
   expect(new Set(documented).size).toBe(1);
   expect(message).toContain(documented[0]);

@@ -156,7 +156,12 @@ export function flagAlias(name: string): z.ZodType {
 
 /** The parameters of a list. The cursor encodes the last row's key, so pages neither repeat nor skip a lasting row. */
 export const pageQuery = {
-  limit: z.int().min(1).max(limits.listLimitMax).default(limits.listLimitDefault),
+  limit: z
+    .int()
+    .min(1)
+    .max(limits.listLimitMax)
+    .default(limits.listLimitDefault)
+    .describe("The most entries in the answer."),
   cursor: z.string().optional().describe("`next` of the page before."),
 };
 export type AskedPage = ValuesOf<typeof pageQuery>;

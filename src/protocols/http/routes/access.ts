@@ -260,7 +260,7 @@ const grantRoutes: readonly Route[] = [
         .transform((list) => list.split(","))
         .pipe(z.array(z.enum(["read", "write"], "a right is either read or write")))
         .describe("`read`, `write` or `read,write`."),
-      filter: z.string().min(1),
+      filter: z.string().min(1).describe("The filter, exactly as it was granted."),
     },
     answer: NO_CONTENT,
     errors: ["grant_not_found", ...WRITE_ERRORS],
@@ -285,7 +285,7 @@ const grantRoutes: readonly Route[] = [
     requires: "admin",
     query: {
       user: z.string().optional().describe("Left out for a client without a login."),
-      right: z.enum(["read", "write"]),
+      right: z.enum(["read", "write"]).describe("The right to check."),
       topic: z.string().min(1).describe("For reading also a filter."),
       clientId: z.string().optional().describe("For `%c`."),
       // This parameter may be given several times.
@@ -431,7 +431,7 @@ const issuerRoutes: readonly Route[] = [
     tag: "access",
     summary: "Trusts the tokens whose `iss` is the name",
     requires: "admin",
-    query: { name: z.string().min(1) },
+    query: { name: z.string().min(1).describe("The issuer's name, as its tokens have it in `iss`.") },
     // The settings are checked by `checkIssuer`.
     body: z
       .looseObject({})
@@ -456,7 +456,7 @@ const issuerRoutes: readonly Route[] = [
     tag: "access",
     summary: "Removes an issuer and ends the logins of its tokens",
     requires: "admin",
-    query: { name: z.string().min(1) },
+    query: { name: z.string().min(1).describe("The issuer's name, as its tokens have it in `iss`.") },
     answer: NO_CONTENT,
     errors: ["issuer_not_found", ...WRITE_ERRORS],
     async handle({ query: { name }, request }, context) {

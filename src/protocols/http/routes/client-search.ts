@@ -53,7 +53,7 @@ export const clientSearchRoutes: readonly Route[] = [
     requires: "monitor",
     params: clientParams,
     query: {
-      edge: z.enum(["mqtt", "sse", "http"]).default("mqtt"),
+      edge: z.enum(["mqtt", "sse", "http"]).default("mqtt").describe("The client's protocol."),
       node: z
         .string()
         .optional()

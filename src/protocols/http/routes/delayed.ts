@@ -141,7 +141,10 @@ export const delayedRoutes: readonly Route[] = [
     summary:
       "Cancels the delayed message or the schedule of a topic and a key; this needs the right to write the topic",
     requires: "admission",
-    query: { topic: z.string().min(1), key: z.string().min(1) },
+    query: {
+      topic: z.string().min(1).describe("The topic that the message waits for."),
+      key: z.string().min(1).describe("The key of the delayed message or the schedule."),
+    },
     answer: NO_CONTENT,
     errors: ["invalid_topic", "not_authorized", "delayed_not_found", "upgrade_pending", ...WRITE_ERRORS],
     async handle({ query: { topic, key }, request }, context) {

@@ -135,7 +135,10 @@ export const pullRoutes: readonly Route[] = [
     requires: "admission",
     isLenient: true,
     params: consumerParams,
-    query: { max: z.int().min(1).max(limits.pullMessagesMax).default(1), wait },
+    query: {
+      max: z.int().min(1).max(limits.pullMessagesMax).default(1).describe("The most jobs in the answer."),
+      wait,
+    },
     // Settings in a body would be ignored without a word.
     body: z.strictObject({}, "a pull has its settings in the query, such as ?max=100&wait=30").optional(),
     answer: {

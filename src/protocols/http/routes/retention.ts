@@ -151,9 +151,9 @@ export const retentionRoutes: readonly Route[] = [
     summary: "Counts the messages that this retention of a topic's own would remove",
     requires: "admin",
     query: {
-      topic: z.string().min(1),
+      topic: z.string().min(1).describe("The topic whose retention would change."),
       ageMs: positive.optional().describe("Left out, the age of its rule or of the node holds."),
-      bytes: positive.optional(),
+      bytes: positive.optional().describe("The most bytes that the topic would keep."),
     },
     answer: {
       status: 200,

@@ -42,7 +42,12 @@ const treeQuery = {
     ),
   offset: z.int().min(0).max(OFFSET_MAX).default(0).describe("The number of the first row."),
   around: z.string().optional().describe("In place of `offset`: the page has this name in its middle."),
-  limit: z.int().min(1).max(ROWS_MAX).default(limits.listLimitDefault),
+  limit: z
+    .int()
+    .min(1)
+    .max(ROWS_MAX)
+    .default(limits.listLimitDefault)
+    .describe("The most rows in the answer."),
   consistency,
 };
 

@@ -119,7 +119,7 @@ export const userRoutes: readonly Route[] = [
     tag: "access",
     summary: "Changes a user's password or groups, or blocks a name",
     requires: "admin",
-    query: { name: z.string().min(1) },
+    query: { name: z.string().min(1).describe("The user's name.") },
     body: z
       .strictObject({
         password: chosenPassword.describe("Null for a user who logs in only with a token or a certificate."),
@@ -171,7 +171,7 @@ export const userRoutes: readonly Route[] = [
     tag: "access",
     summary: "Removes a user with its grants, limits and sessions",
     requires: "admin",
-    query: { name: z.string().min(1) },
+    query: { name: z.string().min(1).describe("The user's name.") },
     answer: NO_CONTENT,
     errors: ["user_not_found", ...WRITE_ERRORS],
     async handle({ query, request }, context) {

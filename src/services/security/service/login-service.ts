@@ -91,7 +91,7 @@ export class LoginService implements Verdicts {
   register(metrics: Pick<Metrics, "gauge" | "totals">): void {
     const asker = this.#asker;
     metrics.totals("login_questions", "Questions to the login service", "outcome", () => asker.counts);
-    metrics.totals("login_question_seconds", "The time that they took", "outcome", () => asker.seconds);
+    metrics.totals("login_question_seconds", "The login service's time", "outcome", () => asker.seconds);
     metrics.totals(
       "logins_unasked",
       "Logins that the service was not asked about",

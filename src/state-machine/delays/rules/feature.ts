@@ -67,7 +67,7 @@ export const DELAYS = {
   }),
   metrics(metrics, view) {
     metrics.gauge("delayed_messages", "Delayed messages that wait", () => view().delays.messages);
-    metrics.gauge("delayed_bytes", "Their bytes, as they count against the quota", () => view().delays.bytes);
+    metrics.gauge("delayed_bytes", "Bytes of the delayed messages that wait", () => view().delays.bytes);
     metrics.totals("delayed_messages_due", "Delayed messages whose time came, by outcome", "outcome", () =>
       Object.entries(view().delays.tally),
     );

@@ -1,0 +1,59 @@
+/** The settings, and what `--help` prints. Its columns become lists, which fit a narrow screen. */
+import { vi } from "vitest";
+import { help } from "../../src/cli/program.js";
+import { settingSections, settingsHelp } from "../../src/config/help.js";
+import { blocks, code, fenced, list, prose, sentence } from "./markdown.js";
+
+export const configuration = (): string =>
+  blocks(
+    ...settingSections().flatMap(({ title, rows }) => [
+      `## ${title}`,
+      ...rows.flatMap(({ flag, variable, defaultText, expected, help }) => [
+        `### ${code(flag)}`,
+        sentence(help),
+        list([
+          `Default: ${defaultText === "none" ? defaultText : code(defaultText)}`,
+          `Value: ${prose(expected)}`,
+          `Variable: ${code(variable)}`,
+        ]),
+      ]),
+    ]),
+  );
+
+function helpOf(...words: string[]): string {
+  const write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
+  try {
+    help(words);
+    return String(write.mock.lastCall?.[0]).trimEnd();
+  } finally {
+    write.mockRestore();
+  }
+}
+
+/** A paragraph is prose, an indented example, or a title above indented rows. */
+function paragraphOf(text: string): string {
+  if (text.startsWith("  ")) return fenced("text", text.replace(/^ {2}/gm, ""));
+  const [title, ...rows] = text.split(/\n {2}(?=\S)/);
+  const items = rows.map((row) => {
+    const [term, ...meaning] = row.split(/\s{2,}|(?<=^%.) /);
+    return meaning.length === 0 ? code(term) : `${code(term)}: ${prose(meaning.join(" "))}`;
+  });
+  return blocks(prose(title), list(items));
+}
+
+export function commands(): string {
+  const shared = helpOf("topics").match(/^Connection and login:(\n .*)+/m)![0];
+  const sectionOf = (name: string): string => {
+    const [usage = "", ...paragraphs] = helpOf(name).replace(settingsHelp(), "").trimEnd().split("\n\n");
+    return blocks(
+      `## jangada ${name}`,
+      fenced("text", usage),
+      ...paragraphs.filter((text) => text !== shared).map(paragraphOf),
+      paragraphs.includes(shared) &&
+        "It also takes the flags for [connection and login](#connection-and-login).",
+      name === "serve" && "[Configuration](configuration.md) lists its flags.",
+    );
+  };
+  const names = helpOf().match(/(?<=^ {2}jangada )\w+/gm)!;
+  return blocks(...names.map(sectionOf), "## Connection and login", paragraphOf(shared.replace(/.*/, "")));
+}

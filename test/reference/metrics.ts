@@ -1,0 +1,87 @@
+/** The metrics, as real nodes of each kind expose them. */
+import { readdirSync } from "node:fs";
+import { text } from "node:stream/consumers";
+import { Registry } from "prom-client";
+import { expect, onTestFinished, vi } from "vitest";
+import { asLocalAdministrator, edgeOf, started } from "../integration/edge/stage.js";
+import { ask, startTlsNode } from "../integration/tls/support.js";
+import type { TestNode } from "../support/test-node.js";
+import { readText } from "../tidy/source.js";
+import { blocks, code, joined, list, sentence } from "./markdown.js";
+
+/** A metric stands under the first title that fits. */
+const SECTIONS = Object.entries({
+  "Messages and topics":
+    /^jangada_(message|publish|delivery|topic|retained|queued|refused|requests|commands)/,
+  "Clients and sessions": /^jangada_(connections|subscriptions|session|share|wills|presence|lag)/,
+  "Consumers, webhooks and bridges": /^jangada_(consumer|bridge)/,
+  "Alarms and delayed messages": /^jangada_(alarm|delayed)/,
+  "Users, logins and TLS": /^jangada_(user|limited|login|jwks|tls)/,
+  "Cluster and edges": /^jangada_(raft|log|snapshots|edge|wall)/,
+  "Disk and memory": /^jangada_(disk|store|memory|damaged|files)/,
+  Retention: /^jangada_retention/,
+  "The process": /^(jangada_stall|nodejs|process)/,
+});
+/** The page names these itself, so that it is the same on every system. */
+const OF_LINUX = /^process_(\w+_fds|virtual_memory_bytes|heap_bytes)$/;
+
+const scrape = async ({ url }: TestNode, headers = {}): Promise<string> =>
+  (await fetch(`${url}/metrics`, { headers })).text();
+
+/** A pattern for each name that the sources register. */
+function registered(): RegExp[] {
+  const files = readdirSync("src", { recursive: true, encoding: "utf8" }).filter((it) => it.endsWith(".ts"));
+  const sources = files.map((file) => readText(`src/${file}`)).join("");
+  return [...sources.matchAll(/\b(?:gauges?|totals|counter|timing|sums)\(\s*["`](?:jangada_)?([^"`]+)/g)].map(
+    ([, name = ""]) =>
+      new RegExp(`^# HELP jangada_${name.replace(/\$\{.*?\}/g, "\\w+")}(_total|_seconds)? `, "m"),
+  );
+}
+
+export async function metrics(): Promise<string> {
+  // A scrape shows no labels of a metric that has no series yet.
+  const register = vi.spyOn(Registry.prototype, "registerMetric");
+  onTestFinished(() => register.mockRestore());
+  const [plain, secure, asking] = await Promise.all([started(), startTlsNode(), started({}, () => null)]);
+  const scrapes = Object.entries({
+    "members only": await scrape(plain),
+    "edges only": await scrape(await edgeOf([plain])),
+    "with TLS": await ask(secure.https, "/metrics").then(text).finally(secure.close),
+    "with a login service": await scrape(asking, asLocalAdministrator(asking)),
+  });
+  const all = scrapes.map(([, exposed]) => exposed).join("\n");
+  expect(registered().length).toBeGreaterThan(80);
+  expect(
+    registered().filter((pattern) => !pattern.test(all)),
+    "no node here exposes these",
+  ).toEqual([]);
+
+  const made = register.mock.calls.flat() as unknown as { name: string; labelNames: string[] }[];
+  const items = new Map<string, string>();
+  for (const [, name = "", help, type] of all.matchAll(/^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)/gm)) {
+    const kinds = scrapes.filter(([, exposed]) => exposed.includes(`# HELP ${name} `));
+    const labels = made
+      .find((it) => it.name === name)
+      ?.labelNames.map(code)
+      .join(", ");
+    const facts = joined(
+      "; ",
+      type,
+      labels && `by ${labels}`,
+      kinds.length < scrapes.length && kinds[0]?.[0],
+    );
+    if (!OF_LINUX.test(name)) items.set(name, `${code(name)} (${facts}): ${sentence(help)}`);
+  }
+  const names = [...items.keys()].sort();
+  const titleOf = (name: string) => SECTIONS.find(([, pattern]) => pattern.test(name))?.[0];
+  expect(
+    names.filter((name) => !titleOf(name)),
+    "these need a section",
+  ).toEqual([]);
+  return blocks(
+    ...SECTIONS.flatMap(([title]) => [
+      `## ${title}`,
+      list(names.filter((name) => titleOf(name) === title).map((name) => items.get(name)!)),
+    ]),
+  );
+}

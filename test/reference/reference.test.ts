@@ -1,0 +1,37 @@
+/** The pages of docs/reference are up to date. With `-u`, this writes the parts between their marks anew; the rest is edited in place. */
+import { expect, it } from "vitest";
+import { readText } from "../tidy/source.js";
+import { client } from "./client.js";
+import { commands, configuration } from "./commands.js";
+import { errors } from "./errors.js";
+import { limits } from "./limits.js";
+import { prose } from "./markdown.js";
+import { metrics } from "./metrics.js";
+import { routes } from "./routes.js";
+
+const PAGES = { routes, commands, configuration, errors, metrics, limits, client };
+const GENERATED = /^(<!-- generated: .* -->)$[\s\S]*?^(<!-- end -->)$/gm;
+
+it.each(Object.entries(PAGES))(
+  "docs/reference/%s.md is current (vitest run -u writes it)",
+  async (name, generate) => {
+    const path = `docs/reference/${name}.md`;
+    const parts = [await generate()].flat();
+    expect(readText(path).match(GENERATED)).toHaveLength(parts.length);
+    const page = readText(path).replace(GENERATED, (_, begin, end) =>
+      [begin, parts.shift(), end].join("\n\n"),
+    );
+    const headings: string[] = page.toLowerCase().match(/(?<=^#+ ).*/gm) ?? [];
+    expect(
+      headings.filter((heading, at) => headings.indexOf(heading) < at),
+      "links to these are ambiguous",
+    ).toEqual([]);
+    await expect(page).toMatchFileSnapshot(`../../${path}`);
+  },
+);
+
+it("the product's text is not taken for markup", () => {
+  expect(prose("<b> *** [x] _a a_b {{ c }} `<*>` --to")).toBe(
+    "\\<b> \\*\\*\\* \\[x] \\_a a_b {<!---->{ c }} `<*>` `--to`",
+  );
+});
