@@ -1,0 +1,72 @@
+/**
+ * `npm run docs [-- --base /PATH/]`: builds site/dist/ from the README and all that its links lead to. A recipe or a source file
+ * becomes a page that shows it. The Markdown itself is published too, and llms.txt lists it.
+ */
+import { cpSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { dirname, extname, join, relative } from "node:path/posix";
+import { parseArgs } from "node:util";
+import { build } from "vitepress";
+import { pageOf, ROOT, read, SECTIONS, SUMMARY } from "./contents.js";
+
+const PAGES = join(ROOT, "site/pages");
+const OUT = join(ROOT, "site/dist");
+const PICTURE = /\.(png|svg)$/;
+/** Code comes first, so that what looks like a link within it is left alone. */
+const LINK = /^```[\s\S]*?^```|`[^`]+`|(\]\(|<img src=")(?!\w+:)([^)#"]+)/gm;
+
+/** Released programs name some pages that nothing links to any more. */
+const manual = readdirSync(join(ROOT, "docs")).filter((name) => name.endsWith(".md"));
+const files = new Set(["README.md", ...manual.map((name) => `docs/${name}`)]);
+
+/** @type {(file: string, text: string) => void} */
+function write(file, text) {
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, text);
+}
+
+/** @type {(file: string) => boolean} */
+const isFolder = (file) => statSync(join(ROOT, file)).isDirectory();
+
+/** @type {(file: string) => string} */
+function markdownOf(file) {
+  if (file.endsWith(".md")) return read(file);
+  const head = `---\nsearch: false\n---\n# ${file}\n\n`;
+  if (isFolder(file)) {
+    const link = (name) => `- [${name}](${relative(dirname(file), join(file, name))})\n`;
+    return head + readdirSync(join(ROOT, file)).map(link).join("");
+  }
+  const language = /^\.(js|ts|html|py|ya?ml|json)$/.exec(extname(file))?.[1] ?? "text";
+  return `${head}\`\`\`\`${language}\n${read(file)}\`\`\`\`\n`;
+}
+
+/**
+ * Points the links at pages, and adds their files to `files`.
+ * @type {(file: string) => string}
+ */
+function linked(file) {
+  return markdownOf(file).replace(LINK, (code, opening, path) => {
+    if (opening === undefined) return code;
+    const target = join(dirname(file), path, ".");
+    files.add(target);
+    return `${opening}./${relative(dirname(file), PICTURE.test(target) ? target : pageOf(target))}`;
+  });
+}
+
+const { base } = parseArgs({ options: { base: { type: "string", default: "/" } } }).values;
+rmSync(PAGES, { recursive: true, force: true });
+for (const file of files) {
+  if (PICTURE.test(file)) cpSync(join(ROOT, file), join(PAGES, file));
+  else write(join(PAGES, pageOf(file)), linked(file));
+}
+await build(import.meta.dirname, { base });
+rmSync(PAGES, { recursive: true });
+
+// An example's HTML would run on the site, or take the place of one of its pages.
+for (const file of files)
+  if (!isFolder(file) && !file.endsWith(".html")) cpSync(join(ROOT, file), join(OUT, file));
+const lists = SECTIONS.map(({ title, pages }) => {
+  const lines = pages.map(({ title, file, about }) => `- [${title}](${base}${file}): ${about}\n`);
+  return `## ${title}\n\n${lines.join("")}`;
+});
+write(join(OUT, "llms.txt"), [`# Jangada\n\n> ${SUMMARY}\n`, ...lists].join("\n"));
+process.stdout.write("The site is in site/dist/. To look at it: npm run preview --prefix site\n");
