@@ -1,0 +1,90 @@
+/** `npm run docs`, and its site in a real browser. Pictures are left in test-output/site. */
+import { execFile } from "node:child_process";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import type { BrowserContext } from "playwright-core";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { readText } from "../../tidy/source.js";
+import { launchBrowser, newPage, pixelsTooWide } from "./support.js";
+
+/** No server listens there: the browser gets the files as a plain web server would give them. */
+const SITE = "http://localhost";
+const BUILT = "site/dist";
+const profile = temporaryDirectory("site-profile");
+let browser: BrowserContext;
+
+beforeAll(async () => {
+  await promisify(execFile)("npm", ["run", "docs"], { env: { ...process.env, NODE_ENV: undefined } });
+  browser = await launchBrowser(profile);
+  await browser.route("**", (route) => {
+    const { origin, pathname } = new URL(route.request().url());
+    const path = join(BUILT, pathname.replace(/\/$/, "/index.html"));
+    return route.fulfill(origin === SITE && existsSync(path) ? { path } : { status: 404 });
+  });
+}, 600_000);
+afterAll(async () => {
+  await browser?.close();
+  removeDirectory(profile);
+});
+
+const QUESTIONS = [
+  ["why is my device refused?", "troubleshooting.html#why-is-my-device-refused"],
+  ["why are my old messages gone?", "troubleshooting.html#messages-are-missing|retention.html"],
+  ["how do I replace a member?", "cluster.html#.*replacing"],
+  ["I forgot my password", "troubleshooting.html#i-forgot"],
+  ["why is my stream silent behind nginx?", "troubleshooting.html#my-event-stream|deploying.html#behind"],
+  ["how do I take a backup?", "docs/backup.html"],
+  ["what happens when the disk is full?", "(troubleshooting|storage).html#.*(disk|space)"],
+  ["how do I send private notifications in Express?", "frameworks.html"],
+  ["how do I get an alarm when a sensor is silent?", "alarms.html"],
+  ["how long are messages kept?", "retention.html"],
+];
+
+it("answers questions with one of the first three hits", async () => {
+  const { page } = await newPage(browser);
+  await page.goto(`${SITE}/docs/`, { waitUntil: "networkidle" });
+  await page.getByRole("button", { name: "Search" }).click();
+  const hits = (): Promise<string> =>
+    page.evaluate(`[...document.querySelectorAll("a.result")].slice(0, 3).map((a) => a.href).join("\\n")`);
+  for (const [question, answer] of QUESTIONS) {
+    await page.locator("#localsearch-input").fill("");
+    await expect.poll(hits).toBe("");
+    await page.locator("#localsearch-input").fill(question!);
+    await expect.poll(hits).not.toBe("");
+    expect.soft(await hits(), question).toMatch(new RegExp(answer!));
+  }
+});
+
+it.each([
+  [390, "dark"],
+  [1_280, "light"],
+] as const)("fits %i pixels, in the system's %s theme", async (width, colorScheme) => {
+  const { page, said } = await newPage(browser);
+  await page.setViewportSize({ width, height: 1_000 });
+  await page.emulateMedia({ colorScheme });
+  for (const path of [
+    "index",
+    "docs/concepts",
+    "docs/home",
+    "docs/reference/errors",
+    "docs/reference/limits",
+  ]) {
+    await page.goto(`${SITE}/${path}.html`, { waitUntil: "networkidle" });
+    await page.screenshot({ path: `test-output/site/${path.split("/").at(-1)}-${width}.png` });
+    expect(await pixelsTooWide(page), path).toBe(0);
+  }
+  expect(await page.locator("html.dark").count()).toBe(Number(colorScheme === "dark"));
+  expect(said).toEqual([]);
+});
+
+it("has the pages that llms.txt lists, and those that released programs name", () => {
+  const listed = readText(`${BUILT}/llms.txt`).match(/(?<=\]\()[^)]+/g) ?? [];
+  expect(listed).toContain("/docs/reference/routes.md");
+  const named =
+    "access background-work backup bridges configuration embedding errors fastify frameworks install logins monitoring"
+      .split(" ")
+      .flatMap((name) => [`docs/${name}.md`, `docs/${name}.html`]);
+  expect([...listed, ...named].filter((path) => !existsSync(join(BUILT, path)))).toEqual([]);
+});
