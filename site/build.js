@@ -10,6 +10,7 @@ import { pageOf, ROOT, read, SECTIONS, SUMMARY } from "./contents.js";
 
 const PAGES = join(ROOT, "site/pages");
 const OUT = join(ROOT, "site/dist");
+const UNSEARCHED = "---\nsearch: false\n---\n";
 const PICTURE = /\.(png|svg)$/;
 /** Code comes first, so that what looks like a link within it is left alone. */
 const LINK = /^```[\s\S]*?^```|`[^`]+`|(\]\(|<img src=")(?!\w+:)([^)#"]+)/gm;
@@ -29,8 +30,9 @@ const isFolder = (file) => statSync(join(ROOT, file)).isDirectory();
 
 /** @type {(file: string) => string} */
 function markdownOf(file) {
-  if (file.endsWith(".md")) return read(file);
-  const head = `---\nsearch: false\n---\n# ${file}\n\n`;
+  if (file.endsWith(".md"))
+    return (read(file).includes("\nThis page is now ") ? UNSEARCHED : "") + read(file);
+  const head = `${UNSEARCHED}# ${file}\n\n`;
   if (isFolder(file)) {
     const link = (name) => `- [${name}](${relative(dirname(file), join(file, name))})\n`;
     return head + readdirSync(join(ROOT, file)).map(link).join("");

@@ -69,7 +69,7 @@ export interface Broker extends Addresses, AsyncDisposable {
   readonly off: Listen<this>;
 }
 
-/** A broker cannot start, or cannot go on. docs/errors.md lists the codes. */
+/** A broker cannot start, or cannot go on. docs/reference/errors.md lists the codes. */
 export class BrokerError extends Error {
   readonly code: string;
 

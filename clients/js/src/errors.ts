@@ -1,6 +1,6 @@
 /** The client's error class, with a stable code for each kind of failure, and what a refusal or a system error means. */
 
-/** Codes that the client itself produces. All others come from a node and are listed in docs/errors.md. */
+/** Codes that the client itself produces. All others come from a node and are listed in docs/reference/errors.md. */
 export type ClientErrorCode =
   /** No node answers, or the connection broke. */
   | "unreachable"

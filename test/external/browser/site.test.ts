@@ -83,7 +83,7 @@ it("has the pages that llms.txt lists, and those that released programs name", (
   const listed = readText(`${BUILT}/llms.txt`).match(/(?<=\]\()[^)]+/g) ?? [];
   expect(listed).toContain("/docs/reference/routes.md");
   const named =
-    "access background-work backup bridges configuration embedding errors fastify frameworks install logins monitoring"
+    "access backup configuration embedding errors fastify frameworks install logins monitoring operations recovery"
       .split(" ")
       .flatMap((name) => [`docs/${name}.md`, `docs/${name}.html`]);
   expect([...listed, ...named].filter((path) => !existsSync(join(BUILT, path)))).toEqual([]);

@@ -1,4 +1,4 @@
-/** The pages lead to files, headings and scripts that exist, and stay short; the manual's index leads to every page. */
+/** The pages lead to files, headings and scripts that exist; the manual's index leads to every page. */
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
@@ -10,13 +10,16 @@ const pagesIn = (directory: string): string[] =>
 const PAGES = [
   ".",
   "docs",
+  "docs/reference",
   "docker",
   "clients/js",
   "clients/chat",
   "clients/dashboard",
   "clients/examples",
 ].flatMap(pagesIn);
-const GENERATED = ["docs/configuration.md"];
+const GENERATED = pagesIn("docs/reference");
+/** Released programs print these addresses, so each still points to its successor. */
+const MOVED = ["configuration", "errors", "operations", "recovery"].map((name) => `docs/${name}.md`);
 
 const proseOf = (page: string): string => readText(page).replace(/^```[\s\S]*?^```/gm, "");
 
@@ -95,5 +98,7 @@ it("README has its first command on the first screen", () => {
 it("README leads to the manual's index, and that to every page", () => {
   const filesOf = (page: string): string[] => linksOf(page).map(({ file }) => file);
   expect(filesOf("README.md")).toContain("docs/README.md");
-  expect(["docs/README.md", ...filesOf("docs/README.md")]).toEqual(expect.arrayContaining(pagesIn("docs")));
+  expect(["docs/README.md", ...MOVED, ...filesOf("docs/README.md")]).toEqual(
+    expect.arrayContaining([...pagesIn("docs"), ...GENERATED]),
+  );
 });
