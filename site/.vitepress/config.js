@@ -28,6 +28,7 @@ export default defineConfig({
   srcDir: "pages",
   outDir: "dist",
   metaChunk: true,
+  ignoreDeadLinks: "localhostLinks",
   markdown: {
     // The pages are GitHub's Markdown: they use its anchors, and braces are text.
     anchor: {
@@ -38,6 +39,7 @@ export default defineConfig({
           .replaceAll(" ", "-"),
     },
     attrs: { disable: true },
+    languageAlias: { haproxy: "ini" },
     config(md) {
       md.core.ruler.push("code", ({ tokens }) => {
         for (const token of tokens) {
