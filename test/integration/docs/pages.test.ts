@@ -32,7 +32,7 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm ci && npm test$/, ".ci/run"],
   [/^npm run build$/, "`npm run suite pages` has done it"],
   [/^npm run check$/, ".ci/run"],
-  [/^npm run docs$/, "test/external/browser/site.test.ts"],
+  [/^npm run docs$/, "test/external/install/site.test.ts"],
   [/^npm run (?!build|cluster)/, "test/external/deploy/campaigns.test.ts (npm run suite deploy)"],
   [/^docker compose /, "test/external/deploy/compose.test.ts (npm run suite deploy)"],
   [/^docker run /, "test/external/deploy/docker-run.test.ts (npm run suite deploy)"],

@@ -7,7 +7,7 @@ import type { BrowserContext } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { readText } from "../../tidy/source.js";
-import { launchBrowser, newPage, pixelsTooWide } from "./support.js";
+import { launchBrowser, newPage, pixelsTooWide } from "../browser/support.js";
 
 /** No server listens there: the browser gets the files as a plain web server would give them. */
 const SITE = "http://localhost";
@@ -23,7 +23,7 @@ beforeAll(async () => {
     const path = join(BUILT, pathname.replace(/\/$/, "/index.html"));
     return route.fulfill(origin === SITE && existsSync(path) ? { path } : { status: 404 });
   });
-}, 600_000);
+});
 afterAll(async () => {
   await browser?.close();
   removeDirectory(profile);
