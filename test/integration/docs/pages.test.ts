@@ -30,7 +30,6 @@ const PAGES = ALL_PAGES.filter((page) => !hasOwnTest(page));
 const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm ci && npm start$/, "test/external/deploy/fresh-clone.test.ts (npm run suite deploy)"],
   [/^npm ci && npm test$/, ".ci/run"],
-  [/^npm run build$/, "`npm run suite pages` has done it"],
   [/^npm run check$/, ".ci/run"],
   [/^npm run docs$/, "test/external/install/site.test.ts"],
   [/^npm run (?!build|cluster)/, "test/external/deploy/campaigns.test.ts (npm run suite deploy)"],
