@@ -1,6 +1,6 @@
 /** The overview, lag and deleting by prefix on two whole nodes. Clients use the second, and the first is asked. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { connectMqtt } from "../../../load/bench/clients/mqtt-socket.js";
+import { connectMqtt } from "../../../load/lib/mqtt-socket.js";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { publishPacket } from "../../../load/lib/mqtt-packets.js";
 import { freePort } from "../../../load/lib/support.js";

@@ -1,1 +1,0 @@
-export { connectMqtt, type MqttOptions, type MqttSocket } from "../../lib/mqtt-socket.js";
