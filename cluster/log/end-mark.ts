@@ -14,7 +14,7 @@ import { ClusterError } from "../base/errors.js";
 export const END_MARK_NAME = "end.mark";
 
 /** The version that is written, and the newest that is read. */
-export const END_MARK_VERSION = 1;
+const END_MARK_VERSION = 1;
 
 /** "JNGE". */
 const MAGIC_NUMBER = Buffer.from("JNGE", "latin1").readUInt32LE(0);

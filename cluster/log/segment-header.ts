@@ -16,7 +16,7 @@ import { fieldsOf, isCount, parseHardState, parseJson, parseMeta, plainMeta } fr
 const MAGIC = Buffer.from("JNGLOG\r\n", "latin1");
 
 /** The version that is written, and the newest that is read. */
-export const LOG_VERSION = 1;
+const LOG_VERSION = 1;
 
 /** Headers are padded to whole disk sectors. */
 const HEADER_STEP = 512;

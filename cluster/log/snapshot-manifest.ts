@@ -8,7 +8,7 @@ import type { SnapshotFile } from "./snapshot-store.js";
 export const MANIFEST_NAME = "manifest.json";
 
 /** The version that is written, and the newest that is read. */
-export const MANIFEST_VERSION = 1;
+const MANIFEST_VERSION = 1;
 
 export interface SnapshotManifest {
   readonly group: GroupId;

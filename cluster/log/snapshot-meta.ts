@@ -62,7 +62,7 @@ function parseRoster(value: unknown): Roster | null {
 }
 
 /** A membership out of parsed JSON. */
-export function parseConfState(value: unknown): ConfState | null {
+function parseConfState(value: unknown): ConfState | null {
   const { voters, learners, votersOutgoing, learnersNext, autoLeave, roster } = fieldsOf(value);
   if (!isNodeIds(voters) || !isNodeIds(learners) || !isNodeIds(votersOutgoing)) return null;
   if (!isNodeIds(learnersNext) || typeof autoLeave !== "boolean") return null;

@@ -19,7 +19,7 @@ import { isChangeData } from "../log/change-data.js";
 import { parseJson, parseMeta } from "../log/snapshot-meta.js";
 
 /** Version of the format; a newer one is refused. */
-export const MESSAGE_VERSION = 1;
+const MESSAGE_VERSION = 1;
 
 const FLAG_REJECT = 1;
 const FLAG_SNAPSHOT = 2;

@@ -25,7 +25,7 @@ export function parseAddress(address: string): { readonly host: string; readonly
 }
 
 /** `host:port`, with brackets around a host of IPv6. */
-export function formatAddress(host: string, port: number): string {
+function formatAddress(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 

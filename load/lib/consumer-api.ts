@@ -37,10 +37,6 @@ export async function askJson<Shape>(
   return JSON.parse(body || "null") as Shape;
 }
 
-export function viewOf(connection: HttpConnection, consumer: string): Promise<ConsumerView> {
-  return askJson(connection, "GET", `/consumers/${consumer}`);
-}
-
 export function pull(connection: HttpConnection, consumer: string, query: string): Promise<Pulled> {
   return askJson(connection, "POST", `/consumers/${consumer}/pull?${query}`);
 }

@@ -3,7 +3,7 @@ import { HttpConnection, readHistory } from "./http-client.js";
 import type { Address } from "./server.js";
 import { openSse, type SseStream } from "./sse-stream.js";
 
-export function presencePath(topic: string, graceSeconds: number): string {
+function presencePath(topic: string, graceSeconds: number): string {
   return `/stream?topic=news&presence=${encodeURIComponent(topic)}&grace=${graceSeconds}`;
 }
 

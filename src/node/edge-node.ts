@@ -45,7 +45,7 @@ const HOST_LENGTH_MAX = 63;
 const START_NOTICE_MS = 5_000;
 
 /** The attachment of `--edge-of`. */
-export function attachmentOf(config: ServeConfig): Attachment {
+function attachmentOf(config: ServeConfig): Attachment {
   const secret = clusterSecretOf(config);
   const host = hostname()
     .replace(/\..*/, "")

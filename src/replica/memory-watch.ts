@@ -278,6 +278,6 @@ export class MemoryWatch {
   }
 }
 
-export function shareOf({ usedBytes, limitBytes }: MemoryUse): number {
+function shareOf({ usedBytes, limitBytes }: MemoryUse): number {
   return usedBytes / limitBytes;
 }

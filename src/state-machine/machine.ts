@@ -25,7 +25,7 @@ import { refusalOfBudgets } from "./topics/rules/room.js";
 
 export type { StateChange } from "./records/record-batch.js";
 export type { StateRecord } from "./records/records.js";
-export type { NodeUp } from "./sessions/nodes.js";
+
 export type { MachineOptions } from "./state.js";
 export type { Topic } from "./topics/topics.js";
 

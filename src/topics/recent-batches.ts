@@ -74,7 +74,7 @@ export class KeptBatches {
 }
 
 /** Memory of a message beside payload and properties: the object, array slots, its header in an encoding. */
-export const MESSAGE_OVERHEAD_BYTES = 160;
+const MESSAGE_OVERHEAD_BYTES = 160;
 
 /** Memory of a batch beside its messages. Also bounds the number of batches. */
 const BATCH_OVERHEAD_BYTES = 1_024;

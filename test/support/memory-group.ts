@@ -172,7 +172,7 @@ export class MemoryGroup {
   }
 }
 
-export const CLUSTER = "cluster";
+const CLUSTER = "cluster";
 export const tagOf = (id: NodeId): string => `tag of ${id}`;
 export const peerOf = (id: NodeId): string => `node-${id}:7000`;
 export const leads = ({ node }: Member): boolean => node.status().role === "leader";

@@ -59,7 +59,7 @@ export function stringOf(node: unknown): string | undefined {
 }
 
 /** Lines are counted from 1. */
-export function lineOf(text: string, offset: number): number {
+function lineOf(text: string, offset: number): number {
   let line = 1;
   for (let at = text.indexOf("\n"); at !== -1 && at < offset; at = text.indexOf("\n", at + 1)) line += 1;
   return line;

@@ -18,7 +18,7 @@ interface Sorting {
 }
 
 /** Of a view that is one sortable list. */
-export interface ListProps {
+interface ListProps {
   readonly mayAct: boolean;
   readonly sort: string | undefined;
 }

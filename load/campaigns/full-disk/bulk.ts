@@ -6,7 +6,7 @@ import { askOnce, HttpConnection, readHistory } from "../../lib/http-client.js";
 import { noise } from "../../lib/noise.js";
 import { delay } from "../../lib/support.js";
 
-export const TOPICS = Array.from({ length: 20 }, (_, nth) => `bulk-${nth}`);
+const TOPICS = Array.from({ length: 20 }, (_, nth) => `bulk-${nth}`);
 const PAYLOAD_BYTES = 100_000;
 /** A disk counts as filled after this many refusals in a row for each topic. */
 const REFUSALS = 15;

@@ -8,8 +8,6 @@ import type { Report } from "../harness/campaign.js";
 import { sampleAll, sampleHeld } from "./samples.js";
 import { LASTING_NODE } from "./site.js";
 
-export { GROWTH_MINUTES_MIN } from "../../lib/growth.js";
-
 const SAMPLE_MS = 5_000;
 /** A collection stops the node for a tenth of a second. */
 const HELD_SAMPLE_MS = 10_000;

@@ -5,7 +5,7 @@ import type { Specification } from "./clients.js";
 import { type Clients, publishAll } from "./clients.js";
 
 /** A session that outlives its connection, in the terms of either version. */
-export function kept({ version }: Clients): IClientOptions {
+function kept({ version }: Clients): IClientOptions {
   return version === 5 ? { clean: false, properties: { sessionExpiryInterval: 3_600 } } : { clean: false };
 }
 

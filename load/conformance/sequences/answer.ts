@@ -4,12 +4,12 @@
  */
 export const CONNACK = 2;
 export const PUBLISH = 3;
-export const PUBACK = 4;
-export const PUBREC = 5;
-export const PUBREL = 6;
-export const PUBCOMP = 7;
-export const SUBACK = 9;
-export const UNSUBACK = 11;
+const PUBACK = 4;
+const PUBREC = 5;
+const PUBREL = 6;
+const PUBCOMP = 7;
+const SUBACK = 9;
+const UNSUBACK = 11;
 export const DISCONNECT = 14;
 
 /** A packet as it came, without its length. */

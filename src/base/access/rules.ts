@@ -267,7 +267,7 @@ export class AccessRules {
 }
 
 /** The grants that a login service has given to this login. */
-export function ownGrantsOf({ user: to, grants }: Login): AccessGrant[] {
+function ownGrantsOf({ user: to, grants }: Login): AccessGrant[] {
   if (grants === undefined) return [];
   return (["read", "write"] as const).flatMap((right) =>
     grants[right].map((filter) => ({ to, right, filter })),

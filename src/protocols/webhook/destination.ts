@@ -48,7 +48,7 @@ function invalid(detail: string): JangadaError {
 }
 
 /** Throws `invalid_request` for text that is no address to push to. */
-export function parseAddress(text: string): URL {
+function parseAddress(text: string): URL {
   if (text.length > URL_LENGTH_MAX) throw invalid(`the address is longer than ${URL_LENGTH_MAX} characters`);
   if (!/^\s*https?:\/\/[^/\\]/i.test(text))
     throw invalid(

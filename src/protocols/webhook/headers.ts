@@ -3,9 +3,9 @@ import { invalid, type JangadaError } from "../../base/errors.js";
 
 export type OwnHeaders = Readonly<Record<string, string>>;
 
-export const HEADERS_MAX = 32;
+const HEADERS_MAX = 32;
 /** Of all names and values. Many servers take no more than 16 KiB for the whole head of a request. */
-export const HEADER_BYTES_MAX = 8 * 1024;
+const HEADER_BYTES_MAX = 8 * 1024;
 
 /** RFC 9110, 5.1, without the names that JavaScript's objects treat specially. */
 const NAME = /^[a-z\d][\w!#$%&'*+.^`|~-]{0,127}$/i;

@@ -31,9 +31,9 @@ export const RECORD_VERSION_PAST = 7;
 /** Version of a member of a share that has a window, since behaviour 6. */
 export const RECORD_VERSION_WINDOW = 6;
 /** Version of the first record of a stream that had other tags. */
-export const RECORD_VERSION_RENEWED = 3;
+const RECORD_VERSION_RENEWED = 3;
 /** Version of the first record since behaviour 2: releases that do not know it read nothing further. */
-export const RECORD_VERSION_BEHAVIOUR = 4;
+const RECORD_VERSION_BEHAVIOUR = 4;
 /** Version of the first record while the log's time lags, since behaviour 7. */
 export const RECORD_VERSION_LAG = 5;
 /** Version of an origin whose last envelope was late, since behaviour 7. */

@@ -21,9 +21,9 @@ export const BLOCK_HEADER_BYTES = 56;
 /** A block's row in the index of a segment that is not packed (sidecar.ts). */
 export const ROW_BYTES = 40;
 /** Bytes of a record that are neither payload nor content type nor properties, at most: numbers and flags. */
-export const RECORD_BYTES_MAX = 40;
+const RECORD_BYTES_MAX = 40;
 /** The further bytes of a record with a publisher or properties, at most. */
-export const RECORD_EXTRA_BYTES_MAX = 16;
+const RECORD_EXTRA_BYTES_MAX = 16;
 export const VARINT_BYTES_MAX = 8;
 /** UTF-8 takes at most three bytes for each of JavaScript's units. */
 const UTF8_BYTES_PER_UNIT = 3;

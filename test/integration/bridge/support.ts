@@ -9,7 +9,7 @@ import type { Api } from "../consumers/api.js";
 export const CONNECTED = { state: "active", link: { connected: true } };
 
 /** Removes the bridge when the test ends, so that it dials no port that another test has by then. */
-export async function addBridge(api: Api, name: string, settings: object): Promise<ConsumerJson> {
+async function addBridge(api: Api, name: string, settings: object): Promise<ConsumerJson> {
   const made = await api.add(name, settings);
   onTestFinished(async () => void (await api.ask(`DELETE /consumers/${name}`).catch(() => undefined)));
   return made;

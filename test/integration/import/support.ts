@@ -78,7 +78,7 @@ export function mosquittoOr(skip: TestContext["skip"]): string {
 /** Started by root, mosquitto would change to an account that cannot read the test's files. */
 export const OWN_ACCOUNT = `user ${userInfo().username}`;
 
-export function listens(port: number): Promise<boolean> {
+function listens(port: number): Promise<boolean> {
   const socket = connect({ host: "127.0.0.1", port });
   return new Promise<boolean>((resolve) => {
     socket.on("connect", () => resolve(true)).on("error", () => resolve(false));

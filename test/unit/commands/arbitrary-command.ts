@@ -42,7 +42,7 @@ const text = fc.oneof(
 
 const fewTopics = fc.constantFrom("a", "a/b", "praça/1", "x".repeat(63), "x".repeat(64), "x".repeat(65), "");
 
-export const outgoingMessage: fc.Arbitrary<OutgoingMessage> = fc.record({
+const outgoingMessage: fc.Arbitrary<OutgoingMessage> = fc.record({
   payload,
   contentType: fc.oneof(fc.constantFrom("", "text/plain"), text),
   qos: fc.constantFrom(0, 1, 2),

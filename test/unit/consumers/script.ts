@@ -12,7 +12,7 @@ import type { Lease } from "../../../src/state-machine/effects.js";
 import type { Machine, MachineOptions } from "../../../src/state-machine/machine.js";
 import { Driver } from "../state-machine/driver.js";
 
-export const SETTINGS: ConsumerSettings = {
+const SETTINGS: ConsumerSettings = {
   filters: ["jobs/#"],
   user: "",
   order: "none",

@@ -4,7 +4,7 @@ import { ask, type Client, read } from "../api.js";
 
 export const STATES = ["refused", "connected", "away", "left"] as const;
 export type State = (typeof STATES)[number];
-export type Advice = Pick<ClientEvent, "reason" | "remedy">;
+type Advice = Pick<ClientEvent, "reason" | "remedy">;
 export type ClientEvent = ClientReport["events"][number];
 
 export interface ClientName extends Pick<Client, "id" | "edge"> {

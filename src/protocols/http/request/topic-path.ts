@@ -15,7 +15,7 @@ import {
 } from "../../../base/topic-names/topic-name.js";
 import { type Fields, Query, type ValuesOf } from "./query.js";
 
-export const TOPICS_PREFIX = "/topics/";
+const TOPICS_PREFIX = "/topics/";
 /** The segments that may follow the topic in a path. */
 const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set([
   "messages",
@@ -50,7 +50,7 @@ export function publicPath({ headers }: Pick<IncomingMessage, "headers">, path: 
  * The still escaped path after `prefix`. Throws `not_found` if the prefix itself has an escape: the router accepts
  * that, but cutting by length would give a wrong name.
  */
-export function pathBelow(prefix: string, url: string): string {
+function pathBelow(prefix: string, url: string): string {
   const path = pathOf(url);
   if (!path.startsWith(prefix)) throw new JangadaError("not_found");
   return path.slice(prefix.length);

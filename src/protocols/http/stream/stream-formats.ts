@@ -37,7 +37,7 @@ function idField(id: string): string {
 }
 
 /** `idOnly` for an `EventSource`: Firefox and WebKit drop an id without data. A named event sets it and bypasses `onmessage`. */
-export function positionEvent(id: string): string {
+function positionEvent(id: string): string {
   return `event: position\nid: ${id}\ndata:\n\n`;
 }
 
@@ -78,7 +78,7 @@ export function readerOf(headers: IncomingHttpHeaders): Reader {
  * Advances the client's last event id on a quiet stream, so that it resumes at the present. The comment repeats the id
  * for parsers that report comments but not ids without data.
  */
-export function heartbeat(id: string, place = idOnly): string {
+function heartbeat(id: string, place = idOnly): string {
   return `:${id}\n${place(id)}`;
 }
 
@@ -97,7 +97,7 @@ export function deletedEvent(topic: string): string {
 }
 
 /** Follows the last message of a stream with `until=end`. A browser reconnects with `id`, and is answered 204. */
-export function endEvent(topic: string, id: string): string {
+function endEvent(topic: string, id: string): string {
   return `event: end\nid: ${id}\ndata: {"topic":${JSON.stringify(topic)}}\n\n`;
 }
 

@@ -31,7 +31,7 @@ export function rangeOf(topics: readonly ListedTopic[], prefix: string): Range {
 }
 
 /** The name up to the end of the level that begins at `from`. */
-export function throughLevel(name: string, from: number): string {
+function throughLevel(name: string, from: number): string {
   const slash = name.indexOf("/", from);
   return slash === -1 ? name : name.slice(0, slash);
 }

@@ -54,7 +54,7 @@ export function bridgesBy(dialer: Dialer): RunBridge {
   return (parts, number) => new Bridge(parts, dialer, number);
 }
 
-export class Bridge implements Running {
+class Bridge implements Running {
   readonly #parts: ConsumerParts;
   readonly #dialer: Dialer;
   readonly #number: number;

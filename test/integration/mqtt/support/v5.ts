@@ -16,7 +16,7 @@ export interface ConnectOptions {
 }
 
 /** Request Problem Information 0 (3.1.2.11.7): refusals come without words, so that their bytes are known. */
-export const NO_WORDS = "17 00";
+const NO_WORDS = "17 00";
 
 /** CONNECT (3.1). */
 export function connectPacket(id: string, options: ConnectOptions = {}): Buffer {
@@ -26,7 +26,7 @@ export function connectPacket(id: string, options: ConnectOptions = {}): Buffer 
 }
 
 /** What every CONNACK says of this server: Receive Maximum, Maximum Packet Size, Topic Alias Maximum (3.2.2.3). */
-export const LIMITS = { receiveMax: "21 ff ff", packetBytesMax: "27 0f ff ff ff", topicAliasMax: "22 00 40" };
+const LIMITS = { receiveMax: "21 ff ff", packetBytesMax: "27 0f ff ff ff", topicAliasMax: "22 00 40" };
 
 /** CONNACK of success (3.2); further properties stand where the server puts them. */
 export function connack(sessionPresent: 0 | 1, { first = "", middle = "", last = "" } = {}): Buffer {
