@@ -17,12 +17,6 @@ interface Sorting {
   readonly view: View;
 }
 
-/** Of a view that is one sortable list. */
-interface ListProps {
-  readonly mayAct: boolean;
-  readonly sort: string | undefined;
-}
-
 export interface GridProps<Row> {
   readonly caption: string;
   readonly columns: readonly Column<NoInfer<Row>>[];

@@ -4,7 +4,6 @@ import { ask, type Client, read } from "../api.js";
 
 export const STATES = ["refused", "connected", "away", "left"] as const;
 export type State = (typeof STATES)[number];
-type Advice = Pick<ClientEvent, "reason" | "remedy">;
 export type ClientEvent = ClientReport["events"][number];
 
 export interface ClientName extends Pick<Client, "id" | "edge"> {
