@@ -7,10 +7,10 @@ import {
   type Pulled,
   type PulledJob,
 } from "../../../lib/consumer-api.js";
-import { delay, waitUntil } from "../../../lib/support.js";
+import { delay, inParallel, waitUntil } from "../../../lib/support.js";
 import { PATIENCE_MS } from "../../harness/campaign.js";
 import { Ledger, type Note, natureOf } from "../jobs-ledger.js";
-import { type Feature, isPassing, jsonOf, RETRY_MS, type Request, type Stage } from "../stage.js";
+import { type Feature, isPassing, jsonOf, type Request, type Stage } from "../stage.js";
 import { expectWaited } from "../timetable.js";
 
 const PATH = "/consumers/jobs";
@@ -18,7 +18,7 @@ const PATH = "/consumers/jobs";
 /** All leases of a job together outlast any fault, so a good job never runs out of attempts. */
 const SETTINGS = { ackWaitSeconds: 3, maxAttempts: 10, backoffSeconds: [1] } as const;
 const WORKERS = 3;
-/** The share of first attempts that a worker drops without an answer, as if it were killed. */
+/** The share of first attempts that a worker under load drops without an answer, as if it were killed. */
 const DROPPED = 0.03;
 /** Together more than the replicated table holds, so a new leader has to refill it. */
 const BACKLOG = { batches: 12, jobs: 1_000 } as const;
@@ -44,7 +44,8 @@ export async function begin(stage: Stage): Promise<Feature> {
       const { done, dead } = await view();
       return done + dead >= published && letters.length >= dead;
     };
-    await waitUntil(isDrained, PATIENCE_MS, RETRY_MS);
+    // A job whose lease has ended is offered alone, so this takes many pulls.
+    await inParallel(WORKERS, WORKERS, async () => void (await waitUntil(isDrained, PATIENCE_MS)));
     // A job whose lease had outlived its acknowledgement would come again within this time.
     await delay(2_000 * SETTINGS.ackWaitSeconds);
     await work(stage, ledger, leases);
@@ -64,7 +65,9 @@ export async function begin(stage: Stage): Promise<Feature> {
           `consumers/${batch}`,
           Array.from({ length: BACKLOG.jobs }, () => published++),
         );
-      await Promise.all([check(), stage.killLeader().then(() => stage.killLeader())]);
+      for (let kill = 0; kill < 2; kill++)
+        await Promise.all([work(stage, ledger, leases, BACKLOG.jobs), stage.killLeader()]);
+      await check();
     },
   };
 }
@@ -81,7 +84,7 @@ async function work(stage: Stage, ledger: Ledger, leases: Map<string, number>, m
   note("pulled", messages, sentMs);
   const good = messages.filter(
     ({ payload, attempt }) =>
-      natureOf(Number(payload)) === "good" && (attempt > 1 || stage.random() > DROPPED),
+      natureOf(Number(payload)) === "good" && (attempt > 1 || !stage.goesOn || stage.random() > DROPPED),
   );
   const failing = messages.filter(({ payload }) => natureOf(Number(payload)) === "failing");
   for (const job of messages) {
