@@ -284,7 +284,11 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "each occurrence is published once",
     nodes: 3,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit(`${MACHINE}/delays/rules/recur.js`, "waiting.dueMs !== dueMs", "false"),
+    // Either check alone keeps a repeated proposal out.
+    edits: [
+      ...edit(`${MACHINE}/delays/rules/recur.js`, "waiting.dueMs !== dueMs", "false"),
+      ...edit(`${MACHINE}/delays/rules/recur.js`, "waiting.dueMs > state.timeMs", "false"),
+    ],
     shows: /appear where/,
   },
   {
@@ -335,7 +339,10 @@ const SCHEDULES: readonly Mutant[] = [
     name: "schedules: late occurrences go by their first missed time",
     rule: "late occurrences go by their last missed time",
     nodes: 1,
-    conditions: withLulls({ mishaps: ["outage"], quietMs: [1_000] }, { hasSchedules: true, tabs: 0 }),
+    conditions: withLulls(
+      { mishaps: ["outage"], quietMs: [1_000] },
+      { hasDelays: true, hasSchedules: true, tabs: 0 },
+    ),
     edits: edit(
       `${MACHINE}/delays/rules/recur.js`,
       "one.lastMs - other.lastMs",
