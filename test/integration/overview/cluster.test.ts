@@ -1,8 +1,8 @@
 /** The overview, lag and deleting by prefix on two whole nodes. Clients use the second, and the first is asked. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { connectMqtt } from "../../../load/lib/mqtt-socket.js";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { publishPacket } from "../../../load/lib/mqtt-packets.js";
+import { connectMqtt } from "../../../load/lib/mqtt-socket.js";
 import { freePort } from "../../../load/lib/support.js";
 import { shapes } from "../../../src/services/overview/report.js";
 import { eventually } from "../../support/eventually.js";
