@@ -90,7 +90,7 @@ export interface SessionListener {
 export type AccessListener = (isTouched: (login: Login) => boolean) => void;
 
 /** The replicated state, as each feature's declaration lets the node read it. `behaviour` numbers the rules in force. */
-export type StateView = Queries & { readonly behaviour: number };
+export type StateQueries = Queries & { readonly behaviour: number };
 
 export interface Broker {
   /**
@@ -111,7 +111,7 @@ export interface Broker {
   onceDrained(listener: () => void): void;
 
   /** A snapshot replaces this object and its views, so do not keep them. */
-  readonly state: StateView;
+  readonly state: StateQueries;
   readonly topics: TopicReader;
   readonly messages: MessageReader;
   /** The memory for what clients need of this node alone: event streams, unreplicated filters, and lists. */

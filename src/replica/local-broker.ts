@@ -16,7 +16,14 @@ import type { Machine } from "../state-machine/machine.js";
 import type { Needs } from "../state-machine/needs.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
-import type { AccessListener, Broker, NodeStatus, Readiness, SessionListener, StateView } from "./broker.js";
+import type {
+  AccessListener,
+  Broker,
+  NodeStatus,
+  Readiness,
+  SessionListener,
+  StateQueries,
+} from "./broker.js";
 import type { SessionEvents } from "./client-events.js";
 import type { DiskShares } from "./disk-shares.js";
 import type { EventIds } from "./event-id.js";
@@ -76,7 +83,7 @@ export class LocalBroker implements Broker {
     this.#pools = new PoolWatch(() => options.replica.machine, options.topicsMax);
   }
 
-  get state(): StateView {
+  get state(): StateQueries {
     return this.#options.replica.machine;
   }
 
