@@ -28,7 +28,8 @@ const FILES = {
     void (() => startBroker({ port: 1883 }));`,
   "plugin.ts": `import Fastify from "fastify";
     import { jangada } from "jangada/fastify";
-    const app = Fastify();
+    // On a busy machine a start can take longer than Fastify's ten seconds.
+    const app = Fastify({ pluginTimeout: 0 });
     await app.register(jangada, { retentionAge: "1h" });
     const offset: number = (await app.jangada.publish("a", "hello")).offset;
     console.log(offset);

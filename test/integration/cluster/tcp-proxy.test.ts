@@ -41,19 +41,17 @@ it("delays by the round trip, and a silenced connection carries neither bytes no
   expect(proxy.bytes).toEqual({ client: 10, server: 10 });
 });
 
-it.runIf(process.platform === "linux")(
-  "a network knows a member by the address that it dials from",
-  async () => {
-    const network = new ProxyNetwork(new LoopbackTestbed("/nowhere"));
-    onTestFinished(() => network.close());
-    await network.place(1);
-    const { peer, advertised } = await network.place(2);
-    await echoServer(peer.port);
-    await network.cut(1, "speaking");
-    const [member, stranger] = [greet(advertised, "127.1.0.1"), greet(advertised)];
-    await until(() => network.heldBytes === 5 && stranger.destroyed);
-    expect([member.bytesRead, stranger.bytesRead]).toEqual([0, 0]);
-    await network.heal();
-    await until(() => member.bytesRead === 5);
-  },
-);
+it("a network knows a member by the address that it dials from", async ({ skip }) => {
+  skip(process.platform !== "linux", "only Linux has all addresses of 127.0.0.0/8");
+  const network = new ProxyNetwork(new LoopbackTestbed("/nowhere"));
+  onTestFinished(() => network.close());
+  await network.place(1);
+  const { peer, advertised } = await network.place(2);
+  await echoServer(peer.port);
+  await network.cut(1, "speaking");
+  const [member, stranger] = [greet(advertised, "127.1.0.1"), greet(advertised)];
+  await until(() => network.heldBytes === 5 && stranger.destroyed);
+  expect([member.bytesRead, stranger.bytesRead]).toEqual([0, 0]);
+  await network.heal();
+  await until(() => member.bytesRead === 5);
+});

@@ -11,15 +11,21 @@ import { oneLine } from "../../base/output.js";
 import { clientContext, clientPair } from "../../tls/client-files.js";
 import { tlsCause } from "../../tls/tls-failure.js";
 import { readText } from "../conf/paths.js";
-import type { ImportOptions } from "../options.js";
 import type { Plan } from "../plan/plan.js";
 import { type Dialling, Wire } from "./wire.js";
+
+export interface FromOptions {
+  readonly "from-password-file"?: string;
+  readonly "from-ca"?: string;
+  readonly "from-cert"?: string;
+  readonly "from-key"?: string;
+}
 
 const SCHEMES = /^(mqtts?|wss?):$/;
 const isEncrypted = ({ protocol }: URL): boolean => protocol === "mqtts:" || protocol === "wss:";
 
 /** The messages never quote the address, which may hold a password. Throws `ConfigError`. */
-export function oldAddress(from: string, given: ImportOptions): URL {
+export function oldAddress(from: string, given: FromOptions): URL {
   const url = URL.canParse(from) ? new URL(from) : undefined;
   if (url === undefined || !SCHEMES.test(url.protocol) || url.hostname === "")
     throw new ConfigError(
@@ -33,7 +39,7 @@ export function oldAddress(from: string, given: ImportOptions): URL {
   return url;
 }
 
-export async function diallingOf(address: URL, given: ImportOptions, plan: Plan): Promise<Dialling> {
+export async function diallingOf(address: URL, given: FromOptions, plan: Plan): Promise<Dialling> {
   const url = new URL(address);
   url.username = "";
   url.password = "";
@@ -55,7 +61,7 @@ const withOwnFlags = (text: string): string =>
     .replace(/--(ca|cert)\b/g, "--from-$1");
 
 /** Without `--from-ca`, the certificates that mosquitto.conf names are trusted beside the public ones. */
-async function tlsOf(given: ImportOptions, { conf }: Plan): Promise<ConnectionOptions> {
+async function tlsOf(given: FromOptions, { conf }: Plan): Promise<ConnectionOptions> {
   const secureContext = await clientContext(given["from-ca"], given["from-cert"], given["from-key"]).catch(
     (error: unknown) => {
       throw error instanceof ConfigError ? new ConfigError(withOwnFlags(error.message)) : error;
