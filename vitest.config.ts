@@ -155,8 +155,9 @@ export default defineConfig({
         maxWorkers: 2,
         include: ["test/external/recipes/**/*.recipe.ts"],
       }),
+      // With empty caches, Go's generator alone takes over two minutes of a core to compile, beside Cargo and Maven.
       project("snippets", {
-        ...timeouts(240, 60),
+        ...timeouts(900, 60),
         maxConcurrency: 8,
         include: ["test/external/{snippets,generated}/**/*.snippet.ts"],
       }),
