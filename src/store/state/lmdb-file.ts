@@ -11,27 +11,52 @@
 
 import { readSync } from "node:fs";
 import { access, constants, open } from "node:fs/promises";
+import { FatalError } from "../../base/errors.js";
 import { corrupt } from "../messages/segment-format.js";
+
+/** LMDB stores the numbers of pages and transactions as `size_t`, so its layout depends on the system. */
+const WORD_BYTES = process.arch === "arm" ? 4 : 8;
+const headerBytes = (wordBytes: number): number => 2 * wordBytes + 8;
+const HEADER_BYTES = headerBytes(WORD_BYTES);
 
 const MAGIC = 0xbeef_c0de;
 const FORMAT = 2;
-const MAGIC_AT = 24;
-const FORMAT_AT = 28;
+const MAGIC_AT = HEADER_BYTES;
+const FORMAT_AT = MAGIC_AT + 4;
 const META_PAGE = 8;
-const PAGE_BYTES_AT = 48;
-/** The flags of the tree of free pages, which has integer keys, and of the tree of entries. */
+/** A tree's record: the page size u32, flags u16, depth u16, four counts and the root. */
+const TREE_BYTES = 8 + 5 * WORD_BYTES;
+const FREE_TREE_AT = FORMAT_AT + 4 + 2 * WORD_BYTES;
+const ENTRIES_TREE_AT = FREE_TREE_AT + TREE_BYTES;
+const PAGE_BYTES_AT = FREE_TREE_AT;
+/** The tree of free pages has integer keys. */
 const FLAGS = [
-  { at: 52, flags: 8 },
-  { at: 100, flags: 0 },
+  { at: FREE_TREE_AT + 4, flags: 8 },
+  { at: ENTRIES_TREE_AT + 4, flags: 0 },
 ] as const;
-const LAST_PAGE_AT = 144;
-const TRANSACTION_AT = 152;
-const META_BYTES = 160;
-const FREE_ROOT_AT = 88;
-const ENTRIES_ROOT_AT = 136;
+const FREE_ROOT_AT = FREE_TREE_AT + TREE_BYTES - WORD_BYTES;
+const ENTRIES_ROOT_AT = FREE_ROOT_AT + TREE_BYTES;
+const LAST_PAGE_AT = ENTRIES_TREE_AT + TREE_BYTES;
+const TRANSACTION_AT = LAST_PAGE_AT + WORD_BYTES;
+const META_BYTES = TRANSACTION_AT + WORD_BYTES;
 const PAGE_BYTES_MAX = 65_536;
 /** More than one transaction can take and free again. A damaged count of pages must not decide how much memory the check takes. */
 const UNWRITTEN_PAGES_MAX = 2 ** 24;
+
+function wordAt(bytes: Buffer, at: number): bigint {
+  return WORD_BYTES === 8 ? bytes.readBigUInt64LE(at) : BigInt(bytes.readUInt32LE(at));
+}
+
+/** A Raspberry Pi's data may move to a system of 64 bits. That is no damage, and its owner must not be told to give it up. */
+function refuseOtherSystem(path: string, meta: Buffer): void {
+  const otherBytes = WORD_BYTES === 8 ? 4 : 8;
+  const at = headerBytes(otherBytes);
+  if (meta.readUInt32LE(at) !== MAGIC || meta.readUInt32LE(at + 4) !== FORMAT) return;
+  throw new FatalError(
+    "store_version",
+    `${path} was written on a system of ${8 * otherBytes} bits, and this one has ${8 * WORD_BYTES}. Run "jangada backup" on such a system, and "jangada restore" here`,
+  );
+}
 
 /** Throws `FatalError` `store_corrupt` for a damaged file; a missing file is fine. System errors pass unchanged. */
 export async function checkLmdbFile(path: string): Promise<void> {
@@ -48,15 +73,15 @@ export async function checkLmdbFile(path: string): Promise<void> {
     if (size === 0) return;
     const bytes = Buffer.alloc(PAGE_BYTES_MAX + META_BYTES);
     await file.read(bytes, 0, bytes.length, 0);
+    refuseOtherSystem(path, bytes);
     const pageBytes = bytes.readUInt32LE(PAGE_BYTES_AT);
     const isPageSize = pageBytes >= 256 && pageBytes <= PAGE_BYTES_MAX;
     const [first, second] = [bytes, bytes.subarray(pageBytes)];
     if (!isPageSize || !isMeta(first, 0) || !isMeta(second, 1))
       throw corrupt(path, "its first pages are damaged, or this is no LMDB file");
     if (second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes) throw corrupt(path, "its first pages do not agree");
-    const newest =
-      first.readBigUInt64LE(TRANSACTION_AT) >= second.readBigUInt64LE(TRANSACTION_AT) ? first : second;
-    const [count, present] = [Number(newest.readBigUInt64LE(LAST_PAGE_AT)) + 1, Math.floor(size / pageBytes)];
+    const newest = wordAt(first, TRANSACTION_AT) >= wordAt(second, TRANSACTION_AT) ? first : second;
+    const [count, present] = [Number(wordAt(newest, LAST_PAGE_AT)) + 1, Math.floor(size / pageBytes)];
     const cutShort = `the file has ${size} bytes where ${count * pageBytes} were committed`;
     if (count - present > UNWRITTEN_PAGES_MAX) throw corrupt(path, cutShort);
     const pages = new LmdbPages(count, present);
@@ -70,10 +95,10 @@ export async function checkLmdbFile(path: string): Promise<void> {
 
 /** Checks both trees, then that no free list (the values of the second tree) names a page in use. */
 function damageOfTrees(file: number, meta: Buffer, pageBytes: number, pages: LmdbPages): string | null {
-  const whole = { file, pageBytes, pages, transaction: meta.readBigUInt64LE(TRANSACTION_AT) };
+  const whole = { file, pageBytes, pages, transaction: wordAt(meta, TRANSACTION_AT) };
   const entries = {
     ...whole,
-    root: meta.readBigUInt64LE(ENTRIES_ROOT_AT),
+    root: wordAt(meta, ENTRIES_ROOT_AT),
     childrenMin: 2,
     isKeyBytes: (bytes: number) => bytes > 0,
     compareKeys: (a: Buffer, b: Buffer) => a.compare(b),
@@ -81,9 +106,9 @@ function damageOfTrees(file: number, meta: Buffer, pageBytes: number, pages: Lmd
   };
   const lists: Buffer[] = [];
   const onValue = (list: Buffer): number => lists.push(Buffer.from(list));
-  const root = meta.readBigUInt64LE(FREE_ROOT_AT);
-  const isKeyBytes = (bytes: number): boolean => bytes === 8;
-  const compareKeys = (a: Buffer, b: Buffer): number => Number(a.readBigUInt64LE(0) - b.readBigUInt64LE(0));
+  const root = wordAt(meta, FREE_ROOT_AT);
+  const isKeyBytes = (bytes: number): boolean => bytes === WORD_BYTES;
+  const compareKeys = (a: Buffer, b: Buffer): number => Number(wordAt(a, 0) - wordAt(b, 0));
   const free = { ...whole, root, childrenMin: 1, isKeyBytes, compareKeys, onValue };
   const damage = damageOf(entries) ?? damageOf(free);
   if (damage !== null) return damage;
@@ -97,30 +122,29 @@ function belongsOnPage(transaction: bigint, number: number): boolean {
 
 function isMeta(page: Buffer, number: number): boolean {
   return (
-    Number(page.readBigUInt64LE(0)) === number &&
+    Number(wordAt(page, 0)) === number &&
     page.readUInt16LE(KIND_AT) === META_PAGE &&
     page.readUInt32LE(MAGIC_AT) === MAGIC &&
     page.readUInt32LE(FORMAT_AT) === FORMAT &&
     FLAGS.every(({ at, flags }) => page.readUInt16LE(at) === flags) &&
-    belongsOnPage(page.readBigUInt64LE(TRANSACTION_AT), number)
+    belongsOnPage(wordAt(page, TRANSACTION_AT), number)
   );
 }
 
-const HEADER_BYTES = 24;
-const PAGE_TRANSACTION_AT = 8;
+const PAGE_TRANSACTION_AT = WORD_BYTES;
 /** Offset of the kind in a page header. */
-const KIND_AT = 18;
-const LOWER_AT = 20;
-const UPPER_AT = 22;
+const KIND_AT = HEADER_BYTES - 6;
+const LOWER_AT = HEADER_BYTES - 4;
+const UPPER_AT = HEADER_BYTES - 2;
 const BRANCH = 1;
 const LEAF = 2;
 const OVERFLOW = 4;
 const NODE_BYTES = 8;
 /** A reference to an overflow value: first page, transaction, number of pages. */
-const REFERENCE_BYTES = 24;
-const REFERENCE_PAGES_AT = 16;
+const REFERENCE_BYTES = 3 * WORD_BYTES;
+const REFERENCE_PAGES_AT = 2 * WORD_BYTES;
 const BIG_VALUE = 1;
-const NO_PAGE = 0xffff_ffff_ffff_ffffn;
+const NO_PAGE = BigInt.asUintN(8 * WORD_BYTES, -1n);
 const DEPTH_MAX = 32;
 
 interface LmdbTree {
@@ -233,18 +257,17 @@ function areOrdered({ compareKeys }: LmdbTree, keys: readonly (Buffer | null)[],
 }
 
 function isPage({ transaction }: LmdbTree, head: Buffer, number: number): boolean {
-  return (
-    Number(head.readBigUInt64LE(0)) === number && head.readBigUInt64LE(PAGE_TRANSACTION_AT) <= transaction
-  );
+  return Number(wordAt(head, 0)) === number && wordAt(head, PAGE_TRANSACTION_AT) <= transaction;
 }
 
 /** The caller has verified the page's number. */
 function damaged(page: Buffer): string {
-  return `page ${page.readBigUInt64LE(0)} is damaged`;
+  return `page ${wordAt(page, 0)} is damaged`;
 }
 
 function damageBelow(tree: LmdbTree, page: Buffer, node: number, place: Place): string | null {
-  return damageAt(tree, sizeOf(page, node) + page.readUInt16LE(node + 4) * 0x1_0000_0000, place);
+  const high = WORD_BYTES === 8 ? page.readUInt16LE(node + 4) : 0;
+  return damageAt(tree, sizeOf(page, node) + high * 0x1_0000_0000, place);
 }
 
 function damageOfLeaf(tree: LmdbTree, page: Buffer, node: number): string | null {
@@ -265,13 +288,13 @@ function sizeOf(page: Buffer, node: number): number {
 /** An overflow value: its first page and its reference must agree on the number of pages. */
 function damageOfBig(tree: LmdbTree, reference: Buffer, size: number): string | null {
   const { file, pageBytes, pages, onValue } = tree;
-  const number = Number(reference.readBigUInt64LE(0));
+  const number = Number(wordAt(reference, 0));
   const damage = `page ${number} is not what it was`;
   if (!pages.has(number)) return damage;
   const head = Buffer.alloc(HEADER_BYTES);
   readSync(file, head, 0, HEADER_BYTES, number * pageBytes);
   const count = head.readUInt32LE(LOWER_AT);
-  const isSaid = Number(reference.readBigUInt64LE(REFERENCE_PAGES_AT)) === count;
+  const isSaid = Number(wordAt(reference, REFERENCE_PAGES_AT)) === count;
   const isRight = isSaid && isPage(tree, head, number) && head.readUInt16LE(KIND_AT) === OVERFLOW;
   if (!isRight || count * pageBytes < HEADER_BYTES + size || !pages.take(number, count)) return damage;
   if (onValue === null) return null;
@@ -283,17 +306,17 @@ function damageOfBig(tree: LmdbTree, reference: Buffer, size: number): string | 
 
 /** Pages 0 and 1 are the meta pages. */
 const PAGES_FIRST = 2;
-const ID_BYTES = 8;
 
 /**
  * Validates the trees of an LMDB file. Each page must carry its own number, a valid kind and a
  * committed transaction, be used once, and have nodes that exactly fill its used space. Keys must be sorted and within the bounds of
  * the parent branch.
  *
- *     page   number u64 | transaction u64 | padding u16 | kind u16 | start and end of free space, u16 each | node offsets, u16 each
+ *     page   number word | transaction word | padding u16 | kind u16 | start and end of free space, u16 each | node offsets, u16 each
  *     node   value size u32 | flags u16 | key size u16 | key | value
  *
- * Offsets count from the end of the page header. In a branch, a node's value size and flags together hold the child's page number.
+ * Offsets count from the end of the page header. In a branch, a node's value size holds the child's page number, and
+ * with words of 64 bits its flags hold the upper part.
  *
  * Checks that each page has at most one use. LMDB trusts its free lists and would overwrite a live page that they name.
  */
@@ -334,14 +357,15 @@ export class LmdbPages {
   }
 
   /**
-   * Marks the pages of a free list; false if the list is malformed or names a used page. A list is a sequence of i64: its length,
+   * Marks the pages of a free list; false if the list is malformed or names a used page. A list is a sequence of signed words: its length,
    * then entries that are zero (unused), a page number, or a negative count followed by the first page of a run.
    */
   takeFree(list: Buffer): boolean {
-    if (list.length < ID_BYTES || list.length % ID_BYTES !== 0) return false;
-    const at = (place: number): number => Number(list.readBigInt64LE(place * ID_BYTES));
+    if (list.length < WORD_BYTES || list.length % WORD_BYTES !== 0) return false;
+    const at = (place: number): number =>
+      Number(BigInt.asIntN(8 * WORD_BYTES, wordAt(list, place * WORD_BYTES)));
     const last = at(0);
-    if (last < 0 || last > list.length / ID_BYTES - 1) return false;
+    if (last < 0 || last > list.length / WORD_BYTES - 1) return false;
     for (let place = 1; place <= last; place += 1) {
       const entry = at(place);
       if (entry > 0 && !this.#mark(entry, 1)) return false;

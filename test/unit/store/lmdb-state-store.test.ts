@@ -42,6 +42,15 @@ async function filled(): Promise<void> {
   await store.close();
 }
 
+it("names the way from a system of 32 bits, whose file has shorter page headers", async () => {
+  await filled();
+  await writeFile(data, (await readFile(data)).subarray(8));
+  await expect(opened()).rejects.toMatchObject({
+    code: "store_version",
+    message: expect.stringMatching(/system of 32 bits.*jangada backup/),
+  });
+});
+
 it("opens a file whose last pages were freed before they were written, and uses them later", async () => {
   const keys = Array.from({ length: 2_000 }, (_, i) => `k${i}`);
   const values = keys.map((key) => put(key, Buffer.alloc(100)));

@@ -1,0 +1,114 @@
+/**
+ * The built program on Debian 13's Node for Arm, under qemu-user, with LMDB's real binaries. It needs Debian, qemu-user-static and the
+ * registries, and installs nothing on this machine.
+ */
+import { execFile } from "node:child_process";
+import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { expect, it, onTestFinished } from "vitest";
+import { builtFile } from "../../../load/lib/paths.js";
+import { type Server, type ServerOptions, startServer } from "../../../load/lib/server.js";
+import { inParallel, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { readText } from "../../tidy/source.js";
+
+const SOURCE =
+  "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main";
+const TOPICS = 300;
+
+const run = (program: string, ...args: string[]) =>
+  promisify(execFile)(program, args, { maxBuffer: 2 ** 24 });
+
+/** Unpacks Node and its libraries into `root`. */
+async function unpackNode(root: string, architecture: string): Promise<void> {
+  const apt = join(root, "apt");
+  for (const folder of ["lists", "archives"]) mkdirSync(join(apt, folder, "partial"), { recursive: true });
+  writeFileSync(join(apt, "status"), "");
+  writeFileSync(join(apt, "sources.list"), SOURCE);
+  const options = [
+    `APT::Architecture=${architecture}`,
+    `APT::Architectures=${architecture}`,
+    ...[`Dir::State=${apt}`, `Dir::State::status=${apt}/status`, `Dir::Cache=${apt}`],
+    ...[`Dir::Etc::SourceList=${apt}/sources.list`, "Dir::Etc::SourceParts=-"],
+  ].flatMap((option) => ["-o", option]);
+  await run("apt-get", ...options, "update");
+  await run("apt-get", ...options, "install", "-y", "--download-only", "--no-install-recommends", "nodejs");
+  for (const file of readdirSync(join(apt, "archives")).filter((name) => name.endsWith(".deb")))
+    await run("dpkg", "-x", join(apt, "archives", file), root);
+  await run("ln", "-s", "usr/lib", join(root, "lib"));
+}
+
+/** Copies the program to `folder`, with LMDB's binary for `cpu`. */
+async function installProgram(folder: string, cpu: string): Promise<void> {
+  const { version, optionalDependencies } = JSON.parse(readText("package.json"));
+  const binary = `@lmdb/lmdb-linux-${cpu}`;
+  for (const name of ["jangada.js", "program"])
+    cpSync(builtFile(name), join(folder, "dist", name), { recursive: true, dereference: true });
+  writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "module", version }));
+  await run("npm", "install", "--force", `--prefix=${folder}`, `${binary}@${optionalDependencies[binary]}`);
+}
+
+async function started(options: ServerOptions): Promise<Server> {
+  const server = await startServer({ readyTimeoutMs: 300_000, ...options });
+  onTestFinished(async () => void (await server.child.stop("SIGKILL")));
+  return server;
+}
+
+const urlOf = ({ http }: Server): string => `http://${http.host}:${http.port}`;
+/** Some values take several pages of LMDB. */
+const payloadOf = (round: number, topic: number): string =>
+  `${round} ${topic} `.repeat(topic % 50 ? 20 : 3_000);
+
+function store(server: Server, round: number): Promise<void> {
+  return inParallel(TOPICS, 10, async (topic) => {
+    const url = `${urlOf(server)}/topic/messages?topic=t/${topic}&retain=true`;
+    expect((await fetch(url, { method: "POST", body: payloadOf(round, topic) })).status).toBe(201);
+  });
+}
+
+function expectRounds(server: Server, rounds: readonly number[]): Promise<void> {
+  return inParallel(TOPICS, 10, async (topic) => {
+    const read = (what: string) => fetch(`${urlOf(server)}/topic/${what}?topic=t/${topic}`);
+    const payloads = rounds.map((round) => payloadOf(round, topic));
+    expect(await (await read("retained/payload")).text()).toBe(payloads.at(-1));
+    expect(await (await read("messages")).json()).toMatchObject({
+      messages: payloads.map((payload) => ({ payload })),
+    });
+  });
+}
+
+it.each([
+  { cpu: "arm", debian: "armhf", qemu: "qemu-arm-static" },
+  { cpu: "arm64", debian: "arm64", qemu: "qemu-aarch64-static" },
+])(
+  "on $cpu, a node keeps its data through a stop and a kill, and it can move here",
+  async ({ cpu, debian, qemu }) => {
+    const root = temporaryDirectory(cpu);
+    onTestFinished(() => removeDirectory(root));
+    await unpackNode(root, debian);
+    await installProgram(join(root, "jangada"), cpu);
+    const dataDir = join(root, "data");
+    // The first argument is this machine's Node.
+    const launcher = ["sh", "-c", `shift; exec ${qemu} -L "$0" "$0/usr/bin/node" "$@"`, root];
+    const emulated = { dataDir, launcher, program: join(root, "jangada/dist/jangada.js") };
+
+    let server = await started(emulated);
+    await store(server, 1);
+    await server.child.stop("SIGTERM");
+    server = await started(emulated);
+    await store(server, 2);
+    await server.child.stop("SIGTERM");
+    server = await started(emulated);
+    await store(server, 3);
+    await server.child.stop("SIGKILL");
+    server = await started(emulated);
+    await expectRounds(server, [1, 2, 3]);
+
+    const jangada = (...args: string[]) => run(process.execPath, builtFile("jangada.js"), ...args);
+    await jangada("backup", join(root, "backup"), "--url", urlOf(server));
+    await server.child.stop("SIGTERM");
+    if (cpu === "arm") await expect(started({ dataDir })).rejects.toThrow(/written on a system of 32 bits/);
+    await jangada("restore", join(root, "backup"), "--data-dir", join(root, "restored"));
+    await expectRounds(await started({ dataDir: join(root, "restored") }), [1, 2, 3]);
+  },
+);
