@@ -6,6 +6,7 @@ import { describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { emptyFolder } from "../../integration/cli/pseudo-terminal.js";
+import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 
 type Labels = Readonly<Record<string, string>>;
@@ -239,6 +240,15 @@ it.each([{ job: "jangada" }, { ...PODS, app: "jangada" }])(
     expectAlerts({ labels, others: [] }, ["NoLeader NodeDown", "", HEALTHY.map(() => ({ up: 0 }))]);
   },
 );
+
+it("promtool finds no fault in a node's metrics", async ({ onTestFinished }) => {
+  const node = await startTestNode();
+  onTestFinished(() => node.close());
+  const input = await (await fetch(`${node.url}/metrics`)).text();
+  expect(input).toMatch(/^nodejs_active_handles_total \d+$/m);
+  const { status, stderr } = spawnSync("promtool", ["check", "metrics"], { input, encoding: "utf8" });
+  expect(status, stderr).toBe(0);
+});
 
 it("every alert has a case", () => {
   const names = [...readText("docker/alerts.yml").matchAll(/alert: Jangada(\w+)/g)].map(([, name]) => name);
