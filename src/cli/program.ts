@@ -5,6 +5,7 @@ import { ConfigError, FatalError } from "../base/errors.js";
 import { version } from "../base/runtime/package.js";
 import { inColumns } from "../config/columns.js";
 import { suggestion } from "../config/nearest.js";
+import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import { access } from "./access/access.js";
 import { grant, revoke } from "./access/grant.js";
 import { issuer } from "./access/issuer.js";
@@ -46,6 +47,8 @@ async function main(argv: readonly string[]): Promise<number> {
   if (word === "--help" || word === "-h") return help([]);
   if (word === "--version" || word === "-v" || word === "version") {
     process.stdout.write(`${version()}\n`);
+    // Scripts compare the standard output, so it has the version alone.
+    process.stderr.write(`behaviour ${NEWEST_BEHAVIOUR}\n`);
     return 0;
   }
   if (word === "help") return help(rest);

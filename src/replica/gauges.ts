@@ -3,7 +3,9 @@
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { Metrics } from "../base/runtime/metrics.js";
+import { version } from "../base/runtime/package.js";
 import type { LogClock } from "../commands/log-clock.js";
+import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import { FEATURES } from "../state-machine/features.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
@@ -79,6 +81,11 @@ export function registerServingGauges(
     "By how much this node's wall clock is ahead of the log's time",
     () => clock.wallOffsetMs / 1000,
   );
+  metrics.gauges("build_info", "Always 1; the label has this build's version", "version", () => [
+    [version(), 1],
+  ]);
+  metrics.gauge("build_behaviour", "The newest behaviour that this build knows", () => NEWEST_BEHAVIOUR);
+  metrics.gauge("behaviour", "The behaviour that the cluster follows now", () => replica.machine.behaviour);
   for (const feature of FEATURES) feature.metrics?.(metrics, () => replica.machine);
   registerMemoryGauges(metrics, sources.memory);
   metrics.gauge("topic_brokers", "Topic brokers at work", () => brokers.stats().brokers);

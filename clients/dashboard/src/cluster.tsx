@@ -10,7 +10,7 @@ import type { Point, Report } from "./overview/use-report.js";
 import { usePolled } from "./use-polled.js";
 
 /** The figures of members and edges; `now` is `null` for one that has not answered. */
-type Figures = readonly Pick<Report["nodes"][number], "id" | "now">[];
+type Figures = readonly Pick<Report["nodes"][number], "id" | "now" | "build">[];
 
 interface MembersProps {
   readonly nodes: Figures;
@@ -175,6 +175,7 @@ function columnsOf(
     },
     ...(members.some(({ workers = 0 }) => workers > 0) ? [WORKERS] : []),
     ...figureColumns(FIGURES, nodes, ({ id }: Member) => id),
+    { name: "Version", cell: (member) => nodes.find(({ id }) => id === member.id)?.build?.version ?? "-" },
     { name: "Address", cell: ({ peer }) => <Name text={peer ?? "-"} /> },
     {
       name: "Actions",

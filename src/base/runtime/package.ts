@@ -16,8 +16,15 @@ export function threadProgram(name: "hash" | "chores"): string {
   return readFileSync(join(packageRoot() ?? "", "dist", `${name}-worker.cjs`), "utf8");
 }
 
-/** For example `0.1.0`; "unknown" without a package.json. */
+let ownVersion: string | undefined;
+
+/** For example `1.0.0`; "unknown" without a package.json. Read once, because an upgrade replaces that file under a running node. */
 export function version(): string {
+  ownVersion ??= readVersion();
+  return ownVersion;
+}
+
+function readVersion(): string {
   const root = packageRoot();
   if (root === null) return "unknown";
   const parsed: unknown = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));

@@ -2,7 +2,9 @@
 
 import { systemScheduler } from "../../../common/scheduler.js";
 import type { MemoryUse } from "../../base/limits/limits.js";
+import { version } from "../../base/runtime/package.js";
 import type { NodeStatus } from "../../replica/broker.js";
+import { NEWEST_BEHAVIOUR } from "../../state-machine/behaviour.js";
 import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
 import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
@@ -83,6 +85,7 @@ export class Overview {
       this.#history.now(),
     ]);
     const byNode = reportsByNode(new Map(given));
+    const answerOf = (id: string) => ({ build: byNode.get(id)?.build, now: byNode.get(id)?.now ?? null });
     const reports = [...byNode.values()];
     const clients = reports.flatMap((report) => report.clients);
     const slow = highest(clients, ROWS, ({ lag }) => lag);
@@ -113,19 +116,15 @@ export class Overview {
     return {
       nodeId: status.nodeId,
       at: clock.nowMs(),
+      behaviour: machine().behaviour,
       problems: distinct(problems)
         .filter(({ kind }) => isAdmin || kind !== USER_LIMIT)
         .map((it) => ({ ...it, topics: it.topics.filter(mayRead) }))
         .sort((one, other) => Number(other.severity === "critical") - Number(one.severity === "critical")),
       now,
       history: { stepMs: STEP_MS, points: this.#history.since(sinceMs) },
-      nodes: status.members.map(({ id, role, alive }) => ({
-        id,
-        role,
-        alive,
-        now: byNode.get(id)?.now ?? null,
-      })),
-      edges: edges.map((id) => ({ id, now: byNode.get(id)?.now ?? null })),
+      nodes: status.members.map(({ id, role, alive }) => ({ id, role, alive, ...answerOf(id) })),
+      edges: edges.map((id) => ({ id, ...answerOf(id) })),
       publishers: highest(clients, ROWS, ({ rates }) => rates.messagesIn),
       subscribers: highest(clients, ROWS, ({ rates }) => rates.messagesOut),
       slow,
@@ -159,6 +158,7 @@ export class Overview {
       };
     };
     return {
+      build: { version: version(), behaviour: NEWEST_BEHAVIOUR },
       now,
       problems: [...returnProblems(status), ...ownProblems(this.#history)],
       clients: [...new Set([...busiest, ...slowest])].map(rowOf),
@@ -211,7 +211,7 @@ function reportsByNode(given: ReadonlyMap<string, NodeReport | null>): ReadonlyM
       clients.set(clientKey(row), other ? { ...row, rates: addedRates(row.rates, other.rates) } : row);
     }
     byNode.set(node, {
-      now: whole.now,
+      ...whole,
       problems: [...whole.problems, ...report.problems],
       clients: [...clients.values()],
       clientCount: whole.clientCount + report.clientCount - report.now.clients,

@@ -47,7 +47,13 @@ const point = z.object({
   diskP99Ms: latency,
 });
 
+const build = z
+  .object({ version: z.string(), behaviour: z.number().describe("The newest that this build knows.") })
+  .optional()
+  .describe("Left out without an answer, and by a release before 1.0.");
+
 const nodeReport = z.object({
+  build,
   now: point,
   problems: z.array(problem),
   /** The leaders by each figure. */
@@ -89,6 +95,7 @@ const ruleRow = z.object({
 const overview = z.object({
   nodeId: z.string(),
   at: z.number(),
+  behaviour: z.number().optional().describe("The rules that the cluster follows now. Left out before 1.0."),
   problems: z.array(problem).describe("The worst first."),
   now: point,
   history: z.object({ stepMs: z.number(), points: z.array(point) }),
@@ -97,12 +104,17 @@ const overview = z.object({
       id: z.string(),
       role: z.string(),
       alive: z.boolean(),
+      build,
       now: point.nullable().describe("Null without an answer; the node's clients are then left out."),
     }),
   ),
   edges: z
     .array(
-      z.object({ id: z.string(), now: point.nullable().describe("Null without an answer, as for a node.") }),
+      z.object({
+        id: z.string(),
+        build,
+        now: point.nullable().describe("Null without an answer, as for a node."),
+      }),
     )
     .optional()
     .describe("By name. An older release leaves the field out."),

@@ -130,7 +130,8 @@ describe("help", () => {
   });
 
   it("says its version", async () => {
-    const { code, stdout } = await runBuilt(["--version"]);
+    const { code, stdout, stderr } = await runBuilt(["--version"]);
+    expect(String(stderr)).toBe("behaviour 8\n");
     expect(stdout.toString()).toMatch(/^\d+\.\d+\.\d+\n$/);
     expect(code).toBe(0);
   });

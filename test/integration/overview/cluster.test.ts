@@ -4,6 +4,7 @@ import { type Account, Administrator, basic } from "../../../load/lib/accounts.j
 import { publishPacket } from "../../../load/lib/mqtt-packets.js";
 import { connectMqtt } from "../../../load/lib/mqtt-socket.js";
 import { freePort } from "../../../load/lib/support.js";
+import { version } from "../../../src/base/runtime/package.js";
 import { shapes } from "../../../src/services/overview/report.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -46,6 +47,20 @@ async function device(clientId: string, filter: string) {
   await client.subscribe(filter, 1);
   return client.socket;
 }
+
+it("shows the version and the behaviour of each node, and the behaviour in force", async () => {
+  const build = { version: version(), behaviour: 8 };
+  await soon(async () =>
+    expect(await overview()).toMatchObject({ behaviour: 8, nodes: [{ build }, { build }] }),
+  );
+  expect((await (await fetch(`${first.url}/metrics`)).text()).split("\n")).toEqual(
+    expect.arrayContaining([
+      `jangada_build_info{version="${version()}"} 1`,
+      "jangada_build_behaviour 8",
+      "jangada_behaviour 8",
+    ]),
+  );
+});
 
 it("counts as lag only the messages that match and are still owed", async () => {
   await publish("quiet/a", 20);

@@ -3,6 +3,7 @@ import { STATUS_CODES } from "node:http";
 import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
 import { assertInvariant, type ErrorCode } from "../../../base/errors.js";
+import { version } from "../../../base/runtime/package.js";
 import { REQUIREMENTS } from "../access/requirement.js";
 import { isReading } from "../context.js";
 import { PROBLEM_TYPE, problemSchema, STATUS_BY_CODE } from "../problem.js";
@@ -229,7 +230,7 @@ export function openApiText(operations: readonly Operation[]): string {
     openapi: "3.1.0",
     info: {
       title: "Jangada",
-      version: "0.1.0",
+      version: version(),
       description: DESCRIPTION,
       license: { name: "Apache-2.0", identifier: "Apache-2.0" },
     },
