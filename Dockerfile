@@ -42,7 +42,8 @@ VOLUME /data
 EXPOSE 1883 8080 7000
 # SIGTERM hands over leadership, flushes and exits within 10 s; node as process 1 gets it, since it handles it itself.
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=5s --timeout=3s --start-period=60s --retries=3 \
-  CMD ["node", "--eval", "fetch(`http://127.0.0.1:${process.env.JANGADA_HTTP_PORT || 8080}/readyz`).then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))"]
+# On a busy machine the start of Node alone takes seconds. `fetch` would double the work of each check.
+HEALTHCHECK --interval=5s --timeout=10s --start-period=60s --retries=3 \
+  CMD ["node", "--eval", "http.get(`http://127.0.0.1:${process.env.JANGADA_HTTP_PORT || 8080}/readyz`, (answer) => process.exit(answer.statusCode === 200 ? 0 : 1)).on(`error`, () => process.exit(1))"]
 ENTRYPOINT ["node", "/app/dist/jangada.js"]
 CMD ["serve"]
