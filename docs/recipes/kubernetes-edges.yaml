@@ -1,6 +1,7 @@
 # Edges that scale by themselves, in front of the three members of kubernetes.yaml. Apply that file first.
 #
 # Clients in the cluster find MQTT at jangada-edges:1883 and HTTP at jangada-edges:8080.
+# For TLS, copy the settings of kubernetes-tls.yaml, and write https:// and port 8443 in JANGADA_EDGE_OF.
 apiVersion: v1
 kind: Service
 metadata:
@@ -78,7 +79,7 @@ spec:
           labelSelector: { matchLabels: { app: jangada-edge } }
       containers:
         - name: jangada
-          image: jangada:0.1.0
+          image: jangada:1.0.0
           env:
             - name: JANGADA_EDGE_OF
               value: http://jangada-0.jangada-nodes:8080,http://jangada-1.jangada-nodes:8080,http://jangada-2.jangada-nodes:8080

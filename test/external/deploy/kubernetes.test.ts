@@ -1,6 +1,6 @@
 /**
  * The commands of the recipe for Kubernetes, as they are written, in a namespace of their own of the cluster that `kubectl` speaks to: three
- * machines with room for two CPUs each, disks for whoever claims one, and the image `jangada:0.1.0`.
+ * machines with room for two CPUs each, disks for whoever claims one, and the image `jangada:1.0.0`.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -58,7 +58,7 @@ afterAll(async () => {
 
 describe("the cluster of the recipe", () => {
   it("is there after its commands, a machine for each node", async () => {
-    const commands = commandsOf(readText("docs/deploying.md"), "Kubernetes");
+    const commands = commandsOf(readText("docs/kubernetes.md"), "Without Helm");
     expect(commands).toHaveLength(2);
     for (const command of commands) await type(command);
     await settled();
@@ -89,7 +89,7 @@ describe("the cluster of the recipe", () => {
   });
 
   it("serves at edges that the autoscaler starts, and goes on when they are killed", async () => {
-    const commands = commandsOf(readText("docs/deploying.md"), "Edges that scale by themselves");
+    const commands = commandsOf(readText("docs/kubernetes.md"), "Edges that scale by themselves");
     expect(commands).toHaveLength(2);
     for (const command of commands) await type(command);
     const ready = ["--for=jsonpath={.status.readyReplicas}=3", "--timeout=5m", "deployment/jangada-edges"];
@@ -103,7 +103,7 @@ describe("the cluster of the recipe", () => {
   });
 
   it("takes a pod whose disk was lost back as another node, which stays that when all are killed", async () => {
-    for (const command of commandsOf(readText("docs/deploying.md"), "A disk is lost")) await type(command);
+    for (const command of commandsOf(readText("docs/kubernetes.md"), "A disk is lost")) await type(command);
     await settled();
     await kubectl("delete", "pods", "--selector=app=jangada", "--force", "--grace-period=0");
     await settled();

@@ -1,0 +1,71 @@
+/** Objects of Kubernetes, as far as the tests of the chart look at them. */
+
+interface Metadata {
+  readonly name: string;
+  readonly uid: string;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+interface Exec {
+  readonly command: readonly string[];
+}
+
+export interface Probe {
+  readonly exec?: Exec;
+  readonly httpGet?: { readonly path: string; readonly port: string; readonly scheme: string };
+  readonly periodSeconds: number;
+  readonly timeoutSeconds: number;
+  readonly failureThreshold: number;
+}
+
+export interface Container {
+  readonly image: string;
+  readonly command?: readonly string[];
+  readonly env: readonly { readonly name: string; readonly value?: string }[];
+  readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
+  readonly volumeMounts: readonly {
+    readonly name: string;
+    readonly mountPath: string;
+    readonly readOnly?: boolean;
+  }[];
+  readonly resources: { readonly limits: { readonly memory: string } };
+  readonly securityContext: {
+    readonly readOnlyRootFilesystem: boolean;
+    readonly allowPrivilegeEscalation: boolean;
+    readonly capabilities: { readonly drop: readonly string[] };
+  };
+  readonly lifecycle: { readonly preStop: { readonly exec: Exec } };
+  readonly startupProbe?: Probe;
+  readonly readinessProbe: Probe;
+  readonly livenessProbe: Probe;
+}
+
+export interface Volume {
+  readonly name: string;
+  readonly secret?: {
+    readonly secretName: string;
+    readonly items?: readonly { readonly key: string; readonly path: string }[];
+  };
+  readonly configMap?: { readonly name: string };
+  readonly persistentVolumeClaim?: { readonly claimName: string };
+}
+
+export interface Pod {
+  readonly metadata: Metadata;
+  readonly spec: {
+    readonly subdomain?: string;
+    readonly terminationGracePeriodSeconds: number;
+    readonly securityContext: { readonly runAsUser: number; readonly runAsGroup: number };
+    readonly containers: readonly [Container];
+    readonly volumes: readonly Volume[];
+  };
+}
+
+export interface Service {
+  readonly metadata: Metadata;
+  readonly spec: {
+    readonly selector?: Readonly<Record<string, string>>;
+    readonly publishNotReadyAddresses?: boolean;
+    readonly ports: readonly { readonly port: number; readonly targetPort: number }[];
+  };
+}

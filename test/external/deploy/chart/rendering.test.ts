@@ -1,0 +1,197 @@
+/** The chart as Helm lints and renders it, without a cluster or an engine. containers.test.ts runs it. */
+import { execFileSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, describe, expect, it, onTestFinished } from "vitest";
+import { parse, parseAllDocuments } from "yaml";
+import { repositoryRoot } from "../../../../load/lib/paths.js";
+import { removeDirectory, temporaryDirectory } from "../../../../load/lib/support.js";
+import { loadConfig } from "../../../../src/config/config.js";
+import { SETTINGS } from "../../../../src/config/settings.js";
+import { encodeIdentity, newIdentity } from "../../../../src/replica/node-identity.js";
+import { readText } from "../../../tidy/source.js";
+import type { Pod } from "./objects.js";
+
+interface Rendered {
+  readonly kind: string;
+  readonly metadata: { readonly name: string };
+  readonly data: Readonly<Record<string, string>>;
+  readonly spec: { readonly template: Pod; readonly replicas?: number };
+}
+
+const CHART = "packaging/chart";
+const { version } = JSON.parse(readText("package.json"));
+const EVERYTHING = {
+  tls: { existingSecret: "certificate", clientCaSecret: "devices" },
+  service: { type: "LoadBalancer", nodePorts: { mqtt: 31883 }, loadBalancerSourceRanges: ["10.0.0.0/8"] },
+  edges: { enabled: true, autoscaling: { enabled: true } },
+  settings: {
+    workers: 2,
+    "max-topics": 1_000_000,
+    "auto-create": false,
+    "deny-subscribe": ["#", '$(A)/$$: "b"'],
+  },
+  antiAffinity: "preferred",
+  extraEnv: [{ name: "TZ", value: "UTC" }],
+};
+/** The chart sets these itself, or its probes and Services rely on their defaults. */
+const NOT_OFFERED =
+  `node-id single-node data-dir host mqtt-port http-port allow-anonymous tls-cert tls-key tls-client-ca allow-plain-mqtt
+  mqtts-port https-port initial-cluster join learner edge-of peer-host peer-port peer-advertise cluster-secret-file`.split(
+    /\s+/,
+  );
+
+const directory = temporaryDirectory("rendering");
+afterAll(() => removeDirectory(directory));
+
+function helm(command: string, values: object): string {
+  const file = join(directory, "values.json");
+  writeFileSync(file, JSON.stringify({ image: { repository: "registry.example:5000/jangada" }, ...values }));
+  const args = [...command.split(" "), CHART, "--values", file, "--kube-version", "1.30.0"];
+  return execFileSync("helm", args, { cwd: repositoryRoot(), encoding: "utf8", stdio: "pipe" });
+}
+
+function render(values: object = {}): readonly Rendered[] {
+  return parseAllDocuments(helm("template jangada --namespace iot", values)).map((one) => one.toJS());
+}
+
+const find = (objects: readonly Rendered[], kind: string): Rendered =>
+  objects.find((one) => one.kind === kind)!;
+
+function environmentOf({ spec }: Rendered): Record<string, string> {
+  const variables = spec.template.spec.containers[0].env.map(({ name, value = "" }) => [
+    name,
+    value.replaceAll("$$", "$"),
+  ]);
+  return { JANGADA_DATA_DIR: "/data", JANGADA_HOST: "0.0.0.0", ...Object.fromEntries(variables) };
+}
+
+/** Runs a member's command up to the start of the node. `idOnVolume` is that of a node which has run there. */
+function configOf(objects: readonly Rendered[], ordinal: number, idOnVolume?: string) {
+  const root = temporaryDirectory("pod");
+  onTestFinished(() => removeDirectory(root));
+  mkdirSync(join(root, "run/pods"), { recursive: true });
+  mkdirSync(join(root, "data"));
+  for (const [key, value] of Object.entries(find(objects, "ConfigMap").data))
+    writeFileSync(join(root, "run/pods", key), value);
+  if (idOnVolume !== undefined)
+    writeFileSync(join(root, "data/node.json"), encodeIdentity(newIdentity(idOnVolume)));
+  const set = find(objects, "StatefulSet");
+  const [shell = "", flag = "", script = ""] = set.spec.template.spec.containers[0].command ?? [];
+  const printing = script
+    .replace(/\/(run|data)\//g, ".$&")
+    .replace("exec node /app/dist/jangada.js serve", "echo");
+  const environment = { ...environmentOf(set), POD_NAME: `jangada-${ordinal}` };
+  const env = { ...environment, PATH: process.env["PATH"] };
+  const argv = execFileSync(shell, [flag, printing], { cwd: root, env, encoding: "utf8" }).trim().split(" ");
+  return loadConfig({ argv, environment, readFile: () => "" });
+}
+
+it("has the package's version, as the recipes' images have", () => {
+  expect(parse(readText(`${CHART}/Chart.yaml`))).toMatchObject({
+    name: "jangada",
+    version,
+    appVersion: version,
+  });
+  expect(find(render(), "StatefulSet").spec.template.spec.containers[0].image).toBe(
+    `registry.example:5000/jangada:${version}`,
+  );
+  for (const recipe of ["kubernetes", "kubernetes-edges"])
+    expect(readText(`docs/recipes/${recipe}.yaml`)).toContain(`image: jangada:${version}\n`);
+});
+
+it.each([{}, { members: 1, admin: { enabled: false } }, EVERYTHING])("passes helm lint (%#)", (values) => {
+  expect(helm("lint --strict", values)).toContain("0 chart(s) failed");
+});
+
+it("offers each setting of a node, in values.schema.json, or is known not to", () => {
+  const offered = Object.keys(
+    JSON.parse(readText(`${CHART}/values.schema.json`)).properties.settings.properties,
+  );
+  expect([...offered, ...NOT_OFFERED].sort()).toEqual(
+    Object.values(SETTINGS)
+      .map(({ name }) => name)
+      .sort(),
+  );
+});
+
+describe("a member", () => {
+  it("founds a closed cluster with the others", () => {
+    const objects = render();
+    const initialCluster = [0, 1, 2].map((pod) => ({
+      id: `${pod + 1}`,
+      peer: `jangada-${pod}.jangada-nodes:7000`,
+    }));
+    for (const [ordinal, { id }] of initialCluster.entries())
+      expect(configOf(objects, ordinal)).toMatchObject({
+        nodeId: id,
+        initialCluster,
+        joinUrl: null,
+        allowAnonymous: false,
+      });
+  });
+
+  it("that is alone has a peer port, so that others can join it later", () => {
+    expect(configOf(render({ members: 1 }), 0)).toMatchObject({
+      nodeId: "1",
+      initialCluster: [],
+      peerPort: 7000,
+    });
+  });
+
+  it("joins as the node of joinAs, and stays that node without it", () => {
+    const [before, after] = [render(), render({ joinAs: { "pod-1": 4 } })];
+    const joined = {
+      nodeId: "4",
+      initialCluster: [],
+      joinUrl: expect.stringContaining("http://jangada.iot.svc:8080"),
+    };
+    expect(configOf(after, 1)).toMatchObject(joined);
+    expect(configOf(before, 1, "4")).toMatchObject(joined);
+    expect(find(after, "StatefulSet")).toEqual(find(before, "StatefulSet"));
+  });
+});
+
+it("gives members and edges the settings as they were written, and TLS", () => {
+  const objects = render(EVERYTHING);
+  const edges = find(objects, "Deployment");
+  const edge = loadConfig({ argv: [], environment: environmentOf(edges), readFile: () => "" });
+  const shared = {
+    topicsMax: 1_000_000,
+    autoCreate: false,
+    denySubscribe: EVERYTHING.settings["deny-subscribe"],
+  };
+  expect(configOf(objects, 0)).toMatchObject({ ...shared, workers: 2, joinUrl: null });
+  expect(edge).toMatchObject({ ...shared, workers: 0 });
+  expect(edge.edgeOf[2]).toContain("https://jangada-2.jangada-nodes.iot.svc:8443");
+  expect(edges.spec.replicas).toBeUndefined();
+  expect(JSON.stringify(edges)).not.toContain("jangada-admin");
+});
+
+it("renders the same each time with Secrets of the user's own", () => {
+  const values = { clusterSecret: { existingSecret: "ours" }, admin: { existingSecret: "ours" } };
+  expect(render(values)).toEqual(render(values));
+});
+
+it("leaves the ids to OpenShift", () => {
+  const objects = render({ podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null } });
+  const keys = Object.keys(find(objects, "StatefulSet").spec.template.spec.securityContext);
+  expect(keys).toEqual(["fsGroupChangePolicy", "runAsNonRoot", "seccompProfile"]);
+});
+
+it.each([
+  [{ image: {} }, "set image.repository"],
+  [{ image: { repository: "jangada:1.0.0" } }, "repository"],
+  [{ replicaCount: 3 }, "replicaCount"],
+  [{ members: 2 }, "members"],
+  [{ persistence: { size: "20" } }, "size"],
+  [{ settings: { "retention-ages": "7d" } }, "retention-ages"],
+  [{ settings: { "allow-anonymous": true } }, "allow-anonymous"],
+  [{ joinAs: { "pod-1": 3 } }, "pod-1 and pod-2 would both be node 3"],
+  [{ service: { type: "LoadBalancer" } }, "set tls.existingSecret"],
+  [{ edges: { enabled: true, service: { type: "NodePort" } } }, "set tls.existingSecret"],
+  [{ tls: { clientCaSecret: "devices" } }, "set tls.existingSecret"],
+  [{ edges: { ...EVERYTHING.edges, replicas: 20 } }, "raise edges.autoscaling.maxReplicas"],
+])("refuses %j", (values, words) => {
+  expect(() => render(values)).toThrow(words);
+});
