@@ -103,7 +103,7 @@ it("an upgrade replaces them under load, and no acknowledged message is lost", a
   onTestFinished(() => clients.close());
   await clients.start(`mqtt://${kubelet.serviceIp}:1883`);
   const before = [...kubelet.containers.values()];
-  writeValues({ podAnnotations: { changed: "yes" } });
+  writeValues({ podAnnotations: { changed: "once" } });
   await type(UPGRADE);
   expect([...kubelet.containers.values()].filter((container) => !before.includes(container))).toHaveLength(3);
   const verdict = await clients.judge();
@@ -129,7 +129,7 @@ it("a pod whose volume was lost comes back as a new node, and the others are not
   const before = others();
   await type("kubectl delete pvc data-jangada-1 && kubectl delete pod jangada-1");
   await expect.poll(() => logOf("jangada-1"), PATIENTLY).toContain("member_wiped");
-  writeValues({ podAnnotations: { changed: "yes" }, joinAs: { "pod-1": 4 } });
+  writeValues({ podAnnotations: { changed: "once" }, joinAs: { "pod-1": 4 } });
   for (const command of commandsOf(PAGE, "A volume is lost")) await type(command);
   await settled();
   expect(await members()).toEqual(["1", "3", "4"]);
