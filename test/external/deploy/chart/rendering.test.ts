@@ -163,7 +163,8 @@ it("gives members and edges the settings as they were written, and TLS", () => {
   };
   expect(configOf(objects, 0)).toMatchObject({ ...shared, workers: 2, joinUrl: null });
   expect(edge).toMatchObject({ ...shared, workers: 0 });
-  expect(edge.edgeOf[2]).toContain("https://jangada-2.jangada-nodes.iot.svc:8443");
+  const third = "https://jangada-2.jangada-nodes.iot.svc:8443";
+  expect(edge).toHaveProperty("edgeOf.2", expect.stringContaining(third));
   expect(edges.spec.replicas).toBeUndefined();
   expect(JSON.stringify(edges)).not.toContain("jangada-admin");
 });
