@@ -30,8 +30,11 @@ const isFolder = (file) => statSync(join(ROOT, file)).isDirectory();
 
 /** @type {(file: string) => string} */
 function markdownOf(file) {
-  if (file.endsWith(".md"))
-    return (read(file).includes("\nThis page is now ") ? UNSEARCHED : "") + read(file);
+  if (file.endsWith(".md")) {
+    // A page that only points to others would take their place among the hits.
+    const onlyPoints = file === "docs/README.md" || read(file).includes("\nThis page is now ");
+    return (onlyPoints ? UNSEARCHED : "") + read(file);
+  }
   const head = `${UNSEARCHED}# ${file}\n\n`;
   if (isFolder(file)) {
     const link = (name) => `- [${name}](${relative(dirname(file), join(file, name))})\n`;

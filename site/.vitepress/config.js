@@ -4,19 +4,27 @@ import { pageOf, SECTIONS, SUMMARY } from "../contents.js";
 /** VitePress sends these functions to the browser as text, so they can use nothing outside themselves. */
 const miniSearch = {
   options: {
-    /** People type whole questions. This drops their filler words, and the endings in which "refused" and "refuses" differ. */
+    /** The verb in "back up" or "log in" is the same word as its noun. */
+    tokenize: (text) => text.replace(/\b(back|set|log) (up|in|out)\b/gi, "$1$2").split(/[\s\p{Z}\p{P}]+/u),
+    /** People type whole questions. This drops their filler words, and the endings in which "refused" and "refuses" differ. HTTPS stays apart from HTTP. */
     processTerm: (term) => {
-      const word = term.toLowerCase();
+      const synonyms = new Map([
+        ["docker", "container"],
+        ["ram", "memory"],
+        ["ssl", "tls"],
+      ]);
+      const word = synonyms.get(term.toLowerCase()) ?? term.toLowerCase();
       const filler =
-        /^(a|an|and|are|be|can|do|does|for|how|i|in|is|it|me|my|of|on|or|the|to|what|when|where|which|why|with)$/;
-      return filler.test(word) ? null : word.replace(/(?<=\w{3})(ing|ed|es|e|(?<!s)s)$/, "");
+        /^(a|an|and|are|be|can|do|does|enable|for|how|i|in|is|it|me|my|of|on|or|the|to|too|what|when|where|which|why|with)$/;
+      return filler.test(word) ? null : word.replace(/(?<=\w{3})(ing|ed|es|e|(?<!s|http|mqtt)s)$/, "");
     },
   },
   searchOptions: {
     fuzzy: (term) => (term.length > 5 ? 0.2 : false),
     /** A guide answers a question better than the reference, and that better than a page for contributors. */
     boostDocument: (id) => {
-      if (/\/(internals|formats|src\/|ARCHITECTURE|CONTRIBUTING|CHANGELOG|RESULTS)/.test(id)) return 0.2;
+      if (/\/(internals|formats|src\/|ARCHITECTURE|CONTRIBUTING|CHANGELOG|RELIABILITY|RESULTS)/.test(id))
+        return 0.2;
       return /\/(reference|clients)\//.test(id) ? 0.5 : 1;
     },
   },

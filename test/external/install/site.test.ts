@@ -40,6 +40,10 @@ const QUESTIONS = [
   ["how do I send private notifications in Express?", "frameworks.html"],
   ["how do I get an alarm when a sensor is silent?", "alarms.html"],
   ["how long are messages kept?", "retention.html"],
+  ["how do I back up", "backup.html#(taking|backups)"],
+  ["how to enable https", "docs/tls.html"],
+  ["run in docker", "/docker/"],
+  ["messages missing after reconnect", "troubleshooting.html#messages-are-missing-after"],
 ];
 
 it("answers questions with one of the first three hits", async () => {
