@@ -1,4 +1,5 @@
 /** The paths and file helpers of the build. The build is JavaScript with types in comments, because Node 20 has to run it uncompiled. */
+import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -43,4 +44,19 @@ export function writeText(file, text) {
 /** @type {(directory: string) => { name: string, version: string, license?: string, author?: string | { name: string }, optionalDependencies?: object }} */
 export function manifestOf(directory) {
   return JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
+}
+
+/**
+ * Runs a program in the checkout, and returns its standard output. Its complaints go to standard error.
+ * @type {(program: string, ...args: string[]) => string}
+ */
+export function outputOf(program, ...args) {
+  const { error, status, stdout } = spawnSync(program, args, {
+    cwd: ROOT,
+    encoding: "utf8",
+    stdio: ["ignore", "pipe", 2],
+  });
+  if (error !== undefined) throw new Error(`cannot run ${program}: ${error.message}`);
+  if (status !== 0) throw new Error(`${[program, ...args].join(" ")} failed\n${stdout}`.trim());
+  return stdout.trim();
 }

@@ -1,90 +1,339 @@
-/** The commands of the recipe for systemd, as they are written, on a machine that is a container with systemd as its first process. */
+/**
+ * The .deb and the manual's commands for systemd, as they are written, in fresh trees of Debian. It needs root, debootstrap, systemd-nspawn,
+ * lintian, curl and mosquitto's clients. To save time, `DEB` can name a built package, `DEBIAN_TREE` a tree of `debootstrap --variant=minbase`,
+ * `SYSTEMD_TREE` one that also has `WITH_SYSTEMD`, and `OLD_BUILD` a built checkout of the last release.
+ */
+import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { basename, join, resolve } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { parse } from "yaml";
-import { run } from "../../../load/campaigns/compose/engine.js";
-import { waitUntil } from "../../../load/lib/support.js";
-import { commandsOf } from "../../integration/docs/doc-commands.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.js";
 import { readText } from "../../tidy/source.js";
-import { askForAll, baseImage, clear, docker, isServing, uniqueName, watching } from "./engine.js";
+import { ADDRESS, Machine, onHost } from "./systemd-machine.js";
 
-const NAME = uniqueName();
-const CLONE = "/root/jangada";
-const READY_MS_MAX = 60_000;
-const CGROUPS = "/sys/fs/cgroup";
+const LAST_RELEASE = "4d5b3ab";
+/** With libnss-systemd, the account of a unit with DynamicUser looks like one that exists. */
+const WITH_SYSTEMD = "systemd systemd-sysv libnss-systemd dbus sudo man-db zsh fish";
+const DATA = "/var/lib/jangada";
+const URL = `http://${ADDRESS}:8080`;
+const { version } = JSON.parse(readText("package.json"));
 
-const type = (command: string): Promise<string> =>
-  docker("exec", "--workdir", CLONE, NAME, "sh", "-c", command);
-
-const MESSAGES = "/topics/a/messages";
-
-/** The node answers on its own machine alone. */
-const ask = (path: string, options?: RequestInit): Promise<string> =>
-  docker("exec", NAME, "node", "--eval", askForAll(`http://127.0.0.1:8080${path}`, options));
-
-const isReady = (): Promise<boolean> => isServing(ask("/readyz"));
-
-const mainProcess = (): Promise<string> => type("systemctl show jangada --property MainPID --value");
+const folder = temporaryDirectory("deb");
+const { env } = process;
+const minimalTree = env["DEBIAN_TREE"] ?? join(folder, "minimal");
+const systemdTree = env["SYSTEMD_TREE"] ?? join(folder, "systemd");
+const oldBuild = env["OLD_BUILD"] ?? join(folder, "old");
+let deb = env["DEB"] ?? "";
+let machine: Machine;
 
 beforeAll(async () => {
-  const file = ["--file", "test/external/deploy/systemd.Dockerfile"];
-  await docker("build", "--tag", NAME, ...baseImage(), ...file, "test/external/deploy");
-  // What systemd wants of an engine: https://systemd.io/CONTAINER_INTERFACE
-  const host = ["--privileged", "--cgroupns", "host", "--volume", `${CGROUPS}:${CGROUPS}:rw`];
-  await docker("run", "--detach", "--name", NAME, ...host, "--tmpfs", "/run", "--tmpfs", "/tmp", NAME);
-  await docker("exec", NAME, "mkdir", CLONE);
-  const clone = `git ls-files -z | tar --create --null --files-from=- | docker cp - ${NAME}:${CLONE}`;
-  await run("sh", ["-c", clone], {}, READY_MS_MAX);
+  if (deb === "") {
+    await onHost("npm", "run", "release", "--", "--out", folder, "--only", "deb");
+    deb = join(folder, readdirSync(folder).find((file) => file.endsWith(".deb")) ?? "");
+  }
+  if (!existsSync(minimalTree)) await onHost("debootstrap", "--variant=minbase", "bookworm", minimalTree);
+  if (!existsSync(systemdTree)) {
+    await onHost("cp", "-a", minimalTree, systemdTree);
+    const install = `apt-get update && apt-get install --yes --no-install-recommends ${WITH_SYSTEMD}`;
+    await onHost("chroot", systemdTree, "sh", "-c", install);
+  }
+  if (!existsSync(oldBuild)) {
+    mkdirSync(oldBuild);
+    await onHost("sh", "-c", `git archive ${LAST_RELEASE} | tar -x -C "$0"`, oldBuild);
+    symlinkSync(resolve("node_modules"), join(oldBuild, "node_modules"));
+    await onHost("npm", "run", "build", "--prefix", oldBuild);
+  }
+});
+afterAll(() => removeDirectory(folder));
+
+/** The tests of a group follow each other on one machine, which has the package in /root. */
+function useMachine(tree: string): void {
+  beforeAll(async () => {
+    machine = await Machine.start(tree);
+    cpSync(deb, join(machine.root, "root", basename(deb)));
+    return machine.stop;
+  });
+}
+
+const type = (command: string): Promise<string> => machine.type(command);
+
+/** Returns what each command printed. The manual names the package of one architecture. */
+async function typeAll(commands: readonly string[]): Promise<string[]> {
+  expect(commands).not.toEqual([]);
+  const printed: string[] = [];
+  for (const command of commands)
+    printed.push(await type(command.replace(`jangada_${version}_amd64.deb`, basename(deb))));
+  return printed;
+}
+
+const section = (page: string, title: string): readonly string[] =>
+  commandsOf(readText(`docs/${page}.md`), title);
+const install = async (): Promise<string> =>
+  (await typeAll(section("install", "On Debian or Ubuntu").slice(0, 1))).join();
+const printedCommands = (text: string): string[] => commandsIn(text).map((command) => command.text);
+const curl = (...args: string[]): Promise<string> =>
+  machine.inNetwork("curl", "--silent", "--show-error", "--fail", ...args);
+const ready = (): Promise<void> =>
+  expect.poll(() => curl("http://127.0.0.1:8080/readyz"), { interval: 250 }).toBeDefined();
+const property = (name: string): Promise<string> => type(`systemctl show jangada --property ${name} --value`);
+const foreignFiles = (): Promise<string> => type(`find ${DATA} ! -user jangada`);
+const history = (filter: string): Promise<string> => type(`jangada history '${filter}' --json`);
+
+/** A device's publish reaches a stream, both through the machine's outer address, and a stranger gets nothing. */
+async function expectDeviceServed(admin: string, sensor: string): Promise<void> {
+  const publish = (...login: string[]): Promise<string> =>
+    machine.inNetwork(
+      "mosquitto_pub",
+      "-h",
+      ADDRESS,
+      "-t",
+      "house/kitchen",
+      "-m",
+      "21.5",
+      "-q",
+      "1",
+      ...login,
+    );
+  await expect(publish()).rejects.toThrow("not authorised");
+  await expect(curl(`${URL}/topics`)).rejects.toThrow("401");
+  await publish("-u", "sensor", "-P", sensor);
+  const stream = `${URL}/topics/house%2Fkitchen/stream?from=earliest`;
+  // A stream has no end, so curl gives up.
+  await expect(curl("--no-buffer", "--max-time", "5", "--user", `admin:${admin}`, stream)).rejects.toThrow(
+    "\ndata: 21.5\n",
+  );
+}
+
+it("gives lintian nothing to complain of", async () => {
+  expect(await onHost("lintian", "--allow-root", "--fail-on", "error,warning", deb)).toBe("");
 });
 
-afterAll(() => clear(["rm", "--force", "--volumes", NAME], ["rmi", NAME]));
+describe("a minimal Debian, without Node, systemd or a network", () => {
+  useMachine(minimalTree);
+  let said: string;
 
-describe("a machine with systemd", () => {
-  it("runs the node after the recipe's commands, which end with its first words", async () => {
-    const commands = commandsOf(readText("docs/deploying.md"), "systemd");
-    expect(commands).toHaveLength(5);
-    const words: string[] = [];
-    for (const command of commands) {
-      if (command.startsWith("journalctl")) expect(await waitUntil(isReady, READY_MS_MAX)).toBe(true);
-      words.push(await type(command));
-    }
-    expect(words.at(-1)).toContain('"msg":"ready"');
-    expect(await ask(MESSAGES, { method: "POST", body: "kept" })).toMatch(/^201/);
-    const [status = "", ...others] = watching("node");
-    expect(others).toEqual([]);
-    expect(await type(status)).toContain("leader");
+  it("installs the package with dpkg alone", async () => {
+    await type('! command -v node && test -z "$(ls /opt)"');
+    said = await type("dpkg --install jangada_*.deb");
+    expect(said).toContain("systemd is not running here");
+    expect(await type("jangada --version")).toContain(version);
   });
 
-  it("starts it again after kill -9, with what was acknowledged", async () => {
-    const killed = await mainProcess();
-    await type(`kill -9 ${killed}`);
-    const isBack = async (): Promise<boolean> => (await mainProcess()) !== killed && (await isReady());
-    expect(await waitUntil(isBack, READY_MS_MAX)).toBe(true);
-    expect(await ask(MESSAGES)).toContain("kept");
-  });
-
-  it("reloads it without a restart", async () => {
-    const before = await mainProcess();
-    await type("systemctl reload jangada");
-    const hasSaid = async (): Promise<boolean> => (await type("journalctl -u jangada")).includes("SIGHUP");
-    expect(await waitUntil(hasSaid, READY_MS_MAX)).toBe(true);
-    expect(await mainProcess()).toBe(before);
-  });
-
-  it("hands it the cluster's secret, which only root can read", async () => {
-    const page = readText("docs/deploying.md");
-    const [, credential] = /`(LoadCredential=[^`]+)`/.exec(page) ?? [];
-    const [, setting] = /`(cluster-secret-file: [^`]+)`/.exec(page) ?? [];
-    const settings = /```yaml\n([\s\S]*?)```/.exec(page)?.[1] ?? "";
-    const others = settings.replace(/^initial-cluster: .*$/m, "initial-cluster: 1=127.0.0.1:7001");
-    const file = others.replace(/^cluster-secret-file: .*$/m, setting ?? "");
-    expect(parse(file)).toMatchObject({ "cluster-secret-file": "/run/credentials/jangada.service/secret" });
-    await type("systemctl stop jangada && rm --recursive /var/lib/private/jangada");
-    await type("umask 077 && od -An -tx1 -N32 /dev/urandom | tr -d ' \\n' > /etc/jangada.secret");
-    await type(`echo '${file}' > /etc/jangada.yaml`);
-    await type(
-      `mkdir /etc/systemd/system/jangada.service.d && cd /etc/systemd/system/jangada.service.d && printf '[Service]\\n${credential}\\n' > secret.conf`,
+  it("serves a device and a stream with the unit's command, as the unit's user", async () => {
+    const unit = await type("cat /lib/systemd/system/jangada.service");
+    const [command, variables, user] = ["ExecStart", "Environment", "User"].map(
+      (name) => new RegExp(`^${name}=(.*)$`, "m").exec(unit)?.[1],
     );
-    await type("systemctl daemon-reload && systemctl start jangada");
-    expect(await waitUntil(isReady, READY_MS_MAX)).toBe(true);
+    await type(
+      `setpriv --reuid ${user} --regid ${user} --init-groups env -C / ${variables} ${command} > log 2>&1 &`,
+    );
+    await ready();
+    const [admin = "", sensor = ""] = await typeAll(
+      printedCommands(said).map((text) => text.replace("sudo ", "")),
+    );
+    await expectDeviceServed(admin, sensor);
+    expect(await foreignFiles()).toBe("");
+  });
+
+  it("has time zones, trusted CAs and TLS", async () => {
+    const script = `tls.getCACertificates?.().length ?? tls.rootCertificates.length`;
+    expect(Number(await type(`/usr/lib/jangada/node/bin/node -p '${script}'`))).toBeGreaterThan(100);
+    expect(await type("jangada series house/kitchen --step 1d --zone Asia/Kathmandu --json")).toContain(
+      "T18:15:00",
+    );
+    await type("jangada certs init --names localhost");
+    const ports = "--mqtt-port 0 --http-port 0 --mqtts-port 0 --https-port 8443";
+    await type(
+      `jangada serve --data-dir other ${ports} --tls-cert certs/server.pem --tls-key certs/server.key > tls.log 2>&1 &`,
+    );
+    const list = "jangada topics ls --url https://localhost:8443";
+    await expect.poll(() => type(`${list} --ca certs/ca.pem`)).toBeDefined();
+    await expect(type(list)).rejects.toThrow("--ca");
+    await type(`NODE_EXTRA_CA_CERTS=certs/ca.pem ${list}`);
+  });
+});
+
+describe("a Debian with systemd", () => {
+  useMachine(systemdTree);
+
+  it("lets a device in after the commands that the install prints, which are the manual's", async () => {
+    const said = await install();
+    expect(said).toContain("Jangada is running.");
+    const commands = printedCommands(said.slice(said.indexOf("Jangada is running.")));
+    expect(commands).toEqual(section("install", "On Debian or Ubuntu").slice(1));
+    const [admin = "", sensor = ""] = await typeAll(commands);
+    await expectDeviceServed(admin, sensor);
+    expect(await type(`stat --format %U /proc/${await property("MainPID")}`)).toBe("jangada");
+    expect(await type("systemctl is-enabled jangada")).toBe("enabled");
+    expect(await type("systemd-analyze verify jangada.service 2>&1")).toBe("");
+  });
+
+  it("shows its state and its log", async () => {
+    const [status, log] = await typeAll(section("deploying", "systemd"));
+    expect(status).toContain("leader");
+    expect(log).toContain('"msg":"ready"');
+  });
+
+  it("completes commands in bash, zsh and fish", async () => {
+    const bash =
+      ". /usr/share/bash-completion/completions/jangada; COMP_LINE='jangada gra' COMP_POINT=11 _jangada jangada gra";
+    expect(await type(`bash -c "${bash}; echo \\$COMPREPLY"`)).toBe("grant");
+    expect(await type(`fish -c "complete -C 'jangada gra'"`)).toBe("grant");
+    const zsh =
+      "autoload -U compinit; compinit; compadd() { print $2 }; words=(jangada gra) CURRENT=2 PREFIX=gra; $_comps[jangada]";
+    expect(await type(`zsh -c '${zsh}'`)).toBe("grant");
+  });
+
+  it("reloads without a restart, and starts again after kill -9 with what was acknowledged", async () => {
+    const before = await property("MainPID");
+    await type("systemctl reload jangada");
+    await expect.poll(() => type("journalctl -u jangada")).toContain("SIGHUP");
+    expect(await property("MainPID")).toBe(before);
+    await type(`kill -9 ${before}`);
+    await expect.poll(() => property("NRestarts")).toBe("1");
+    await ready();
+    expect(await history("house/#")).toContain("21.5");
+  });
+
+  it("leaves no file of root's in the data, whichever command root runs", async () => {
+    await type("jangada backup monday.backup && systemctl stop jangada");
+    expect(await type("jangada doctor --check-data || true")).toContain("no damage");
+    await type("jangada recover --dry-run");
+    expect(await foreignFiles()).toBe("");
+    for (const flag of ["", `--data-dir ${DATA}/`]) {
+      await type(`rm -r ${DATA} && jangada restore monday.backup ${flag}`);
+      expect(await foreignFiles()).toBe("");
+    }
+    const pid = await type("jangada serve > log 2>&1 & echo $!");
+    await ready();
+    expect(await foreignFiles()).toBe("");
+    await type(`kill ${pid}; while [ -e /proc/${pid} ]; do sleep 0.1; done; systemctl start jangada`);
+    await ready();
+    expect(await history("house/#")).toContain("21.5");
+  });
+
+  it("keeps data and settings through an upgrade, which restarts the service", async () => {
+    await type("echo 'retention-age: 7d' >> /etc/jangada.yaml");
+    const [settings, before] = [await type("cat /etc/jangada.yaml"), await property("MainPID")];
+    await type(
+      "dpkg-deb --raw-extract jangada_*.deb next && sed -i 's/^Version: .*/&+next/' next/DEBIAN/control",
+    );
+    await type(
+      "echo '# new' >> next/usr/share/jangada/jangada.yaml && dpkg-deb -Znone --build next next.deb",
+    );
+    expect(await type("apt install ./next.deb")).not.toContain("user add");
+    expect(await property("MainPID")).not.toBe(before);
+    await ready();
+    expect(await type("cat /etc/jangada.yaml")).toBe(settings);
+    expect(await history("house/#")).toContain("21.5");
+  });
+
+  it("keeps data and settings through a removal, and the data through a purge", async () => {
+    expect(await type("apt remove --yes jangada")).toContain(`kept in ${DATA}`);
+    expect(await property("ActiveState")).toBe("inactive");
+    await type("test ! -e /usr/lib/jangada");
+    await install();
+    await ready();
+    expect(await type("cat /etc/jangada.yaml")).toContain("retention-age: 7d");
+    await type("apt purge --yes jangada && test ! -e /etc/jangada.yaml");
+    expect(await type("find /etc/systemd -name 'jangada*'")).toBe("");
+    expect(await install()).toContain("Jangada is running.");
+    expect(await history("house/#")).toContain("21.5");
+    expect(await type("jangada user ls")).toContain("sensor");
+  });
+
+  it("says so if another broker has the port", async () => {
+    await type(`cp -r /usr/lib/jangada/node . && apt purge --yes jangada && rm -r ${DATA}`);
+    const pid = await type("node/bin/node -e 'net.createServer().listen(1883)' > /dev/null 2>&1 & echo $!");
+    expect(await install()).toContain("NOT RUNNING");
+    await type(`kill ${pid}`);
+  });
+
+  it("becomes a member of a cluster by the settings that were written before the install", async () => {
+    await type(`apt purge --yes jangada && rm -r ${DATA}`);
+    const settings = /```yaml\n([\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";
+    writeFileSync(join(machine.root, "etc/jangada.yaml"), settings);
+    await type("umask 077 && od -An -tx1 -N32 /dev/urandom | tr -d ' \\n' > cluster.secret");
+    await typeAll(section("deploying", "A cluster under systemd"));
+    await machine.inNetwork("ip", "address", "add", "10.0.0.2/32", "dev", "lo");
+    await type(
+      "jangada serve --config /etc/jangada.yaml --node-id 2 --data-dir second --mqtt-port 0 --http-port 0 > log 2>&1 &",
+    );
+    await ready();
+    expect(await type("jangada cluster status")).toContain("10.0.0.3:7001");
+  });
+});
+
+describe("a machine that runs the last release as its manual said", () => {
+  useMachine(systemdTree);
+  const COUNT = 500;
+  const LOCAL = "http://127.0.0.1:8080";
+  const stored = async (): Promise<unknown> =>
+    JSON.parse(await curl(`${LOCAL}/topics/old/messages?from=earliest&limit=${COUNT}`)).messages;
+  let before: unknown;
+
+  beforeAll(async () => {
+    const copy = (from: string, to: string): void =>
+      cpSync(from, join(machine.root, to), { recursive: true });
+    for (const path of ["package.json", "dist/jangada.js", "dist/program"])
+      copy(join(oldBuild, path), `opt/jangada/${path}`);
+    copy("node_modules/@lmdb", "opt/jangada/node_modules/@lmdb");
+    copy(join(oldBuild, "docs/recipes/jangada.service"), "etc/systemd/system/jangada.service");
+    await type(
+      "dpkg-deb --extract jangada_*.deb /opt/node && ln -s /opt/node/usr/lib/jangada/node/bin/node /usr/bin/",
+    );
+    await type("echo 'retention-age: 7d' > /etc/jangada.yaml && systemctl enable --now jangada");
+    await ready();
+    const old = "node /opt/jangada/dist/jangada.js";
+    await type(`seq ${COUNT} > lines && ${old} pub old --ndjson --file lines && ${old} pub lamp on --retain`);
+    await machine.inNetwork("mosquitto_sub", "-i", "kept", "-c", "-q", "1", "-t", "orders", "-E");
+    await type(`${old} pub orders waiting`);
+    before = await stored();
+    expect(before).toHaveLength(COUNT);
+    expect(await type(`readlink ${DATA}`)).toBe("private/jangada");
+  });
+
+  it("serves on when the package comes and goes", async () => {
+    const pid = await property("MainPID");
+    await install();
+    await type("grep ^jangada: /etc/passwd && apt purge --yes jangada && test -e /etc/jangada.yaml");
+    expect(await property("MainPID")).toBe(pid);
+    await type("systemctl restart jangada");
+    await ready();
+    expect(await stored()).toEqual(before);
+  });
+
+  it("switches by the printed commands, with its settings, messages, retained values and sessions", async () => {
+    const commands = printedCommands(await install());
+    expect(commands).toEqual(section("upgrades", "From a service in /opt/jangada"));
+    await typeAll(commands);
+    await ready();
+    expect(await type(`readlink /proc/${await property("MainPID")}/exe`)).toBe(
+      "/usr/lib/jangada/node/bin/node",
+    );
+    expect(await type("cat /etc/jangada.yaml")).toBe("retention-age: 7d");
+    expect(await foreignFiles()).toBe("");
+    expect(await stored()).toMatchObject(before as object);
+    expect(await machine.inNetwork("mosquitto_sub", "-t", "lamp", "-C", "1", "-W", "30")).toBe("on");
+    const resume = ["-i", "kept", "-c", "-q", "1", "-t", "other", "-C", "1", "-W", "30"];
+    expect(await machine.inNetwork("mosquitto_sub", ...resume)).toBe("waiting");
+    expect(await type("jangada doctor --check-data || true")).toContain("no damage");
+  });
+});
+
+describe("a Linux without the .deb", () => {
+  useMachine(systemdTree);
+
+  it("runs the recipe's unit with a jangada from npm", async () => {
+    // What a global install leaves: the package, and a link to its entry, which finds Node on the PATH.
+    await type("dpkg-deb --extract jangada_*.deb /opt/unpacked");
+    await type(
+      "cd /opt/unpacked/usr/lib/jangada && ln -s $PWD/node/bin/node /usr/bin/ && ln -s $PWD/dist/jangada.js /usr/local/bin/jangada",
+    );
+    cpSync("docs/recipes", join(machine.root, "root/docs/recipes"), { recursive: true });
+    await typeAll(section("deploying", "Without the .deb"));
+    await ready();
+    expect(await type(`jangada cluster status --data-dir ${DATA}`)).toContain("leader");
+    expect(await foreignFiles()).toBe("");
   });
 });

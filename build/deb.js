@@ -1,0 +1,174 @@
+/** Makes the .deb of the npm package, a Node, and the files in packaging/deb/. */
+import { createHash } from "node:crypto";
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { gzipSync } from "node:zlib";
+import { DIST, manifestOf, outputOf, ROOT } from "./files.js";
+
+const LIB = "usr/lib/jangada";
+const DOC = "usr/share/doc/jangada";
+const SHARE = "usr/share/jangada";
+const LINE_WIDTH = 100;
+/** Unlike the program's default: a server is there for other machines. On this address, clients must log in. */
+const CHOSEN = new Map([["host", "0.0.0.0"]]);
+
+/** @type {(file: string) => string} */
+const source = (file) => readFileSync(join(ROOT, "packaging/deb", file), "utf8");
+
+/** @type {(text: string) => Buffer} */
+const gzipped = (text) => gzipSync(text, { level: 9 });
+
+/**
+ * From the variables that Debian's tools read, or else the author of the last commit.
+ * @type {() => string}
+ */
+export function maintainer() {
+  const { DEBFULLNAME: name, DEBEMAIL: address } = process.env;
+  if (name && address) return `${name} <${address}>`;
+  if (existsSync(join(ROOT, ".git"))) return outputOf("git", "log", "-1", "--format=%an <%ae>");
+  throw new Error("outside a clone, name the maintainer of the .deb in DEBFULLNAME and DEBEMAIL");
+}
+
+/**
+ * Every setting with its help, from the table that `jangada serve --help` shows.
+ * @type {() => Promise<string>}
+ */
+async function settingsFile() {
+  /** @type {typeof import("../src/config/help.js")} */
+  const { settingSections } = await import(pathToFileURL(join(DIST, "src/config/help.js")).href);
+  const blocks = settingSections().flatMap(({ title, rows }) => [
+    `### ${title}\n`,
+    ...rows.flatMap(({ flag, help, defaultText }) => {
+      const [name = "", placeholder] = flag.replace(/^--(\[no-\])?/, "").split(" ");
+      if (name === "config" || name === "data-dir") return [];
+      const comment = `${help}.`.replace(new RegExp(`(.{1,${LINE_WIDTH - 2}})(?: |$)`, "g"), "# $1\n");
+      const isUnset = defaultText === "none" || defaultText === "";
+      const line = `${name}: ${CHOSEN.get(name) ?? (isUnset ? placeholder : defaultText)}`;
+      return `${comment}${CHOSEN.has(name) ? "" : "#"}${line}\n`;
+    }),
+  ]);
+  return [source("jangada.yaml"), ...blocks].join("\n");
+}
+
+/**
+ * The newest version of glibc that a binary names.
+ * @type {(binaries: readonly string[]) => string}
+ */
+function glibcOf(binaries) {
+  const minors = binaries.flatMap((file) => readFileSync(file, "latin1").match(/(?<=\0GLIBC_2\.)\d+/g) ?? []);
+  return `2.${Math.max(...minors.map(Number))}`;
+}
+
+/**
+ * Returns the name of the file that it has made in `work`.
+ * @type {(work: string, npmPackage: string, given: { node: import("./carried-node.js").CarriedNode, maintainer: string }) => Promise<string>}
+ */
+export async function buildDeb(work, npmPackage, { node, maintainer }) {
+  const tree = join(work, "deb");
+  /** @type {(path: string, content: string | Buffer) => void} */
+  const write = (path, content) => {
+    mkdirSync(dirname(join(tree, path)), { recursive: true });
+    writeFileSync(join(tree, path), content);
+  };
+  /** @type {(from: string, path: string) => void} */
+  const copy = (from, path) => cpSync(from, join(tree, path), { recursive: true });
+  // For dpkg, 1.1.0~rc.1 comes before 1.1.0.
+  const version = manifestOf(ROOT).version.replaceAll("-", "~");
+
+  outputOf("tar", "-xzf", npmPackage, "-C", work);
+  const packed = join(work, "package");
+  for (const path of ["package.json", "dist/jangada.js", "dist/program"])
+    copy(join(packed, path), `${LIB}/${path}`);
+  const lmdb = `node_modules/@lmdb/lmdb-linux-${node.arch}`;
+  const binary = `${lmdb}/node.napi.glibc.node`;
+  if (!existsSync(join(ROOT, binary)))
+    throw new Error(`${binary} is missing: run "npm ci" with ${node.program}`);
+  for (const path of [binary, `${lmdb}/package.json`, `${lmdb}/index.js`])
+    copy(join(ROOT, path), `${LIB}/${path}`);
+  for (const [path, from] of node.files) copy(from, `${LIB}/node/${path}`);
+  write("usr/bin/jangada", source("jangada"));
+
+  // systemd would find a jangada in /usr/local/bin first.
+  const unit = readFileSync(join(packed, "docs/recipes/jangada.service"), "utf8")
+    .replace(/^ExecStart=/m, "$&/usr/bin/")
+    .replace(/^Description=.*\n/m, "$&Documentation=man:jangada(1)\n");
+  write("lib/systemd/system/jangada.service", unit);
+  write(`${SHARE}/jangada.yaml`, await settingsFile());
+  copy(join(packed, "docker/alerts.yml"), `${SHARE}/alerts.yml`);
+  copy(join(packed, "docker/grafana/dashboards/jangada.json"), `${SHARE}/grafana-dashboard.json`);
+
+  // This also shows that the copy of Node runs the program.
+  /** @type {(shell: string) => string} */
+  const completion = (shell) =>
+    `${outputOf(join(tree, LIB, "node/bin/node"), join(tree, LIB, "dist/jangada.js"), "completion", shell)}\n`;
+  write("usr/share/bash-completion/completions/jangada", completion("bash"));
+  write("usr/share/fish/vendor_completions.d/jangada.fish", completion("fish"));
+  // zsh loads this file at the first Tab, which it has to answer too.
+  write("usr/share/zsh/vendor-completions/_jangada", `#compdef jangada\n${completion("zsh")}_jangada "$@"\n`);
+
+  for (const name of readdirSync(packed)) {
+    if (!["dist", "package.json", "LICENSE"].includes(name)) copy(join(packed, name), `${DOC}/${name}`);
+  }
+  copy(join(packed, "dist/THIRD-PARTY-LICENSES.txt"), `${DOC}/THIRD-PARTY-LICENSES.txt`);
+  write(`${DOC}/NODE-LICENSES.txt`, node.licences);
+  write(`${DOC}/copyright`, source("copyright"));
+  const date = new Date().toUTCString().replace("GMT", "+0000");
+  const entry = `jangada (${version}) stable; urgency=medium\n\n  * With Node.js ${node.version}. CHANGELOG.md lists the changes.\n\n -- ${maintainer}  ${date}\n`;
+  write(`${DOC}/changelog.gz`, gzipped(entry));
+  write("usr/share/man/man1/jangada.1.gz", gzipped(source("jangada.1")));
+  write("usr/share/lintian/overrides/jangada", source("lintian-overrides"));
+
+  const paths = () => readdirSync(tree, { recursive: true, encoding: "utf8" }).sort();
+  const files = paths().filter((path) => statSync(join(tree, path)).isFile());
+  const md5Of = (/** @type {string} */ path) =>
+    createHash("md5")
+      .update(readFileSync(join(tree, path)))
+      .digest("hex");
+  write("DEBIAN/md5sums", files.map((path) => `${md5Of(path)}  ${path}\n`).join(""));
+  const depends = [
+    `libc6 (>= ${glibcOf([join(ROOT, binary), ...node.files.values()])})`,
+    "libgcc-s1",
+    "libstdc++6 (>= 11)",
+    ...(node.needsAtomic ? ["libatomic1"] : []),
+    "passwd",
+  ];
+  const fields = [
+    `Version: ${version}`,
+    `Architecture: ${node.architecture}`,
+    `Maintainer: ${maintainer}`,
+    `Installed-Size: ${files.reduce((sum, path) => sum + Math.ceil(statSync(join(tree, path)).size / 1024), 0)}`,
+    `Depends: ${depends.join(", ")}`,
+  ];
+  write(
+    "DEBIAN/control",
+    source("control").replace("\n", () => `\n${fields.join("\n")}\n`),
+  );
+  const scripts = ["postinst", "prerm", "postrm"];
+  for (const script of scripts) write(`DEBIAN/${script}`, source(script));
+
+  // The modes must not depend on the umask.
+  const programs = [
+    "usr/bin/jangada",
+    `${LIB}/node/bin/node`,
+    `${LIB}/dist/jangada.js`,
+    ...scripts.map((script) => `DEBIAN/${script}`),
+  ];
+  for (const path of ["", ...paths()]) {
+    const isEntered = programs.includes(path) || statSync(join(tree, path)).isDirectory();
+    chmodSync(join(tree, path), isEntered ? 0o755 : 0o644);
+  }
+  const name = `jangada_${version}_${node.architecture}.deb`;
+  // Ubuntu's default, zstd, is unknown to some tools of Debian. Higher levels take minutes.
+  outputOf("dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", tree, join(work, name));
+  return name;
+}
