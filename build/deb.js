@@ -13,7 +13,7 @@ import {
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { gzipSync } from "node:zlib";
-import { DIST, manifestOf, outputOf, ROOT } from "./files.js";
+import { DIST, filesIn, manifestOf, outputOf, ROOT } from "./files.js";
 
 const LIB = "usr/lib/jangada";
 const DOC = "usr/share/doc/jangada";
@@ -89,6 +89,9 @@ export async function buildDeb(work, npmPackage, { node, maintainer }) {
   const packed = join(work, "package");
   for (const path of ["package.json", "dist/jangada.js", "dist/program"])
     copy(join(packed, path), `${LIB}/${path}`);
+  // Their first line would ask for a Node on the PATH.
+  for (const path of filesIn(tree, LIB).filter((file) => file.endsWith("/dist/jangada.js")))
+    write(path, readFileSync(join(tree, path), "utf8").replace(/^#!.*\n/, ""));
   const lmdb = `node_modules/@lmdb/lmdb-linux-${node.arch}`;
   const binary = `${lmdb}/node.napi.glibc.node`;
   if (!existsSync(join(ROOT, binary)))
@@ -160,7 +163,6 @@ export async function buildDeb(work, npmPackage, { node, maintainer }) {
   const programs = [
     "usr/bin/jangada",
     `${LIB}/node/bin/node`,
-    `${LIB}/dist/jangada.js`,
     ...scripts.map((script) => `DEBIAN/${script}`),
   ];
   for (const path of ["", ...paths()]) {

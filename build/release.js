@@ -50,7 +50,9 @@ function readOptions() {
 function archive(work, folder, top, file) {
   const parent = mkdtempSync(join(work, "archive-"));
   cpSync(join(ROOT, folder), join(parent, top), { recursive: true });
-  outputOf("tar", "-czf", join(work, file), "--owner=0", "--group=0", "-C", parent, top);
+  const ignored = join(ROOT, folder, ".helmignore");
+  const options = ["--owner=0", "--group=0", ...(existsSync(ignored) ? [`--exclude-from=${ignored}`] : [])];
+  outputOf("tar", "-czf", join(work, file), ...options, "-C", parent, top);
   return file;
 }
 

@@ -70,7 +70,8 @@ const section = (page: string, title: string): readonly string[] =>
   commandsOf(readText(`docs/${page}.md`), title);
 const install = async (): Promise<string> =>
   (await typeAll(section("install", "On Debian or Ubuntu").slice(0, 1))).join();
-const printedCommands = (text: string): string[] => commandsIn(text).map((command) => command.text);
+const printedCommands = (text: string): string[] =>
+  commandsIn(text.replaceAll("\r", "")).map((command) => command.text);
 const curl = (...args: string[]): Promise<string> =>
   machine.inNetwork("curl", "--silent", "--show-error", "--fail", ...args);
 const ready = (): Promise<void> =>
@@ -78,6 +79,15 @@ const ready = (): Promise<void> =>
 const property = (name: string): Promise<string> => type(`systemctl show jangada --property ${name} --value`);
 const foreignFiles = (): Promise<string> => type(`find ${DATA} ! -user jangada`);
 const history = (filter: string): Promise<string> => type(`jangada history '${filter}' --json`);
+
+/** Gives the machine a /usr/bin/node, and the program of a built checkout. */
+async function copyProgram(checkout: string, to: string): Promise<void> {
+  for (const path of ["package.json", "dist/jangada.js", "dist/program", "node_modules/@lmdb"])
+    cpSync(join(checkout, path), join(machine.root, to, path), { recursive: true });
+  await type(
+    "dpkg-deb --extract jangada_*.deb /opt/node && ln -s /opt/node/usr/lib/jangada/node/bin/node /usr/bin/",
+  );
+}
 
 /** A device's publish reaches a stream, both through the machine's outer address, and a stranger gets nothing. */
 async function expectDeviceServed(admin: string, sensor: string): Promise<void> {
@@ -135,14 +145,21 @@ describe("a minimal Debian, without Node, systemd or a network", () => {
     expect(await foreignFiles()).toBe("");
   });
 
-  it("has time zones, trusted CAs and TLS", async () => {
+  it("has time zones, trusted CAs, TLS and valid defaults", async () => {
     const script = `tls.getCACertificates?.().length ?? tls.rootCertificates.length`;
     expect(Number(await type(`/usr/lib/jangada/node/bin/node -p '${script}'`))).toBeGreaterThan(100);
-    expect(await type("jangada series house/kitchen --step 1d --zone Asia/Kathmandu --json")).toContain(
-      "T18:15:00",
+    const days = JSON.parse(
+      await type("jangada series house/kitchen --step 1d --zone Asia/Kathmandu --json"),
     );
+    expect(new Date(days.points[0].time).toISOString()).toContain("T18:15:00");
     await type("jangada certs init --names localhost");
-    const ports = "--mqtt-port 0 --http-port 0 --mqtts-port 0 --https-port 8443";
+    // Each default in the settings file has to be a value that the node takes.
+    await type(
+      "sed -E 's/^#([a-z-]+: ([a-z][a-z,]*|[0-9]+[A-Za-z]*))$/\\1/' /etc/jangada.yaml > defaults.yaml",
+    );
+    expect(await type("cat defaults.yaml")).toContain("\nretention-bytes: 1GiB\n");
+    const ports =
+      "--config defaults.yaml --host 127.0.0.1 --mqtt-port 0 --http-port 0 --mqtts-port 0 --https-port 8443";
     await type(
       `jangada serve --data-dir other ${ports} --tls-cert certs/server.pem --tls-key certs/server.key > tls.log 2>&1 &`,
     );
@@ -198,7 +215,7 @@ describe("a Debian with systemd", () => {
   it("leaves no file of root's in the data, whichever command root runs", async () => {
     await type("jangada backup monday.backup && systemctl stop jangada");
     expect(await type("jangada doctor --check-data || true")).toContain("no damage");
-    await type("jangada recover --dry-run");
+    await expect(type("jangada recover --dry-run")).rejects.toThrow("needs no recovery");
     expect(await foreignFiles()).toBe("");
     for (const flag of ["", `--data-dir ${DATA}/`]) {
       await type(`rm -r ${DATA} && jangada restore monday.backup ${flag}`);
@@ -273,14 +290,10 @@ describe("a machine that runs the last release as its manual said", () => {
   let before: unknown;
 
   beforeAll(async () => {
-    const copy = (from: string, to: string): void =>
-      cpSync(from, join(machine.root, to), { recursive: true });
-    for (const path of ["package.json", "dist/jangada.js", "dist/program"])
-      copy(join(oldBuild, path), `opt/jangada/${path}`);
-    copy("node_modules/@lmdb", "opt/jangada/node_modules/@lmdb");
-    copy(join(oldBuild, "docs/recipes/jangada.service"), "etc/systemd/system/jangada.service");
-    await type(
-      "dpkg-deb --extract jangada_*.deb /opt/node && ln -s /opt/node/usr/lib/jangada/node/bin/node /usr/bin/",
+    await copyProgram(oldBuild, "opt/jangada");
+    cpSync(
+      join(oldBuild, "docs/recipes/jangada.service"),
+      join(machine.root, "etc/systemd/system/jangada.service"),
     );
     await type("echo 'retention-age: 7d' > /etc/jangada.yaml && systemctl enable --now jangada");
     await ready();
@@ -326,10 +339,8 @@ describe("a Linux without the .deb", () => {
 
   it("runs the recipe's unit with a jangada from npm", async () => {
     // What a global install leaves: the package, and a link to its entry, which finds Node on the PATH.
-    await type("dpkg-deb --extract jangada_*.deb /opt/unpacked");
-    await type(
-      "cd /opt/unpacked/usr/lib/jangada && ln -s $PWD/node/bin/node /usr/bin/ && ln -s $PWD/dist/jangada.js /usr/local/bin/jangada",
-    );
+    await copyProgram(".", "usr/local/lib/node_modules/jangada");
+    await type("ln -s ../lib/node_modules/jangada/dist/jangada.js /usr/local/bin/jangada");
     cpSync("docs/recipes", join(machine.root, "root/docs/recipes"), { recursive: true });
     await typeAll(section("deploying", "Without the .deb"));
     await ready();

@@ -58,6 +58,11 @@ describe("the server", () => {
     },
   );
 
+  it("has the alert rules and the Grafana dashboard", async () => {
+    for (const file of ["docker/alerts.yml", "docker/grafana/dashboards/jangada.json"])
+      expect(await sh(checkout, `tar -xzOf '${server}' package/${file}`)).toBe(readText(file).trim());
+  });
+
   it("gives its project the client under its own name", async () => {
     const project = await projectWith(server);
     const url = await serve(project, "npx --no -- jangada");
@@ -102,6 +107,26 @@ describe("the server", () => {
   it("asks for the binaries of the lmdb that it bundles", () => {
     const binariesOf = (file: string): unknown => JSON.parse(readText(file)).optionalDependencies;
     expect(binariesOf("package.json")).toEqual(binariesOf("node_modules/lmdb/package.json"));
+  });
+});
+
+describe("a release", () => {
+  it("has the npm package and the chart, with their checksums", async () => {
+    const out = emptyFolder();
+    const { version } = JSON.parse(readText("package.json"));
+    await sh(checkout, `npm run release -- --out '${out}' --only npm,chart`);
+    expect(await sh(out, "sha256sum --check SHA256SUMS")).toBe(
+      `jangada-${version}.tgz: OK\njangada-chart-${version}.tgz: OK`,
+    );
+    expect(await sh(out, "tar -xzOf jangada-chart-*.tgz jangada/Chart.yaml")).toContain("name: jangada");
+  });
+
+  it.each([
+    ["", "--out is missing"],
+    ["--uot there", "--out DIR"],
+    ["--out there --only rpm", 'no part "rpm"'],
+  ])("explains the options after: %s", async (options, complaint) => {
+    await expect(sh(checkout, `node build/release.js ${options}`)).rejects.toThrow(complaint);
   });
 });
 
