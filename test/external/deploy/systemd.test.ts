@@ -51,8 +51,8 @@ function useMachine(tree: string): void {
   beforeAll(async () => {
     machine = await Machine.start(tree);
     cpSync(deb, join(machine.root, "root", basename(deb)));
-    return machine.stop;
   });
+  afterAll(() => machine?.stop());
 }
 
 const type = (command: string): Promise<string> => machine.type(command);
@@ -289,7 +289,7 @@ describe("a machine that runs the last release as its manual said", () => {
     JSON.parse(await curl(`${LOCAL}/topics/old/messages?from=earliest&limit=${COUNT}`)).messages;
   let before: unknown;
 
-  beforeAll(async () => {
+  it("has its data where only root can reach it", async () => {
     await copyProgram(oldBuild, "opt/jangada");
     cpSync(
       join(oldBuild, "docs/recipes/jangada.service"),
