@@ -330,7 +330,7 @@ describe("a machine that runs the last release as its manual said", () => {
     expect(await machine.inNetwork("mosquitto_sub", "-t", "lamp", "-C", "1", "-W", "30")).toBe("on");
     const resume = ["-i", "kept", "-c", "-q", "1", "-t", "other", "-C", "1", "-W", "30"];
     expect(await machine.inNetwork("mosquitto_sub", ...resume)).toBe("waiting");
-    expect(await type("jangada doctor --check-data || true")).toContain("no damage");
+    expect(await type("jangada doctor --check-data || true")).toContain("they are sound");
   });
 });
 
