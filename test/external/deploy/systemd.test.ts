@@ -152,7 +152,7 @@ describe("a minimal Debian, without Node, systemd or a network", () => {
       await type("jangada series house/kitchen --step 1d --zone Asia/Kathmandu --json"),
     );
     expect(new Date(days.points[0].time).toISOString()).toContain("T18:15:00");
-    await type("jangada certs init --names localhost");
+    await type("jangada certs init --names 127.0.0.1");
     // Each default in the settings file has to be a value that the node takes.
     await type(
       "sed -E 's/^#([a-z-]+: ([a-z][a-z,]*|[0-9]+[A-Za-z]*))$/\\1/' /etc/jangada.yaml > defaults.yaml",
@@ -163,7 +163,7 @@ describe("a minimal Debian, without Node, systemd or a network", () => {
     await type(
       `jangada serve --data-dir other ${ports} --tls-cert certs/server.pem --tls-key certs/server.key > tls.log 2>&1 &`,
     );
-    const list = "jangada topics ls --url https://localhost:8443";
+    const list = "jangada topics ls --url https://127.0.0.1:8443";
     await expect.poll(() => type(`${list} --ca certs/ca.pem`)).toBeDefined();
     await expect(type(list)).rejects.toThrow("--ca");
     await type(`NODE_EXTRA_CA_CERTS=certs/ca.pem ${list}`);
@@ -265,17 +265,21 @@ describe("a Debian with systemd", () => {
     expect(await install()).toContain("NOT RUNNING");
     await type(`kill ${pid}`);
   });
+});
 
-  it("becomes a member of a cluster by the settings that were written before the install", async () => {
-    await type(`apt purge --yes jangada && rm -r ${DATA}`);
+describe("a machine whose settings were written before the install", () => {
+  useMachine(systemdTree);
+
+  it("becomes a member of a new cluster", async () => {
     const settings = /```yaml\n([\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";
     writeFileSync(join(machine.root, "etc/jangada.yaml"), settings);
     await type("umask 077 && od -An -tx1 -N32 /dev/urandom | tr -d ' \\n' > cluster.secret");
     await typeAll(section("deploying", "A cluster under systemd"));
-    await machine.inNetwork("ip", "address", "add", "10.0.0.2/32", "dev", "lo");
-    await type(
-      "jangada serve --config /etc/jangada.yaml --node-id 2 --data-dir second --mqtt-port 0 --http-port 0 > log 2>&1 &",
-    );
+    for (const id of [2, 3]) {
+      await machine.inNetwork("ip", "address", "add", `10.0.0.${id}/32`, "dev", "lo");
+      const own = `--node-id ${id} --data-dir node-${id} --mqtt-port 0 --http-port 0`;
+      await type(`jangada serve --config /etc/jangada.yaml ${own} > log-${id} 2>&1 &`);
+    }
     await ready();
     expect(await type("jangada cluster status")).toContain("10.0.0.3:7001");
   });
