@@ -22,11 +22,15 @@ export async function onHost(program: string, ...args: readonly string[]): Promi
 }
 
 export class Machine {
-  private constructor(
-    readonly root: string,
-    private readonly pid: string,
-    readonly stop: () => Promise<void>,
-  ) {}
+  readonly root: string;
+  readonly stop: () => Promise<void>;
+  readonly #pid: string;
+
+  private constructor(root: string, pid: string, stop: () => Promise<void>) {
+    this.root = root;
+    this.#pid = pid;
+    this.stop = stop;
+  }
 
   /** Boots the tree's systemd if it has one. */
   static async start(tree: string): Promise<Machine> {
@@ -96,11 +100,11 @@ export class Machine {
       "sh",
       "-c",
     ];
-    return onHost("nsenter", "--target", this.pid, ...spaces, ...shell, command);
+    return onHost("nsenter", "--target", this.#pid, ...spaces, ...shell, command);
   }
 
   /** Runs a program of the host as a client, so that the tree needs none. */
   inNetwork(program: string, ...args: readonly string[]): Promise<string> {
-    return onHost("nsenter", "--target", this.pid, "--net", program, ...args);
+    return onHost("nsenter", "--target", this.#pid, "--net", program, ...args);
   }
 }
