@@ -42,10 +42,7 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
     /^(nginx|caddy|mosquitto -c) |-p 1888 |'site-7\/#'/,
     "test/integration/docs/recipes.test.ts, where these programs are",
   ],
-  [
-    /^(npm ci && npm run build && )?(sudo |journalctl |node \/opt)/,
-    "test/external/deploy/systemd.test.ts (npm run suite deploy)",
-  ],
+  [/^sudo /, "test/external/deploy/systemd.test.ts (npm run suite deploy)"],
   [/^kubectl /, "test/external/deploy/kubernetes.test.ts (npm run suite deploy)"],
 ];
 

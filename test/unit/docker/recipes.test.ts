@@ -72,14 +72,14 @@ describe("docker run", () => {
 describe("systemd", () => {
   const unit = readText("docs/recipes/jangada.service");
 
-  it("starts Node with the image's options, again after any end but a wrong setting, and reloads by SIGHUP", () => {
-    expect(unit).toContain(`\nExecStart=/usr/bin/${ENTRY_POINT.slice(0, -1).join(" ")} /opt/`);
-    const lines = ["Restart=always", "RestartPreventExitStatus=2", "ExecReload=/bin/kill -HUP $MAINPID"];
+  it("starts the node again after any end but a wrong setting, and reloads by SIGHUP", () => {
+    const reload = "ExecReload=/bin/sh -c 'kill -HUP $$MAINPID'";
+    const lines = ["Restart=always", "RestartPreventExitStatus=2", reload];
     expect(unit.split("\n")).toEqual(expect.arrayContaining(lines));
   });
 
   it("is given flags and variables that the node takes, and the file that the page shows", () => {
-    const argv = /^ExecStart=.*jangada\.js serve (.*)$/m.exec(unit)?.[1]?.split(" ") ?? [];
+    const argv = /^ExecStart=jangada serve (.*)$/m.exec(unit)?.[1]?.split(" ") ?? [];
     const variables = [...unit.matchAll(/\b(JANGADA_\w+)=(\S+)/g)].map(([, name, value]) => [name, value]);
     const file = /```yaml\n([\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";
     expect(parse(file)).toMatchObject({ "node-id": 1 });
