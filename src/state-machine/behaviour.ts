@@ -16,7 +16,8 @@
  *         the hashes of ended topics outlast their names;
  *         jobs that must wait are set aside, a message is blamed only for its own failures, and time without a leader ends no lease
  *     8   a correction of the clocks changes dates and no duration; what becomes due waits for room; late occurrences keep their order;
- *         every held job gets its probe; the dead letters of a deleted topic are erased; a user's pins are a topic; alarms
+ *         every held job gets its probe; the dead letters of a deleted topic are erased; a user's pins are a topic; alarms;
+ *         one group of an issuer can be administrators
  */
 import { FatalError } from "../base/errors.js";
 
@@ -55,6 +56,7 @@ export const LASTING_PROBES_SINCE = 8;
 export const ERASED_LETTERS_SINCE = 8;
 export const PINS_SINCE = 8;
 export const ALARMS_SINCE = 8;
+export const ADMIN_GROUPS_SINCE = 8;
 
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(

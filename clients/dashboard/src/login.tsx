@@ -52,12 +52,13 @@ export function Admitted({ login, children }: AdmittedProps): VNode {
         onCancel={needsLogin(identity) ? undefined : () => setForm(null)}
         cancel="Go on as a visitor"
       >
-        <Field label="User" name="user" autocomplete="username" required />
+        <Field label="User" name="user" autocomplete="username" />
         <Field label="Password" name="password" type="password" autocomplete="current-password" required />
       </Form>
       <p class="foot">
         <small>
-          To get a login, run this on the node's machine: <code>jangada user add NAME</code>
+          A token of your company's login works as the password, without a name. To get another login, run
+          this on the node's machine: <code>jangada user add NAME</code>
         </small>
       </p>
     </section>

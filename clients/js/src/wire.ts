@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: db72620e769a15e728429f99cd059dd958439e48460ddaf62b0e783530e1b2e4
+ * Hash of the schemas and these types: 82b04fc1f3827f09c41cd543ab9933e2ce13015b8d8adfba9b9afcf1153faa35
  */
 export interface components {
     schemas: {
@@ -1764,8 +1764,10 @@ export interface components {
             readonly groupsClaim?: string;
             /** Keeps the users of several issuers apart. */
             readonly userPrefix?: string;
+            /** Tokens with this group in `groupsClaim` are administrators. Without it, none is. */
+            readonly adminGroup?: string;
         };
-        /** `audience`, `algorithms`, and `keys` (JWKs) or `jwksUrl`; optionally `userClaim`, `groupsClaim` and `userPrefix`. */
+        /** `audience`, `algorithms`, and `keys` (JWKs) or `jwksUrl`; optionally `userClaim`, `groupsClaim`, `userPrefix` and `adminGroup`. */
         readonly IssuerSettings: {
             readonly [key: string]: unknown;
         };

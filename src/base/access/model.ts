@@ -6,7 +6,7 @@ export const EVERYONE = "@everyone";
 export const ANONYMOUS = "@anonymous";
 /** With a login. */
 export const USERS = "@users";
-/** Every right. Tokens, certificates and login services never confer it. */
+/** Every right. Certificates and login services never confer it, and a token only by its issuer's `adminGroup`. */
 export const ADMINS = "@admins";
 export const BUILT_IN_GROUPS: readonly string[] = [ADMINS, ANONYMOUS, EVERYONE, USERS];
 
@@ -44,8 +44,19 @@ export const NO_LIMITS: UserLimits = Object.freeze({
 export interface Issuer {
   /** The `iss` claim of its tokens. */
   readonly name: string;
-  /** JSON that the state machine does not read (security/issuers.ts). */
+  /** JSON (security/issuers.ts), of which the state machine reads only `adminGroup`. */
   readonly settings: string;
+}
+
+/** The group whose tokens are administrators, with its `@`; "" for none. Since behaviour 8: no earlier release stores the field. */
+export function adminGroupOf({ settings }: Pick<Issuer, "settings">): string {
+  try {
+    const { adminGroup } = JSON.parse(settings);
+    return typeof adminGroup === "string" ? adminGroup : "";
+  } catch {
+    // The machine has always taken any text.
+    return "";
+  }
 }
 
 /** Only `add-user` can fail because of the state; the others may be repeated. */

@@ -7,6 +7,7 @@ import {
   type AccessGrant,
   ADMINS,
   ANONYMOUS,
+  adminGroupOf,
   EVERYONE,
   type Issuer,
   LIMIT_NAMES,
@@ -39,6 +40,8 @@ export class AccessRules {
   readonly logouts = new Logouts();
   readonly #users = new Map<string, Revised<User>>();
   readonly #issuers = new Map<string, Revised<Issuer>>();
+  /** By issuer, for those that have one. */
+  readonly #adminGroups = new Map<string, string>();
   /** By user or group, then by right and filter. */
   readonly #grants = new Map<string, Map<string, AccessGrant>>();
   readonly #limits = new Map<string, UserLimits>();
@@ -53,10 +56,11 @@ export class AccessRules {
     return this.#users.size + this.#grantCount + this.#limits.size + this.#issuers.size + this.logouts.size;
   }
 
-  /** Whether more than one user may have rights. Tokens and certificates bring users without a record, but those need a grant. */
+  /** Whether more than one user may have rights. Tokens and certificates bring users without a record, but those need a grant or an admin group. */
   get hasSeveralUsers(): boolean {
     if (!this.isClosed) return false;
     if (this.usesLoginService || this.#users.size > 1 || this.#grants.size > 1) return true;
+    if (this.#adminGroups.size > 0) return true;
     const [grantee] = this.#grants.keys();
     return grantee !== undefined && !this.#users.has(grantee);
   }
@@ -76,6 +80,11 @@ export class AccessRules {
 
   issuers(): Iterable<Issuer> {
     return this.#issuers.values();
+  }
+
+  /** By issuer, the group whose tokens are administrators. */
+  get adminGroups(): ReadonlyMap<string, string> {
+    return this.#adminGroups;
   }
 
   *grants(): Iterable<AccessGrant> {
@@ -111,6 +120,9 @@ export class AccessRules {
     const conferred = [...new Set([...joined, ...groups])].filter(
       (group) => group.startsWith("@") && group !== ADMINS && !isImpliedGroup(group),
     );
+    // Only the token's own groups count: any issuer may name a user who has joined the group here.
+    const adminGroup = by === "token" ? this.#adminGroups.get(issuer) : undefined;
+    if (adminGroup !== undefined && groups.includes(adminGroup)) conferred.push(ADMINS);
     return [name, EVERYONE, USERS, ...conferred];
   }
 
@@ -216,6 +228,7 @@ export class AccessRules {
         break;
       case "remove-issuer":
         this.#issuers.delete(change.name);
+        this.#adminGroups.delete(change.name);
         break;
       case "set-key":
         this.key ||= change.key;
@@ -243,6 +256,9 @@ export class AccessRules {
 
   #setIssuer({ name, settings }: Issuer, revision: number): void {
     if (this.#issuers.get(name)?.settings !== settings) this.#issuers.set(name, { name, settings, revision });
+    const adminGroup = adminGroupOf({ settings });
+    if (adminGroup === "") this.#adminGroups.delete(name);
+    else this.#adminGroups.set(name, adminGroup);
     this.isClosed = true;
   }
 

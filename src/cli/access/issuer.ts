@@ -39,6 +39,11 @@ const settings = {
     kind: printable("TEXT"),
     help: "put this text before each user's name, so that users of different issuers cannot be confused",
   },
+  "admin-group": {
+    kind: printable("GROUP"),
+    isGuard: true,
+    help: "tokens of this issuer that have this group in --groups-claim are administrators (default: none)",
+  },
 };
 const options = { ...settings, json: jsonOption, ...nodeOptions };
 
@@ -91,17 +96,26 @@ async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptio
     userClaim: given["user-claim"],
     groupsClaim: given["groups-claim"],
     userPrefix: given["user-prefix"],
+    adminGroup: given["admin-group"],
   };
+  const before = (await clientOf(base).issuers.list()).find((row) => row.name === name)?.adminGroup;
   const asked = { query: { name }, body };
   const answer = await call<Wire.TrustedIssuer>(base, "PUT access/issuers", { closed: "boolean" }, asked);
   await noteClosed(base, answer);
-  await report(given, { name, ...answer }, [`tokens of ${name} are accepted`]);
+  const admins = body.adminGroup ? `, and those with the group ${body.adminGroup} are administrators` : "";
+  await report(given, { name, ...answer }, [`tokens of ${name} are accepted${admins}`]);
+  // The name of a group in LDAP has commas, and equals signs.
+  if (/^[^=]*,/.test(body.adminGroup ?? ""))
+    await warn(["--admin-group takes one group, so the comma counts as a part of its name"]);
+  if (before !== undefined && admins === "")
+    await warn([`${before} are no longer administrators; to keep them, add the issuer with --admin-group`]);
 }
 
 async function list(base: URL, _args: readonly string[], given: IssuerOptions): Promise<void> {
   for (const row of await clientOf(base).issuers.list()) {
     const keys = row.jwksUrl ?? (row.keys === undefined ? "shared secret" : "stored keys");
-    await report(given, row, [[row.name, row.audience, row.algorithms.join(","), keys]]);
+    const admins = row.adminGroup === undefined ? [] : [`administrators: ${row.adminGroup}`];
+    await report(given, row, [[row.name, row.audience, row.algorithms.join(","), keys, ...admins]]);
   }
 }
 

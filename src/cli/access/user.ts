@@ -200,7 +200,10 @@ async function join(base: URL, [name = "", word = ""]: readonly string[], given:
   const group = groupOf(word);
   const { groups, hasPassword } = await existing(base, name);
   await report(given, await change(base, name, { groups: [...groups, group] }), [`${name} is in ${group}`]);
-  if (group === ADMINS && !hasPassword) await warn([`${ADMINS} counts only for a login with a password`]);
+  if (group === ADMINS && !hasPassword)
+    await warn([
+      `${ADMINS} counts only for a login with a password; for tokens, see jangada issuer add --admin-group`,
+    ]);
   await warn(ofGroupWithoutGrants(base, group));
 }
 

@@ -15,7 +15,7 @@ export function digestsOf(groups: readonly string[], key: string): string {
   return Buffer.concat(groups.map((group) => digestOf(group, key))).toString("base64url");
 }
 
-/** Finds the names again among the groups that have grants or limits. No other group makes a difference to a login's rights. */
+/** Finds the names again among the groups that have grants or limits, or make administrators. No other group makes a difference to a login's rights. */
 export class GroupDigests {
   readonly #rules: () => AccessRules;
   #known = { revision: -1, byDigest: new Map<bigint, string>() };
@@ -44,7 +44,7 @@ export class GroupDigests {
   #namesOf(digests: Buffer): string[] {
     const rules = this.#rules();
     if (this.#known.revision !== rules.revision) {
-      const named = [...rules.subjects()].filter(isGroupName);
+      const named = [...rules.subjects(), ...rules.adminGroups.values()].filter(isGroupName);
       const byDigest = new Map(named.map((group) => [digestOf(group, rules.key).readBigUInt64BE(), group]));
       this.#known = { revision: rules.revision, byDigest };
     }

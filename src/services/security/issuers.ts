@@ -1,7 +1,7 @@
 /** The settings of an issuer of tokens, checked as an administrator gives them. */
 import { isUtf8 } from "node:buffer";
 import { createPublicKey } from "node:crypto";
-import { isUserName } from "../../base/access/check.js";
+import { isGroupName, isImpliedGroup, isUserName } from "../../base/access/check.js";
 import { JangadaError } from "../../base/errors.js";
 import { loginLimits } from "../../base/limits/limits.js";
 import { markedEncoding } from "../../config/encoding.js";
@@ -21,9 +21,11 @@ export interface IssuerSettings {
   readonly groupsClaim?: string;
   /** Keeps the users of several issuers apart. */
   readonly userPrefix?: string;
+  /** With its `@`. Tokens that have this group in `groupsClaim` are administrators. */
+  readonly adminGroup?: string;
 }
 
-const OPTIONAL_TEXTS = ["userClaim", "groupsClaim", "userPrefix"] as const;
+const OPTIONAL_TEXTS = ["userClaim", "groupsClaim", "userPrefix", "adminGroup"] as const;
 const FIELDS: readonly string[] = ["audience", "algorithms", "keys", "jwksUrl", ...OPTIONAL_TEXTS];
 const PEM_BLOCK = /-----BEGIN ([A-Z ]*(?:KEY|CERTIFICATE))-----.*?-----END \1-----/gs;
 
@@ -50,7 +52,28 @@ export function checkIssuer(given: unknown): IssuerSettings {
   }
   if (!isUserName(`${texts.userPrefix ?? ""}x`))
     refuse("userPrefix must be the beginning of a user's name, such as partner-");
+  if (texts.adminGroup !== undefined) texts.adminGroup = checkAdminGroup(texts.adminGroup, texts.groupsClaim);
   return { audience, algorithms, ...source, ...texts };
+}
+
+function checkAdminGroup(name: string, groupsClaim: string | undefined): string {
+  const group = asGroup(name);
+  if (groupsClaim === undefined)
+    refuse(
+      "an admin group needs a groups claim (--groups-claim, groupsClaim), in which tokens list that group",
+    );
+  if (!isGroupName(group) || group.slice(1) !== group.slice(1).trim())
+    refuse("the admin group must be the name of one group, as tokens have it, without spaces around it");
+  if (isImpliedGroup(group))
+    refuse(
+      `${group} is built in and cannot be the admin group; name a group that only administrators are in`,
+    );
+  return group;
+}
+
+/** Tokens and certificates name a group with or without its `@`. */
+export function asGroup(name: string): string {
+  return name.startsWith("@") ? name : `@${name}`;
 }
 
 /** Leaves out `keys` where they are shared secrets. */

@@ -46,7 +46,7 @@ export class Tickets {
     const expiresAtMs = Math.min(login.expiresAtMs || Infinity, this.#clock.nowMs() + lifeMs);
     const kept = isShort(login.groups)
       ? login.groups
-      : login.groups.filter((group) => matters(rules, group, login.user, scope));
+      : login.groups.filter((group) => matters(rules, group, login, scope));
     const digests = isShort(kept) ? undefined : digestsOf(kept, rules.key);
     const groups = digests === undefined && kept.length > 0 ? kept : undefined;
     const used = (right: Right): readonly string[] | undefined =>
@@ -94,8 +94,9 @@ function isShort(groups: readonly string[]): boolean {
   return Buffer.byteLength(JSON.stringify(groups)) <= loginLimits.ticketGroupBytesMax;
 }
 
-/** Whether the group has limits, or a grant that the ticket's stream uses. */
-function matters(rules: AccessRules, group: string, user: string, scope: TicketScope): boolean {
+/** Whether the group makes an administrator, or has limits or a grant that the ticket's stream uses. */
+function matters(rules: AccessRules, group: string, { user, issuer }: Login, scope: TicketScope): boolean {
+  if (group === rules.adminGroups.get(issuer)) return true;
   return (
     rules.limitsTo(group) !== NO_LIMITS || rules.grantsTo(group).some((grant) => isUsed(grant, user, scope))
   );

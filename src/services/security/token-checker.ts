@@ -15,7 +15,14 @@ import { checkIssuer, type IssuerSettings } from "./issuers.js";
 import { Jwks } from "./jwks.js";
 import { LoginQueue } from "./login-queue.js";
 import { Recent } from "./recent.js";
-import { type Bearer, badToken, bearerOf, checkAudience, whyNoGroups } from "./token-claims.js";
+import {
+  type Bearer,
+  badToken,
+  bearerOf,
+  checkAudience,
+  nearAdminGroup,
+  whyNoGroups,
+} from "./token-claims.js";
 import { type TokenKey, usableKeys } from "./token-keys.js";
 
 /** jose verifies on the pool that also writes the log. With so few at once, a write waits about a millisecond at most. */
@@ -183,11 +190,18 @@ export class TokenChecker {
   #bearerOf(claims: JWTPayload, { name: issuer, settings }: Signer, key: TokenKey): Bearer {
     checkAudience(claims, settings.audience);
     const bearer = bearerOf(claims, settings);
-    const { groupsClaim: claim, jwksUrl } = settings;
+    const { groupsClaim: claim, jwksUrl, adminGroup } = settings;
     if (claim !== undefined && bearer.groups.length === 0) {
       const facts = { issuer, user: bearer.user, claim, reason: whyNoGroups(claims, claim) };
       this.#log.warn(`groups ${issuer}`, facts, "no groups were found in the groups claim of a token");
     }
+    const group = adminGroup && nearAdminGroup(bearer.groups, adminGroup);
+    if (group)
+      this.#log.warn(
+        `admins ${issuer}`,
+        { issuer, user: bearer.user, group, adminGroup },
+        "a token makes no administrator, because its group only resembles the issuer's admin group; the names must be equal",
+      );
     // Stored keys change only with the issuer's settings, which ends its logins anyway.
     return jwksUrl === undefined ? bearer : { ...bearer, keyId: key.id };
   }

@@ -3,7 +3,7 @@ import type { JWTPayload } from "jose";
 import { isGroupName, isUserName } from "../../base/access/check.js";
 import { BUILT_IN_GROUPS, type Login } from "../../base/access/model.js";
 import { JangadaError } from "../../base/errors.js";
-import type { IssuerSettings } from "./issuers.js";
+import { asGroup, type IssuerSettings } from "./issuers.js";
 import { isRecord } from "./token-keys.js";
 
 export type Bearer = Pick<Login, "user" | "groups" | "expiresAtMs" | "keyId">;
@@ -33,7 +33,7 @@ export function checkAudience(claims: JWTPayload, audience: string): void {
 
 /** Throws `login_failed`. */
 export function bearerOf(claims: JWTPayload, settings: IssuerSettings): Bearer {
-  const { userClaim = "sub", groupsClaim, userPrefix = "" } = settings;
+  const { userClaim = "sub", groupsClaim, userPrefix = "", adminGroup } = settings;
   const { exp = 0 } = claims;
   if (exp > EXP_MAX)
     throw badToken('has an "exp" too far ahead; it counts seconds since 1970, not milliseconds');
@@ -46,7 +46,7 @@ export function bearerOf(claims: JWTPayload, settings: IssuerSettings): Bearer {
   if (denial !== undefined) throw badToken(`has ${what} that its issuer has not verified ("${denial}")`);
   return {
     user,
-    groups: groupsClaim === undefined ? [] : groupsOf(claims, groupsClaim),
+    groups: groupsClaim === undefined ? [] : conferredGroups(namesIn(claims, groupsClaim), adminGroup),
     expiresAtMs: Math.floor(exp * 1_000),
   };
 }
@@ -67,15 +67,19 @@ function claimAt(within: unknown, name: string): unknown {
   return undefined;
 }
 
-function groupsOf(claims: JWTPayload, claim: string): string[] {
+function namesIn(claims: JWTPayload, claim: string): unknown[] {
   const value = claimAt(claims, claim);
   const names: unknown[] =
     typeof value === "string" && SCOPE_CLAIMS.includes(claim) ? value.split(" ") : [value].flat();
-  return conferredGroups(
-    names.flatMap((name) =>
-      isRecord(name) ? Object.keys(name).filter((role) => isHeld(name[role])) : [name],
-    ),
+  return names.flatMap((name) =>
+    isRecord(name) ? Object.keys(name).filter((role) => isHeld(name[role])) : [name],
   );
+}
+
+/** A group of a token without the admin group that differs from it only in case, or by a path such as Keycloak's `/staff/ops`. */
+export function nearAdminGroup(groups: readonly string[], adminGroup: string): string | undefined {
+  const core = (group: string): string => group.toLowerCase().replace(/^@(?:.*\/)?/, "");
+  return groups.includes(adminGroup) ? undefined : groups.find((group) => core(group) === core(adminGroup));
 }
 
 /**
@@ -91,22 +95,20 @@ function isHeld(value: unknown): boolean {
 /** For the log. It names claims and never their values. */
 export function whyNoGroups(claims: JWTPayload, claim: string): string {
   const value = claimAt(claims, claim);
-  const namesIn = (object: object): string => Object.keys(object).join(", ").slice(0, 500);
+  const fieldsIn = (object: object): string => Object.keys(object).join(", ").slice(0, 500);
   if (isRecord(value))
-    return `the claim is an object without roles; add a dot and one of its fields: ${namesIn(value)}`;
+    return `the claim is an object without roles; add a dot and one of its fields: ${fieldsIn(value)}`;
   if (value !== undefined)
     return "the claim is empty, or has only names that a token cannot confer, such as admins";
   if (claimAt(claims["_claim_names"], claim) !== undefined || claims["hasgroups"] !== undefined)
     return "the user has more groups than the issuer puts in a token; have it send only the application's groups, or use roles";
-  return `the token has no such claim; it has ${namesIn(claims)}`;
+  return `the token has no such claim; it has ${fieldsIn(claims)}`;
 }
 
-/** The valid groups among the names in a token or a certificate, with their `@`. */
-export function conferredGroups(names: readonly unknown[]): string[] {
-  const groups = names
-    .filter((name) => typeof name === "string")
-    .map((name) => (name.startsWith("@") ? name : `@${name}`));
+/** The valid groups among the names in a token or a certificate, with their `@`. An issuer's own group may be called `admins`. */
+export function conferredGroups(names: readonly unknown[], adminGroup?: string): string[] {
+  const groups = names.filter((name) => typeof name === "string").map(asGroup);
   return [...new Set(groups)]
-    .filter((group) => isGroupName(group) && !BUILT_IN_GROUPS.includes(group))
+    .filter((group) => isGroupName(group) && (group === adminGroup || !BUILT_IN_GROUPS.includes(group)))
     .sort();
 }

@@ -189,12 +189,21 @@ it("adds and removes an issuer", async () => {
     Audience: "jangada",
     Algorithms: "HS256",
     "Or the keys, as JWK or JWKS": JSON.stringify(KEY),
+    "Groups claim": "groups",
+    "Admin group": "ops",
   });
   await judge("issuer");
   await press("Save");
   await shows("tbody", "HS256");
+  await shows("tbody", "@ops");
   const client = new Jangada(admin.url, { token: await tokenOf("eva") });
   expect(await client.whoAmI()).toMatchObject({ user: "eva" });
+  await click("Log out");
+  await logIn({ user: "", password: await tokenOf("ada", 600, { groups: ["ops"] }) });
+  await shows(".account", "ada");
+  await shows("tbody", "@ops");
+  await click("Log out");
+  await logIn(admin.account);
   await click("Remove shop");
   await press("Remove");
   await told("removed shop");

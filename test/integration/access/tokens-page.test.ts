@@ -31,6 +31,7 @@ it("the commands of docs/tokens.md work as they are written", async ({ skip, onT
   const commands = commandsIn(page).map(({ text }) => text);
   const block = commands.pop()!;
   for (const command of commands) await run(command);
+  expect(await run("npx jangada issuer ls")).toContain("administrators: @broker-admins");
   const headers = { authorization: `Bearer ${(await run("node token.mjs")).trim()}` };
   const cart = (name: string) => fetch(`${node.url}/topic/messages?topic=carts/${name}`, { headers });
   expect(await (await cart("ana")).text()).toContain('"tea"');

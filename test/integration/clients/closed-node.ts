@@ -12,9 +12,9 @@ const SECRET = randomBytes(32);
 export const KEY = { kty: "oct", k: SECRET.toString("base64url") };
 
 /** A token of the issuer "shop" for the audience "jangada", signed with `KEY`. */
-export function tokenOf(user: string, seconds = 600): Promise<string> {
+export function tokenOf(user: string, seconds = 600, more: object = {}): Promise<string> {
   const claims = { iss: "shop", aud: "jangada", sub: user, exp: Math.floor(Date.now() / 1_000) + seconds };
-  return new SignJWT(claims).setProtectedHeader({ alg: "HS256" }).sign(SECRET);
+  return new SignJWT({ ...claims, ...more }).setProtectedHeader({ alg: "HS256" }).sign(SECRET);
 }
 
 export class Admin {

@@ -11,10 +11,9 @@ import { keysIn, wordsIn } from "./input.js";
 import { useChanges } from "./parts.js";
 
 function settingsIn(value: Values): object {
-  const texts = ["audience", "jwksUrl", "userClaim", "groupsClaim", "userPrefix"].map((name) => [
-    name,
-    value(name).trim(),
-  ]);
+  const texts = ["audience", "jwksUrl", "userClaim", "groupsClaim", "userPrefix", "adminGroup"].map(
+    (name) => [name, value(name).trim()],
+  );
   return {
     ...Object.fromEntries(texts.filter(([, text]) => text !== "")),
     algorithms: wordsIn(value("algorithms")),
@@ -40,6 +39,7 @@ export function Issuers(): VNode {
     { name: "Algorithms", cell: ({ algorithms }) => <Name text={algorithms.join(", ")} /> },
     { name: "Keys", cell: ({ jwksUrl }) => <Name text={jwksUrl ?? "stored"} /> },
     { name: "Claims", cell: (issuer) => <Name text={claimsOf(issuer)} /> },
+    { name: "Administrators", cell: ({ adminGroup }) => <Name text={adminGroup ?? "none"} /> },
     {
       name: "Actions",
       cell: ({ name }) => (
@@ -76,6 +76,11 @@ export function Issuers(): VNode {
             <Field label="Groups claim" name="groupsClaim" />
           </div>
           <Field label="User prefix" name="userPrefix" hint="Keeps the names of several issuers apart." />
+          <Field
+            label="Admin group"
+            name="adminGroup"
+            hint="Tokens with this group have every right. Without it, none has."
+          />
         </FormButton>
       </div>
       {failure !== null && <p class="failure">{failure}</p>}

@@ -1,7 +1,7 @@
 /** Checks changes of access and puts them into words. */
 
 import { problemOfChange } from "../../../base/access/check.js";
-import { type AccessChange, LIMIT_NAMES, type User } from "../../../base/access/model.js";
+import { type AccessChange, adminGroupOf, LIMIT_NAMES, type User } from "../../../base/access/model.js";
 import { invalid } from "../../../base/errors.js";
 
 /** Quoted where it could be misread. It searches, because matching all of a name of megabytes overflows the stack. */
@@ -25,8 +25,11 @@ export function wordsOf(change: AccessChange): string {
       return `add user ${word(change.name)}: ${fieldsOf(change)}`;
     case "set-user":
       return `set user ${word(change.name)}: ${fieldsOf(change)}`;
+    case "set-issuer": {
+      const group = adminGroupOf(change);
+      return `set issuer ${word(change.name)}${group && `: ${word(group)} are administrators`}`;
+    }
     case "remove-user":
-    case "set-issuer":
     case "remove-issuer":
       return `${change.op.replace("-", " ")} ${word(change.name)}`;
     case "grant":

@@ -19,6 +19,9 @@ export type Requirement = keyof typeof REQUIREMENTS;
 
 const HOW_TO_LOG_IN = "send a name and password (curl -u NAME) or a bearer token, or log in on the dashboard";
 
+const BY_TOKEN =
+  ", or a token with the --admin-group of its issuer; GET /login shows the groups that this token has";
+
 /** 401 where a login may help, else 403. `deed` follows "may not". */
 export function refusal(
   { user }: Login,
@@ -59,7 +62,8 @@ function refusalOf(gate: Gate, login: Login, requirement: Requirement, topic: st
     return refusal(login, `${requirement} ${JSON.stringify(topic)}`);
   if (requirement === "admission") return refusal(login, "use this node");
   const deed = requirement === "monitor" ? "monitor the cluster" : "manage the cluster";
-  return refusal(login, deed, `that needs ${REQUIREMENTS[requirement]}`);
+  const hint = login.by === "token" && requirement !== "monitor" ? BY_TOKEN : "";
+  return refusal(login, deed, `that needs ${REQUIREMENTS[requirement]}${hint}`);
 }
 
 /** Whether other rules of access could have let the request pass. */

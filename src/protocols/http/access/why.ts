@@ -33,9 +33,12 @@ function loginOf(rules: AccessRules, { user, groups }: Question): Login {
   return { ...login, by: "certificate", groups };
 }
 
-function noteOn(rules: AccessRules, user: string): string {
+function noteOn(rules: AccessRules, { user, groups }: Question): string {
   const record = rules.user(user);
   if (user === "" || record?.password) return "";
+  const [issuer, group] = [...rules.adminGroups].find(([, one]) => groups.includes(one)) ?? [];
+  if (issuer !== undefined)
+    return `; but a token of ${issuer} with ${group} is an administrator, and may do everything`;
   if (rules.usesLoginService) return "; the login service may add groups and grants, which GET /login shows";
   return record === undefined ? `; ${user} has no record and needs a token to log in` : "";
 }
@@ -57,7 +60,7 @@ export function explain(rules: AccessRules, gate: Gate, question: Question): Exp
   const held = grantRows(subjects.flatMap((to) => rules.grantsTo(to))).filter(
     (grant) => grant.right === right,
   );
-  const note = noteOn(rules, user);
+  const note = noteOn(rules, question);
   if (right === "write" ? rights.mayWrite(topic, clientId) : rights.mayRead(topic)) {
     const grants = held.filter(({ filter }) => {
       const expanded = expand(filter, user, clientId);

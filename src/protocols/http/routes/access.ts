@@ -404,6 +404,10 @@ const issuerSchema = z
     userClaim: z.string().optional().describe("The claim with the user's name; `sub` unless it is set."),
     groupsClaim: z.string().optional().describe("Without it, tokens give no groups."),
     userPrefix: z.string().optional().describe("Keeps the users of several issuers apart."),
+    adminGroup: z
+      .string()
+      .optional()
+      .describe("Tokens with this group in `groupsClaim` are administrators. Without it, none is."),
   })
   .meta({ id: "Issuer" });
 
@@ -436,7 +440,7 @@ const issuerRoutes: readonly Route[] = [
     body: z
       .looseObject({})
       .describe(
-        "`audience`, `algorithms`, and `keys` (JWKs) or `jwksUrl`; optionally `userClaim`, `groupsClaim` and `userPrefix`.",
+        "`audience`, `algorithms`, and `keys` (JWKs) or `jwksUrl`; optionally `userClaim`, `groupsClaim`, `userPrefix` and `adminGroup`.",
       )
       .meta({ id: "IssuerSettings" }),
     answer: {

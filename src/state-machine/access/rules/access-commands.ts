@@ -1,10 +1,10 @@
 /** Changes of the access rules, and their effect on sessions, connected or away, at the same position of the stream. */
 
 import { addsRule, problemOfChange } from "../../../base/access/check.js";
-import type { AccessChange } from "../../../base/access/model.js";
+import { type AccessChange, adminGroupOf } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { limits } from "../../../base/limits/limits.js";
-import { ACCESS_SINCE, LOGIN_SERVICES_SINCE } from "../../behaviour.js";
+import { ACCESS_SINCE, ADMIN_GROUPS_SINCE, LOGIN_SERVICES_SINCE } from "../../behaviour.js";
 import { fitConsumers } from "../../consumers/rules/consumer-changes.js";
 import { dropDelaysOf } from "../../delays/rules/delay-commands.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
@@ -59,6 +59,8 @@ function mayStayConnected(state: State, session: SessionState): boolean {
 }
 
 export function sinceOfChanges(changes: readonly AccessChange[]): number {
+  if (changes.some((change) => change.op === "set-issuer" && adminGroupOf(change) !== ""))
+    return ADMIN_GROUPS_SINCE;
   return changes.some(({ op }) => op === "use-login-service") ? LOGIN_SERVICES_SINCE : ACCESS_SINCE;
 }
 

@@ -1,0 +1,101 @@
+/** One group of one issuer as administrators, in the state machine. */
+
+import { expect, it } from "vitest";
+import type { AccessChange, Login } from "../../../src/base/access/model.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type { Command } from "../../../src/state-machine/command.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { change, loginOf, user } from "../access/changes.js";
+import { encodeEnvelope } from "../commands/arbitrary-command.js";
+import { readGolden } from "../golden/read-golden.js";
+import { delayOf } from "./delay-script.js";
+import { Driver, story } from "./driver.js";
+import { close, open, subscribe } from "./session-script.js";
+
+const issuer = (name: string, adminGroup?: string): AccessChange => ({
+  op: "set-issuer",
+  name,
+  settings: JSON.stringify({ adminGroup }),
+});
+const MAP = change(issuer("idp", "@ops"));
+const ANA = loginOf("ana", { by: "token", issuer: "idp", groups: ["@ops"] });
+/** The revision is not the present one, so the machine checks the right. */
+const by = (login: Login, command: Command): Command => ({ ...command, actor: { revision: 0, login } });
+
+function mapped(): Driver {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", behaviour: 8 }, MAP);
+  return driver;
+}
+
+it("is refused before behaviour 8, while other issuers are taken", () => {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", behaviour: 7 });
+  expect(driver.machine.supports(MAP)).toBe(false);
+  expect(driver.result(MAP)).toMatchObject({ code: "upgrade_pending" });
+  for (const settings of ["{}", "null", "no JSON", '{"adminGroup":1}'])
+    expect(driver.result(change({ op: "set-issuer", name: "idp", settings })).kind).toBe("done");
+  expect(driver.machine.access.adminGroups.size).toBe(0);
+});
+
+it("counts only in a token of that issuer, and only from the token itself", () => {
+  const driver = mapped();
+  const joined: AccessChange = { op: "set-user", name: "bo", groups: ["@ops", "@admins"] };
+  driver.apply(change(issuer("other"), joined, user("root", "@admins"), user("pat", "@ops")));
+  const isAdmin = (more: Partial<Login>) => driver.machine.access.rightsOf({ ...ANA, ...more }, "").isAdmin;
+  expect(isAdmin({})).toBe(true);
+  for (const more of [
+    { issuer: "other" },
+    { groups: ["@admins"] },
+    { groups: ["@Ops"] },
+    { by: "certificate" },
+    { user: "bo", groups: [] },
+    { user: "root" },
+    { user: "pat", by: "password" },
+  ] satisfies Partial<Login>[])
+    expect(isAdmin(more), JSON.stringify(more)).toBe(false);
+  driver.apply(change({ op: "set-user", name: "ana", blocked: true }));
+  expect(isAdmin({})).toBe(false);
+});
+
+it("brings users who need no grant, so the room is shared", () => {
+  expect(mapped().machine.access.hasSeveralUsers).toBe(true);
+});
+
+it.each([
+  ["without the option", [issuer("idp")]],
+  ["with another group", [issuer("idp", "@sre")]],
+  ["removed and added again", [{ op: "remove-issuer", name: "idp" }, issuer("idp")]],
+] satisfies [string, AccessChange[]][])(
+  "an issuer %s takes the rights from commands on their way, sessions that are away and delays",
+  (_, changes) => {
+    const driver = mapped();
+    driver.apply(open("c", { login: ANA }), subscribe(1, 1, { filter: "#" }), close(1, 1));
+    expect(driver.result(by(ANA, delayOf("later", "k"))).kind).not.toBe("failed");
+    expect(driver.result(by(ANA, change(user("rui")))).kind).toBe("done");
+    driver.checkpoint();
+    driver.restart();
+    const readable = () => driver.machine.sessions.byNumber(1)?.subscriptions.at(-1)?.within;
+    expect(readable()).toBeUndefined();
+
+    driver.apply(change(...changes));
+    expect(readable()).toEqual([]);
+    expect(driver.result(by(ANA, change(user("eve"))))).toMatchObject({ code: "login_failed" });
+    driver.timeMs += 3_600_000;
+    expect(story(driver.apply({ kind: "tick" }))).not.toContain("later@");
+  },
+);
+
+it("the bytes of its command and record are what they were", () => {
+  const golden = readGolden("admin-groups-v8.txt");
+  const driver = mapped();
+  driver.checkpoint();
+  const envelope = encodeEnvelope({ origin: "1", incarnation: 2, sequence: 3, timeMs: 4, commands: [MAP] });
+  const record = driver.records().find(({ key }) => key === "a/i/idp")!;
+  expect([envelope, record.value].map((bytes) => Buffer.from(bytes).toString("hex"))).toEqual(
+    [...golden.values()].map((bytes) => bytes.toString("hex")),
+  );
+  expect(envelope[0]).toBe(8);
+  expect(decodeEnvelope(golden.get("change-access")!).commands).toEqual([MAP]);
+  expect(Machine.load(driver.records()).access.rightsOf(ANA, "").isAdmin).toBe(true);
+});
