@@ -84,6 +84,20 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   }
 }
 
+/** Whether a process holds the lock, as far as its socket tells. Changes nothing, and keeps nobody from taking the lock. */
+export async function isLocked(directory: string): Promise<boolean> {
+  const names = (await readdir(directory).catch(() => [])).filter((name) => VISIBLE.test(name));
+  if (names.length === 0) return false;
+  const addresses = await SocketAddresses.open(resolve(directory));
+  try {
+    const contender = new Contender(addresses);
+    for (const name of names) if ((await contender.ask(name)) !== "dead") return true;
+    return false;
+  } finally {
+    await addresses.close();
+  }
+}
+
 /** A socket on a file system without sockets was made from the other side of a shared folder. It refuses here even while its node runs. */
 async function refuseSockets(directory: string): Promise<void> {
   const name = (await readdir(directory)).find((each) => VISIBLE.test(each));
@@ -215,10 +229,10 @@ class Contender {
     const { directory } = this.#addresses;
     for (const name of await readdir(directory)) {
       if (!VISIBLE.test(name) || name === this.#name) continue;
-      let answer = await this.#ask(name);
+      let answer = await this.ask(name);
       // A holder that is out of file descriptors drops its callers: only a socket that refuses is gone.
       for (let again = 0; answer === "left" && again < ASK_AGAIN_MAX; again += 1)
-        answer = await this.#ask(name);
+        answer = await this.ask(name);
       if (answer !== "dead") return false;
       // A socket that refused is dead for good; another contender may have removed it already.
       await unlink(join(directory, name)).catch(() => undefined);
@@ -240,7 +254,7 @@ class Contender {
   }
 
   /** Asks another contender for its state; waits if that contender is still trying and has the higher name. */
-  #ask(name: string): Promise<Answer> {
+  ask(name: string): Promise<Answer> {
     return new Promise((resolveAnswer) => {
       const socket = createConnection(this.#addresses.of(name));
       const answer = (value: Answer): void => {

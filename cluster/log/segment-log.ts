@@ -55,6 +55,8 @@ const END_RESTS_MAX = 10;
 const FRAME_BYTES_MAX = 1024 * MIB;
 
 export class SegmentLog implements LogStore {
+  /** Of the unfinished write that `open` has cut off. */
+  tornBytes = 0;
   readonly #options: SegmentLogOptions;
   readonly #disk: Disk;
   readonly #pool: SegmentPool;
@@ -107,6 +109,7 @@ export class SegmentLog implements LogStore {
     this.#segments = found.segments;
     this.#state = found.state;
     this.#nextSequence = found.nextSequence;
+    this.tornBytes = found.tornBytes;
     try {
       await this.#pool.adopt(found.spareNames);
       if (this.#segments.length === 0) await this.#roll(0);

@@ -53,7 +53,7 @@ export async function startCore(core: AnyCore): Promise<void> {
   } catch (error) {
     core.ports.lifecycle.phase = "stopping";
     // Errors while closing are dropped: the cause of the failed start matters more.
-    await close(core, true);
+    await closeCore(core, true);
     throw error;
   }
 }
@@ -79,7 +79,7 @@ export async function stopCore(
   const lastPatienceMs = patienceMs(closingAtMs - clock.monotonicMs());
   lifecycle.phase = "stopping";
   if (!hasFailed) await committed(core, lastPatienceMs);
-  return close(core, hasFailed);
+  return closeCore(core, hasFailed);
 }
 
 /** Waits until no command is pending, with a deadline because a busy node always has some. */
@@ -90,7 +90,7 @@ async function committed({ ports: { clock }, serving }: AnyCore, patienceMs: num
 }
 
 /** Takes every step, even after one has failed, and resolves with the errors. */
-function close({ half, serving }: AnyCore, hasFailed: boolean): Promise<readonly unknown[]> {
+export function closeCore({ half, serving }: AnyCore, hasFailed: boolean): Promise<readonly unknown[]> {
   return everyStep([
     ...half.stoppingSteps(hasFailed),
     ...serving.closingSteps,

@@ -228,6 +228,15 @@ export class Front {
     };
   }
 
+  /** A worker has no source of its own, and asks its node's service. */
+  warnOfLogins({ isClosed }: { readonly isClosed: boolean }, hasService = this.#loginSource !== null): void {
+    const { config, logger } = this.parts;
+    const { host, allowAnonymous } = config;
+    for (const warning of this.#loginSource?.warnings ?? []) logger.warn({}, warning);
+    if (!isLoopback(host) && !isClosed && !hasService)
+      logger.warn({ host }, allowAnonymous ? OPEN_TO_ALL : NO_USER_YET);
+  }
+
   onClose(close: () => void): void {
     this.#closers.push(close);
   }
@@ -272,6 +281,7 @@ export class Front {
       service: this.#openLogins(broker, calendar, verdicts),
     });
     const gate = createGate(parts, broker, logins, calendar);
+    this.warnOfLogins(broker.state.access, gate.hasLoginService);
     const { stop, ...monitoring } = startMonitoring(parts, serving, sources, {
       servers,
       sockets,
@@ -347,7 +357,7 @@ function sendAway(mqtt: MqttServer, http: HttpServer): void {
 }
 
 function createGate(
-  { config, logger, metrics }: FrontParts,
+  { config, metrics }: FrontParts,
   broker: Broker,
   authenticator: Authenticator,
   clock: Clock,
@@ -360,8 +370,6 @@ function createGate(
     startsOpen: allowAnonymous || isLoopback(host),
   });
   registerUsage(metrics, gate.usage);
-  if (!isLoopback(host) && !broker.state.access.isClosed && !gate.hasLoginService)
-    logger.warn({ host }, gate.isOpen ? OPEN_TO_ALL : NO_USER_YET);
   return gate;
 }
 

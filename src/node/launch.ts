@@ -8,6 +8,7 @@ import type { ServeConfig } from "../config/config.js";
 import { readClusterSecret } from "../config/secret-file.js";
 import { formatBytes } from "../config/units.js";
 import { loadLmdb } from "../store/state/lmdb-binary.js";
+import type { checkNode } from "./check.js";
 import type { RunningNode, StartOptions } from "./node.js";
 
 /** Logs the warnings of the configuration, and those of unsafe settings. Throws `ConfigError` for a bad cluster secret. */
@@ -22,6 +23,18 @@ export function warnOfChoices(config: ServeConfig, log: Logger, warnings: readon
 
 /** The node's modules are loaded only here, when the caller already listens for a stop. Rejects as `startNode` does. */
 export async function loadAndStart(config: ServeConfig, options: StartOptions): Promise<RunningNode> {
+  await prepare();
+  const { startNode } = await import("./node.js");
+  return await startNode(config, options);
+}
+
+/** See `checkNode`. */
+export async function loadAndCheck(...given: Parameters<typeof checkNode>): ReturnType<typeof checkNode> {
+  await prepare();
+  return await (await import("./check.js")).checkNode(...given);
+}
+
+async function prepare(): Promise<void> {
   if (containerBytes() < MEMORY_BYTES_MIN)
     throw new FatalError(
       "memory_too_small",
@@ -31,6 +44,4 @@ export async function loadAndStart(config: ServeConfig, options: StartOptions): 
   // Loaded in parts: opening all modules at once can exceed a small descriptor limit.
   await import("../base/runtime/metrics.js");
   await import("../protocols/mqtt/server.js");
-  const { startNode } = await import("./node.js");
-  return await startNode(config, options);
 }

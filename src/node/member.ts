@@ -77,17 +77,31 @@ export class Member {
 
   /** Opens the stores, starts Raft, and waits until this node has applied the group's committed entries. */
   async start(): Promise<void> {
-    const { storage, clock, lifecycle } = this.#ports;
-    await this.replica.open();
-    for (const service of this.upkeep.services) await service.open?.();
-    await storage.space.start(clock);
-    await lifecycle.unlessFailed(this.#startRaft());
+    const { clock, lifecycle } = this.#ports;
+    await this.#open();
     this.upkeep.catchUp.start(clock);
     const cancelNotices = this.#tellOfWaiting();
     await lifecycle.unlessFailed(this.#untilCurrent()).finally(cancelNotices);
     if (lifecycle.phase === "starting") lifecycle.phase = "serving";
     this.#ports.stalls.start();
     for (const service of this.upkeep.services) await service.start();
+  }
+
+  /** The part of a start that needs no other member. Afterwards the log's time is what this machine's clock makes it. */
+  async rehearse(): Promise<void> {
+    const { clock, config, lifecycle } = this.#ports;
+    await this.#open();
+    // Its last entries may be committed only now.
+    if (this.raft.status().voters.join() === config.nodeId) await lifecycle.unlessFailed(this.#caughtUp());
+    this.serving.clock.resume({ earliestMs: clock.nowMs(), latestMs: clock.nowMs() });
+  }
+
+  async #open(): Promise<void> {
+    const { storage, clock, lifecycle } = this.#ports;
+    await this.replica.open();
+    for (const service of this.upkeep.services) await service.open?.();
+    await storage.space.start(clock);
+    await lifecycle.unlessFailed(this.#startRaft());
   }
 
   /** The steps after which nothing is applied any more. */

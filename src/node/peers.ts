@@ -136,6 +136,11 @@ function isolatedTransport(ownId: NodeId): Transport {
   };
 }
 
+/** For a check: it has no peers, so that the member's own clock and log decide. */
+export function silentTransport(): Transport {
+  return { ...isolatedTransport(""), send: () => undefined, setPeers: () => undefined };
+}
+
 /** Only a sole voter can run without peers. A joined node with an empty log knows the members from its ticket. */
 function assertAlone(
   nodeId: NodeId,

@@ -92,13 +92,7 @@ export async function openDataDirectory(
     await nodeDisk.makeDirectory(groupDir);
     await nodeDisk.syncDirectory(dirname(groupDir));
   } catch (error) {
-    throw new FatalError(
-      "directory_unusable",
-      `cannot use data directory ${root}: ${asError(error).message}`,
-      {
-        cause: error,
-      },
-    );
+    throw unusable(root, error);
   }
   await spendReserveIfRunOut(root);
   const lock = await lockDirectory(root);
@@ -144,6 +138,14 @@ export async function openDataDirectory(
     keepSettled: () => amend({ isCopy: false }),
     unlock: () => lock.release(),
   };
+}
+
+export function unusable(root: string, cause: unknown): FatalError {
+  return new FatalError(
+    "directory_unusable",
+    `cannot use data directory ${root}: ${asError(cause).message}`,
+    { cause },
+  );
 }
 
 function assertFinished(root: string): void {

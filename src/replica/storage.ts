@@ -9,6 +9,7 @@ import type { LogStore } from "../../cluster/log/log-store.js";
 import { SegmentLog, type SegmentLogOptions } from "../../cluster/log/segment-log.js";
 import type { SnapshotStore } from "../../cluster/log/snapshot-store.js";
 import { nodeDisk } from "../../common/node-disk.js";
+import { systemScheduler } from "../../common/scheduler.js";
 import type { ErrorCode } from "../base/errors.js";
 import type { MemoryBounds } from "../base/limits/limits.js";
 import { limits } from "../base/limits/limits.js";
@@ -17,6 +18,7 @@ import type { Logger } from "../base/runtime/logger.js";
 import { threadProgram } from "../base/runtime/package.js";
 import type { Command } from "../state-machine/command.js";
 import { needsRoom } from "../state-machine/disk-space.js";
+import { choresInLine } from "../store/chores.js";
 import { ChoresThread } from "../store/chores-thread.js";
 import { diskSpace } from "../store/file-system.js";
 import type { HeldBytes, MessageStore } from "../store/message-store.js";
@@ -30,6 +32,7 @@ import type { DiskRoom } from "./disk-shares.js";
 import { DiskWatch } from "./disk-watch.js";
 import type { Replica } from "./replica.js";
 import { coveredDisk, Reserve } from "./reserve.js";
+import type { ShadowDirectory } from "./shadow-directory.js";
 import { STATE_FILE } from "./state-file.js";
 
 type Size = "messageSegmentBytes" | "logSegmentBytes" | "snapshotLogBytes";
@@ -61,23 +64,30 @@ export interface StorageSpace
 }
 
 export interface FileStorage extends Storage {
+  readonly log: SegmentLog;
   readonly disk: DiskWatch;
   readonly snapshotLogBytes: number;
   readonly messageSegmentBytes: number;
 }
 
-/** Opens nothing yet. */
+/** A check holds no room back. */
+const NO_RESERVE = { bytes: 0, open: nothing, fill: nothing, spend: nothing, stop: nothing };
+
+async function nothing(): Promise<void> {}
+
+/** Opens nothing yet. With `shadow`, the directory is that shadow's, and the room is measured at its original. */
 export async function createStorage(
   { config, directory, logger }: StorageParts,
   group: number,
   memory: MemoryBounds,
+  shadow?: Pick<ShadowDirectory, "original" | "disk">,
 ): Promise<FileStorage> {
-  const path = directory.root;
+  const path = shadow?.original ?? directory.root;
   for (const warning of directory.warnings) logger.warn({ path }, warning);
-  const reserve = new Reserve(path);
-  const watch = new DiskWatch({ path, logger, measure: diskSpace, reserve });
+  const reserve = new Reserve(directory.root);
+  const watch = new DiskWatch({ path, logger, measure: diskSpace, reserve: shadow ? NO_RESERVE : reserve });
   await watch.look();
-  const disk = coveredDisk(nodeDisk, reserve, (bytes) => watch.wrote(bytes));
+  const disk = shadow?.disk ?? coveredDisk(nodeDisk, reserve, (bytes) => watch.wrote(bytes));
   const ceilings = {
     ...watch.bounds,
     messageSegmentBytes: Math.min(watch.bounds.messageSegmentBytes, memory.messageSegmentBytes),
@@ -91,11 +101,14 @@ export async function createStorage(
     cacheBytesMax: memory.readCacheBytes,
     packSizes: { ...PACK_SIZES, groupBytesMax: memory.packGroupBytes },
     disk,
-    chores: new ChoresThread({
-      program: threadProgram("chores"),
-      onDied: ({ message: reason }) =>
-        logger.warn({ reason }, "the thread that packs and checks files has ended; its work is repeated"),
-    }).run,
+    // The thread would write through the links of a shadow.
+    chores: shadow
+      ? choresInLine({ disk, scheduler: systemScheduler })
+      : new ChoresThread({
+          program: threadProgram("chores"),
+          onDied: ({ message: reason }) =>
+            logger.warn({ reason }, "the thread that packs and checks files has ended; its work is repeated"),
+        }).run,
   });
   const snapshots = new FileSnapshotStore({ dir: directory.snapshotDir, group, disk });
   return {

@@ -14,7 +14,7 @@ import { actAs, isRefusal } from "../remote/identity.js";
 import { runningNode } from "../remote/local-nodes.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { clusterOf } from "../remote/node-facts.js";
-import { nodeConfig, serve } from "../serve/serve.js";
+import { nodeConfig, settingOptions } from "../serve/serve.js";
 import { caFile, tlsOptions } from "../tls/client-tls.js";
 import { endpointOf } from "../tls/endpoint.js";
 import { examineDirectory, examineFilesAt } from "./data-examination.js";
@@ -46,7 +46,7 @@ export const doctor: CliCommand = {
   name: "doctor",
   usage: "doctor [--url URL | flags of serve]",
   summary: "check this machine and a running node for problems",
-  options: { ...serve.options, ...options },
+  options: { ...settingOptions, ...options },
   details:
     () => `The command checks whether this machine can run a node: its ports, memory, limit of open files,
 disk space, disk speed and clock. It reads the same flags, variables and file as jangada serve.
@@ -70,7 +70,7 @@ ${optionsHelp(options)}`,
 };
 
 async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
-  const { flags, positionals } = parseFlags(argv, shapesOf({ ...serve.options, ...options }));
+  const { flags, positionals } = parseFlags(argv, shapesOf({ ...settingOptions, ...options }));
   if (positionals.length > 0) throw new ConfigError("doctor takes flags alone");
   const words = (isWanted: (name: string) => boolean): string[] =>
     flags.filter(({ name }) => isWanted(name)).map(({ name, value }) => `--${name}=${value}`);

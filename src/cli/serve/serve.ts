@@ -1,16 +1,27 @@
 /** `jangada serve`: reads the configuration; its reader and the node are loaded only then, so that the client commands start quickly. */
 
 import type { ConfigSources, ServeConfig } from "../../config/config.js";
+import { parseFlags } from "../../config/flags.js";
 import { settingsHelp } from "../../config/help.js";
-import { path } from "../../config/kinds.js";
+import { checkValue, path, toggle } from "../../config/kinds.js";
 import { readUpTo } from "../../config/paths.js";
 import { CONFIG_FILE, NAMED_SETTINGS, SETTINGS } from "../../config/settings.js";
-import type { CliCommand, Options } from "../base/command.js";
+import { type CliCommand, type Options, optionsHelp, shapesOf } from "../base/command.js";
 
-const options: Options = {
+export const settingOptions: Options = {
   [CONFIG_FILE.name]: { kind: path(CONFIG_FILE.placeholder), help: CONFIG_FILE.help },
   ...Object.fromEntries([...NAMED_SETTINGS].map(([name, { key }]) => [name, SETTINGS[key]])),
 };
+
+/** No setting: in a variable or the file, it would keep a service from ever starting. */
+const checkOptions = {
+  check: {
+    kind: toggle(),
+    heading: "Before a start",
+    help: "start nothing and change nothing, but say what a start would refuse or remove; it works beside a running node, and exits with 0 if the node would start",
+  },
+};
+const options = { ...checkOptions, ...settingOptions };
 
 export const serve: CliCommand = {
   name: "serve",
@@ -22,14 +33,20 @@ export const serve: CliCommand = {
 JANGADA_MQTT_PORT, and mqtt-port in the file. A flag overrides a variable, and a variable overrides
 the file.
 
+${optionsHelp(checkOptions)}
+
 ${settingsHelp()}`,
   async run(argv) {
     const warnings: string[] = [];
-    const config = await nodeConfig(argv, (warning) => warnings.push(warning));
+    const check = parseFlags(argv, shapesOf(options)).flags.findLast(({ name }) => name === "check");
+    const settings = argv.filter((word) => check === undefined || !/^--check(?:=|$)/.test(word));
+    const config = await nodeConfig(settings, (warning) => warnings.push(warning));
     if (config === "help") {
       process.stdout.write(`${settingsHelp()}\n`);
       return 0;
     }
+    if (check !== undefined && checkValue(checkOptions.check.kind, check.value, "flag --check"))
+      return await (await import("./check-node.js")).checkNode(config, warnings);
     const { runNode } = await import("./run-node.js");
     return await runNode(config, warnings);
   },

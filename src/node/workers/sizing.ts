@@ -56,6 +56,16 @@ export function inheritedFlags(flags: readonly string[]): readonly string[] {
 
 /** V8 sizes a heap by the whole container, and would let its garbage grow into the memory of the other processes. */
 export function heapFlags({ heapBytes, totalBytes }: GivenMemory): readonly string[] {
-  const bytes = Math.max(HEAP_BYTES_MIN, HEAP_SHARE * totalBytes);
+  const bytes = workerHeapBytes(totalBytes);
   return bytes < heapBytes ? [`--max-old-space-size=${Math.floor(bytes / MIB)}`] : [];
+}
+
+/** What `ownMemory` gives in a worker that was started with `heapFlags`. */
+export function workerMemory(config: Pick<ServeConfig, "workers">): GivenMemory {
+  const { heapBytes, totalBytes } = ownMemory(config);
+  return { heapBytes: Math.min(heapBytes, workerHeapBytes(totalBytes)), totalBytes };
+}
+
+function workerHeapBytes(totalBytes: number): number {
+  return Math.max(HEAP_BYTES_MIN, HEAP_SHARE * totalBytes);
 }

@@ -58,6 +58,11 @@ function pauseAfter(restarts: number): number {
   return restarts === 0 ? 0 : exponentialBackoffMs(restarts - 1, PAUSE_MS_MIN, PAUSE_MS_MAX);
 }
 
+export function workerFailed(worker: number, reason: string): FatalError {
+  const text = `worker ${worker} did not start: ${reason}; with --workers 0 the node runs as one process`;
+  return new FatalError("worker_failed", text);
+}
+
 interface Place {
   child: Child;
   sinceMs: number;
@@ -189,8 +194,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     if (place === undefined || place.cancel !== null || this.#phase === "stopping") return;
     // Ctrl-C also reaches a worker that does not handle it yet, and the node is then about to stop.
     if (this.#phase === "starting" && signal !== "SIGINT" && signal !== "SIGTERM" && signal !== "SIGHUP") {
-      const text = `worker ${worker} did not start: ${reason}; with --workers 0 the node runs as one process`;
-      this.#failure ??= new FatalError("worker_failed", text);
+      this.#failure ??= workerFailed(worker, reason);
       return;
     }
     const restarts = clock.monotonicMs() - place.sinceMs < STEADY_MS ? place.restarts : 0;

@@ -17,7 +17,7 @@ import type {
   RewriteOutcome,
   RewritePolicy,
 } from "../../store/message-store.js";
-import type { PostponedRemoval } from "./control.js";
+import type { PostponedRemoval, RetentionPreview } from "./control.js";
 import { NeededMessages } from "./needed-messages.js";
 import type { Postponement } from "./postponement.js";
 import { asksForMore } from "./rule-advice.js";
@@ -41,7 +41,10 @@ export interface HousekeepingOptions {
   /** Under traffic a checkpoint waits until one of these is reached; see `limits`. */
   readonly checkpointAt: { readonly logBytes: number; readonly records: number; readonly ageMs: number };
   readonly retentionPeriodMs: number;
-  readonly rules: Pick<RuleKeeper, "defaults" | "wantsRound" | "beginRound" | "removedEarly" | "excess">;
+  readonly rules: Pick<
+    RuleKeeper,
+    "defaults" | "wantsRound" | "beginRound" | "removedEarly" | "excess" | "due"
+  >;
   readonly postponement: Pick<Postponement, "review" | "wantsRound" | "notice">;
   readonly onSessionLoss: (loss: SessionLoss) => void;
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
@@ -124,6 +127,12 @@ export class Housekeeping {
     const { early, latest } = this.#removals;
     const { store, postponement } = this.#options;
     return { held: store.held, early, latest, postponed: postponement.notice };
+  }
+
+  /** In place of `start`, for a check: decides on a postponement as a start does, and counts what is removed despite it. */
+  async preview(): Promise<RetentionPreview["removes"] | null> {
+    await this.#review();
+    return this.#options.rules.due(this.#holders().policy);
   }
 
   /** Runs a round now that takes small gains too and writes about `roomBytes` at most. Rejects with a disk error. */
@@ -210,9 +219,14 @@ export class Housekeeping {
     };
   }
 
+  #review(): Promise<void> {
+    const { rules, postponement } = this.#options;
+    return postponement.review((strict, lenient) => rules.excess(strict, lenient, this.#holders().policy));
+  }
+
   async #retain(isStart = false): Promise<void> {
-    const { store, replica, clock, rules, postponement, onSessionLoss, onEarlyLoss } = this.#options;
-    await postponement.review((strict, lenient) => rules.excess(strict, lenient, this.#holders().policy));
+    const { store, replica, clock, rules, onSessionLoss, onEarlyLoss } = this.#options;
+    await this.#review();
     const { needed, policy } = this.#holders();
     const { lost, lostMessages } = await store.retain({
       ...rules.beginRound(isStart),

@@ -263,6 +263,18 @@ export class RuleKeeper implements RetentionControl {
     return { messages, bytes, ofMessages };
   }
 
+  /** What a whole round would remove now; `null` if the store cannot tell. */
+  async due({
+    holds,
+    rankHeld,
+  }: Pick<RetentionPolicy, "holds" | "rankHeld">): Promise<RetentionPreview["removes"] | null> {
+    const { machine, store } = this.#options;
+    const { current } = machine().retention;
+    const limits = { ...this.#limits((topic) => current.of(topic)), ...(rankHeld && { rankHeld }) };
+    const [survey] = await store.survey([limits], holds);
+    return survey === undefined ? null : removedBeyond(survey);
+  }
+
   async #matched(
     filter: string,
     isSet: boolean,

@@ -36,7 +36,7 @@ export interface RetentionParts
 
 export interface RetentionService extends Service {
   readonly rules: RetentionControl;
-  readonly housekeeping: Pick<Housekeeping, "report" | "erase">;
+  readonly housekeeping: Pick<Housekeeping, "report" | "erase" | "preview">;
 }
 
 const SHRINK_BACKLOG =

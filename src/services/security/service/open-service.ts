@@ -27,11 +27,10 @@ export function sourceOfLogins(config: ServeConfig, authenticate?: Authenticate)
 }
 
 export function serviceOf(
-  { ask, warnings }: ServiceSource,
+  { ask }: ServiceSource,
   { loginTimeoutMs, loginCacheMs, loginConcurrency }: ServeConfig,
   { clock, logger }: Pick<AskerOptions, "clock" | "logger">,
 ): LoginService {
-  for (const warning of warnings) logger.warn({}, warning);
   return new LoginService({
     ask,
     clock,

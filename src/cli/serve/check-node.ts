@@ -1,0 +1,39 @@
+/** `jangada serve --check`: says what a start would warn of, remove or refuse, in lines like those of `jangada doctor`. */
+
+import { constants } from "node:os";
+import { asError, systemCode } from "../../../common/errors.js";
+import { escaped } from "../../../common/format.js";
+import { ConfigError } from "../../base/errors.js";
+import { type Logger, silentLogger } from "../../base/runtime/logger.js";
+import type { ServeConfig } from "../../config/config.js";
+import { loadAndCheck, warnOfChoices } from "../../node/launch.js";
+import { oneLine } from "../base/output.js";
+
+/** Gives the exit code that a start would have, or 0 if the node would run. Throws `ConfigError` as `runNode` does. */
+export async function checkNode(config: ServeConfig, warnings: readonly string[]): Promise<number> {
+  // The exit removes the copy of the state, which has signing keys.
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
+    process.on(signal, () => process.exit(128 + constants.signals[signal]));
+  const warn = (facts: object, text: string): void => say("hm  ", withFacts(text, facts));
+  const logger: Logger = { ...silentLogger, warn, error: warn };
+  warnOfChoices(config, logger, warnings);
+  try {
+    const { isInUse } = await loadAndCheck(config, logger, (text) => say("ok  ", text));
+    const when = isInUse ? " once the one that runs in its data directory has stopped" : "";
+    say("ok  ", `the node would start${when}; its ports and other nodes were not tried`);
+    return 0;
+  } catch (error) {
+    if (error instanceof ConfigError || systemCode(error) === "check_failed") throw error;
+    say("bad ", `the node would not start: ${systemCode(error) || "internal"}: ${asError(error).message}`);
+    return 1;
+  }
+}
+
+function say(sign: string, text: string): void {
+  process.stdout.write(`${sign}${escaped(oneLine(text))}\n`);
+}
+
+function withFacts(text: string, facts: object): string {
+  const words = Object.entries(facts).map(([name, value]) => `${name}: ${value}`);
+  return words.length === 0 ? text : `${text} (${words.join("; ")})`;
+}

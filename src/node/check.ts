@@ -1,0 +1,195 @@
+/**
+ * Wires `serve --check`: the steps of a start up to where it would listen or dial, on a shadow of the data directory. A start's own
+ * code refuses and warns; this file only reports what a start does without a word.
+ */
+
+import { existsSync } from "node:fs";
+import { isLocked } from "../../cluster/log/directory-lock.js";
+import type { SegmentLog } from "../../cluster/log/segment-log.js";
+import { isDamage } from "../../common/errors.js";
+import { formatBytes, formatNumber } from "../../common/format.js";
+import { FatalError } from "../base/errors.js";
+import { canHold } from "../base/limits/limits.js";
+import { systemClock } from "../base/runtime/clock.js";
+import { type Logger, silentLogger } from "../base/runtime/logger.js";
+import type { ServeConfig } from "../config/config.js";
+import { GROUP, openDataDirectory } from "../replica/data-directory.js";
+import { ShadowDirectory } from "../replica/shadow-directory.js";
+import { createStorage } from "../replica/storage.js";
+import { tooLittleMemory } from "../state-machine/footprint.js";
+import { type Core, closeCore, createCore } from "./core.js";
+import { Front, keptAlive, openTls } from "./front.js";
+import { Lifecycle } from "./lifecycle.js";
+import { type PeerNetwork, silentTransport } from "./peers.js";
+import { type CorePorts, systemPorts } from "./ports.js";
+import { ownBounds, workerCount, workerMemory } from "./workers/sizing.js";
+import { workerFailed } from "./workers/workers.js";
+
+/** Beside a running node, damage counts only if it is found so many times: a file may have been written while it was read. */
+const LOOKS_MAX = 3;
+
+export interface Checked {
+  /** Another process has the data directory, and would have to stop first. */
+  readonly isInUse: boolean;
+}
+
+/**
+ * Resolves if the node would start, and rejects as `startNode` would otherwise, or with `FatalError` `check_failed`. `logger` gets
+ * the warnings of the start; `tell` gets the sentences about what it would keep.
+ */
+export async function checkNode(
+  given: ServeConfig,
+  logger: Logger,
+  tell: (text: string) => void,
+): Promise<Checked> {
+  const isEdge = given.edgeOf.length > 0;
+  const config = isEdge ? given : { ...given, workers: workerCount(given) };
+  const tls = await openTls(config, { logger });
+  let front: Front | undefined;
+  try {
+    front = new Front(config, { logger }, tls, "");
+    if (!isEdge) return await keptAlive(checkDirectory(front, tell));
+    // Only its members know whether there are users.
+    front.warnOfLogins({ isClosed: true });
+    tell("an edge has no data directory, and its members were not asked");
+    return { isInUse: false };
+  } finally {
+    if (front === undefined) tls?.close();
+    front?.close();
+  }
+}
+
+async function checkDirectory(front: Front, tell: (text: string) => void): Promise<Checked> {
+  const { config, logger } = front.parts;
+  for (let look = 1; ; look += 1) {
+    const shadow = new ShadowDirectory(config.dataDir);
+    const isInUse = await isLocked(shadow.original);
+    const isLast = !isInUse || look === LOOKS_MAX;
+    const lines: (() => void)[] = [];
+    const later = (level: "warn" | "error") => (facts: object, text: string) =>
+      void lines.push(() => logger[level](JSON.parse(shadow.translated(JSON.stringify(facts))), text));
+    try {
+      await shadow.fill();
+      const { isSound, isClosed } = await rehearse(front, shadow, {
+        isInUse,
+        logger: { ...silentLogger, warn: later("warn"), error: later("error") },
+        tell: (text) => lines.push(() => tell(text)),
+      });
+      if (!isSound && !isLast) continue;
+      for (const line of lines) line();
+      front.warnOfLogins({ isClosed });
+      return { isInUse };
+    } catch (error) {
+      if (isDamage(error) && !isLast) continue;
+      for (const line of lines) line();
+      throw shadow.explained(error);
+    } finally {
+      shadow.remove();
+    }
+  }
+}
+
+interface Look extends Checked {
+  readonly logger: Logger;
+  readonly tell: (text: string) => void;
+}
+
+async function rehearse(
+  front: Front,
+  shadow: ShadowDirectory,
+  look: Look,
+): Promise<{ readonly isSound: boolean; readonly isClosed: boolean }> {
+  const { config } = front.parts;
+  const opened = await openDataDirectory(shadow.root, config.nodeId, GROUP, systemClock.nowMs());
+  try {
+    // Its warnings are about the file system of the temporary files.
+    const directory = { ...opened, warnings: [] };
+    const lifecycle = new Lifecycle(systemClock, config.electionTimeoutMs);
+    const parts = { ...front.parts, logger: look.logger, directory, lifecycle };
+    const storage = await createStorage(parts, GROUP, ownBounds(config), shadow);
+    const core = createCore(withoutNetwork(systemPorts(parts, storage), look.tell));
+    try {
+      await core.member.rehearse();
+      assertFitsWorkers(config, core);
+      if (!existsSync(shadow.original)) look.tell(`${shadow.original} does not exist, and would be made`);
+      // Beside a running node, it is the write that is under way.
+      if (!look.isInUse) tellOfTornTail(storage.log, look.logger);
+      await storage.store.repairs?.examine();
+      await tellOfRemovals(core, look);
+      return {
+        isSound: tellOfDamage(core, look.logger),
+        isClosed: core.member.replica.machine.access.isClosed,
+      };
+    } finally {
+      await closeCore(core, true);
+    }
+  } finally {
+    await opened.unlock();
+  }
+}
+
+/** The member reaches no peer, webhook or bridge. */
+function withoutNetwork(ports: CorePorts, tell: Look["tell"]): CorePorts {
+  const offline: Omit<PeerNetwork, "address" | "advertised"> = {
+    transport: silentTransport(),
+    mustListenFirst: false,
+    async join(url) {
+      tell(`the node would ask ${new URL(url).origin} to let it join; the check has not asked`);
+      return { clusterId: "", members: [] };
+    },
+  };
+  const never = (): never => {
+    throw new FatalError("invariant", "a check dials no server");
+  };
+  return {
+    ...ports,
+    network(gate) {
+      const network = ports.network(gate);
+      return network && { ...network, ...offline };
+    },
+    sender: { send: never, close: () => undefined },
+    dialer: { open: never },
+  };
+}
+
+/** Each worker loads the whole state, into a smaller heap than the node's. */
+function assertFitsWorkers(config: ServeConfig, { member }: Core): void {
+  const [memory, { size }] = [workerMemory(config), member.replica.machine];
+  if (workerCount(config) > 0 && !canHold(memory, size))
+    throw workerFailed(1, tooLittleMemory(memory, size).message);
+}
+
+function tellOfTornTail({ tornBytes }: Pick<SegmentLog, "tornBytes">, logger: Logger): void {
+  if (tornBytes > 0)
+    logger.warn(
+      {},
+      `a start would cut an unfinished write of ${formatBytes(tornBytes)} off the end of the Raft log`,
+    );
+}
+
+async function tellOfRemovals({ member }: Core, { logger, tell }: Look): Promise<void> {
+  const due = await member.upkeep.retention.housekeeping.preview();
+  if (due === null)
+    logger.warn({}, "what retention would remove cannot be counted, because messages are damaged");
+  else if (due.messages === 0) tell("retention would remove no message at the start");
+  else
+    logger.warn(
+      {},
+      `retention would remove ${counted(due.messages, "message")} (${formatBytes(due.bytes)}) of ${counted(due.topics, "topic")} at the start`,
+    );
+}
+
+/** Returns whether there is none. */
+function tellOfDamage({ member }: Core, logger: Logger): boolean {
+  const { files } = member.upkeep.repair.report();
+  for (const { path, messages } of files)
+    logger.warn(
+      messages === 0 ? {} : { messages },
+      `${path} is damaged: the node would start and try to repair it; jangada damage ls then shows the outcome`,
+    );
+  return files.length === 0;
+}
+
+function counted(count: number, noun: string): string {
+  return `${formatNumber(count)} ${noun}${count === 1 ? "" : "s"}`;
+}

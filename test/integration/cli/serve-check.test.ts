@@ -1,0 +1,320 @@
+/** `jangada serve --check`, compared with what a real start then does. */
+import { createHash } from "node:crypto";
+import fs from "node:fs";
+import { createServer } from "node:http";
+import { join } from "node:path";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { freePort } from "../../../load/lib/support.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { defaultConfig } from "../../../src/config/config.js";
+import { checkNode } from "../../../src/node/check.js";
+import { encodeIdentity } from "../../../src/replica/node-identity.js";
+import { testDirectory } from "../../support/cleanup.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { post, type Settings, secretFile, started, threeMembers } from "../edge/stage.js";
+import { ask } from "../http/access/closed-host.js";
+import { certify, server } from "../tls/certificates.js";
+import { outcomeOf, run, saying, start } from "./support.js";
+
+const SMALL = { messageSegmentBytes: 64 * 1024, logSegmentBytes: 256 * 1024 };
+const noise = (): string => crypto.getRandomValues(Buffer.alloc(6_000)).toString("base64");
+
+/** Every name with its bytes, and with the times that a write, a new link or a passing file would change. */
+function imageOf(root: string): string[] {
+  return ["", ...fs.readdirSync(root, { recursive: true, encoding: "utf8" })].sort().map((name) => {
+    const stats = fs.lstatSync(join(root, name), { bigint: true });
+    const bytes = stats.isFile() ? fs.readFileSync(join(root, name)) : "";
+    return `${name} ${stats.ino} ${stats.mtimeNs} ${stats.ctimeNs} ${createHash("sha256").update(bytes).digest("hex")}`;
+  });
+}
+
+/** The lines of a check in this process. */
+async function linesOf(settings: Settings): Promise<string> {
+  const lines: string[] = [];
+  const warn = (_facts: object, text: string): void => void lines.push(`hm ${text}`);
+  const logger = { ...silentLogger, warn, error: warn };
+  const { isInUse } = await checkNode({ ...defaultConfig(), ...SMALL, ...settings }, logger, (text) =>
+    lines.push(text),
+  );
+  return [...lines, isInUse ? "in use" : "free"].join("\n");
+}
+
+/** Also asserts that the directory stays as it is, whatever the outcome. */
+async function checked(dataDir: string, settings: Settings = {}): Promise<string> {
+  const before = imageOf(dataDir);
+  try {
+    return await linesOf({ dataDir, ...settings });
+  } finally {
+    expect(imageOf(dataDir)).toEqual(before);
+  }
+}
+
+/** Twenty messages in several segments. */
+async function filled(): Promise<string> {
+  const dataDir = testDirectory("check");
+  const node = await startTestNode({ dataDir, ...SMALL });
+  for (let nth = 0; nth < 20; nth += 1) await post(node, `t/${nth % 2}`, noise());
+  await node.stop();
+  return dataDir;
+}
+
+function filesIn(dataDir: string, part: string): string[] {
+  const folder = join(dataDir, "groups/0", part);
+  return fs
+    .readdirSync(folder)
+    .sort()
+    .flatMap((name) => (name.endsWith(".seg") ? [join(folder, name)] : []));
+}
+
+function overwrite(path: string, at: number, bytes = Buffer.alloc(40, 0x55)): void {
+  const file = fs.openSync(path, "r+");
+  fs.writeSync(file, bytes, 0, bytes.length, at);
+  fs.closeSync(file);
+}
+
+async function stored(node: TestNode): Promise<number> {
+  const { topics } = (await ask(node.url, "GET /topics")).json as { topics: { messages: number }[] };
+  return topics.reduce((sum, { messages }) => sum + messages, 0);
+}
+
+function later(ms: number): void {
+  const now = Date.now;
+  const clock = vi.spyOn(Date, "now").mockImplementation(() => now() + ms);
+  onTestFinished(() => clock.mockRestore());
+}
+
+describe("refuses as a start does", () => {
+  const newer = (dataDir: string): void => {
+    const { check: _, ...identity } = JSON.parse(fs.readFileSync(join(dataDir, "node.json"), "utf8"));
+    fs.writeFileSync(join(dataDir, "node.json"), encodeIdentity({ ...identity, version: 99 }));
+  };
+  it.each<[string, (dataDir: string) => unknown, Settings]>([
+    ["wrong_node_id", () => undefined, { nodeId: "9" }],
+    ["data_version", newer, {}],
+    ["directory_unfinished", (dataDir) => fs.mkdirSync(join(dataDir, "groups.restoring")), {}],
+    ["log_corrupt", (dataDir) => overwrite(filesIn(dataDir, "log")[0]!, 20_000), {}],
+    ["log_corrupt", (dataDir) => fs.rmSync(join(dataDir, "groups/0/log"), { recursive: true }), {}],
+    ["store_corrupt", (dataDir) => overwrite(join(dataDir, "groups/0/state/data.mdb"), 0), {}],
+    ["join_refused", () => undefined, { joinUrl: "http://127.0.0.1:1", singleNode: false, peerPort: 0 }],
+  ])("%s", async (code, spoil, settings) => {
+    const dataDir = await filled();
+    spoil(dataDir);
+    const refusal = await checked(dataDir, settings).catch((error) => error);
+    expect(refusal).toMatchObject({ code });
+    await expect(startTestNode({ dataDir, ...SMALL, ...settings })).rejects.toMatchObject({
+      code,
+      message: refusal.message,
+    });
+  });
+
+  it("a file in the place of the directory", async () => {
+    await expect(linesOf({ dataDir: join(secretFile(), "data") })).rejects.toMatchObject({
+      code: "directory_unusable",
+    });
+  });
+
+  it("a member without its peer port, which passes with it although the others are down", async () => {
+    const members = await threeMembers();
+    await post(members[0]!, "a", "1");
+    const { dataDir } = members[0]!;
+    const initialCluster = members.map(({ node }) => ({ id: node.nodeId, peer: node.peer! }));
+    const own = { nodeId: "1", initialCluster, singleNode: false };
+    expect(await linesOf({ dataDir, ...own })).toMatch(/^retention would remove no message.*\nin use$/);
+    await Promise.all(members.map((member) => member.stop()));
+    expect(await checked(dataDir, own)).toMatch(/^retention would remove no message.*\nfree$/);
+    later(48 * 3_600_000);
+    expect(await checked(dataDir, own)).toContain("hm retention would remove 1 message (");
+    await expect(checked(dataDir, { nodeId: "1" })).rejects.toMatchObject({ code: "peer_port_missing" });
+  });
+});
+
+describe("says what a start removes", () => {
+  it("messages that have aged during a stop, and none that a rule keeps", async () => {
+    const dataDir = await filled();
+    const node = await startTestNode({ dataDir, ...SMALL });
+    expect(
+      (await ask(node.url, "PUT /retention?filter=t/1", {}, { ageMs: 30 * 86_400_000 })).status,
+    ).toBeLessThan(300);
+    await node.stop();
+    later(48 * 3_600_000);
+    expect(await checked(dataDir)).toMatch(
+      /^hm retention would remove 10 messages \(.*\) of 1 topic at the start\nfree$/,
+    );
+    expect(await stored(await started({ dataDir, ...SMALL }))).toBe(10);
+  });
+
+  it("messages that a stricter setting or a leap of the clock removes after a day", async () => {
+    const dataDir = await filled();
+    const postponed =
+      /^hm This node will remove 20 messages .*: (.*)\. If that is a mistake.*\nretention would remove no/;
+    later(60_000);
+    expect(postponed.exec(await checked(dataDir, { retentionAgeMs: 1_000 }))?.[1]).toContain(
+      "--retention-age is 1",
+    );
+    vi.restoreAllMocks();
+    later(30 * 86_400_000);
+    expect(postponed.exec(await checked(dataDir))?.[1]).toContain("the time has leapt");
+    expect(await stored(await started({ dataDir, ...SMALL }))).toBe(20);
+  });
+
+  it("a torn end of the log, and messages behind the last checkpoint without a word", async () => {
+    const dataDir = await filled();
+    const newest = filesIn(dataDir, "log").at(-1)!;
+    overwrite(newest, fs.readFileSync(newest).findLastIndex((byte) => byte !== 0) + 100);
+    fs.appendFileSync(filesIn(dataDir, "messages").at(-1)!, "unfinished");
+    expect(await checked(dataDir)).toMatch(
+      /^hm a start would cut an unfinished write of .*\nretention would remove no/,
+    );
+    await (await startTestNode({ dataDir, ...SMALL })).stop();
+    expect(await checked(dataDir)).not.toContain("hm");
+  });
+
+  it("damaged messages, with which a node starts", async () => {
+    const dataDir = await filled();
+    const [oldest = ""] = filesIn(dataDir, "messages");
+    fs.rmSync(oldest.replace(/seg$/, "idx"));
+    overwrite(oldest, 10_000);
+    expect(await checked(dataDir)).toMatch(
+      /hm groups\/0\/messages\/\d+\.seg is damaged: the node would start/,
+    );
+  });
+});
+
+it("beside a busy node that keeps replacing its files, finds no damage and does no harm", async () => {
+  const MIB = 1024 * 1024;
+  const sizes = { messageSegmentBytes: MIB / 2, logSegmentBytes: MIB, snapshotLogBytes: MIB };
+  const node = await started({ ...sizes, retentionBytes: 2 * MIB });
+  let isChecking = true;
+  const statuses = new Set<number>();
+  const publishing = (async () => {
+    while (isChecking) statuses.add((await post(node, "t", noise())).status);
+  })();
+  const flags = ["serve", "--check", "--data-dir", node.dataDir];
+  const { code, stdout, stderr } = await run(flags);
+  isChecking = false;
+  await publishing;
+  expect(`${code} ${stderr}${stdout}`).toMatch(
+    /^0 (?:.*\n)*ok {2}the node would start once the one that runs/,
+  );
+  expect(String(stdout)).not.toMatch(/damaged|unfinished/);
+  expect([...statuses]).toEqual([201]);
+  expect(node.lines.filter(({ level }) => Number(level) >= 50)).toEqual([]);
+});
+
+it("calls no webhook, no member and no login service", async () => {
+  let connections = 0;
+  const port = await freePort();
+  const url = `http://127.0.0.1:${port}/`;
+  const node = await started();
+  expect((await ask(node.url, "PUT /consumers/hook", {}, { filters: ["a"], to: url })).status).toBe(201);
+  await post(node, "a", "1");
+  await node.stop();
+  const other = createServer()
+    .on("connection", () => (connections += 1))
+    .listen(port, "127.0.0.1");
+  onTestFinished(() => void other.close());
+  later(3_600_000);
+  await checked(node.dataDir, { loginUrl: url });
+  const dataDir = join(testDirectory("check"), "new");
+  expect(await linesOf({ dataDir, joinUrl: url, singleNode: false, peerPort: port })).toMatch(
+    /would ask http:.* to let it join.*\n.*new does not exist, and would be made/,
+  );
+  expect(await linesOf({ dataDir, edgeOf: [url], httpPort: port })).toContain(
+    "an edge has no data directory",
+  );
+  expect([connections, fs.existsSync(dataDir)]).toEqual([0, false]);
+});
+
+describe("the command", () => {
+  async function command(flags: readonly string[], env: Record<string, string> = {}) {
+    const TMPDIR = testDirectory("shadow");
+    const dataDir = join(testDirectory("check"), "data");
+    const { code, stdout, stderr } = await run(["serve", "--data-dir", dataDir, ...flags, "--check"], {
+      env: { TMPDIR, ...env },
+    });
+    expect([fs.readdirSync(TMPDIR), fs.existsSync(dataDir)]).toEqual([[], false]);
+    return `${code} ${stdout}${stderr}`;
+  }
+
+  it("leaves every byte of a node that runs and of one that was killed, whose last write it counts", async () => {
+    const dataDir = testDirectory("check");
+    const port = await freePort();
+    const flags = ["--data-dir", dataDir, "--http-port", String(port), "--mqtt-port", "0"];
+    const child = start(["serve", ...flags]);
+    onTestFinished(() => void child.kill("SIGKILL"));
+    await saying(child.stdout, '"ready"');
+    await ask(`http://127.0.0.1:${port}`, "POST /topic/messages?topic=a", {}, 1);
+    // Otherwise the node's own writes could not be told from the check's.
+    child.kill("SIGSTOP");
+    const before = await vi.waitFor(() => {
+      const image = imageOf(dataDir);
+      expect(imageOf(dataDir)).toEqual(image);
+      return image;
+    });
+    expect(await command([...flags, "--workers", "2"])).toMatch(
+      /^0 .*\nok {2}the node would start once the one/,
+    );
+    expect(imageOf(dataDir)).toEqual(before);
+    child.kill("SIGKILL");
+    await outcomeOf(child);
+    expect(await command([...flags, "--node-id", "9"])).toMatch(
+      /^1 bad the node would not start: wrong_node_id: /,
+    );
+    later(48 * 3_600_000);
+    expect(await checked(dataDir)).toMatch(/^hm retention would remove 1 message .*\nfree$/);
+    expect(imageOf(dataDir)).toEqual(before);
+  });
+
+  it("exits with 2 for a wrong setting or key, also of an edge", async () => {
+    const pair = [
+      "--tls-cert",
+      secretFile(server.cert),
+      "--tls-key",
+      secretFile((await certify("CN=x")).key),
+    ];
+    expect(await command(["--chek"])).toMatch(/^2 jangada: unknown flag --chek.*--check/);
+    expect(await command(pair)).toMatch(/^2 jangada: .*the key does not belong/);
+    const edge = linesOf({ edgeOf: ["http://127.0.0.1:1"], tlsCert: "missing.pem" });
+    await expect(edge).rejects.toMatchObject({
+      name: "ConfigError",
+      message: expect.stringContaining("no such file"),
+    });
+  });
+
+  it("warns of an expired certificate and of a public address without users, with which a node starts", async () => {
+    const { cert, key } = await certify("CN=old", { days: [-9, -1] });
+    const said = await command([
+      "--tls-cert",
+      secretFile(cert + key),
+      "--host",
+      "0.0.0.0",
+      "--log-level",
+      "silent",
+    ]);
+    expect(said).toMatch(/^0 hm {2}the TLS certificate or its issuer has expired/);
+    expect(said).toMatch(
+      /\nhm {2}clients must log in, and there is no user yet.*\nok {2}the node would start;/,
+    );
+  });
+
+  it("refuses too little memory for a node, and for its state beside workers", async () => {
+    const memory = (mib: number) => ({
+      NODE_OPTIONS: `--import=data:text/javascript,process.constrainedMemory=()=>${mib * 2 ** 20}`,
+    });
+    expect(await command([], memory(100))).toMatch(/^1 bad .*memory_too_small: a node needs/);
+    const node = await started();
+    for (let nth = 0; nth < 12; nth += 1) await post(node, `big/${nth}&retain=true`, "x".repeat(250_000));
+    await node.stop();
+    const flags = ["--data-dir", node.dataDir];
+    expect(await command([...flags, "--workers", "0"], memory(200))).toMatch(/^0 /);
+    expect(await command([...flags, "--workers", "16"], memory(200))).toMatch(
+      /^1 (?:.*\n)*bad .*memory_too_small/,
+    );
+  });
+
+  it("says when it has no place for its copy, and gives no verdict", async () => {
+    expect(await command([], { TMPDIR: "/no/such/folder" })).toMatch(
+      /^1 jangada: check_failed: .*set TMPDIR/,
+    );
+  });
+});
