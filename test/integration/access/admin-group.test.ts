@@ -123,7 +123,7 @@ test.each(["the option is removed", "the token expires"])(
     }
     for (const stream of held.streams) await stream.ended();
     await expect.poll(() => held.client.connected).toBe(false);
-    expect(await manages(held.cookie)).toBe("login_failed");
+    expect(await manages(held.cookie)).toBe("login_required");
     expect(await manages(held.headers)).toBe(end === "the token expires" ? "login_failed" : "not_authorized");
     expect((await fetch(new URL(held.url, node.url))).status).toBe(401);
   },
