@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 82b04fc1f3827f09c41cd543ab9933e2ce13015b8d8adfba9b9afcf1153faa35
+ * Hash of the schemas and these types: 5b61da738c2c152946dafdc06faa44efe168d21fb434b60b2ff9d3bdce467074
  */
 export interface components {
     schemas: {
@@ -931,6 +931,8 @@ export interface components {
         readonly Overview: {
             readonly nodeId: string;
             readonly at: number;
+            /** The rules that the cluster follows now. Left out before 1.0. */
+            readonly behaviour?: number;
             /** The worst first. */
             readonly problems: readonly {
                 readonly kind: string;
@@ -953,12 +955,24 @@ export interface components {
                 readonly id: string;
                 readonly role: string;
                 readonly alive: boolean;
+                /** Left out without an answer, and by a release before 1.0. */
+                readonly build?: {
+                    readonly version: string;
+                    /** The newest that this build knows. */
+                    readonly behaviour: number;
+                };
                 /** Null without an answer; the node's clients are then left out. */
                 readonly now: components["schemas"]["OverviewPoint"] | null;
             }[];
             /** By name. An older release leaves the field out. */
             readonly edges?: readonly {
                 readonly id: string;
+                /** Left out without an answer, and by a release before 1.0. */
+                readonly build?: {
+                    readonly version: string;
+                    /** The newest that this build knows. */
+                    readonly behaviour: number;
+                };
                 /** Null without an answer, as for a node. */
                 readonly now: components["schemas"]["OverviewPoint"] | null;
             }[];
