@@ -9,8 +9,8 @@ import type { RunResult } from "./simulation.js";
 import type { Assignment, Outcome } from "./worker.js";
 import { NO_COUNTS } from "./world.js";
 
-/** Longer than any seed takes on a machine that has other things to do. */
-const HANG_MS = 180_000;
+/** A life with stores on files and a long backlog of jobs takes minutes of a slow core. */
+const HANG_MS = 600_000;
 
 export interface CrewOptions {
   readonly assignments: Iterator<Assignment>;
