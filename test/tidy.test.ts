@@ -42,6 +42,10 @@ const EXEMPT: readonly Exemption[] = [
   { path: "src/replica/feed/net/proof.ts", reason: "the real network behind the FeedSocket port" },
   { path: "src/replica/reserve.ts", reason: "holds room on the real disk, behind the Disk port" },
   { path: "src/replica/data-directory.ts", reason: "makes and locks the directory, before anything runs" },
+  {
+    path: "src/replica/shadow-directory.ts",
+    reason: "the real disk behind the Disk port, for serve --check",
+  },
 ];
 
 it("there is something to judge", () => {

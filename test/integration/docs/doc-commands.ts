@@ -15,9 +15,6 @@ interface Line {
 const COMMAND =
   /^(caddy|curl|docker|docker-compose|helm|jangada|journalctl|kubectl|mosquitto|mosquitto_pub|mosquitto_sub|nginx|node|npm|npx|openssl|pip|python3|sudo|systemctl) /;
 
-/** Begin with a program's name, and are something else. */
-const NO_COMMANDS = ["jangada version 0.1.0"];
-
 /** Without what is fenced as another language. */
 function linesOf(markdown: string): readonly Line[] {
   const lines: Line[] = [];
@@ -61,7 +58,7 @@ export function commandsIn(markdown: string): readonly DocCommand[] {
 export function commandsSaid(markdown: string): readonly string[] {
   const prose = linesOf(markdown).flatMap(({ text, isBlock }) => (isBlock ? [] : [text]));
   const code = [...prose.join("\n").matchAll(/`([^`]+)`/g)].map(([, text = ""]) => text.replace(/\s+/g, " "));
-  return code.filter((text) => COMMAND.test(text) && !NO_COMMANDS.includes(text));
+  return code.filter((text) => COMMAND.test(text));
 }
 
 /** Whether what a sentence says is how this command begins; a word in capitals stands for any. `jangada` is `npx jangada`. */

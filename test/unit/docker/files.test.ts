@@ -95,7 +95,7 @@ describe("Dockerfile", () => {
     expect(dockerfile).toMatch(/^USER \$\{UID\}/m);
     expect(dockerfile).toMatch(/^VOLUME \/data$/m);
     expect(dockerfile).toMatch(/^EXPOSE 1883 8080 7000$/m);
-    expect(dockerfile).toMatch(/CMD \["node", "--eval", "fetch\(.*\/readyz/);
+    expect(dockerfile).toMatch(/CMD \["node", "--eval", "http\.get\(.*\/readyz/);
   });
 
   it("copies only what .dockerignore lets through", () => {

@@ -24,7 +24,7 @@ const known = new Set(
     (type === "histogram" ? ["", "_bucket", "_sum", "_count"] : [""]).map((suffix) => name + suffix),
   ),
 );
-const metricsIn = (source: string): string[] => source.match(/\b(?:jangada|nodejs|process)_\w+/g) ?? [];
+const metricsIn = (source: string): string[] => source.match(/\b(?:jangada|nodejs|process)_[a-z]\w*/g) ?? [];
 
 const alerts = readText("docker/alerts.yml");
 const dashboard = readText("docker/grafana/dashboards/jangada.json");
