@@ -7,6 +7,8 @@ import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 
 const METHOD = "wall-clock";
 const TIMEOUT_MS_MIN = 1_000;
+/** A wall clock that gains or loses more within one poll has been set. */
+const DRIFT_MS_MAX = 1_000;
 
 export interface ClockPoll extends TimeBounds {
   /** The asking node is the only voter. */
@@ -48,8 +50,13 @@ export class WallClocks {
   async poll(onLogTime: (time: LogTime) => void): Promise<ClockPoll | null> {
     const asked = this.#voters();
     const all = await Promise.all(asked.map((voter) => this.#ask(voter, onLogTime)));
-    const answers = all.filter((answer) => answer !== null);
     const nowMs = this.#own.monotonicMs();
+    // If this node's clock was set meanwhile, its reading could make a majority with a clock that was never wrong at the same time.
+    const isSet = ({ offsetMs }: Answer): boolean =>
+      Math.abs(this.#own.nowMs() - nowMs - offsetMs) > DRIFT_MS_MAX;
+    const answers = all.filter(
+      (answer, at): answer is Answer => answer !== null && !(asked[at] === this.#id && isSet(answer)),
+    );
     const bounds = boundsOf(
       answers.map(({ offsetMs }) => nowMs + offsetMs),
       asked.length,

@@ -38,6 +38,15 @@ test("one clock that is far ahead does not count", async () => {
   });
 });
 
+test("its own clock does not count if it is put right during the poll", async () => {
+  join("2");
+  join("3");
+  walls["1"] = 5_000_000;
+  const polling = leader.poll(() => undefined);
+  walls["1"] = 1_000_000;
+  expect(await outcomeOf(ticker, polling)).toMatchObject({ earliestMs: 1_000_010 + ticker.monotonicMs() });
+});
+
 test("with one silent, the two others must both have reached it; the wait is made up for", async () => {
   join("2");
   const agreed = await outcomeOf(
