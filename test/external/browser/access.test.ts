@@ -28,6 +28,7 @@ beforeAll(async () => {
   ]);
   admin = new Admin(`http://127.0.0.1:${server.http.port}`);
   page = await browser.newPage();
+  page.setDefaultTimeout(PATIENCE.timeout);
   page.on("pageerror", ({ message }) => thrown.push(message));
 });
 afterAll(async () => {

@@ -21,6 +21,7 @@ export async function newPage(
 ): Promise<{ readonly page: Page; readonly said: readonly string[] }> {
   const said: string[] = [];
   const page = await autoClose(browser.newPage());
+  page.setDefaultTimeout(PATIENCE_MS);
   page.on("console", (message) => said.push(message.text()));
   page.on("pageerror", (error) => said.push(error.message));
   return { page, said };
