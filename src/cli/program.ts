@@ -46,9 +46,9 @@ async function main(argv: readonly string[]): Promise<number> {
   const [word = "serve", ...rest] = argv;
   if (word === "--help" || word === "-h") return help([]);
   if (word === "--version" || word === "-v" || word === "version") {
-    process.stdout.write(`${version()}\n`);
     // Scripts compare the standard output, so it has the version alone.
-    process.stderr.write(`behaviour ${NEWEST_BEHAVIOUR}\n`);
+    const failure = await new Promise((written) => process.stdout.write(`${version()}\n`, written));
+    if (!failure) process.stderr.write(`behaviour ${NEWEST_BEHAVIOUR}\n`);
     return 0;
   }
   if (word === "help") return help(rest);
