@@ -38,7 +38,7 @@ interface Waiting {
   readonly caller: Caller;
   /** That of the stored request, which the machine may have stretched. */
   expiresAtMs: number;
-  /** It has a key, and an earlier attempt with a later expiry has not been ruled out. */
+  /** The stored request may expire later: it has not been read yet, or it may be an earlier attempt with the same key. */
   mayBeOutlived: boolean;
   isCommitted: boolean;
   cancelTimer: Cancel;
@@ -56,7 +56,7 @@ const PERHAPS_VALID: RequestOutcome = {
   kind: "failed",
   code: "outcome_unknown",
   detail:
-    "the time was over before the cluster confirmed the request, and an earlier attempt with its Idempotency-Key may still be delivered; ask again with the same key and a longer ?timeout=",
+    "the time was over before the cluster confirmed the request, and it or an earlier attempt with its Idempotency-Key may still be delivered; ask again with the same key and a longer ?timeout=",
 };
 const LOST: RequestOutcome = {
   kind: "failed",
@@ -131,7 +131,7 @@ export class Requests {
     waiting.isCommitted = true;
     waiting.caller.published(result);
     const { replayed, firstPosition } = result;
-    waiting.mayBeOutlived = replayed;
+    waiting.mayBeOutlived = true;
     if (!replayed) this.#listen(waiting, properties, firstPosition);
     this.#read(result, (stored) => {
       waiting.expiresAtMs = stored?.expiresAtMs ?? waiting.expiresAtMs;

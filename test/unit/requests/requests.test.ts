@@ -123,6 +123,16 @@ describe("over a broker that the test controls", () => {
     },
   );
 
+  it("a request whose stored expiry is still being read gets no no_reply, since that may be later", async () => {
+    const { broker, clock, host } = await hosted();
+    const reading = vi.spyOn(broker.messages, "at").mockReturnValue(new Promise(() => undefined));
+    const asked = said(call(host, "now", "timeout=1"));
+    await until(() => reading.mock.calls.length > 0);
+    broker.timeMs += 1_000;
+    clock.advance(1_000);
+    expect(await asked).toBe("504 outcome_unknown");
+  });
+
   it("only so many requests wait, large headers count, and their places come back", async () => {
     const { broker, requests, host } = await hosted();
     for (const round of [1, 2]) {
