@@ -42,7 +42,11 @@ it("lists the edges, and finds, explains and disconnects their clients from ever
   for (const asked of [second, third, near]) {
     await lamp.publishAsync("lamp/state", "on", { qos: 1 });
     const overview = await overviewAt(asked);
-    expect(overview.edges).toContainEqual({ id: name, now: expect.objectContaining({ clients: 2 }) });
+    expect(overview.edges).toContainEqual({
+      id: name,
+      build: { version: version(), behaviour: 8 },
+      now: expect.objectContaining({ clients: 2 }),
+    });
     expect(overview.publishers).toMatchObject([{ id: "lamp", node: name }]);
     const found = await search(asked, "search=lamp");
     expect(found).toMatchObject({
