@@ -229,6 +229,21 @@ describe("a Debian with systemd", () => {
     expect(await history("house/#")).toContain("21.5");
   });
 
+  it("checks a start with the certificate and the group of the manual's drop-in", async () => {
+    await type("ln -s /usr/share/doc/jangada/docs .");
+    const commands = section("tls-recipes", "systemd").slice(0, -1);
+    await typeAll(commands.map((command) => command.replace("npx ", "")));
+    await ready();
+    const folder = "/etc/systemd/system/jangada.service.d";
+    const odd = "[Service]\nEnvironment='NOTE=a $(touch /root/ran) `touch /root/ran` \"b;'\n";
+    writeFileSync(join(machine.root, folder, "odd.conf"), odd);
+    await type("systemctl daemon-reload && jangada serve --check && test ! -e /root/ran");
+    await type("echo damaged > /etc/jangada/server.key");
+    await expect(type("jangada serve --check")).rejects.toThrow("/etc/jangada/server.key");
+    await type(`rm -r ${folder} && systemctl daemon-reload && systemctl restart jangada`);
+    await ready();
+  });
+
   it("keeps data and settings through an upgrade, which restarts the service", async () => {
     await type("echo 'retention-age: 7d' >> /etc/jangada.yaml");
     const [settings, before] = [await type("cat /etc/jangada.yaml"), await property("MainPID")];
