@@ -17,6 +17,7 @@ const SIZES = [
   "writers",
   "bytes",
   "devices",
+  "days",
   "connections",
   "clients",
   "duration",

@@ -31,6 +31,7 @@ export const KEYS = [
   "centrifugo",
   "nats",
   "redis",
+  "influxdb",
 ] as const;
 
 /** `Ends` tells a load how to reach the running servers. */

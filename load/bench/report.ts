@@ -23,6 +23,8 @@ const FIGURES = {
   processor: [(share: number): string => `${formatNumber(share * 100)}%`, -1],
   bytesEach: [unit(" B"), -1],
   history: [formatMs, -1],
+  first: [formatMs, -1],
+  again: [formatMs, -1],
   ready: [formatSeconds, -1],
   entry: [formatSeconds, -1],
   entryCpu: [formatSeconds, -1],

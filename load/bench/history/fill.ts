@@ -10,6 +10,20 @@ export function topicOf(device: number): string {
   return `fleet/${device}/reading`;
 }
 
+export type Reading = Record<"temperature" | "humidity" | "battery" | "rssi", number>;
+
+/** A source of readings, which gives the same ones in each run. */
+export function readingsOf(): (device: number, day: number) => Reading {
+  const random = seededRandom(1);
+  return (device, day) => ({
+    temperature:
+      Math.round(1_700 + 90 * (device % 9) + 150 * Math.cos(2 * Math.PI * day) + 30 * random()) / 100,
+    humidity: Math.floor(35 + (device % 23) + 4 * random()),
+    battery: Math.max(0, 99 - (device % 11) - Math.floor(day)),
+    rssi: Math.floor(-80 + 25 * random()),
+  });
+}
+
 /** `payloadOf` gives other payloads than readings. */
 export async function fill(
   address: Address,
@@ -17,17 +31,11 @@ export async function fill(
   rounds: number,
   payloadOf = (reading: string): Buffer => Buffer.from(reading),
 ): Promise<void> {
-  const random = seededRandom(1);
+  const readingOf = readingsOf();
   const publisher = await openBatchPublisher(address, "history");
   for (let sent = 0; sent < devices * rounds; sent += 1) {
-    const [device, day] = [sent % devices, sent / devices / 1_440];
-    const reading = JSON.stringify({
-      temperature:
-        Math.round(1_700 + 90 * (device % 9) + 150 * Math.cos(2 * Math.PI * day) + 30 * random()) / 100,
-      humidity: Math.floor(35 + (device % 23) + 4 * random()),
-      battery: Math.max(0, 99 - (device % 11) - Math.floor(day)),
-      rssi: Math.floor(-80 + 25 * random()),
-    });
+    const device = sent % devices;
+    const reading = JSON.stringify(readingOf(device, sent / devices / 1_440));
     if (publisher.add(topicOf(device), payloadOf(reading)) === PER_WRITE)
       await publisher.flush(UNANSWERED_MAX);
   }

@@ -15,6 +15,7 @@ import { http } from "./http.js";
 import { http2, http2Rates } from "./http2.js";
 import { liveApp } from "./live-app.js";
 import { fanout, qos1, qos2 } from "./mqtt.js";
+import { series } from "./series.js";
 import { steady } from "./steady.js";
 
 export const PARTS = {
@@ -35,6 +36,7 @@ export const PARTS = {
   "mqtt-qos2": qos2,
   pulling,
   history,
+  series,
   grants,
   logins,
 };
