@@ -72,6 +72,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
   change({ op: "grant", to: "ann", right: "read", filter: "+/%u/#" }),
   change({ op: "set-user", name: "ann", password: "", groups: ["@admins"], blocked: true }),
   change({ op: "set-limits", to: "@team", limits: NO_LIMITS }),
+  change({ op: "set-issuer", name: "idp", settings: '{"adminGroup":"@team"}' }),
   change({ op: "remove-user", name: "ann" }, { op: "remove-issuer", name: "idp" }),
 ];
 
