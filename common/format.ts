@@ -16,6 +16,11 @@ export function formatNumber(value: number): string {
   return numberFormat.format(value);
 }
 
+/** 1200 and "topic" as "1,200 topics". */
+export function formatCount(count: number, noun: string): string {
+  return `${formatNumber(count)} ${noun}${count === 1 ? "" : "s"}`;
+}
+
 /** 1536 as "1.5 KiB". */
 export function formatBytes(bytes: number): string {
   const step = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1);

@@ -84,7 +84,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   }
 }
 
-/** Whether a process holds the lock, as far as its socket tells. Changes nothing, and keeps nobody from taking the lock. */
+/** Whether a process holds the lock, as far as its socket tells. Changes nothing, so a node can take the lock meanwhile. */
 export async function isLocked(directory: string): Promise<boolean> {
   const names = (await readdir(directory).catch(() => [])).filter((name) => VISIBLE.test(name));
   if (names.length === 0) return false;

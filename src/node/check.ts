@@ -7,7 +7,7 @@ import { existsSync } from "node:fs";
 import { isLocked } from "../../cluster/log/directory-lock.js";
 import type { SegmentLog } from "../../cluster/log/segment-log.js";
 import { isDamage } from "../../common/errors.js";
-import { formatBytes, formatNumber } from "../../common/format.js";
+import { formatBytes, formatCount } from "../../common/format.js";
 import { FatalError } from "../base/errors.js";
 import { canHold } from "../base/limits/limits.js";
 import { systemClock } from "../base/runtime/clock.js";
@@ -175,7 +175,7 @@ async function tellOfRemovals({ member }: Core, { logger, tell }: Look): Promise
   else
     logger.warn(
       {},
-      `retention would remove ${counted(due.messages, "message")} (${formatBytes(due.bytes)}) of ${counted(due.topics, "topic")} at the start`,
+      `retention would remove ${formatCount(due.messages, "message")} (${formatBytes(due.bytes)}) of ${formatCount(due.topics, "topic")} at the start`,
     );
 }
 
@@ -188,8 +188,4 @@ function tellOfDamage({ member }: Core, logger: Logger): boolean {
       `${path} is damaged: the node would start and try to repair it; jangada damage ls then shows the outcome`,
     );
   return files.length === 0;
-}
-
-function counted(count: number, noun: string): string {
-  return `${formatNumber(count)} ${noun}${count === 1 ? "" : "s"}`;
 }

@@ -1,10 +1,10 @@
 /** How consumers are doing: their states, their rows in the overview, and their problems. All of it follows from the replicated state. Pure. */
 
-import { formatSpan } from "../../../common/format.js";
+import { formatCount, formatSpan } from "../../../common/format.js";
 import { type Consumer, deadTopicOf, isBridge } from "../../state-machine/consumers/consumer-view.js";
 import { type LagTable, NO_LAG } from "./lags.js";
 import { Leaders } from "./leaders.js";
-import { HOUR_MS, problem, SLOW, trendOf, whole } from "./problems.js";
+import { HOUR_MS, problem, SLOW, trendOf } from "./problems.js";
 import type { CONSUMER_STATES, ConsumerRow, Lag, Problem } from "./report.js";
 
 /** So many consumers are named for each kind of problem: one outage may hit thousands. */
@@ -67,18 +67,14 @@ export function* consumerProblems(
       const found = describe(consumer, lagOf(consumer), asked);
       const more = at === NAMED_MAX - 1 ? hit.length - NAMED_MAX : 0;
       const others =
-        more > 0 ? ` The same goes for ${counted(more, "more consumer")} (\`jangada consumer ls\`).` : "";
+        more > 0 ? ` The same goes for ${formatCount(more, "more consumer")} (\`jangada consumer ls\`).` : "";
       yield { ...found, subject: consumer.name, cause: found.cause + others };
     }
   }
 }
 
-function counted(count: number, noun: string): string {
-  return `${whole(count)} ${noun}${count === 1 ? "" : "s"}`;
-}
-
 function behind(lag: Lag): string {
-  return `${lag.lagExact ? "" : "about "}${counted(lag.lag, "message")} behind${trendOf(lag)}`;
+  return `${lag.lagExact ? "" : "about "}${formatCount(Math.round(lag.lag), "message")} behind${trendOf(lag)}`;
 }
 
 /** A worker or an endpoint wrote the text, and backticks in it would pass for a command of ours. */
@@ -161,7 +157,7 @@ const RULES: readonly Rule[] = [
     describe: (consumer, _, asked) =>
       problem("dead_letters", false, {
         topics: [deadTopicOf(consumer.name)],
-        cause: `Consumer ${consumer.name} has ${counted(consumer.counts.dead, "dead letter")}.${lastErrorOf(consumer, asked)}`,
+        cause: `Consumer ${consumer.name} has ${formatCount(consumer.counts.dead, "dead letter")}.${lastErrorOf(consumer, asked)}`,
         remedy: `Read them (\`jangada sub '${deadTopicOf(consumer.name)}' --from earliest\`), remove the cause, and run \`jangada consumer redrive ${consumer.name}\`. Deleting their topic discards them.`,
       }),
   },
