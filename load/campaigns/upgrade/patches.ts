@@ -22,7 +22,8 @@ export async function patchAtAll({ nodes, edges }: Cluster): Promise<void> {
       http,
       ...patching(topic, JSON.stringify({ text: "x".repeat(DOCUMENT_BYTES) })),
     );
-    if (first.status === 404 || first.body.includes('"upgrade_pending"')) return;
+    // A release without patches may have the path, for reading.
+    if (first.status === 404 || first.status === 405 || first.body.includes('"upgrade_pending"')) return;
     assert.equal(first.status, 200, first.body);
   }
   const taken = await Promise.all(
