@@ -11,6 +11,7 @@ import { describeStall, explain, faultsOf, isJudged, storeOf, trendsOf } from ".
 import { flagsOf } from "./node.js";
 import { KIND_NAMES, KINDS, PEAK_MS, type Peak, type Run, type Sample, type Span } from "./run.js";
 
+const HEADING = "## Steady for an hour";
 export const CHART = "steady-hour.svg";
 export const RUN_FILE = "hour.json";
 /** Below the repository. */
@@ -151,7 +152,7 @@ export function hourSectionOf(run: Run, chartPath = `../docs/${CHART}`): string 
   const longest = [...run.peaks].sort((a, b) => b.ms - a.ms).slice(0, PEAKS_SHOWN);
   const shown = run.peaks.filter((peak) => longest.includes(peak));
   return [
-    "## Steady for an hour",
+    HEADING,
     verdictOf(run),
     `![Memory, descriptors and latency of one node over time](${chartPath})`,
     methodOf(run),
@@ -173,8 +174,10 @@ export function readRun(directory: string): Run {
   return JSON.parse(readFileSync(join(directory, RUN_FILE), "utf8")) as Run;
 }
 
-/** For the results page: the section of the run that is kept below `root`, if there is one. */
+/** For the results page: the section of the run that is kept below `root`. A fresh clone has no run, and keeps its page's section. */
 export function keptHourSection(root: string): string[] {
-  const directory = join(root, KEPT_DIRECTORY);
-  return existsSync(join(directory, RUN_FILE)) ? [hourSectionOf(readRun(directory))] : [];
+  const [directory, page] = [join(root, KEPT_DIRECTORY), join(root, "load", "RESULTS.md")];
+  if (existsSync(join(directory, RUN_FILE))) return [hourSectionOf(readRun(directory))];
+  const text = existsSync(page) ? readFileSync(page, "utf8") : "";
+  return text.includes(HEADING) ? [text.slice(text.indexOf(HEADING)).trimEnd()] : [];
 }

@@ -206,6 +206,9 @@ it.each([
 it("the results page gets the section of a kept run, and the chart has every sample", () => {
   const root = temporaryDirectory("hour-page");
   expect(keptHourSection(root)).toEqual([]);
+  mkdirSync(join(root, "load"));
+  writeFileSync(join(root, "load", "RESULTS.md"), "# Results\n\n## Steady for an hour\n\nEarlier.\n");
+  expect(keptHourSection(root)).toEqual(["## Steady for an hour\n\nEarlier."]);
   mkdirSync(join(root, "test-output", "hour"), { recursive: true });
   writeFileSync(join(root, "test-output", "hour", "hour.json"), JSON.stringify(hour()));
   const [section] = keptHourSection(root);
