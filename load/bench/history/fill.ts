@@ -24,21 +24,29 @@ export function readingsOf(): (device: number, day: number) => Reading {
   });
 }
 
+/** Publishes `count` messages in batches, and waits for all answers. */
+export async function publishAll(
+  address: Address,
+  count: number,
+  messageOf: (nth: number) => readonly [topic: string, payload: Buffer],
+): Promise<void> {
+  const publisher = await openBatchPublisher(address, "history");
+  for (let nth = 0; nth < count; nth += 1)
+    if (publisher.add(...messageOf(nth)) === PER_WRITE) await publisher.flush(UNANSWERED_MAX);
+  await publisher.flush();
+  publisher.close();
+}
+
 /** `payloadOf` gives other payloads than readings. */
-export async function fill(
+export function fill(
   address: Address,
   devices: number,
   rounds: number,
   payloadOf = (reading: string): Buffer => Buffer.from(reading),
 ): Promise<void> {
   const readingOf = readingsOf();
-  const publisher = await openBatchPublisher(address, "history");
-  for (let sent = 0; sent < devices * rounds; sent += 1) {
-    const device = sent % devices;
-    const reading = JSON.stringify(readingOf(device, sent / devices / 1_440));
-    if (publisher.add(topicOf(device), payloadOf(reading)) === PER_WRITE)
-      await publisher.flush(UNANSWERED_MAX);
-  }
-  await publisher.flush();
-  publisher.close();
+  return publishAll(address, devices * rounds, (nth) => {
+    const device = nth % devices;
+    return [topicOf(device), payloadOf(JSON.stringify(readingOf(device, nth / devices / 1_440)))];
+  });
 }

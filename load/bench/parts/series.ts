@@ -2,15 +2,14 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Child } from "../../lib/children.js";
-import { askOnce, type Request } from "../../lib/http-client.js";
+import { askOnce } from "../../lib/http-client.js";
 import { output } from "../../lib/machine.js";
-import { openBatchPublisher } from "../../lib/mqtt-socket.js";
-import type { Address } from "../../lib/server.js";
-import { median } from "../../lib/statistics.js";
+import { bodyOf } from "../../lib/retained-api.js";
+import { median, sum } from "../../lib/statistics.js";
 import { freePort } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
 import { type Build, builds, type Contestant, type Group, HOST, installed } from "../contestants.js";
-import { type Reading, readingsOf } from "../history/fill.js";
+import { publishAll, type Reading, readingsOf } from "../history/fill.js";
 import { KEEP_ALL, settle } from "../history/reader.js";
 import type { Sample } from "../report.js";
 import { contest, type Part } from "../rounds.js";
@@ -18,7 +17,7 @@ import { contest, type Part } from "../rounds.js";
 const DAYS = 30;
 const DAY_SECONDS = 86_400;
 const STEP_SECONDS = 7_200;
-const PER_WRITE = 1_000;
+const LINES_PER_WRITE = 5_000;
 const REPEATS = 3;
 
 /** Seconds since 1970. */
@@ -38,30 +37,23 @@ interface Point {
 type Chart = () => Promise<Point[]>;
 
 /** One reading for each second of the range, the same in each call. */
-function* readingsIn({ from, to }: Range): Iterable<Reading & { readonly time: number }> {
+function* readingsIn({ from, to }: Range): Generator<Reading & { readonly time: number }> {
   const reading = readingsOf();
   for (let time = from; time < to; time += 1) yield { ...reading(0, (time - from) / DAY_SECONDS), time };
 }
 
-async function bodyOf(address: Address, ...request: Request): Promise<string> {
-  const { status, body } = await askOnce(address, ...request);
-  if (status >= 300) throw new Error(`answered ${status}: ${body.slice(0, 200)}`);
-  return body;
-}
-
 async function startJangada(group: Group, build: Build, range: Range): Promise<Chart> {
   const filled = await group.serve({ ...build, flags: KEEP_ALL });
-  const publisher = await openBatchPublisher(filled.mqtt, "series");
-  for (const reading of readingsIn(range))
-    if (publisher.add("room", Buffer.from(JSON.stringify(reading))) === PER_WRITE)
-      await publisher.flush(3 * PER_WRITE);
-  await publisher.flush();
-  publisher.close();
+  const readings = readingsIn(range);
+  await publishAll(filled.mqtt, range.to - range.from, () => [
+    "room",
+    Buffer.from(JSON.stringify(readings.next().value)),
+  ]);
   await settle(filled);
   await group.kill(filled.child);
   const { http } = await group.serve({ ...build, flags: KEEP_ALL });
   const path = `/topics/room/series?field=temperature&time=time&since=${1000 * range.from}&step=${STEP_SECONDS}s`;
-  return async () => JSON.parse(await bodyOf(http, "GET", path)).points;
+  return async () => bodyOf<{ points: Point[] }>(await askOnce(http, "GET", path), 200).points;
 }
 
 /** Debian's build and the maker's have opposite names for the switch of the usage reports. */
@@ -86,25 +78,25 @@ async function startInflux(group: Group, range: Range): Promise<Chart> {
   writeFileSync(file, influxConfig(group.directory(0), http.port));
   const start = async (): Promise<Child> => {
     const child = await group.spawn("influxd", ["-config", file]);
-    await group.until(async () => (await bodyOf(http, "GET", "/ping")) === "");
+    await group.until(async () => (await askOnce(http, "GET", "/ping")).status === 204);
     return child;
   };
-  const query = (text: string): Promise<string> =>
-    bodyOf(http, "POST", `/query?db=bench&q=${encodeURIComponent(text)}`);
+  const query = async (text: string): Promise<{ results: [{ series: [{ values: number[][] }] }] }> =>
+    bodyOf(await askOnce(http, "POST", `/query?db=bench&q=${encodeURIComponent(text)}`), 200);
   const filled = await start();
   await query("CREATE DATABASE bench");
   const lines: string[] = [];
   for (const { time, ...fields } of readingsIn(range)) {
     const values = Object.entries(fields).map(([name, value]) => `${name}=${value}`);
-    if (lines.push(`room ${values.join()} ${time}`) === 5 * PER_WRITE || time === range.to - 1)
-      await bodyOf(http, "POST", "/write?db=bench&precision=s", lines.splice(0).join("\n"));
+    if (lines.push(`room ${values.join()} ${time}`) === LINES_PER_WRITE || time === range.to - 1)
+      bodyOf(await askOnce(http, "POST", "/write?db=bench&precision=s", lines.splice(0).join("\n")), 204);
   }
   await group.kill(filled);
   await start();
   const figures = ["count", "min", "max", "mean", "last"].map((name) => `${name}(temperature)`);
   const select = `SELECT ${figures.join()} FROM room WHERE time >= ${range.from}s AND time < ${range.to}s GROUP BY time(${STEP_SECONDS}s)`;
   return async () => {
-    const rows: number[][] = JSON.parse(await query(select)).results[0].series[0].values;
+    const rows = (await query(select)).results[0].series[0].values;
     return rows.map(([, count = 0, min = 0, max = 0, mean = 0, last = 0]) => ({
       count,
       min,
@@ -119,7 +111,7 @@ function expectedPoints(range: Range): Point[] {
   const [points, step]: [Point[], number[]] = [[], []];
   for (const { temperature: last } of readingsIn(range)) {
     if (step.push(last) < STEP_SECONDS) continue;
-    const mean = step.reduce((sum, value) => sum + value) / step.length;
+    const mean = sum(step) / step.length;
     points.push({ count: step.length, min: Math.min(...step), max: Math.max(...step), mean, last });
     step.length = 0;
   }
