@@ -6,6 +6,7 @@ import { stemsOf } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import { bodyBytes } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
+import { isAlive } from "../state-machine/topics/retained.js";
 import type { MessageStore, PastQuery, ReadPage, ReadQuery } from "../store/message-store.js";
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
@@ -65,31 +66,42 @@ export class MessageReader {
     return only === undefined ? [] : [only];
   }
 
-  /** The unexpired retained messages that match, by the names of their topics. A page is bounded in bytes too. */
-  async retainedPage({ filters, after, limit }: RetainedQuery): Promise<RetainedPage> {
+  /**
+   * The unexpired retained messages that match, by the names of their topics. A page is bounded in bytes too. It shows one moment,
+   * although entries are applied while it is collected: newer messages are left out, and those that go meanwhile are kept.
+   */
+  async retainedPage(query: RetainedQuery): Promise<RetainedPage> {
+    const { filters, after, limit } = query;
     const { replica, scheduler, historyBytesMax: bytesMax } = this.#options;
+    const { machine } = replica;
+    const { head } = machine;
     const nowMs = this.#options.nowMs();
-    const messages: StoredMessage[] = [];
-    let bytes = 0;
-    const names = filters.filters.map(({ filter }) => filter);
-    // Only the topics that begin as a filter does can match.
-    for (const stem of stemsOf(names, "")) {
-      for (let last: string | null | undefined = after; last !== undefined; ) {
-        // A snapshot may replace the machine between two steps.
-        const { machine } = replica;
-        const step = machine.topics.page(stem, last, TOPICS_PER_STEP);
-        for (const { name } of step) {
+    const found = new Map<string, StoredMessage>();
+    const unwatch = machine.retained.watch((gone) => {
+      const { name } = gone.topic;
+      if (gone.position <= head && name > (after ?? "") && filters.matches(name) && isAlive(gone, nowMs))
+        found.set(name, gone);
+    });
+    const hasRoom = pageRoom(limit, bytesMax);
+    try {
+      for (const step of topicSteps(machine, query)) {
+        const needsMore = step.every(({ name }) => {
           const message = filters.matches(name) ? machine.retainedOf(name, nowMs) : undefined;
-          if (message === undefined) continue;
-          if (messages.length === limit || bytes >= bytesMax) return { messages, hasMore: true };
-          messages.push(message);
-          bytes += bodyBytes(message);
-        }
-        last = step.at(TOPICS_PER_STEP - 1)?.name;
+          if (message === undefined || message.position > head) return true;
+          found.set(name, message);
+          return hasRoom(message);
+        });
+        if (!needsMore) break;
         if (scheduler.isDue()) await scheduler.nextTurn();
+        // A snapshot has replaced the machine.
+        if (replica.machine !== machine) return this.retainedPage(query);
       }
+    } finally {
+      unwatch();
     }
-    return { messages, hasMore: false };
+    const sorted = [...found.values()].sort((a, b) => (a.topic.name < b.topic.name ? -1 : 1));
+    const messages = sorted.filter(pageRoom(limit, bytesMax));
+    return { messages, hasMore: messages.length < sorted.length };
   }
 
   /** Kept messages of a topic after a position and up to `through` (the newest), oldest first; expired ones only on request. */
@@ -183,4 +195,29 @@ export class MessageReader {
     const through = this.#options.replica.machine.pastThrough(filters);
     return through > after ? through : 0;
   }
+}
+
+/** The topics that can match, which begin as a filter does, in the order of their names. */
+function* topicSteps(
+  { topics }: Machine,
+  { filters, after }: RetainedQuery,
+): Iterable<readonly { name: string }[]> {
+  const names = filters.filters.map(({ filter }) => filter);
+  for (const stem of stemsOf(names, "")) {
+    for (let last: string | null | undefined = after; last !== undefined; ) {
+      const step = topics.page(stem, last, TOPICS_PER_STEP);
+      yield step;
+      last = step.at(TOPICS_PER_STEP - 1)?.name;
+    }
+  }
+}
+
+/** Returns a function that counts a message into a page, or returns false if the page is full. */
+function pageRoom(messagesLeft: number, bytesLeft: number): (message: StoredMessage) => boolean {
+  return (message) => {
+    if (messagesLeft === 0 || bytesLeft <= 0) return false;
+    messagesLeft -= 1;
+    bytesLeft -= bodyBytes(message);
+    return true;
+  };
 }

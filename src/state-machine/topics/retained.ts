@@ -50,6 +50,7 @@ export class RetainedMessages {
   #outsideBytes = 0;
   readonly #expiring = new DueTimes<Expiring>();
   readonly #changed = new Set<number>();
+  readonly #watchers = new Set<(message: StoredMessage) => void>();
 
   /** `ceiling` is a function because it depends on the behaviour. `onGone` is called for each replaced or deleted message. */
   constructor(ceiling: () => RetainedCeiling, onGone: (message: StoredMessage) => void, holdings: Holdings) {
@@ -207,6 +208,12 @@ export class RetainedMessages {
     return ids;
   }
 
+  /** Reports each message that is replaced or deleted, until the returned function is called. */
+  watch(onGone: (message: StoredMessage) => void): () => void {
+    this.#watchers.add(onGone);
+    return () => void this.#watchers.delete(onGone);
+  }
+
   /** About how many records `writeChanges` has to write. */
   get changedCount(): number {
     return this.#changed.size;
@@ -276,6 +283,7 @@ export class RetainedMessages {
     this.#byTopic.delete(topicId);
     this.#count(present, -1);
     this.#onGone(present);
+    for (const onGone of this.#watchers) onGone(present);
     return present;
   }
 }
@@ -284,7 +292,7 @@ function expiringOf({ position, expiresAtMs, topic }: StoredMessage): Expiring {
   return { number: position, dueMs: expiresAtMs, topicId: topic.id };
 }
 
-function isAlive(message: StoredMessage, nowMs: number): boolean {
+export function isAlive(message: StoredMessage, nowMs: number): boolean {
   return message.expiresAtMs === 0 || message.expiresAtMs > nowMs;
 }
 

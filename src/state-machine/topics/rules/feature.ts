@@ -25,7 +25,7 @@ interface TopicQueries {
     byId(id: number): Topic | undefined;
   };
   /** `count` and `bytes` include expired messages. */
-  readonly retained: Pick<State["retained"], "count" | "bytes" | "matching">;
+  readonly retained: Pick<State["retained"], "count" | "bytes" | "matching" | "watch">;
   readonly idempotency: { readonly size: number };
   /** No ended topic whose name is forgotten had a message above `forgottenThrough`. */
   readonly pastTopics: { readonly forgottenThrough: number };
