@@ -30,6 +30,14 @@ const SMALL_BYTES = 4096;
 /** Each has a copy of the state, and the old one stays until the new one is complete. */
 const SNAPSHOTS = 2;
 
+/** Nothing can refuse one user's part of a snapshot, or its messages that become due, so these copies take their room in advance. */
+const OWED_COPIES = {
+  retainedBytes: SNAPSHOTS,
+  delayedBytes: SNAPSHOTS + 1,
+  willBytes: SNAPSHOTS + 1,
+} as const;
+const OWING_POOLS = Object.keys(OWED_COPIES) as (keyof typeof OWED_COPIES)[];
+
 /** A user at its share can still connect, to read and to clean up. It keeps this part of its margin, or its wills could fill the disk. */
 const CONNECTING_SHARE = 0.5;
 
@@ -62,7 +70,10 @@ export class DiskShares {
     const roomBytes = this.roomOf(user, isStoring ? 1 : CONNECTING_SHARE);
     if (bytes > roomBytes) return isShared && (this.room?.spareBytes ?? 0) > 0 ? SHARE_USED : FULL;
     const waiting = waitingBytes(isShared ? user : null);
-    return waiting > SMALL_BYTES && waiting + bytes > roomBytes ? BUSY : null;
+    if (waiting <= SMALL_BYTES) return null;
+    // The holdings lack what is in flight, which is taken to be like this command.
+    const copies = COPIES + (isShared ? owedCopiesOf(needs) : 0);
+    return copies * (waiting + bytes) > COPIES * roomBytes ? BUSY : null;
   }
 
   /** See `DiskSharesOptions.room`. */
@@ -77,10 +88,17 @@ export class DiskShares {
     const { spareBytes, sharedBytes, processes } = room;
     const { access, holdings } = this.#options.machine();
     if (!access.hasSeveralUsers) return spareBytes / COPIES;
-    const { memoryBytes, retainedBytes, delayedBytes, willBytes } = holdings.of(user);
-    const leftToOthers = Math.min(sharedBytes, holdings.written.partOf(user, sharedBytes) + memoryBytes);
-    // Nothing can refuse one user's part of a snapshot, or its messages that become due, so these take their room now.
-    const owedBytes = SNAPSHOTS * retainedBytes + (SNAPSHOTS + 1) * (delayedBytes + willBytes);
+    const holding = holdings.of(user);
+    const leftToOthers = Math.min(
+      sharedBytes,
+      holdings.written.partOf(user, sharedBytes) + holding.memoryBytes,
+    );
+    const owedBytes = OWING_POOLS.reduce((sum, pool) => sum + OWED_COPIES[pool] * holding[pool], 0);
     return (spareBytes - marginShare * (leftToOthers + owedBytes)) / (COPIES * processes);
   }
+}
+
+function owedCopiesOf({ demands }: Needs): number {
+  const growing = OWING_POOLS.filter((pool) => demands.some((it) => it.pool === pool && it.more > 0));
+  return Math.max(0, ...growing.map((pool) => OWED_COPIES[pool]));
 }

@@ -196,6 +196,21 @@ describe("the last room on a disk", () => {
     expect(submit(large, PLAIN)).toBe("published");
   });
 
+  it("is kept for the copies in snapshots of the messages that are in flight", () => {
+    const retained = publishOf("t/a", "", {}, { payload, retain: true });
+    const delayed = { ...delayOf("t/a", "key"), messages: large.messages };
+    for (const [command, mibMax] of [
+      [retained, 6],
+      [delayed, 5],
+    ] as const) {
+      const { submit, room } = node();
+      Object.assign(room, { spareBytes: 90 * MIB, processes: 3, waitingBytes: mibMax * MIB });
+      expect(submit(command, PLAIN)).toBe("overloaded");
+      room.waitingBytes -= MIB;
+      expect(submit(command, PLAIN)).toMatch(/published|delayed/);
+    }
+  });
+
   it("is kept for a user's delayed messages before they are due, and for their copies in snapshots", () => {
     const { submit, room } = node();
     Object.assign(room, { spareBytes: 2 * MIB, sharedBytes: 0 });
