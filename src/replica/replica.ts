@@ -25,7 +25,7 @@ import type { StateStore, StateView } from "../store/state/state-store.js";
 import { addedBytes } from "./added-bytes.js";
 import { AccessEvents, type Remnant, remnantOf, type Watched } from "./client-events.js";
 import { ErasureDebt, type Owed, type StoredDebt } from "./erasure-debt.js";
-import { readStateFile, STATE_FILE, writeStateFile } from "./state-file.js";
+import { readStateFile, STATE_FILE, stateFileBytes, writeStateFile } from "./state-file.js";
 
 export interface ReplicaOptions {
   readonly stateStore: StateStore;
@@ -239,7 +239,8 @@ export class Replica implements StateMachine {
     });
   }
 
-  pin(): Promise<PinnedState> {
+  /** A backup is sent away, so it needs no room on this disk. */
+  pin(purpose: "snapshot" | "backup" = "snapshot"): Promise<PinnedState> {
     return this.#inTurn(async () => {
       await this.#checkpoint();
       const { stateStore, messageStore, onStateDamaged } = this.#options;
@@ -248,7 +249,11 @@ export class Replica implements StateMachine {
       const files = messageStore.files(this.#mark);
       const memoryBytes = unsharedBytesOf(this.#machine);
       const writeState = async (sink: SnapshotSink): Promise<void> => {
-        const bytes = await writeStateFile(view, sink, (writtenBytes) => this.#assertRoom(writtenBytes));
+        const bytes = await writeStateFile(
+          view,
+          sink,
+          purpose === "snapshot" ? this.#roomCheck(view) : undefined,
+        );
         this.#filePerMemory = Math.max(1, bytes / (memoryBytes + 1));
       };
       return {
@@ -355,13 +360,21 @@ export class Replica implements StateMachine {
     if (memory !== undefined && !canHold(memory, machine.size)) throw tooLittleMemory(memory, machine.size);
   }
 
-  /** A snapshot that took the last room would make a checkpoint fail, which stops the node. A small one may take half of what is left. */
-  #assertRoom(writtenBytes: number): void {
+  /**
+   * A snapshot that took the last room would make a checkpoint fail, which stops the node. A small one may take half of what is left.
+   * One that cannot fit ends at once, or each attempt would fill the disk for a moment, and writes would be refused.
+   */
+  #roomCheck(view: StateView): (writtenBytes: number) => Promise<void> {
     const { messageStore, diskLeftBytes, segmentBytes = limits.messageSegmentBytes } = this.#options;
-    const leftBytes = diskLeftBytes?.() ?? Number.POSITIVE_INFINITY;
-    const owedBytes = this.unstoredBytes + (messageStore.unwrittenBytes ?? 0);
-    if (leftBytes - owedBytes < Math.min(writtenBytes, SEGMENTS_LEFT_BY_SNAPSHOT * segmentBytes))
-      throw new ClusterError("disk_full", "the disk has no room for another copy of the state");
+    const leftBytes = (): number => diskLeftBytes?.() ?? Number.POSITIVE_INFINITY;
+    let fileBytes: number | undefined;
+    return async (writtenBytes) => {
+      if (leftBytes() === Number.POSITIVE_INFINITY) return;
+      fileBytes ??= await stateFileBytes(view);
+      const owedBytes = fileBytes - writtenBytes + this.unstoredBytes + (messageStore.unwrittenBytes ?? 0);
+      if (leftBytes() - owedBytes < Math.min(fileBytes, SEGMENTS_LEFT_BY_SNAPSHOT * segmentBytes))
+        throw new ClusterError("disk_full", "the disk has no room for another copy of the state");
+    };
   }
 
   /** The old state and the new one might not fit into memory together. */

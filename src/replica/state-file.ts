@@ -31,16 +31,24 @@ export function encodeRecords(records: readonly StateRecord[]): Uint8Array {
   return Buffer.concat(parts);
 }
 
-/** Resolves with the file's size. `beforeChunk` hears of the bytes so far, and may throw. */
+/** The size that the file would have. It reads the whole state. */
+export async function stateFileBytes(view: StateView): Promise<number> {
+  let bytes = 0;
+  for await (const records of view.entries())
+    for (const { key, value } of records) bytes += HEADER_BYTES + Buffer.byteLength(key) + value.byteLength;
+  return bytes;
+}
+
+/** Resolves with the file's size. `beforeChunk` hears of the bytes so far, and may reject. */
 export async function writeStateFile(
   view: StateView,
   sink: SnapshotSink,
-  beforeChunk?: (writtenBytes: number) => void,
+  beforeChunk?: (writtenBytes: number) => Promise<void>,
 ): Promise<number> {
   await sink.write(STATE_FILE, new Uint8Array(0));
   let writtenBytes = 0;
   for await (const records of view.entries()) {
-    beforeChunk?.(writtenBytes);
+    await beforeChunk?.(writtenBytes);
     const chunk = encodeRecords(records);
     await sink.write(STATE_FILE, chunk);
     writtenBytes += chunk.byteLength;

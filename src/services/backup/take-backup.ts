@@ -31,7 +31,7 @@ export async function takeBackup(
       );
   };
   const writer = new BackupWriter(send);
-  const pinned = await replica.pin();
+  const pinned = await replica.pin("backup");
   try {
     assertSameFiles();
     await writer.begin({

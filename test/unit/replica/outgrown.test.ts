@@ -8,6 +8,7 @@ import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
 import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
 import { isOutgrown, Replica } from "../../../src/replica/replica.js";
 import { STATE_FILE } from "../../../src/replica/state-file.js";
+import { takeBackup } from "../../../src/services/backup/take-backup.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";
@@ -112,6 +113,32 @@ describe("a replica whose messages are all gone by retention", () => {
     apply(3, { kind: "delete-topic", topic: "a" }, { kind: "delete-topic", topic: "b" });
     expect(replica.hasOutgrown(large)).toBe(true);
     expect(replica.hasOutgrown(await take())).toBe(false);
+  });
+
+  it("writes nothing of a snapshot that cannot fit", async () => {
+    const { replica } = await open("here", () => 6 * MIB);
+    const commands = ["a", "b", "c", "d"].map((topic) => documentOf(topic, 1e6));
+    replica.apply([{ index: 1, term: 1, data: encodeEnvelope({ ...envelopeOf(...commands), sequence: 1 }) }]);
+    let bytes = 0;
+    const count = async ({ byteLength }: Uint8Array): Promise<void> => {
+      bytes += byteLength;
+    };
+    const pinned = await replica.pin();
+    const writing = pinned.write({ write: (_, chunk) => count(chunk), link: async () => 0 });
+    await expect(writing).rejects.toMatchObject({ code: "disk_full" });
+    pinned.release();
+    expect(bytes).toBe(0);
+  });
+
+  it("needs no room on the disk for a backup", async () => {
+    const { replica } = await open("here", () => 0);
+    const commands = ["a", "b"].map((topic) => documentOf(topic, 1e6));
+    replica.apply([{ index: 1, term: 1, data: encodeEnvelope({ ...envelopeOf(...commands), sequence: 1 }) }]);
+    let bytes = 0;
+    await takeBackup(replica, { nodeId: "1", eventId: "0-0-abcd" }, async ({ byteLength }) => {
+      bytes += byteLength;
+    });
+    expect(bytes).toBeGreaterThan(4e6);
   });
 
   it("is rid of them with another snapshot as of the same entry, from which others can begin", async () => {
