@@ -55,6 +55,11 @@ export type { Request };
 
 export const RETRY_MS = 200;
 const COMPARED_MESSAGES = 1_000;
+
+interface Page {
+  readonly messages: readonly HistoryRecord[];
+  readonly next: string | null;
+}
 /** A client that may safely repeat its request goes elsewhere after this time. */
 const GIVE_UP_MS = 3_000;
 /** 0 is no answer, and 408 means that the node was paused while the request arrived. */
@@ -222,9 +227,15 @@ export class Stage implements StageOptions {
 
   /** A node's newest messages of a filter, oldest first. The node may lag. */
   async newest(filter: string, count: number, node?: ClusterNode): Promise<HistoryRecord[]> {
-    const request: Request = ["GET", `/messages?topic=${encodeURIComponent(filter)}&last=${count}`];
-    return (await this.ask<{ messages: HistoryRecord[] }>(request, () => (node ?? this.anyNode()).http))
-      .messages;
+    const records: HistoryRecord[] = [];
+    // A page ends early where a repair has given up positions.
+    for (let start: string | null = `last=${count}`; start !== null; ) {
+      const request: Request = ["GET", `/messages?topic=${encodeURIComponent(filter)}&${start}`];
+      const page: Page = await this.ask(request, () => (node ?? this.anyNode()).http);
+      records.push(...page.messages);
+      start = page.next === null ? null : `after=${page.next}&limit=${count}`;
+    }
+    return records.slice(-count);
   }
 
   /** Rejects unless every member comes to show these fields of a consumer. */
