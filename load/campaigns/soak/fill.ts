@@ -4,7 +4,6 @@
  * ceiling.
  */
 
-import { type Account, loginHeader } from "../../lib/accounts.js";
 import { HttpConnection, topicPath } from "../../lib/http-client.js";
 import { letters } from "../../lib/noise.js";
 import { inParallel } from "../../lib/support.js";
@@ -19,11 +18,6 @@ import type { Request, Stage } from "./stage.js";
 const KEYS = 150_000;
 /** Each topic has a hash table of its keys. Small ones are freed as their keys go, while those of the features' topics grow. */
 const KEYS_PER_TOPIC = 100;
-/**
- * The user with most keys loses its oldest. Beside so many others, each feature soon has its share. Until then the state file and the hash
- * tables grow, as keys go from among those of other users.
- */
-const KEY_USERS = 50;
 /** 4 MiB hold 15,000. */
 const REPLIES = 16_000;
 /** 18 MiB hold the events of 20,000. */
@@ -40,14 +34,8 @@ export const FILLER = "x";
 export async function fill(stage: Stage, topic: string): Promise<void> {
   const node = stage.site.cluster.node(LASTING_NODE);
   const idle: HttpConnection[] = [];
-  const publish = async (
-    to: string,
-    body: string,
-    type: string,
-    key?: string,
-    user?: Account,
-  ): Promise<void> => {
-    const headers = { "content-type": type, ...(key && { "idempotency-key": key }), ...loginHeader(user) };
+  const publish = async (to: string, body: string, type: string, key?: string): Promise<void> => {
+    const headers = { "content-type": type, ...(key && { "idempotency-key": key }) };
     const request: Request = ["POST", `${topicPath(to)}/messages`, body, headers];
     const connection = idle.pop() ?? new HttpConnection(stage.http(node));
     // A busy machine has elections even before the first fault.
@@ -60,15 +48,8 @@ export async function fill(stage: Stage, topic: string): Promise<void> {
   await inParallel(REPLIES, ASKERS, (at) => publish(`$reply/k${letters(43)}`, `{"id":${at}}`, "text/plain"));
   const batch = Array.from({ length: BATCH_MESSAGES }, () => `"${letters(PAYLOAD_BYTES)}"\n`).join("");
   await inParallel(BATCHES, 2, (at) => publish(topic, batch, "application/x-ndjson", `fill-${at}`));
-  const users: Account[] = [];
-  while (users.length < KEY_USERS) {
-    const user = await stage.addUser(`filler-${users.length}`);
-    await stage.grant(user.name, ["write"], `${topic}/#`);
-    users.push(user);
-  }
-  await inParallel(KEYS, ASKERS, (at) => {
-    const nth = Math.floor(at / KEYS_PER_TOPIC);
-    return publish(`${topic}/${nth}`, FILLER, "text/plain", `filling-${at}`, users[nth % KEY_USERS]);
-  });
+  await inParallel(KEYS, ASKERS, (at) =>
+    publish(`${topic}/${Math.floor(at / KEYS_PER_TOPIC)}`, FILLER, "text/plain", `filling-${at}`),
+  );
   for (const connection of idle) connection.close();
 }
