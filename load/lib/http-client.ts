@@ -87,7 +87,7 @@ export interface HistoryRecord {
   readonly userProperties?: readonly (readonly [name: string, value: string])[];
 }
 
-interface Page {
+export interface Page {
   readonly messages: readonly HistoryRecord[];
   readonly next: string | null;
 }

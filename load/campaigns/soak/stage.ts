@@ -10,6 +10,7 @@ import {
   type Answer,
   type HistoryRecord,
   HttpConnection,
+  type Page,
   type Request,
   topicPath,
 } from "../../lib/http-client.js";
@@ -55,11 +56,6 @@ export type { Request };
 
 export const RETRY_MS = 200;
 const COMPARED_MESSAGES = 1_000;
-
-interface Page {
-  readonly messages: readonly HistoryRecord[];
-  readonly next: string | null;
-}
 /** A client that may safely repeat its request goes elsewhere after this time. */
 const GIVE_UP_MS = 3_000;
 /** 0 is no answer, and 408 means that the node was paused while the request arrived. */
