@@ -148,6 +148,17 @@ function familyOf(pid: number): number[] {
   return family;
 }
 
+/** A process may end with its child or parent before its own turn comes. */
+function terminate(pids: number[]): void {
+  for (const pid of pids) {
+    try {
+      process.kill(pid, "SIGTERM");
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
+    }
+  }
+}
+
 describe("--exec, when every process gets SIGTERM", () => {
   const JOB = `process.on("SIGTERM", () => setTimeout(async () => {
     console.log((await require("node:stream/consumers").buffer(process.stdin)).length);
@@ -173,7 +184,7 @@ describe("--exec, when every process gets SIGTERM", () => {
     });
     await saying(child.stderr, "begun");
     const exited = once(child, "exit");
-    for (const pid of familyOf(Number(child.pid))) process.kill(pid, "SIGTERM");
+    terminate(familyOf(Number(child.pid)));
     expect(await exited).toEqual([0, null]);
     expect(readFileSync(read, "utf8")).toBe("300000\n");
     expect(await stateOf(name)).toMatchObject({ ...state, open: 0, dead: 0 });
@@ -186,7 +197,7 @@ describe("--exec, when every process gets SIGTERM", () => {
     await queue(name, ["1"], { maxAttempts: 1 });
     const child = worker(name, ["--exec", command]);
     await saying(child.stderr, "begun");
-    for (const pid of familyOf(Number(child.pid))) process.kill(pid, "SIGTERM");
+    terminate(familyOf(Number(child.pid)));
     expect((await outcomeOf(child)).code).toBe(0);
     expect(await stateOf(name)).toMatchObject({ done: 0, dead: 0, open: 0, lag: 1 });
   });
@@ -195,7 +206,7 @@ describe("--exec, when every process gets SIGTERM", () => {
     await queue("earlier", ["1"], { maxAttempts: 1 });
     const child = worker("earlier", ["--exec", "echo begun >&2; exec sleep 600"]);
     await saying(child.stderr, "begun");
-    for (const pid of familyOf(Number(child.pid)).reverse()) process.kill(pid, "SIGTERM");
+    terminate(familyOf(Number(child.pid)).reverse());
     expect((await outcomeOf(child)).code).toBe(0);
     expect(await stateOf("earlier")).toMatchObject({ done: 0, dead: 0, open: 0, lag: 1 });
   });
