@@ -17,7 +17,7 @@
  *         jobs that must wait are set aside, a message is blamed only for its own failures, and time without a leader ends no lease
  *     8   a correction of the clocks changes dates and no duration; what becomes due waits for room; late occurrences keep their order;
  *         every held job gets its probe; the dead letters of a deleted topic are erased; a user's pins are a topic; alarms;
- *         one group of an issuer can be administrators
+ *         one group of an issuer can be administrators; the records of idempotency keys are grouped by user
  */
 import { FatalError } from "../base/errors.js";
 
@@ -57,6 +57,7 @@ export const ERASED_LETTERS_SINCE = 8;
 export const PINS_SINCE = 8;
 export const ALARMS_SINCE = 8;
 export const ADMIN_GROUPS_SINCE = 8;
+export const GROUPED_KEYS_SINCE = 8;
 
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(

@@ -19,9 +19,9 @@ export const COSTS = Object.freeze({
   leaf: 70,
   branch: 290,
   pastTopic: 220,
-  key: 210,
-  /** The table of a topic's idempotency keys. */
-  keysOfTopic: 230,
+  key: 230,
+  /** The list of a topic's idempotency keys. */
+  keysOfTopic: 100,
   /** The queue of a user's idempotency keys, and the sums of what a user holds. */
   keysOfUser: 400,
   holding: 200,

@@ -4,7 +4,7 @@ import { AccessRules } from "../base/access/rules.js";
 import { limits, TOPIC_AT_WORK_BYTES } from "../base/limits/limits.js";
 import { AccessRecords } from "./access/access-records.js";
 import { Alarms } from "./alarms/alarms.js";
-import { ROOM_SINCE } from "./behaviour.js";
+import { GROUPED_KEYS_SINCE, ROOM_SINCE } from "./behaviour.js";
 import { SLEW } from "./command.js";
 import { Consumers } from "./consumers/consumers.js";
 import { Delays } from "./delays/delays.js";
@@ -106,6 +106,7 @@ export class State {
       options.idempotencyKeysMax ?? limits.idempotencyKeysMax,
       options.idempotencyAgeMs ?? limits.idempotencyAgeMs,
       this.holdings,
+      () => this.behaviour >= GROUPED_KEYS_SINCE,
     );
     this.delays = new Delays(
       {

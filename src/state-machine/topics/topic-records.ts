@@ -4,6 +4,7 @@
  *     t/<id>     flags name createdAtMs nextOffset newestPosition [ageMs] [bytes] [user]
  *     r/<id>     qos position offset timestampMs expiresAtMs contentType payload properties publisher [user]   of topic <id>
  *     i/<number> topicId key digest count firstPosition firstOffset timestampMs [user]
+ *     u/<group>/<number>   the same, of a user's key since behaviour 8
  *     e/<number> nextOffset newestPosition name   of a topic that ended; 0 for all that are forgotten
  *
  * The publisher of a retained message is a client (`clientNumberOf`). Earlier builds stored the number of its session, which matches no client.
@@ -11,6 +12,7 @@
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { StoredMessage } from "../effects.js";
+import { hashText } from "../hash.js";
 import {
   isFirstVersion,
   openRecord,
@@ -18,6 +20,7 @@ import {
   RECORD_VERSION,
   RECORD_VERSION_NAMED,
   RECORD_VERSION_USERS,
+  recordKey,
 } from "../records/records.js";
 import { NO_PROPERTIES, type Retention } from "./commands.js";
 
@@ -142,6 +145,19 @@ export interface IdempotencyRecord {
 }
 
 const RECORD_VERSION_PLACES = 8;
+/** Part of the format. With a group for each user, a checkpoint of a large fleet would rewrite a page for each key. */
+const USER_GROUPS = 256;
+
+/**
+ * A full table forgets the oldest keys of one user. If their records lay among those of other users, LMDB's pages would be thinned
+ * instead of freed, and the file would double.
+ */
+export function idempotencyRecordKey(
+  entry: Readonly<{ number: number; isGrouped: boolean; user: string }>,
+): string {
+  const key = recordKey("i", entry.number);
+  return entry.isGrouped ? `u/${(hashText(entry.user) % USER_GROUPS).toString(16)}${key.slice(1)}` : key;
+}
 
 export function encodeIdempotency(writer: ByteWriter, record: IdempotencyRecord): void {
   if (record.places !== undefined) writer.byte(RECORD_VERSION_PLACES);

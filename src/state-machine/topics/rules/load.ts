@@ -5,19 +5,14 @@ import { COSTS, keyCost, retainedCost, retainedOutside } from "../../footprint.j
 import { corrupt, numberOf, type StateRecord } from "../../records/records.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../idempotency.js";
+import { KeyEntry } from "../key-lists.js";
 import { RetainedMessage } from "../retained-message.js";
-import { decodeIdempotency, decodeRetained, type IdempotencyRecord } from "../topic-records.js";
-
-/** A record that is loaded after all topics, in sorted order. */
-interface Numbered<Value> {
-  readonly number: number;
-  readonly value: Value;
-}
+import { decodeIdempotency, decodeRetained, idempotencyRecordKey } from "../topic-records.js";
 
 export function topicLoader(state: State, loading: Loading): Loader {
   const past: StateRecord[] = [];
   const retained: RetainedMessage[] = [];
-  const idempotency: Numbered<IdempotencyRecord>[] = [];
+  const idempotency: KeyEntry[] = [];
   return {
     take(record) {
       const { key, value } = record;
@@ -29,10 +24,10 @@ export function topicLoader(state: State, loading: Loading): Loader {
         const message = decodeRetained(value);
         retained.push(new RetainedMessage({ id, name: "" }, message, message.user));
         loading.waits(retainedCost(message) + COSTS.leaf, retainedOutside(message));
-      } else if (key.startsWith("i/")) {
-        const numbered = { number: numberOf("i", key), value: decodeIdempotency(value) };
-        idempotency.push(numbered);
-        loading.waits(keyCost(numbered.value));
+      } else if (key.startsWith("i/") || key.startsWith("u/")) {
+        const entry = keyEntryOf(record);
+        idempotency.push(entry);
+        loading.waits(keyCost(entry));
       } else return false;
       return true;
     },
@@ -62,13 +57,22 @@ function loadRetained(state: State, messages: RetainedMessage[], loading: Loadin
   }
 }
 
-function loadIdempotency(state: State, records: Numbered<IdempotencyRecord>[]): void {
-  records.sort((a, b) => a.number - b.number);
-  for (const { number, value } of records) {
-    if (value.topicId !== NO_TOPIC_ID && state.topics.byId(value.topicId) === undefined) {
-      throw corrupt(`an idempotency key of topic ${value.topicId}, which does not exist`);
+function keyEntryOf({ key, value }: StateRecord): KeyEntry {
+  const number = Number.parseInt(key.slice(key.lastIndexOf("/") + 1), 36);
+  const entry = new KeyEntry(number, key.startsWith("u/"), decodeIdempotency(value));
+  if (!Number.isSafeInteger(number) || key !== idempotencyRecordKey(entry))
+    throw corrupt(`unknown key ${JSON.stringify(key)}`);
+  return entry;
+}
+
+function loadIdempotency(state: State, entries: KeyEntry[]): void {
+  entries.sort((a, b) => a.number - b.number);
+  for (const entry of entries) {
+    const { topicId, number } = entry;
+    if (topicId !== NO_TOPIC_ID && state.topics.byId(topicId) === undefined) {
+      throw corrupt(`an idempotency key of topic ${topicId}, which does not exist`);
     }
     if (number >= state.idempotency.nextNumber) throw corrupt("an idempotency key is newer than the state");
-    state.idempotency.load(number, value);
+    state.idempotency.add(entry);
   }
 }

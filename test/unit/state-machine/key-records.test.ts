@@ -1,0 +1,93 @@
+/** Where the records of idempotency keys lie, and what that does to the state file. */
+import { mkdtempSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import fc from "fast-check";
+import { expect, it, onTestFinished } from "vitest";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
+import { readGolden } from "../golden/read-golden.js";
+import { publish } from "./fleet-commands.js";
+import { by, withUsers } from "./user-script.js";
+
+const keyed = (user: string, key: unknown, topic = user) => by(user, publish(topic, {}, `key/${key}`));
+const isKey = (key: string) => /^-?[iu]\//.test(key);
+
+it("keys from before behaviour 8 stay where they are, and are forgotten in their turn", () => {
+  const driver = withUsers({ idempotencyKeysMax: 2 }, undefined, 7);
+  driver.apply(keyed("ana", 1), { kind: "adopt-behaviour", behaviour: 8 }, keyed("ana", 2));
+  driver.checkpoint();
+  const stored = driver.records().filter(({ key }) => isKey(key));
+  expect(new Map(stored.map(({ key, value }) => [key, Buffer.from(value)]))).toEqual(
+    readGolden("keys-v8.txt"),
+  );
+  driver.restart();
+  expect(driver.apply(keyed("ana", 1), keyed("ana", 2)).results).toMatchObject([
+    { replayed: true },
+    { replayed: true },
+  ]);
+  for (const { key } of stored) {
+    driver.apply(keyed("ana", key));
+    expect(driver.checkpoint()).toContain(`-${key}`);
+  }
+});
+
+it.each(["u/00000001", "u/zz/00000001", "u//", "i/1"])("a key's record at %s is damage", (key) => {
+  const driver = withUsers();
+  driver.apply(keyed("ana", 1));
+  driver.checkpoint();
+  const records = driver.records().map((record) => (isKey(record.key) ? { ...record, key } : record));
+  expect(() => Machine.load(records)).toThrow(/unknown key/);
+});
+
+it("a table that is stored and loaded now and then answers as a plain list does", () => {
+  const step = fc.record({
+    user: fc.constantFrom("ana", "ana", "rui", "greedy"),
+    topic: fc.constantFrom("a", "b", "c"),
+    key: fc.nat(5),
+    action: fc.constantFrom(..."pppppppdwcr"),
+  });
+  const property = fc.property(fc.array(step, { maxLength: 120, size: "max" }), (steps) => {
+    const driver = withUsers({ idempotencyKeysMax: 6, idempotencyAgeMs: 30 });
+    let list = [];
+    const held = ({ user }) => list.filter((one) => one.user === user).length;
+    for (const { user, topic, key, action } of steps) {
+      if (action === "w") driver.timeMs += 10;
+      list = list.filter(({ atMs }) => atMs + 30 > driver.timeMs);
+      if (action === "p") {
+        const replayed = list.some((one) => one.topic === topic && one.key === key);
+        expect(driver.result(keyed(user, key, topic))).toMatchObject({ replayed });
+        if (!replayed) list.push({ user, topic, key, atMs: driver.timeMs });
+        if (list.length > 6) list.splice(list.map(held).indexOf(Math.max(...list.map(held))), 1);
+      } else if (action === "d") {
+        driver.apply({ kind: "delete-topic", topic });
+        list = list.filter((one) => one.topic !== topic);
+      } else driver.apply({ kind: "tick" });
+      expect(driver.machine.idempotency.size).toBe(list.length);
+      if (action !== "c" && action !== "r") continue;
+      driver.checkpoint();
+      expect(Machine.load(driver.records()).stateHash()).toBe(driver.machine.stateHash());
+      if (action === "r") driver.restart();
+    }
+  });
+  fc.assert(property, { seed: 8, numRuns: 200 });
+});
+
+it("the state file keeps its size when a slow user's keys outlast those of a busy one", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "jangada-keys-"));
+  const store = new LmdbStateStore({ dir });
+  onTestFinished(() => store.close().then(() => rmSync(dir, { recursive: true })));
+  await store.open();
+  const driver = withUsers({ idempotencyKeysMax: 10_000 });
+  let next = 0;
+  const sizeAfter = async (rounds: number, userOf: (n: number) => string) => {
+    for (let round = 0; round < rounds; round += 1) {
+      driver.apply(...Array.from({ length: 1_000 }, (_, n) => keyed(userOf(n), next++)));
+      await store.commit(driver.machine.takeChanges());
+    }
+    return statSync(join(dir, "state", "data.mdb")).size;
+  };
+  const full = await sizeAfter(15, () => "greedy");
+  const mixed = await sizeAfter(40, (n) => (n % 8 === 0 ? "ana" : "greedy"));
+  expect(mixed / full).toBeLessThan(1.1);
+});
