@@ -49,8 +49,8 @@ it("a table that is stored and loaded now and then answers as a plain list does"
   });
   const property = fc.property(fc.array(step, { maxLength: 120, size: "max" }), (steps) => {
     const driver = withUsers({ idempotencyKeysMax: 6, idempotencyAgeMs: 30 });
-    let list = [];
-    const held = ({ user }) => list.filter((one) => one.user === user).length;
+    let list: { user: string; topic: string; key: number; atMs: number }[] = [];
+    const held = ({ user }: { user: string }) => list.filter((one) => one.user === user).length;
     for (const { user, topic, key, action } of steps) {
       if (action === "w") driver.timeMs += 10;
       list = list.filter(({ atMs }) => atMs + 30 > driver.timeMs);
