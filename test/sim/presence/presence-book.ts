@@ -49,6 +49,8 @@ export class PresenceBook {
   /** Of the present envelope. */
   #due: string[] = [];
   #timeMs = 0;
+  /** As of the present command. The time book has already seen the whole envelope. */
+  #offsetMs = 0;
 
   constructor(world: World, time: TimeBook) {
     this.#world = world;
@@ -116,6 +118,7 @@ export class PresenceBook {
   }
 
   #command(command: Command, result: CommandResult, { origin: node, incarnation }: Envelope): void {
+    if (command.kind === "correct-dates" && result.kind === "done") this.#offsetMs = command.offsetMs;
     if (provesStart(command, result)) this.#lose((it) => it.node === node && it.incarnation < incarnation);
     if (command.kind === "node-down")
       this.#lose((it) => it.node === command.node && it.incarnation === command.incarnation);
@@ -150,7 +153,7 @@ export class PresenceBook {
     else {
       this.#graceEndsMs.set(topic, 0);
       this.#due.push(
-        `${topic} ${JSON.stringify({ user, since: this.#timeMs + this.#time.offsetMs, info: name })}`,
+        `${topic} ${JSON.stringify({ user, since: this.#timeMs + this.#offsetMs, info: name })}`,
       );
     }
     this.#holders.set(key, holder);
