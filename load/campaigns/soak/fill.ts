@@ -16,7 +16,7 @@ import type { Request, Stage } from "./stage.js";
  * for the last time, which would be a step of 4 MiB later on.
  */
 const KEYS = 150_000;
-/** Each topic has a hash table of its keys. Small ones are freed as their keys go, while those of the features' topics grow. */
+/** The keys are spread over many topics, as those of a fleet are. */
 const KEYS_PER_TOPIC = 100;
 /** 4 MiB hold 15,000. */
 const REPLIES = 16_000;

@@ -150,7 +150,7 @@ const USER_GROUPS = 256;
 
 /**
  * A full table forgets the oldest keys of one user. If their records lay among those of other users, LMDB's pages would be thinned
- * instead of freed, and the file would double.
+ * instead of freed, and the file would grow by half.
  */
 export function idempotencyRecordKey(
   entry: Readonly<{ number: number; isGrouped: boolean; user: string }>,

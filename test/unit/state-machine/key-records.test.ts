@@ -11,7 +11,7 @@ import { publish } from "./fleet-commands.js";
 import { by, withUsers } from "./user-script.js";
 
 const keyed = (user: string, key: unknown, topic = user) => by(user, publish(topic, {}, `key/${key}`));
-const isKey = (key: string) => /^-?[iu]\//.test(key);
+const isKey = (key: string) => /^[iu]\//.test(key);
 
 it("keys from before behaviour 8 stay where they are, and are forgotten in their turn", () => {
   const driver = withUsers({ idempotencyKeysMax: 2 }, undefined, 7);
