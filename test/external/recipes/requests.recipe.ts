@@ -1,9 +1,11 @@
 /** Requests through each proxy: topics as they were written, large batches, silent clients, and publishes where only one of three nodes is ready. */
+import { once } from "node:events";
 import { createServer } from "node:http";
 import { request } from "node:https";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 import mqtt, { type MqttClient } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { Child } from "../../../load/lib/children.js";
@@ -11,7 +13,7 @@ import { type Server, spawnServer, startServer } from "../../../load/lib/server.
 import { accepts, freePort, waitUntil } from "../../../load/lib/support.js";
 import { certify } from "./certificate.js";
 import { Front } from "./front.js";
-import { NGINX_FOR_MQTT, PROXY_NAMES, type ProxyName } from "./proxies.js";
+import { NGINX_FOR_MQTT, PROXIES, PROXY_NAMES, type ProxyName } from "./proxies.js";
 import { forTheWorld } from "./recipe-text.js";
 import { Stage } from "./stage.js";
 
@@ -171,3 +173,21 @@ it.for(["haproxy", "traefik", "nginx"] as const)(
     await client.endAsync(true);
   },
 );
+
+it("apache closes no kept-alive connection because it has idle threads", async ({ onTestFinished }) => {
+  const front = await Front.start(PROXIES.apache, {
+    nodes: [{ http: ready.http.port, mqtt: ready.mqtt.port }],
+    directory: join(stage.directory, "apache-new"),
+    edit: (recipe) => `KeepAliveTimeout 600\n${recipe}`,
+  });
+  onTestFinished(() => front.stop());
+  // Enough for each of its processes to get some.
+  const sockets = Array.from({ length: 40 }, () => connect(Number(front.address.split(":")[1]), "127.0.0.1"));
+  for (const socket of sockets) socket.resume().write("GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n");
+  await Promise.all(sockets.map((socket) => once(socket, "data")));
+  // Apache counts its idle threads once a second.
+  await sleep(2_500);
+  const closed = sockets.filter((socket) => socket.closed).length;
+  for (const socket of sockets) socket.destroy();
+  expect(closed).toBe(0);
+});
