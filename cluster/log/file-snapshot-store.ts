@@ -119,7 +119,9 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   async hasOthers(): Promise<boolean> {
-    const names = await this.#disk.list(this.#dir);
+    const names = await this.#disk.list(this.#dir).catch((error: unknown) => {
+      throw toDiskError(error, `listing the snapshots in ${this.#dir}`);
+    });
     return names.filter((name) => FINISHED.test(name) || TEMPORARY.test(name)).length > 1;
   }
 

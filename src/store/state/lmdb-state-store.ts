@@ -145,7 +145,10 @@ export class LmdbStateStore implements StateStore {
   /** Both files have the same entries, so a crash may leave either. */
   async renew(roomBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null> {
     const dir = `${this.#path}/${RENEWED}`;
-    const removeCopy = (): Promise<void> => rm(dir, { recursive: true, force: true });
+    const removeCopy = (): Promise<void> =>
+      rm(dir, { recursive: true, force: true }).catch(async (error: unknown) => {
+        throw await failure(error, "cannot remove a copy in", this.#path);
+      });
     await removeCopy();
     if (this.#views > 0) return "busy";
     if (usedBytesOf(this.#env) > roomBytes) return "room";

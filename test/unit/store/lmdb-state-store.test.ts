@@ -1,6 +1,6 @@
 /** What is LMDB's own in the state store: damaged files, growth, views across a close. */
 
-import { mkdir, mkdtemp, open, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, open, readFile, rename, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { open as openLmdb, type RootDatabase } from "lmdb";
@@ -379,6 +379,16 @@ it("ends a view that is being read when it is closed, with an error", async () =
   };
   await expect(read()).rejects.toMatchObject({ code: "shutting_down" });
   view.release();
+});
+
+it("reports a disk that fails before a renewal as disk_failed", async () => {
+  const store = await opened();
+  // With a file in place of the directory, the removal of an earlier copy fails.
+  await rename(join(dir, "state"), join(dir, "moved"));
+  await writeFile(join(dir, "state"), "");
+  await expect(store.renew(Number.POSITIVE_INFINITY, () => true)).rejects.toMatchObject({
+    code: "disk_failed",
+  });
 });
 
 it("is readable by its owner alone", async () => {

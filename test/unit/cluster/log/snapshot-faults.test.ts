@@ -29,6 +29,7 @@ async function live(disk: SimulatedDisk): Promise<{ finished: number; failed: nu
       });
       expect(store.latest()?.meta.index).toBe(index);
       finished = index;
+      await store.hasOthers();
     }
   } catch (error) {
     return { finished, failed: finished + 1, error };
