@@ -280,7 +280,11 @@ export class LogClock implements Clock {
   /** The cluster may have restarted without this node, and gone on from an earlier time. The next poll or report gives the exact one. */
   #fallBack(appliedMs: number, lostMs: number, slackMs = SLACK_MS): void {
     if (!this.#isSet || this.#timeMs - appliedMs <= slackMs || this.#options.leads()) return;
+    const aimMs = this.#timeMs + this.#lagMs();
     this.#timeMs = Math.max(appliedMs, this.#timeMs - lostMs);
+    // The entry may only have been late. A leader that took this time without the whole lag would step forward to another node's.
+    if (Number.isFinite(lostMs))
+      this.#uncertaintyMs = Math.max(this.#uncertaintyMs, Math.min(aimMs - this.#timeMs, SLEWED_LAG_MS_MAX));
     this.#jumps += 1;
   }
 

@@ -273,6 +273,27 @@ describe("a log clock", () => {
     expect(clock.nowMs()).toBe(appliedMs);
   });
 
+  it("tells of the time that it went back as a lag, so that a leader who takes its time does not step over it", () => {
+    leads = false;
+    lagMs = 1_800;
+    appliedMs += 1;
+    clock.heard({ timeMs: appliedMs, lagMs });
+    // One of the two clocks that answer is wrong, so they do not show that the log is behind.
+    clock.agreed({ earliestMs: appliedMs - 10_000, latestMs: appliedMs + lagMs });
+    pass(1_500);
+    const other = { timeMs: clock.nowMs(), lagMs };
+    // The last entry of the former leader is committed only now.
+    clock.leaderChanged();
+    appliedMs += 1;
+    const told = clock.logTime()!;
+    expect(told).toEqual({ timeMs: appliedMs, lagMs: 3_299 });
+    leads = true;
+    const starting = create();
+    starting.heard(told);
+    starting.heard(other);
+    expect(starting.nowMs()).toBe(appliedMs);
+  });
+
   it("catches up after the machine was suspended, which is no jump", () => {
     pass(3_000);
     suspendedMs = 8 * HOUR_MS;
