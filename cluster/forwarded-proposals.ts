@@ -5,7 +5,7 @@ import type { NodeId } from "./base/types.js";
 import type { RaftCore } from "./raft-core.js";
 
 export interface ForwardedProposalsOptions {
-  readonly core: Pick<RaftCore, "isLeader" | "append">;
+  readonly core: Pick<RaftCore, "isLeader" | "isReadyLeader" | "append">;
   /** See `StateMachine.canRead`. */
   readonly canRead: (payload: Uint8Array) => boolean;
   readonly warnings: Pick<RateLimitedLog, "warn">;
@@ -45,12 +45,15 @@ export class ForwardedProposals {
 
   /** Appends the queued batches together, which is far cheaper than one by one. */
   flush(): void {
+    const { core } = this.#options;
     const payloads = this.#received;
     if (payloads.length === 0) return;
+    // A new leader is usually ready long before a follower would send its batches again.
+    if (core.isLeader && !core.isReadyLeader) return;
     this.#received = [];
     this.#receivedBytes = 0;
     for (let at = 0; at < payloads.length; at += APPEND_ENTRIES_MAX) {
-      this.#options.core.append(payloads.slice(at, at + APPEND_ENTRIES_MAX));
+      core.append(payloads.slice(at, at + APPEND_ENTRIES_MAX));
     }
   }
 }

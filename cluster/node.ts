@@ -239,6 +239,11 @@ export class RaftNode {
     return this.#core.isLeader;
   }
 
+  /** See `RaftCore.isReadyLeader`. */
+  get isReadyLeader(): boolean {
+    return this.#core.isReadyLeader;
+  }
+
   /** See `Reads.barrier`. */
   barrier(): Promise<void> {
     return this.#reads.barrier();

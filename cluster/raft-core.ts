@@ -178,6 +178,13 @@ export class RaftCore {
     return this.#wasOpened && this.#engine.raft.state === StateLeader;
   }
 
+  /** This node leads, and has applied all entries of former leaders. Any of those may change the time that it dates its own with. */
+  get isReadyLeader(): boolean {
+    if (!this.isLeader) return false;
+    const { raftLog, term } = this.#engine.raft;
+    return raftLog.applied === this.lastIndex || raftLog.term(raftLog.applied + 1)[0] === term;
+  }
+
   /** This leader commits nothing, because its log holds its own removal (engine rule 3). */
   get mustHandOver(): boolean {
     return this.isLeader && this.#ownRemoval?.isPending() === true;
@@ -208,11 +215,11 @@ export class RaftCore {
     return true;
   }
 
-  /** Appends one entry per payload. False when this node does not lead, is handing over, lacks the time, or has too many uncommitted bytes. */
+  /** Appends one entry per payload. False when this node is no ready leader, is handing over, lacks the time, or has too many uncommitted bytes. */
   append(payloads: readonly Uint8Array[]): boolean {
     const { dating } = this.#options;
     const time = dating?.now();
-    if (time === null) return false;
+    if (time === null || !this.isReadyLeader) return false;
     const batches = dating && time ? payloads.map((payload) => dating.dated(payload, time)) : payloads;
     return this.#input(() => this.#appendEntries(batches.map((data) => new pb.Entry({ data })))) ?? false;
   }

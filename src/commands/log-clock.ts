@@ -54,6 +54,8 @@ export class LogClock implements Clock {
   #isAlone = false;
   /** How much of the cluster's downtime may be missing from the log's time. */
   #uncertaintyMs = 0;
+  /** How far a correction has set the time back since another node last told it. It becomes uncertainty if this node leads first. */
+  #unconfirmedMs = 0;
   /** The clocks have disagreed with each other or with the log since the start, so the downtime is not known yet. */
   #mayStep = true;
   /** The date of the last entry, and the part of its lag that this clock is known to share. */
@@ -154,7 +156,9 @@ export class LogClock implements Clock {
       // A node that has not learnt of the lag yet would make the time step over it.
       // It may still have that of an earlier downtime, which matters to the leader, whose time goes into the log.
       const hasLearnt = lagMs > 0 && !this.#options.leads();
-      if (hasLearnt || this.#unsettledMs() <= lagMs + SLACK_MS) this.#timeMs = Math.max(this.#timeMs, timeMs);
+      if (!hasLearnt && this.#unsettledMs() > lagMs + SLACK_MS) return;
+      this.#timeMs = Math.max(this.#timeMs, timeMs);
+      this.#unconfirmedMs = 0;
       return;
     }
     this.#timeMs = Math.max(this.#options.applied().timeMs, timeMs);
@@ -269,23 +273,36 @@ export class LogClock implements Clock {
     if (isBehind || monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look(monotonicMs);
     this.#timeMs = Math.max(this.#timeMs, appliedMs);
     // Wrong clocks hide a downtime of any length.
-    if (offsetMs !== this.#appliedOffsetMs) this.#fallBack(appliedMs, Number.POSITIVE_INFINITY, 0);
+    if (offsetMs !== this.#appliedOffsetMs) this.#unconfirmedMs += this.#fallBack(appliedMs);
     this.#appliedOffsetMs = offsetMs;
+    if (this.#unconfirmedMs > 0 && this.#options.leads()) {
+      this.#admitLag(this.#unconfirmedMs);
+      this.#unconfirmedMs = 0;
+    }
     if (appliedMs === this.#appliedMs) return;
     this.#appliedMs = appliedMs;
-    if (lagMs - this.#appliedLagMs > SLACK_MS) this.#fallBack(appliedMs, lagMs - this.#appliedLagMs);
+    const lostMs = Math.min(lagMs - this.#appliedLagMs, this.#timeMs - appliedMs);
     this.#appliedLagMs = lagMs;
+    if (lostMs <= SLACK_MS) return;
+    const knownMs = this.#lagMs();
+    if (this.#fallBack(this.#timeMs - lostMs) > 0) this.#admitLag(knownMs + lostMs);
   }
 
-  /** The cluster may have restarted without this node, and gone on from an earlier time. The next poll or report gives the exact one. */
-  #fallBack(appliedMs: number, lostMs: number, slackMs = SLACK_MS): void {
-    if (!this.#isSet || this.#timeMs - appliedMs <= slackMs || this.#options.leads()) return;
-    const aimMs = this.#timeMs + this.#lagMs();
-    this.#timeMs = Math.max(appliedMs, this.#timeMs - lostMs);
-    // The entry may only have been late. A leader that took this time without the whole lag would step forward to another node's.
-    if (Number.isFinite(lostMs))
-      this.#uncertaintyMs = Math.max(this.#uncertaintyMs, Math.min(aimMs - this.#timeMs, SLEWED_LAG_MS_MAX));
+  /**
+   * The cluster may have restarted without this node, and gone on from an earlier time. The next poll or report gives the exact one.
+   * Returns the step back in milliseconds.
+   */
+  #fallBack(timeMs: number): number {
+    const stepMs = this.#timeMs - timeMs;
+    if (!this.#isSet || stepMs <= 0 || this.#options.leads()) return 0;
+    this.#timeMs = timeMs;
     this.#jumps += 1;
+    return stepMs;
+  }
+
+  /** An entry that set the time back may only have been late. A leader with that time and no lag would step forward to another node's. */
+  #admitLag(lagMs: number): void {
+    this.#uncertaintyMs = Math.max(this.#uncertaintyMs, Math.min(lagMs, SLEWED_LAG_MS_MAX));
   }
 
   /** Never passes the voters' time. A frozen leader gains nothing meanwhile, because its successor may not have. */

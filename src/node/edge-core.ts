@@ -154,6 +154,7 @@ export class EdgeCore implements Half {
       store: this.store,
       propose: (payload) => this.uplink.propose(payload),
       leads: () => false,
+      datesEntries: () => false,
       barrier: () => this.#barrier(),
       isAlone: () => this.ports.isWorker && this.#status?.cluster.members.length === 1,
       refusal: (command, pendingBytes) => this.#refusal(command, pendingBytes),

@@ -135,6 +135,7 @@ export class Member {
       store,
       propose: (payload) => raft.propose(payload),
       leads: () => raft.isLeader,
+      datesEntries: () => raft.isReadyLeader,
       barrier: () => raft.barrier(),
       isAlone: () => raft.peers().length === 0,
       refusal: (command, pendingBytes) => this.#roomRefusal(command, pendingBytes),
@@ -171,6 +172,7 @@ export class Member {
       onEntries: (entries) => this.feeds.applying(entries),
       onRestored: (before) => {
         this.#listener.onRestored(before);
+        this.upkeep.timekeeper.applied();
         this.feeds.restored();
       },
       ceilings: limits.ceilings,

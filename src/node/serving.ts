@@ -32,6 +32,8 @@ export interface Upstream
     Pick<SubmitterOptions, "propose" | "leads"> {
   /** The number of the Raft group, which event ids carry. */
   readonly group: number;
+  /** Whether this node's time goes into the log. A new leader's does not, until it has applied the entries of former leaders. */
+  readonly datesEntries: () => boolean;
   readonly replica: LocalBrokerOptions["replica"] & { readonly needsSnapshot: boolean };
   readonly store: LocalBrokerOptions["store"] & TopicBrokersOptions["store"];
   /** The code with which a command is refused for lack of room, or `null`. `pendingBytes` are submitted and not yet applied. */
@@ -142,13 +144,13 @@ type Parts = Pick<Serving, "brokers" | "submitter" | "memory" | "diskShares" | "
 
 function createLogClock(
   { clock, uptimeMs, logger, metrics }: ServingPorts,
-  { replica, leads }: Upstream,
+  { replica, datesEntries }: Upstream,
 ): LogClock {
   return new LogClock({
     clock,
     uptimeMs,
     applied: () => replica.machine,
-    leads,
+    leads: datesEntries,
     hasCalendar: () => replica.machine.behaviour >= CORRECTIONS_SINCE,
     setBackMs: () => replica.machine.calendar.setBackMs(replica.machine.timeMs),
     onJump: (jumpMs) => {

@@ -65,6 +65,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const shared = { clock, submit, logger, isLeader: () => raft.isLeader };
   const timekeeper = new Timekeeper({
     ...shared,
+    isLeader: () => raft.isReadyLeader,
     appliedMs: () => replica.machine.timeMs,
     poll: (onLogTime) => raft.clocks.poll(onLogTime),
   });

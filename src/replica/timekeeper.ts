@@ -66,7 +66,7 @@ export class Timekeeper {
     this.#cancel?.();
   }
 
-  /** Called after each envelope: the log's clock learns the time when it is read. */
+  /** Called after each envelope or snapshot: the log's clock learns the time when it is read. */
   applied(): void {
     this.#options.clock.nowMs();
   }

@@ -1,7 +1,8 @@
 /** Nothing happens early, by the true time. */
-import { beforeEach, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { OPEN_LOGIN } from "../../../src/base/access/model.js";
 import type { Life } from "../../sim/life.js";
+import type { MemberLife } from "../../sim/member-life.js";
 import { EPOCH_MS } from "../../sim/sim-clock.js";
 import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.js";
 
@@ -173,3 +174,60 @@ it.each([HOUR_MS, -HOUR_MS, 10_000, -10_000])(
     expect(cluster.edge.broker.dateMs() - EPOCH_MS - ms).toBeCloseTo(world.nowMs, -3);
   },
 );
+
+describe("a member that is elected before it has applied its log", () => {
+  /** As for a slow checkpoint, after the next entry. */
+  function holdEntries({ replica }: MemberLife, ms: number): void {
+    const rest = (): Promise<void> => new Promise((resolve) => cluster.world.after(ms, resolve));
+    vi.spyOn(replica, "rest").mockImplementationOnce(rest);
+  }
+
+  /** Kills the leader when only `successor` has its last entry. Resolves with the third member. */
+  async function elect(successor: MemberLife): Promise<Life> {
+    const { leader, nodes, network } = cluster;
+    const third = nodes.find((node) => node !== leader && node.life !== successor)!;
+    network.cut(leader.id, third.id);
+    await cluster.request(leader.life!, retained("door", "open"));
+    leader.crash("for good");
+    await cluster.until(() => successor.raft.isLeader);
+    expect(successor.replica.appliedIndex).toBeLessThan(third.life!.replica.appliedIndex);
+    return third.life!;
+  }
+
+  it.each([
+    ["the log's time lags", 0],
+    ["the dates were corrected", 2_500],
+  ])("ends no delay early, though the others restarted without it and %s", async (_how, ledMs) => {
+    const { follower: survivor, leader, nodes, network, world } = await cluster.found();
+    const others = nodes.filter((node) => node !== survivor);
+    cluster.cutOff(survivor.life!);
+    await cluster.request(leader.life!, retained("door", "shut"));
+    for (const node of others) node.crash("in a power cut");
+    await cluster.pass(60_000);
+    leader.wallOffsetMs = -HOUR_MS;
+    await cluster.start(...others);
+    const dueMs = world.nowMs + 25_000;
+    await cluster.request(cluster.leader.life!, delayed("alarm", 25_000));
+    holdEntries(survivor.life!, 5_000);
+    network.heal();
+    await cluster.pass(ledMs);
+    const third = await elect(survivor.life!);
+    expect(third.replica.machine.offsetMs > 0).toBe(ledMs > 0);
+    await expectEnds(() => [cluster.payloadsOf("alarm").length > 0], dueMs, 8_000);
+  });
+
+  it("ends no delay early that begins just after it has applied an old correction", async () => {
+    const { follower, leader, nodes, world } = await cluster.found();
+    await cluster.pass(2_000);
+    const caughtUpMs = world.nowMs + 8_000;
+    holdEntries(follower.life!, 8_000);
+    await cluster.request(leader.life!, retained("door", "shut"));
+    for (const node of nodes) node.wallOffsetMs = HOUR_MS;
+    await cluster.until(() => leader.life!.replica.machine.offsetMs > 0);
+    const third = await elect(follower.life!);
+    await cluster.pass(caughtUpMs - world.nowMs);
+    expect(await cluster.request(third, delayed("alarm", 25_000))).toBe("delayed");
+    await expectEnds(() => [cluster.payloadsOf("alarm").length > 0], caughtUpMs + 25_000, 3_000);
+    expect(third.broker.dateMs() - EPOCH_MS - HOUR_MS).toBeCloseTo(world.nowMs, -3);
+  });
+});

@@ -137,6 +137,10 @@ test("appends and uncommitted proposals are measured by the bytes of their paylo
     uncommittedBytesMax: 300,
   });
   expect(await leader.lead()).toEqual([3, 3, 2]);
+  // A leader takes proposals once it has applied the entries of earlier terms.
+  expect(leader.core.propose(data)).toBe(false);
+  leader.hear({ kind: MSG_APPEND_RESPONSE, term: 2, index: leader.core.lastIndex });
+  await leader.round();
   expect([1, 2, 3, 4].map(() => leader.core.propose(data))).toEqual([true, true, true, false]);
 });
 

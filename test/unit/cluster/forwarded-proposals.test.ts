@@ -7,6 +7,7 @@ let warned: string[];
 let proposals: ForwardedProposals;
 const core = {
   isLeader: true,
+  isReadyLeader: true,
   append(payloads: readonly Uint8Array[]): boolean {
     appended.push(payloads.map((payload) => Buffer.from(payload).toString()));
     return true;
@@ -15,6 +16,7 @@ const core = {
 
 beforeEach(() => {
   core.isLeader = true;
+  core.isReadyLeader = true;
   appended = [];
   warned = [];
   proposals = new ForwardedProposals({
@@ -40,6 +42,16 @@ test("what comes to a node that does not lead is left to be sent again", () => {
   core.isLeader = true;
   proposals.flush();
   expect(appended).toEqual([]);
+});
+
+test("what comes to a new leader waits until that has applied the entries of former leaders", () => {
+  core.isReadyLeader = false;
+  proposals.received("2", Buffer.from("a"));
+  proposals.flush();
+  expect(appended).toEqual([]);
+  core.isReadyLeader = true;
+  proposals.flush();
+  expect(appended).toEqual([["a"]]);
 });
 
 test("while nothing is flushed, as a disk stands still, no more is kept than so many bytes", () => {
