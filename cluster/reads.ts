@@ -124,7 +124,9 @@ export class Reads {
       const overdue = new Promise<void>((resolve) => (cancel = after(ATTEMPT_MS, resolve)));
       const index = await Promise.race([answered, attempt, overdue]).finally(cancel);
       if (isCount(index)) return index;
-      await pause(after, PAUSE_MS);
+      // An answer that waited for the pause's end could let a read begin after the node has closed its stores.
+      const lateIndex = await Promise.race([answered, pause(after, PAUSE_MS)]);
+      if (isCount(lateIndex)) return lateIndex;
     }
     throw noLeader();
   }

@@ -67,6 +67,16 @@ async function pass(ticks: number): Promise<void> {
   }
 }
 
+test("an answer between two attempts counts at once, since the node may have closed its stores by the next", async () => {
+  const { reads, contexts } = reader("1", "leader", "1");
+  const seen = watch(reads.barrier());
+  await pass(500 / TICK_MS);
+  expect([seen.state, contexts.length]).toEqual(["open", 1]);
+  reads.confirmed(contexts[0]!, 0);
+  await turnOfLoop();
+  expect([seen.state, contexts.length]).toEqual(["read", 1]);
+});
+
 describe("a leader", () => {
   test("reads when the core has confirmed it and as much is applied", async () => {
     const leader = reader("1", "leader", "1");
