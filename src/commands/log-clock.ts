@@ -11,6 +11,7 @@ import type { LogTime, TimeBounds } from "../../common/log-time.js";
 import type { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import { SLEW } from "../state-machine/command.js";
+import { PUT_RIGHT_SHARE } from "../state-machine/stream/calendar.js";
 
 export interface LogClockOptions {
   /** The node's system clock. */
@@ -177,7 +178,7 @@ export class LogClock implements Clock {
     // Clocks that were behind have been put right during the stop. How much of the step is downtime cannot be told.
     const backMs = this.#options.setBackMs?.() ?? 0;
     // The step may fall short of it, since the dates may have been a little ahead before they were set back.
-    const isPutRight = backMs > 0 && timeMs - this.#timeMs >= 0.9 * backMs - SLEWED_ERROR_MS_MAX;
+    const isPutRight = backMs > 0 && timeMs - this.#timeMs >= PUT_RIGHT_SHARE * backMs - SLEWED_ERROR_MS_MAX;
     return isPutRight ? 0 : this.#stepTo(timeMs);
   }
 

@@ -44,6 +44,8 @@ const ERAS_MAX = 4_096;
 const ERAS_KEPT = 16;
 /** Two corrections that cancel each other are measured with this much error. */
 const CLOCKS_AGREE_MS = 2_000;
+/** A jump forward by this share of a jump back undoes it. It falls short if the clock was fast before, or is set roughly. */
+export const PUT_RIGHT_SHARE = 0.9;
 const FIRST: Era = { fromMs: 0, idleMs: 0, offsetMs: 0 };
 
 export function dateIn(placed: Calendar["placed"], timeMs: number): number {
@@ -184,12 +186,16 @@ function place(eras: readonly Era[]): Placed[] {
   });
   const newestFirst = placed.toReversed();
   newestFirst.reduce((next, era, at) => {
-    const overlapMs = endOf(era) - startOf(next);
-    if (overlapMs <= 0) return era;
-    const behind = erasBehind(newestFirst, at, overlapMs);
-    for (const later of behind) later.offsetMs += overlapMs;
+    let overlapMs = endOf(era) - startOf(next);
+    // A clock may have been put right in several steps.
+    while (overlapMs > 0) {
+      const behind = erasBehind(newestFirst, at, overlapMs);
+      if (behind === null) break;
+      for (const later of behind.eras) later.offsetMs += behind.byMs;
+      overlapMs -= behind.byMs;
+    }
     // An era that only ends too late had a clock that drifted, and keeps its earlier dates.
-    if (behind.length === 0 && overlapMs > era.runMs) era.offsetMs -= overlapMs;
+    if (overlapMs > era.runMs) era.offsetMs -= overlapMs;
     return era;
   });
   newestFirst.reduce((next, era) => {
@@ -203,18 +209,24 @@ function place(eras: readonly Era[]): Placed[] {
  * The eras that followed the one `at` with a clock that was behind: a later jump forward leaves room for them, and they ran for less
  * time than the earlier eras whose dates they overlap.
  */
-function erasBehind(newestFirst: readonly Placed[], at: number, overlapMs: number): Placed[] {
-  const [behind, [first]] = [[] as Placed[], newestFirst.slice(at - 1, at)];
+function erasBehind(
+  newestFirst: readonly Placed[],
+  at: number,
+  overlapMs: number,
+): { eras: Placed[]; byMs: number } | null {
+  const [eras, [first]] = [[] as Placed[], newestFirst.slice(at - 1, at)];
   let leftMs = 0;
   // An era in between may have been behind too, and so overlap nothing.
   for (const era of newestFirst.slice(at))
     leftMs += Math.max(0, Math.min(era.runMs, endOf(era) - startOf(first ?? era)));
   for (let later = at - 1; ; later -= 1) {
     const [era, next] = [newestFirst[later], newestFirst[later - 1]];
-    if (era === undefined || next === undefined || era.runMs >= leftMs) return [];
+    if (era === undefined || next === undefined || era.runMs >= leftMs) return null;
     leftMs -= era.runMs;
-    behind.push(era);
-    if (startOf(next) - endOf(era) >= overlapMs - CLOCKS_AGREE_MS) return behind;
+    eras.push(era);
+    const roomMs = startOf(next) - endOf(era);
+    if (roomMs >= overlapMs - CLOCKS_AGREE_MS) return { eras, byMs: overlapMs };
+    if (roomMs >= PUT_RIGHT_SHARE * overlapMs) return { eras, byMs: roomMs };
   }
 }
 

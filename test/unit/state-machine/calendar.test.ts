@@ -145,3 +145,14 @@ it("keeps the dates of a short run with the right clock between two with a clock
     .set(0);
   expect(node.errors.slice(2)).toEqual([0, 0]);
 });
+
+it.each([3_000, 10 * MINUTE])("gives the past its dates back though its clock was %i ms fast", (fastMs) => {
+  const node = new Computer(fastMs).run(WEEK).run(HOUR).boot(0, -YEAR).run(MINUTE).set(0).run(HOUR);
+  // No date lies after the start of the next run.
+  expect(node.errors).toEqual([fastMs, 1, 0, 0]);
+});
+
+it("gives the past its dates back when a clock that was behind is put right in two steps", () => {
+  const node = new Computer().run(WEEK).set(-YEAR).run(MINUTE).set(-DAY).run(HOUR).set(0).run(HOUR);
+  expect(node.errors).toEqual([0, 0, 0, 0]);
+});
