@@ -7,7 +7,7 @@ import { type Command, immediateWrite } from "../../../src/state-machine/command
 import { Machine } from "../../../src/state-machine/machine.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";
 import { TopicTable } from "../../../src/store/messages/topic-table.js";
-import { collect } from "../../support/garbage.js";
+import { heapBytes } from "../../support/garbage.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { put } from "../consumers/script.js";
 import { holdOf } from "../presence/script.js";
@@ -99,11 +99,6 @@ function decoded(commands: readonly Command[]): readonly Command[] {
   encoder.begin("1", 1);
   for (const command of commands) encoder.add(command);
   return decodeEnvelope(encoder.finish(1, START_MS)).commands;
-}
-
-function heapBytes(): number {
-  collect();
-  return process.memoryUsage().heapUsed;
 }
 
 /** The machine, and the message store's tables of its topics. */

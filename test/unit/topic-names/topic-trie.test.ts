@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import { TopicTrie } from "../../../src/base/topic-names/topic-trie.js";
-import { collect } from "../../support/garbage.js";
+import { heapBytes } from "../../support/garbage.js";
 import { seededRandom } from "../../support/seeded-random.js";
 
 // Few letters, so that filters and names meet; empty levels and `$` among them.
@@ -137,9 +137,3 @@ describe("a filter costs little more than its text", () => {
     expect(trie.match("site/7/device/7/cmd").size).toBe(1);
   });
 });
-
-function heapBytes(): number {
-  collect();
-  collect();
-  return process.memoryUsage().heapUsed;
-}
