@@ -23,7 +23,7 @@ import { FatalError } from "../base/errors.js";
 
 /** A new group starts here, because its members may run any release. */
 export const FIRST_BEHAVIOUR = 1;
-export const NEWEST_BEHAVIOUR = 8;
+export const NEWEST_BEHAVIOUR = 9;
 export const ENDING_TOPICS_SINCE = 2;
 export const ROOM_SINCE = 2;
 export const INFLIGHT_TABLE_SINCE = 3;
@@ -58,6 +58,11 @@ export const PINS_SINCE = 8;
 export const ALARMS_SINCE = 8;
 export const ADMIN_GROUPS_SINCE = 8;
 export const GROUPED_KEYS_SINCE = 8;
+export const MAJORITY_TIME_SINCE = 9;
+export const LAST_OCCURRENCE_SINCE = 9;
+export const ALARM_TOPICS_SINCE = 9;
+export const FAIR_EVICTION_SINCE = 9;
+export const LARGER_PAYLOADS_SINCE = 9;
 
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(

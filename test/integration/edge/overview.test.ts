@@ -44,7 +44,7 @@ it("lists the edges, and finds, explains and disconnects their clients from ever
     const overview = await overviewAt(asked);
     expect(overview.edges).toContainEqual({
       id: name,
-      build: { version: version(), behaviour: 8 },
+      build: { version: version(), behaviour: 9 },
       now: expect.objectContaining({ clients: 2 }),
     });
     expect(overview.publishers).toMatchObject([{ id: "lamp", node: name }]);

@@ -49,15 +49,15 @@ async function device(clientId: string, filter: string) {
 }
 
 it("shows the version and the behaviour of each node, and the behaviour in force", async () => {
-  const build = { version: version(), behaviour: 8 };
+  const build = { version: version(), behaviour: 9 };
   await soon(async () =>
-    expect(await overview()).toMatchObject({ behaviour: 8, nodes: [{ build }, { build }] }),
+    expect(await overview()).toMatchObject({ behaviour: 9, nodes: [{ build }, { build }] }),
   );
   expect((await (await fetch(`${first.url}/metrics`)).text()).split("\n")).toEqual(
     expect.arrayContaining([
       `jangada_build_info{version="${version()}"} 1`,
-      "jangada_build_behaviour 8",
-      "jangada_behaviour 8",
+      "jangada_build_behaviour 9",
+      "jangada_behaviour 9",
     ]),
   );
 });
