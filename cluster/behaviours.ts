@@ -14,9 +14,10 @@ const METHOD = "behaviour";
 const TIMEOUT_MS = 1_000;
 
 export class Behaviours {
+  /** The highest version that this member lets the cluster adopt. It still follows a cluster that is beyond it. */
+  limit: number;
   readonly #id: NodeId;
   readonly #calls: Calls;
-  readonly #newest: number;
   readonly #membership: Pick<Membership, "addresses">;
   /** Each member's latest answer. */
   readonly #known = new Map<NodeId, number>();
@@ -24,17 +25,17 @@ export class Behaviours {
   constructor(id: NodeId, calls: Calls, newest: number, membership: Pick<Membership, "addresses">) {
     this.#id = id;
     this.#calls = calls;
-    this.#newest = newest;
+    this.limit = newest;
     this.#membership = membership;
-    calls.handle(METHOD, async () => ({ params: { newest } }));
+    calls.handle(METHOD, async () => ({ params: { newest, limit: this.limit } }));
   }
 
-  /** The newest behaviour that all members know, learners included; `null` when a member does not answer. */
+  /** The newest behaviour that all members know and allow, learners included; `null` when a member does not answer. */
   async common(): Promise<number | null> {
     const answers = await Promise.all(
       [...this.#membership.addresses().keys()].map((member) => this.#ask(member)),
     );
-    return answers.includes(null) ? null : Math.min(this.#newest, ...answers.map(Number));
+    return answers.includes(null) ? null : Math.min(this.limit, ...answers.map(Number));
   }
 
   /** Whether the member has reported this behaviour. If not, asks it in the background for the next call. */
@@ -45,13 +46,13 @@ export class Behaviours {
   }
 
   async #ask(member: NodeId): Promise<number | null> {
-    if (member === this.#id) return this.#newest;
+    if (member === this.#id) return this.limit;
     try {
       const { params } = await this.#calls.call(member, METHOD, {}, { timeoutMs: TIMEOUT_MS });
-      const { newest } = fieldsOf(params);
+      const { newest, limit } = fieldsOf(params);
       if (!isCount(newest)) return null;
       this.#known.set(member, newest);
-      return newest;
+      return isCount(limit) ? limit : newest;
     } catch {
       return null;
     }

@@ -28,6 +28,8 @@ export interface ServeConfig {
   readonly peerPort: number | null;
   readonly peerAdvertise: string | null;
   readonly electionTimeoutMs: number;
+  /** The highest cluster version that this member lets the cluster adopt; `null` for no limit. */
+  readonly clusterVersionMax: number | null;
   /** Read by secret-file.ts. */
   readonly clusterSecretFile: string | null;
   readonly dataDir: string;

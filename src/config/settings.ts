@@ -257,6 +257,12 @@ const cluster = {
     defaultValue: limits.electionTimeoutMs,
     help: "how long the leader may be silent before the others elect a new one; a longer time tolerates longer pauses of a node, and a shorter time resumes writes sooner after a failure",
   },
+  clusterVersionMax: {
+    name: "max-cluster-version",
+    kind: optional(count(8, 255)),
+    defaultValue: null,
+    help: "keep the cluster from adopting a higher cluster version (behaviour), so that you can roll back an upgrade; release 1.0.0 has version 8",
+  },
   clusterSecretFile: {
     name: "cluster-secret-file",
     kind: optional(path("PATH")),

@@ -63,6 +63,7 @@ export interface ServingPorts {
 /** What the member's half needs. */
 export interface MemberPorts extends PeerPorts {
   readonly config: PeerPorts["config"] &
+    Partial<Pick<ServeConfig, "clusterVersionMax">> &
     Pick<ServeConfig, "autoCreate" | "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes">;
   readonly limits: MemberLimits;
   readonly directory: PeerPorts["directory"] &

@@ -145,9 +145,11 @@ function isServing(raft: RaftNode, member: string): boolean {
 }
 
 function createBehaviourKeeper(
-  { behaviour: newest, config, limits, logger }: MemberPorts,
+  { behaviour: supported, config, limits, logger }: MemberPorts,
   { raft, replica, submitter, clock, feeds, edges }: Group,
 ): BehaviourKeeper {
+  const newest = Math.min(supported, config.clusterVersionMax ?? supported);
+  raft.behaviours.limit = newest;
   const ofEdges = new EdgeBehaviours({
     feeds,
     clock,

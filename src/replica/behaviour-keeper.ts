@@ -15,7 +15,7 @@ export interface BehaviourKeeperOptions {
   readonly isLeader: () => boolean;
   /** The group's behaviour, as applied here. */
   readonly behaviour: () => number;
-  /** The newest behaviour that this node supports. */
+  /** The newest behaviour that this node supports, and that --max-cluster-version allows. */
   readonly newest: number;
   /** The newest behaviour that all members support; `null` when one does not answer. */
   readonly common: () => Promise<number | null>;
@@ -39,6 +39,12 @@ export class BehaviourKeeper {
   }
 
   start(): void {
+    const { behaviour, newest, logger } = this.#options;
+    if (behaviour() > newest)
+      logger.warn(
+        { clusterVersion: behaviour(), max: newest },
+        "the cluster is already above --max-cluster-version, so it cannot be rolled back to that version",
+      );
     this.#cancel = this.#options.clock.every(this.#options.periodMs, () => void this.#look());
     // A lone node has the newest behaviour before its first client.
     void this.#look();

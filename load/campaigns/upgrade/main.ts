@@ -56,7 +56,11 @@ async function main(): Promise<number> {
   const to = builtFile("jangada.js");
   const from = await oldProgram(given.text("old", LAST_RELEASE));
   const knowsEdges = (await runCommand(process.execPath, from, "serve", "--help")).includes("--edge-of");
-  const possible = orders.filter((order) => knowsEdges || !hasEdges(order));
+  const canRollBack = !(await runCommand(process.execPath, from, "--version")).startsWith("0.");
+  const possible = orders.filter((order) =>
+    order === "rollback" ? canRollBack : knowsEdges || !hasEdges(order),
+  );
+  if (!canRollBack) log("the older build is from before 1.0.0, so the rollback is left out");
   if (!knowsEdges) log("the older build has no edges, so the orders with edges are left out");
   if (possible.length === 0) return 1;
   const reports: (readonly [string, RoundReport])[] = [];

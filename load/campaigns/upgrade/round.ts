@@ -81,11 +81,18 @@ class Wiretap {
   }
 }
 
-export const ORDERS = ["leader-first", "leader-last", "killed", "edges-first", "edges-last"] as const;
+export const ORDERS = [
+  "leader-first",
+  "leader-last",
+  "killed",
+  "edges-first",
+  "edges-last",
+  "rollback",
+] as const;
 export type Order = (typeof ORDERS)[number];
 
 /** In these orders the cluster has edges, and a node with workers. */
-export const hasEdges = (order: Order): boolean => order.startsWith("edges-");
+export const hasEdges = (order: Order): boolean => order.startsWith("edges-") || order === "rollback";
 
 export interface RoundOptions {
   readonly order: Order;
@@ -108,6 +115,11 @@ export interface RoundReport {
   readonly pauseMs: number;
 }
 
+/** The cluster version of 1.0.0, the oldest release to which a cluster can roll back. */
+const ROLLBACK_VERSION = 8;
+/** How long the whole cluster runs the new build before a rollback. Without the flag it would adopt the new version sooner. */
+const TRIAL_MS = 15_000;
+
 const NODES = 3;
 const EDGES = 2;
 const NODE_WITH_WORKERS = 1;
@@ -118,6 +130,7 @@ const BETWEEN = 30;
 /** Loopback with a cluster secret, where each node runs the build that was given to it last. */
 class BuildTestbed extends LoopbackTestbed {
   readonly #programs = new Map<number, string>();
+  readonly #flags = new Map<number, readonly string[]>();
   readonly #first: string;
   readonly #secretFile: string;
   readonly #hasWorkers: boolean;
@@ -134,21 +147,26 @@ class BuildTestbed extends LoopbackTestbed {
   override async place(id: number): Promise<Place> {
     const place = await super.place(id);
     const programOf = (): string => this.#programs.get(id) ?? this.#first;
+    const flagsOf = (): string[] => [
+      "--cluster-secret-file",
+      this.#secretFile,
+      ...(this.#hasWorkers && id === NODE_WITH_WORKERS ? WORKER_FLAGS : []),
+      ...(this.#flags.get(id) ?? []),
+    ];
     return {
       ...place,
       advertised: await this.wiretap.before(place.peer),
-      flags: [
-        "--cluster-secret-file",
-        this.#secretFile,
-        ...(this.#hasWorkers && id === NODE_WITH_WORKERS ? WORKER_FLAGS : []),
-      ],
+      get flags() {
+        return flagsOf();
+      },
       get program() {
         return programOf();
       },
     };
   }
 
-  give(id: number, program: string): void {
+  give(id: number, program: string, flags: readonly string[] = []): void {
+    this.#flags.set(id, flags);
     this.#programs.set(id, program);
   }
 }
@@ -176,7 +194,8 @@ class Round extends Campaign {
     await this.crowd.begin();
     await this.crowd.waitForProgress(BETWEEN);
     for (const begin of FEATURES) features.push(await begin(this.#cluster));
-    for (const edge of order === "edges-first" ? this.#cluster.edges : []) {
+    if (order === "rollback") await this.#upgradeAndRollBack();
+    for (const edge of order !== "edges-last" ? this.#cluster.edges : []) {
       await this.#replace(edge, false);
       for (const feature of features) if (feature.isServedByEdges) await feature.midway?.(edge);
     }
@@ -219,6 +238,25 @@ class Round extends Campaign {
     await this.crowd.stopLoad();
     await this.crowd.check();
     for (const feature of features) this.log(`  ${await feature.check()}`);
+  }
+
+  /** Runs the new build on all members and edges at the old cluster version, and then the old build again. */
+  async #upgradeAndRollBack(): Promise<void> {
+    const { from, to } = this.#options;
+    const { nodes, edges } = this.#cluster;
+    for (const node of [...nodes, ...edges]) {
+      this.#testbed.give(node.id, to, ["--max-cluster-version", String(ROLLBACK_VERSION)]);
+      await this.#restart(node, false);
+    }
+    await patchAtAll(this.#cluster);
+    if (await waitUntil(() => this.#isAdopted(), TRIAL_MS, 500))
+      throw new Error("the cluster ignored --max-cluster-version");
+    for (const node of [...edges, ...nodes]) {
+      this.#testbed.give(node.id, from);
+      // After a kill, the old build has to replay the log that the new one wrote.
+      await this.#restart(node, node === nodes[0]);
+    }
+    this.log("  all nodes ran the new build, and are back on the old one");
   }
 
   #isAdopted(): boolean {
