@@ -1,7 +1,7 @@
 /**
  * The mutual authentication of two nodes, before the first frame. No sockets and no time here: bodies in, bodies out.
  *
- *     dialer   -> HELLO      protocol versions, its identity, the id it dials, the lane, a nonce
+ *     dialer   -> HELLO      protocol versions, its identity, the id and the directory tag it dials, the lane, a nonce
  *     acceptor -> CHALLENGE  its versions, its identity, a nonce, and a MAC over everything so far
  *     dialer   -> PROOF      a MAC over everything so far
  *     acceptor -> VERDICT    "" for welcome or the code of a refusal, a text, and a MAC over everything and that code
@@ -47,6 +47,8 @@ export interface HandshakeSelf extends PeerIdentity {
   readonly binding?: Uint8Array;
   /** The node takes TLS at its peer port. */
   readonly hasTls?: boolean;
+  /** For a dialer: the tag that its roster has for the dialled member; "" or missing if it has none. */
+  readonly toTag?: string;
 }
 
 /** The acceptor's decision on a dialer. */
@@ -55,6 +57,8 @@ export interface Decision {
   readonly lane: Lane;
   /** `null` when the peer was admitted. */
   readonly refusal: RefusalCode | null;
+  /** Set if the dialer has proved the secret, and knows this node's id with another data directory. */
+  readonly expectsOtherDirectory?: true;
 }
 
 /** Checks the membership of a peer that has proved the secret; `null` admits it. */
@@ -62,6 +66,8 @@ export type Admit = (peer: PeerIdentity) => RefusalCode | null;
 
 interface Hello extends PeerIdentity {
   readonly to: NodeId;
+  /** "" if the dialer does not know it, or runs release 1.0.0 or older. */
+  readonly toTag: string;
   readonly lane: Lane;
   readonly oldest: number;
   readonly newest: number;
@@ -126,6 +132,7 @@ export class DialerHandshake {
       newest: PROTOCOL_VERSION,
       ...namesOf(self),
       to,
+      ...(self.toTag && { toTag: self.toTag }),
       lane,
       nonce: Buffer.from(nonce).toString("hex"),
     });
@@ -201,10 +208,17 @@ export class AcceptorHandshake {
     const code = refusal ?? "";
     const isShutOut = refusal === "member_removed" && isSuccessor(this.#self, dialer);
     const text = refusal === null ? "" : isShutOut ? SHUT_OUT : REFUSAL_TEXTS[refusal];
-    const { id, clusterId, tag, address, lane } = dialer;
+    const { id, clusterId, tag, address, lane, to, toTag } = dialer;
+    const expectsOtherDirectory =
+      refusal !== "peer_unauthorized" && to === this.#self.id && toTag !== "" && toTag !== this.#self.tag;
     return {
       verdict: Buffer.concat([toJson({ code, text }), this.#mac(`verdict ${code}`)]),
-      decision: { peer: { id, clusterId, tag, address }, lane, refusal },
+      decision: {
+        peer: { id, clusterId, tag, address },
+        lane,
+        refusal,
+        ...(expectsOtherDirectory && { expectsOtherDirectory }),
+      },
     };
   }
 
@@ -259,10 +273,10 @@ function toJson(facts: CallParams): Buffer {
 
 function readHello(content: Buffer): Hello {
   const facts = parseFacts(content.toString("utf8"));
-  const { magic, to, lane } = facts;
+  const { magic, to, toTag = "", lane } = facts;
   if (magic !== MAGIC) throw malformedFrame("magic");
-  if (!isNodeId(to) || !isLane(lane)) throw malformedFrame("hello");
-  return { ...readIdentity(facts), ...readVersions(facts), to, lane };
+  if (!isNodeId(to) || !isText(toTag) || !isLane(lane)) throw malformedFrame("hello");
+  return { ...readIdentity(facts), ...readVersions(facts), to, toTag, lane };
 }
 
 /** Only validates the versions: the acceptor decides whether they overlap. */

@@ -43,6 +43,7 @@ export interface PeerListenerOptions {
   readonly onFrame: (from: NodeId, frame: PeerFrame) => void;
   readonly onAccepted: () => void;
   readonly onHeard: (from: NodeId) => void;
+  readonly onOtherDirectoryExpected?: ((peer: PeerIdentity) => void) | undefined;
   readonly onMet: (peer: PeerIdentity) => void;
   readonly onWarning: (facts: Readonly<Record<string, unknown>>, text: string) => void;
 }
@@ -219,7 +220,8 @@ class AcceptedConnection {
     } else throw malformedFrame(`kind ${kind} in a handshake`);
   }
 
-  #conclude(verdict: Uint8Array, { peer, lane, refusal }: Decision): void {
+  #conclude(verdict: Uint8Array, { peer, lane, refusal, expectsOtherDirectory }: Decision): void {
+    if (expectsOtherDirectory) this.#options.onOtherDirectoryExpected?.(peer);
     if (refusal !== null) {
       const facts = { code: refusal, peer: peer.id, remote: this.#remote };
       this.#options.onWarning(facts, "a node was refused at the peer port");

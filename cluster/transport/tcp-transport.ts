@@ -35,6 +35,10 @@ export interface TcpTransportOptions {
   readonly hasTls?: boolean;
   /** Applied to every peer that has proved the secret, in both directions. */
   readonly admit: Admit;
+  /** The tag of a member's data directory, as the roster has it; "" if it is unknown. */
+  readonly tagOf?: (member: NodeId) => string;
+  /** A peer that knows the secret has dialled this node's id, but expected another data directory here. */
+  readonly onOtherDirectoryExpected?: (peer: PeerIdentity) => void;
   /** After each completed handshake in either direction: six per peer, and more after each reconnect. */
   readonly onMet: (peer: PeerIdentity) => void;
   /** A peer that has proved to know the secret refuses this node (or neither side could prove it: `peer_unauthorized`). Told again while it lasts. */
@@ -103,6 +107,7 @@ export class TcpTransport implements Transport {
       onAccepted: () => this.#wake(),
       onHeard: (from) => this.#heardMs.set(from, this.#nowMs()),
       onMet: options.onMet,
+      onOtherDirectoryExpected: options.onOtherDirectoryExpected,
       onWarning: (facts, text) => this.#warnings.warn(text, facts, text),
     });
   }
@@ -213,7 +218,7 @@ export class TcpTransport implements Transport {
       random,
       resolve: this.#names.addressesOf,
       timings: this.#timings,
-      self: () => this.#self(),
+      self: () => ({ ...this.#self(), toTag: this.#options.tagOf?.(id) ?? "" }),
       nowMs: () => this.#nowMs(),
       onUnreachable: (hasHungUp: boolean) => this.#tellUnreachable(id, hasHungUp),
       onHeard: () => this.#heardMs.set(id, this.#nowMs()),

@@ -32,6 +32,7 @@ import { StoppedEarly, sleep } from "./lifecycle.js";
 import { memberSources } from "./monitoring.js";
 import { systemPorts } from "./ports.js";
 import { keepLimitsOfNode } from "./shared-limits.js";
+import { WipedFounderGuard } from "./wiped-founder.js";
 import { ownBounds, workerCount } from "./workers/sizing.js";
 import { Workers, type WorkersNode } from "./workers/workers.js";
 
@@ -90,10 +91,11 @@ async function startInDirectory(
   workers: Workers | null,
 ): Promise<RunningNode> {
   const { config, lifecycle } = front.parts;
-  const { core, storage } = await listenThenStartCore(front, directory, local);
+  const { core, storage, guard } = await listenThenStartCore(front, directory, local);
   const { member, serving } = core;
   const stop = once(() => stopNode(core, front, directory, workers));
   try {
+    await keptAlive(guard.waitForFormerPeers());
     wireMember(front, core, storage, workers);
     const started = await front.start(async () => {
       await local.write(front.addresses.http, front.addresses.mqtt);
@@ -197,7 +199,7 @@ async function listenThenStartCore(
   front: Front,
   directory: DataDirectory,
   local: LocalSecretFile,
-): Promise<{ readonly core: Core; readonly storage: FileStorage }> {
+): Promise<{ readonly core: Core; readonly storage: FileStorage; readonly guard: WipedFounderGuard }> {
   const parts = { ...front.parts, directory };
   const { joinUrl, mqttPort } = parts.config;
   if (joinUrl !== null && directory.ticket === null) {
@@ -208,10 +210,16 @@ async function listenThenStartCore(
   await local.write(http, http.replace(/\d+$/, String(mqttPort)));
   try {
     const storage = await createStorage(parts, GROUP, ownBounds(parts.config));
-    const core = createCore(systemPorts(parts, storage));
+    const ports = systemPorts(parts, storage);
+    const guard = new WipedFounderGuard(parts, () => core.member.raft);
+    const { onOtherDirectoryExpected } = guard;
+    const core: Core = createCore({
+      ...ports,
+      network: (gate) => ports.network({ ...gate, onOtherDirectoryExpected }),
+    });
     core.member.edges.isStarting = true;
     await keptAlive(startCore(core).then(() => firstBehaviour(core)));
-    return { core, storage };
+    return { core, storage, guard };
   } catch (error) {
     front.abandon();
     throw error;

@@ -22,7 +22,8 @@ import type { DataDirectory } from "../replica/data-directory.js";
 import { joinCluster } from "./join.js";
 
 /** The Raft node as the transport sees it. */
-export interface PeerGate extends Pick<TcpTransportOptions, "identity" | "admit"> {
+export interface PeerGate
+  extends Pick<TcpTransportOptions, "identity" | "admit" | "tagOf" | "onOtherDirectoryExpected"> {
   readonly onMet: (peer: PeerIdentity) => void;
   /** A peer turned this node away, and why. */
   readonly onRefused: (peer: NodeId, code: RefusalCode, text: string) => void;
@@ -68,6 +69,7 @@ export function createPeerSide(ports: PeerPorts, raft: () => RaftNode): PeerSide
       tag: directory.tag,
     }),
     admit: (peer) => raft().refusalOf(peer),
+    tagOf: (member) => raft().status().roster.members[member]?.tag ?? "",
     onMet: (peer) => raft().meet(peer),
     onRefused: (peer, code, text) => {
       // A permanent refusal stops the node.

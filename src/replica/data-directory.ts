@@ -33,6 +33,8 @@ export const NAMES = {
   restoring: "groups.restoring",
   /** Exists while a recovery is incomplete. */
   recovering: "recovering",
+  /** Exists after members of another cluster have claimed this node; see wiped-founder.ts. */
+  disputed: "disputed",
   log: "log",
   snapshots: "snapshots",
   /** Identifies the backup from which the group was restored. */

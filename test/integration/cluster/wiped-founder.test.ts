@@ -1,0 +1,48 @@
+/** The first node of a grown cluster loses its disk, and starts with its unchanged command. */
+import { expect, it, vi } from "vitest";
+import { freePort } from "../../../load/lib/support.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { defaultConfig } from "../../../src/config/config.js";
+import { startNode } from "../../../src/node/node.js";
+import { testDirectory } from "../../support/cleanup.js";
+import { publishTo } from "../retention/support.js";
+import { GrownCluster } from "./grown-cluster.js";
+
+it.each(["--peer-port", "--initial-cluster"])(
+  "a node that was founded with %s never serves beside its old cluster",
+  async (flag) => {
+    const cluster = new GrownCluster();
+    const flags = flag === "--peer-port" ? [] : [`${flag}=1=127.0.0.1:${await cluster.peerPort(1)}`];
+    const first = await cluster.start(1, ...flags);
+    await cluster.start(2);
+    await first.close();
+    await expect(cluster.start(1, ...flags)).rejects.toMatchObject({ code: "member_wiped" });
+    // A service manager starts it again, now on a directory that has a log.
+    await expect(cluster.start(1, ...flags)).rejects.toMatchObject({ code: "member_wiped" });
+
+    await cluster.node(2).stop();
+    expect(await publishTo((await cluster.start(1, ...flags)).url, "a", "b")).toBe("stored");
+  },
+);
+
+it("a single node goes on when a new cluster lists it by mistake", async () => {
+  const cluster = new GrownCluster();
+  const single = await cluster.start(1);
+  const initialCluster = [
+    { id: "1", peer: `127.0.0.1:${await cluster.peerPort(1)}` },
+    { id: "2", peer: `127.0.0.1:${await freePort()}` },
+  ];
+  const config = {
+    ...defaultConfig(),
+    nodeId: "2",
+    initialCluster,
+    httpPort: 0,
+    mqttPort: 0,
+    dataDir: testDirectory("founder"),
+  };
+  const stopAsked = vi
+    .waitUntil(() => cluster.warnings.includes("a node was refused at the peer port"), 60_000)
+    .then(() => undefined);
+  await expect(startNode(config, { logger: silentLogger, stopAsked })).rejects.toThrow("told to stop");
+  expect(await publishTo(single.url, "a", "b")).toBe("stored");
+});
