@@ -18,7 +18,7 @@ import {
   type WriteBytes,
 } from "../../services/backup/backup-file.js";
 import { ClientFailure } from "../base/failure.js";
-import { note, print } from "../base/output.js";
+import { note, noteWarning, print } from "../base/output.js";
 import { open, withRetryAfter } from "../remote/http.js";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
@@ -113,6 +113,7 @@ async function intoFile(name: string, fill: (write: WriteBytes) => Promise<strin
       unsynced = 0;
     });
     await file.sync();
+    await keepIfOfOtherCluster(path, aside);
     await rename(aside, path);
     await nodeDisk.syncDirectory(dirname(path));
     return result;
@@ -121,6 +122,32 @@ async function intoFile(name: string, fill: (write: WriteBytes) => Promise<strin
     rmSync(aside, { force: true });
     await file.close();
   }
+}
+
+/**
+ * Renames the backup at `path` unless the new one continues the same history. A node that has lost its disk
+ * starts a new cluster, whose empty backup would otherwise replace the only copy of the data.
+ */
+async function keepIfOfOtherCluster(path: string, newPath: string): Promise<void> {
+  const found = await stat(path).catch(() => null);
+  if (found === null || found.size === 0) return;
+  const [old, fresh] = await Promise.all([readHeader(path).catch(() => null), readHeader(newPath)]);
+  if (old !== null && streamOf(old) === streamOf(fresh) && positionOf(old) <= positionOf(fresh)) return;
+  const kept = `${path}.${found.mtime.toISOString().replace(/[-:.]/g, "")}`;
+  await rename(path, kept);
+  noteWarning(
+    `the earlier backup ${old === null ? "cannot be read by this release" : "is of another cluster, or has messages that this one lacks"}, ` +
+      `so it was kept as ${kept}. If you did not expect that, check whether the node has lost its data`,
+  );
+}
+
+/** An event id is a position, a hyphen, and the name of the cluster's message stream. */
+const streamOf = ({ eventId }: BackupHeader): string => eventId.slice(eventId.indexOf("-"));
+const positionOf = ({ eventId }: BackupHeader): number => Number.parseInt(eventId, 10);
+
+async function readHeader(path: string): Promise<BackupHeader> {
+  const file = createReadStream(path);
+  return await new BackupReader(file).header().finally(() => file.destroy());
 }
 
 /** The path behind any symbolic link. Throws unless it is free, an empty file or an earlier backup. */
