@@ -1,7 +1,9 @@
 /** The memory that a node may use, by V8's flags, the container's limit and the budget that a host program gives it. */
+
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import { resourceLimits } from "node:worker_threads";
+import { memoryLimit, memoryReservations } from "./cgroups.js";
 
 const MIB = 1024 * 1024;
 /** V8's young generation is three times `--max-semi-space-size`. */
@@ -44,10 +46,20 @@ export function givenMemory(): Memory {
   };
 }
 
-/** The container's limit, or else the machine's memory. */
+/** Caches `containerBytes`, which reads several files. */
+let knownContainerBytes: number | undefined;
+
+/** The limit of the container or of a control group above it, or else the machine's memory. */
 export function containerBytes(): number {
+  knownContainerBytes ??= Math.min(totalmem(), memoryLimit(), limitKnownToNode());
+  return knownContainerBytes;
+}
+
+/** Node knows the limits of other systems too. On Linux it ignores parent groups, and takes a reservation for a limit. */
+function limitKnownToNode(): number {
   // Without a limit Node gives 0, nothing or 2^64, depending on its version.
-  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  const bytes = process.constrainedMemory();
+  return bytes > 0 && !memoryReservations().includes(bytes) ? bytes : Number.POSITIVE_INFINITY;
 }
 
 /** V8's limit includes the young generation, which holds no state. It is a small part unless a flag has set one of the two sizes. */

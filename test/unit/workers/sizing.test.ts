@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { cpuQuota } from "../../../src/base/runtime/cores.js";
+import { cpuQuota } from "../../../src/base/runtime/cgroups.js";
 import { defaultConfig, loadConfig } from "../../../src/config/config.js";
 import {
   autoWorkers,
@@ -38,6 +38,14 @@ it.each([
   [
     { "/sys/fs/cgroup/cpu/cpu.cfs_quota_us": "300000\n", "/sys/fs/cgroup/cpu/cpu.cfs_period_us": "100000\n" },
     3,
+  ],
+  [
+    {
+      "/proc/self/cgroup": "2:cpu,cpuacct:/slice/unit\n",
+      "/sys/fs/cgroup/cpu/slice/cpu.cfs_quota_us": "200000\n",
+      "/sys/fs/cgroup/cpu/slice/cpu.cfs_period_us": "100000\n",
+    },
+    2,
   ],
 ])("reads the CPU quota of %j", (files: Record<string, string>, cores) => {
   expect(cpuQuota((path) => files[path] ?? "")).toBe(cores);

@@ -1,0 +1,63 @@
+/** Reads the limits of Linux's control groups, versions 1 and 2. The limit of every group above a process applies too. */
+import { readFileSync } from "node:fs";
+import { posix } from "node:path";
+
+const ROOT = "/sys/fs/cgroup";
+const UNLIMITED = Number.POSITIVE_INFINITY;
+
+/** Returns a file's text, or "" if it is missing. */
+type ReadFile = (path: string) => string;
+
+/** The CPU quota in cores; `Infinity` without one. */
+export function cpuQuota(read: ReadFile = readIfPresent): number {
+  const ratio = (quota = "", period = ""): number =>
+    Number(quota) > 0 && Number(period) > 0 ? Number(quota) / Number(period) : UNLIMITED;
+  return Math.min(
+    ...groupFolders("cpu", read).map((folder) =>
+      ratio(read(`${folder}/cpu.cfs_quota_us`), read(`${folder}/cpu.cfs_period_us`)),
+    ),
+    ...groupFolders("", read).map((folder) => ratio(...read(`${folder}/cpu.max`).split(" "))),
+  );
+}
+
+/**
+ * The memory in bytes above which the kernel kills or throttles the process; `Infinity` without a limit.
+ * The soft limit of version 1 does not count, because a process may exceed it.
+ */
+export function memoryLimit(read: ReadFile = readIfPresent): number {
+  const limits = [
+    ...groupFolders("memory", read).flatMap((folder) => [
+      read(`${folder}/memory.limit_in_bytes`),
+      // This also covers the groups above a container, which it cannot see.
+      /^hierarchical_memory_limit (\d+)$/m.exec(read(`${folder}/memory.stat`))?.[1],
+    ]),
+    ...groupFolders("", read).flatMap((folder) => [
+      read(`${folder}/memory.max`),
+      read(`${folder}/memory.high`),
+    ]),
+  ];
+  return Math.min(...limits.map((text) => Number(text) || UNLIMITED));
+}
+
+/** The soft memory limits of version 1, in bytes. Docker and ECS call such a limit a memory reservation. */
+export function memoryReservations(read: ReadFile = readIfPresent): number[] {
+  return groupFolders("memory", read).map((folder) => Number(read(`${folder}/memory.soft_limit_in_bytes`)));
+}
+
+/** The folders of this process's group and of all groups above it. `controller` is "" for version 2. */
+function groupFolders(controller: string, read: ReadFile): string[] {
+  const lines = [...read("/proc/self/cgroup").matchAll(/^\d+:([^:]*):(\/.*)$/gm)];
+  const own = lines.find(([, controllers = ""]) => controllers.split(",").includes(controller))?.[2] ?? "/";
+  const folders = [posix.join(ROOT, controller)];
+  for (let group = own; group !== "/"; group = posix.dirname(group))
+    folders.push(posix.join(ROOT, controller, group));
+  return folders;
+}
+
+function readIfPresent(path: string): string {
+  try {
+    return readFileSync(path, "utf8");
+  } catch {
+    return "";
+  }
+}
