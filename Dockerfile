@@ -43,7 +43,8 @@ EXPOSE 1883 8080 7000
 # SIGTERM hands over leadership, flushes and exits within 10 s; node as process 1 gets it, since it handles it itself.
 STOPSIGNAL SIGTERM
 # On a busy machine the start of Node alone takes seconds. `fetch` would double the work of each check.
+# The default agent would use the proxy of NODE_USE_ENV_PROXY.
 HEALTHCHECK --interval=5s --timeout=10s --start-period=60s --retries=3 \
-  CMD ["node", "--eval", "http.get(`http://127.0.0.1:${process.env.JANGADA_HTTP_PORT || 8080}/readyz`, (answer) => process.exit(answer.statusCode === 200 ? 0 : 1)).on(`error`, () => process.exit(1))"]
+  CMD ["node", "--eval", "http.get(`http://127.0.0.1:${process.env.JANGADA_HTTP_PORT || 8080}/readyz`, { agent: new http.Agent() }, (answer) => process.exit(answer.statusCode === 200 ? 0 : 1)).on(`error`, () => process.exit(1))"]
 ENTRYPOINT ["node", "/app/dist/jangada.js"]
 CMD ["serve"]

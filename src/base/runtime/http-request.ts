@@ -47,8 +47,8 @@ export interface HttpRequest {
   readonly silenceMsMax: number;
   /** Used for https addresses in place of Node's global agent. */
   readonly httpsAgent?: Agent | undefined;
-  /** `authorization` is dropped at every redirect, and not only at one to another origin. */
-  readonly isLoginForFirstAddress?: boolean;
+  /** `authorization` is the secret of a node on this machine. It goes through no proxy and follows no redirect. */
+  readonly hasLocalSecret?: boolean;
 }
 
 export interface HttpAnswer {
@@ -91,17 +91,33 @@ export async function sendRequest(url: URL, request: HttpRequest, redirects = 0)
   head.destroy();
   const next = new URL(headers.location, url);
   const kept = { ...request.headers };
-  if (next.origin !== url.origin || request.isLoginForFirstAddress === true) delete kept["authorization"];
+  if (next.origin !== url.origin || request.hasLocalSecret === true) delete kept["authorization"];
   return await sendRequest(next, { ...request, headers: kept }, redirects + 1);
+}
+
+/** Host names that mean this machine, in the normal form that `URL` gives them. */
+const LOOPBACK = /^((.+\.)?localhost\.?|127(\.\d+){3}|0\.0\.0\.0|\[::1?\]|\[::ffff:7f[\da-f]{2}:[\da-f]+\])$/;
+/** The agents that use no proxy, by protocol. */
+const directAgents: Record<string, Agent> = {};
+
+/**
+ * Returns Node's global agent, which uses the proxy of NODE_USE_ENV_PROXY, unless the server is on this machine.
+ * A proxy would see the credentials, and would reach its own loopback address instead of ours.
+ */
+export async function agentFor(url: URL, isLocal = false): Promise<Agent> {
+  // Loading TLS would slow the start of every command.
+  const client = url.protocol === "https:" ? (await import("node:https")).default : http;
+  if (!isLocal && !LOOPBACK.test(url.hostname)) return client.globalAgent;
+  // These are the options of the global agent.
+  const agent = directAgents[url.protocol] ?? new client.Agent({ keepAlive: true, timeout: 5_000 });
+  directAgents[url.protocol] = agent;
+  return agent;
 }
 
 async function headOf(url: URL, request: HttpRequest): Promise<IncomingMessage> {
   const { method, signal, silenceMsMax, httpsAgent } = request;
   const isEncrypted = url.protocol === "https:";
-  // Loading TLS would slow the start of every command.
-  const agent = isEncrypted
-    ? (httpsAgent ?? (await import("node:https")).default.globalAgent)
-    : http.globalAgent;
+  const agent = (isEncrypted ? httpsAgent : undefined) ?? (await agentFor(url, request.hasLocalSecret));
   // With a string as the body, Node would encode the headers as UTF-8 too.
   const body = typeof request.body === "string" ? Buffer.from(request.body) : request.body;
   const headers = {

@@ -94,7 +94,7 @@ async function openAt(url: URL, asked: HttpRequest): Promise<HttpAnswer> {
     ...asked,
     headers: { ...asked.headers, ...proof.headers },
     httpsAgent: clientTls().agent,
-    isLoginForFirstAddress: proof.isLocal,
+    hasLocalSecret: proof.isLocal,
   }).catch(fail);
   const { statusCode = 0, headers } = answer.head;
   const warning = headers[WARNING_HEADER]?.toString();

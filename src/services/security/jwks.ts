@@ -1,11 +1,8 @@
-/** The keys behind a JWKS address, fetched from the first token on. Unlike jose's own key set, it outlasts an outage and bounds the answer. */
-import http from "node:http";
-import https from "node:https";
 import { brotliDecompressSync, unzipSync } from "node:zlib";
 import { asError } from "../../../common/errors.js";
 import { loginLimits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { readBody, roundTrip } from "../../base/runtime/http-request.js";
+import { agentFor, readBody, roundTrip } from "../../base/runtime/http-request.js";
 import { urgentLookup } from "../../base/runtime/resolver.js";
 import { isRecord, type TokenKey, usableKeys } from "./token-keys.js";
 
@@ -150,8 +147,8 @@ export class Jwks {
 async function download(url: URL, signal: AbortSignal): Promise<Buffer | number> {
   const headers = { accept: "application/json, application/jwk-set+json", "user-agent": "jangada" };
   const response = await roundTrip(url, {
-    // The global agent goes through a proxy under NODE_USE_ENV_PROXY, which may be the only way to the issuer.
-    agent: (url.protocol === "https:" ? https : http).globalAgent,
+    // The proxy of NODE_USE_ENV_PROXY may be the only way to the issuer.
+    agent: await agentFor(url),
     lookup: urgentLookup,
     headers: { ...headers, connection: "close" },
     signal,

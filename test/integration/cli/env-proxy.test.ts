@@ -1,0 +1,48 @@
+/** Requests to this machine bypass the proxy of NODE_USE_ENV_PROXY. Only newer versions of Node have that variable. */
+import { spawn } from "node:child_process";
+import { globalAgent } from "node:http";
+import { expect, it, onTestFinished } from "vitest";
+import { agentFor } from "../../../src/base/runtime/http-request.js";
+import { autoClose, testDirectory } from "../../support/cleanup.js";
+import { startTestNode } from "../../support/test-node.js";
+import { readText } from "../../tidy/source.js";
+import { outcomeOf, run, saying, standIn, start } from "./support.js";
+
+it("a command, --join and the image's health check send nothing to the proxy", async () => {
+  const proxy = await autoClose(standIn((_, response) => response.writeHead(403).end("{}")));
+  const env = {
+    NODE_USE_ENV_PROXY: "1",
+    HTTP_PROXY: proxy.url,
+    http_proxy: proxy.url,
+    NO_PROXY: "",
+    no_proxy: "",
+  };
+  const node = await autoClose(startTestNode({ peerPort: 0 }));
+  expect(await run(["pub", "a", "b", "--data-dir", node.dataDir], { env })).toMatchObject({ code: 0 });
+
+  const [, ...check] = JSON.parse(/^ +CMD (.+)$/m.exec(readText("Dockerfile"))![1]!);
+  const checking = spawn(process.execPath, check, {
+    env: { ...env, JANGADA_HTTP_PORT: String(node.httpPort) },
+  });
+  expect(await outcomeOf(checking)).toMatchObject({ code: 0 });
+
+  const flags = "--node-id 2 --learner --peer-port 0 --http-port 0 --mqtt-port 0".split(" ");
+  const joiner = start(["serve", "--join", node.url, "--data-dir", testDirectory("joiner"), ...flags], env);
+  onTestFinished(async () => {
+    if (joiner.kill("SIGKILL")) await outcomeOf(joiner);
+  });
+  expect(await saying(joiner.stdout, '"ready"')).toContain('"ready"');
+  expect(proxy.seen).toEqual([]);
+});
+
+it.each([
+  ["LOCALHOST", false],
+  ["127.1", false],
+  ["[::1]", false],
+  ["[::ffff:127.0.0.1]", false],
+  ["0.0.0.0", false],
+  ["broker.example", true],
+  ["127.0.0.1.example", true],
+])("a request to %s may use the proxy: %s", async (host, mayUseProxy) => {
+  expect((await agentFor(new URL(`http://${host}`))) === globalAgent).toBe(mayUseProxy);
+});
