@@ -11,6 +11,7 @@ import { CatchUpWatch } from "../replica/catch-up-watch.js";
 import type { ContactWatch } from "../replica/contact-watch.js";
 import type { DiskShares } from "../replica/disk-shares.js";
 import type { DueRoom } from "../replica/due-room.js";
+import { createEmptyTopicsCheck } from "../replica/empty-topics.js";
 import { EdgeBehaviours } from "../replica/feed/edge-behaviours.js";
 import type { EdgeList } from "../replica/feed/edge-list.js";
 import type { Feeds } from "../replica/feed/feeds.js";
@@ -83,11 +84,16 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const topics = new TopicKeeper({
     ...shared,
     // Without auto-creation every topic was made by name and stays, even if the first release did not record that.
-    // A topic whose messages are damaged may look empty.
-    isLeader: () => config.autoCreate && raft.isLeader && repair.hasSoundMessages,
+    isLeader: () => config.autoCreate && raft.isLeader,
     machine: () => replica.machine,
     store: storage.store,
-    isPostponed: async () => (await retention.rules.postponed(false)).members.length > 0,
+    emptyEverywhere: createEmptyTopicsCheck({
+      nodeId: config.nodeId,
+      raft,
+      machine: () => replica.machine,
+      store: storage.store,
+      hasReliableCounts: () => repair.hasSoundMessages && !replica.needsSnapshot,
+    }),
     emptyMs: limits.topicEmptyMs,
     periodMs: limits.topicLookPeriodMs,
   });

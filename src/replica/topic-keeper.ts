@@ -1,6 +1,7 @@
 /**
- * Ends auto-created topics that have been empty for a while. The leader proposes the topics without stored messages;
- * the machine checks that nothing else of them is left (state-machine/topics/rules/topic-commands.ts).
+ * Ends auto-created topics that have been empty for a while. The leader proposes those in which no member has
+ * messages, and the machine checks that nothing else of them is left
+ * (state-machine/topics/rules/topic-commands.ts).
  */
 
 import type { Cancel, Clock } from "../base/runtime/clock.js";
@@ -16,8 +17,8 @@ export interface TopicKeeperOptions {
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Pick<Machine, "topics" | "mayEnd">;
   readonly store: Pick<MessageStore, "stats">;
-  /** Whether a member postpones a removal. A topic that is empty here may then have its history there, which would end with it. */
-  readonly isPostponed: () => Promise<boolean>;
+  /** Keeps the topics that are empty on every member; `null` if a member does not respond. */
+  readonly emptyEverywhere: (topics: readonly EmptyTopic[]) => Promise<readonly EmptyTopic[] | null>;
   /** How long a topic has to be empty. */
   readonly emptyMs: number;
   readonly periodMs: number;
@@ -56,10 +57,11 @@ export class TopicKeeper {
   async #look(): Promise<void> {
     if (this.#isBusy) return;
     this.#isBusy = true;
-    const empty = await this.#findDue();
-    const due = empty.length > 0 && (await this.#options.isPostponed()) ? [] : empty;
+    const due = await this.#findDue();
     for (let at = 0; at < due.length && this.#isLeading; at += ENDED_AT_ONCE_MAX) {
-      await this.#end(due.slice(at, at + ENDED_AT_ONCE_MAX));
+      const empty = await this.#options.emptyEverywhere(due.slice(at, at + ENDED_AT_ONCE_MAX));
+      if (empty === null) break;
+      if (empty.length > 0 && this.#isLeading) await this.#end(empty);
     }
     this.#isBusy = false;
   }

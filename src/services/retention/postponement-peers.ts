@@ -1,4 +1,4 @@
-/** Each member postpones removals on its own disk. An operator, and the leader before it ends topics, have to ask them all. */
+/** Each member postpones removals on its own disk. An operator has to ask them all. */
 
 import * as z from "zod";
 import type { RaftNode } from "../../../cluster/node.js";

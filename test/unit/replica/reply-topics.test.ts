@@ -19,7 +19,7 @@ class Day {
   /** Seconds at which the message of each topic came: all that a store with this retention would have. */
   readonly #kept = new Map<number, number>();
   #second = 0;
-  isPostponed = false;
+  isMemberDown = false;
 
   constructor() {
     const { driver } = this;
@@ -32,7 +32,7 @@ class Day {
       store: {
         stats: (id) => ({ messages: this.#kept.has(id) ? 1 : 0, bytes: 0, firstPosition: 0 }),
       },
-      isPostponed: async () => this.isPostponed,
+      emptyEverywhere: async (topics) => (this.isMemberDown ? null : topics),
       emptyMs: EMPTY_S * 1_000,
       periodMs: LOOK_S * 1_000,
     }).start();
@@ -80,12 +80,12 @@ it("topics and state are as large after a day as after a third of it", async () 
   expect(late.bytes / early.bytes).toBeLessThan(1.01);
 });
 
-it("no topic ends while a member postpones a removal", async () => {
+it("no topic ends while a member does not respond", async () => {
   const day = new Day();
-  day.isPostponed = true;
+  day.isMemberDown = true;
   await day.pass(2);
   expect(day.size().topics).toBe(2 * HOUR_S);
-  day.isPostponed = false;
+  day.isMemberDown = false;
   await day.pass(0.1);
   expect(day.size().topics).toBeLessThanOrEqual(RETENTION_S + EMPTY_S + 2 * LOOK_S);
 });
