@@ -1,75 +1,9 @@
+/** The test suites. The folder of a file decides its suite, unless it has a suffix. CONTRIBUTING.md has the table. */
 import { fileURLToPath } from "node:url";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { builtModules } from "./test/support/built-modules.js";
 import { SlowestFirst } from "./test/support/slowest-first.js";
 import { PATIENCE_MS } from "./test/support/until.js";
-
-/** Files that need a process of their own. */
-const APART = [
-  // Replaces modules (`vi.mock`).
-  "test/unit/mqtt/delivery/exactly-once.test.ts",
-  // Replaces the clock under the metrics, which a process sets up only once.
-  "test/unit/node/rest.test.ts",
-  // Reads the notes of upkeep in its thread, where the crashed nodes of other files leave work that never ends.
-  "test/unit/node/stall-sensor.test.ts",
-  // Measures the memory of its process.
-  "test/unit/topic-names/topic-trie.test.ts",
-  // Counts the sockets of its process.
-  "test/unit/node/core.test.ts",
-  // Holds the syntax trees of all sources, which every later garbage collection would walk.
-  "test/tidy.test.ts",
-];
-/** They take most of the time, so `npm run test:slow` runs them. A new file belongs to `npm test` until it is named here. */
-const SLOW = [
-  "test/integration/{access,backup,bridge,cli,corruption,crash,crash-places,disk-calls,edge}/**/*.test.ts",
-  "test/integration/{import,large-requests,promises,requests,retention,tls,workers}/**/*.test.ts",
-  "test/integration/bad-input/slow-strangers.test.ts",
-  "test/integration/clients/{failures,requests,tabs,transactions}.test.ts",
-  "test/integration/cluster/{alone,moved,mqtt-past,open-job,sessions}.test.ts",
-  "test/integration/cluster/faults.test.ts",
-  "test/integration/consumers/retention.test.ts",
-  "test/integration/docs/failed-jobs.test.ts",
-  "test/integration/embed/{broker,guest,own-client,streams}.test.ts",
-  "test/integration/embed/fastify-{brokers,page,streams}.test.ts",
-  "test/integration/http/access/{management,tickets}.test.ts",
-  "test/integration/http/{both-paths,content-encoding,starting,unread-answers,websocket-fuzz}.test.ts",
-  "test/integration/memory.test.ts",
-  "test/integration/mqtt/{bridge-recipe,flow,refused-messages,spoilt-packets,sys}.test.ts",
-  "test/integration/overview/**/*.test.ts",
-  "test/integration/sse/slow-readers.test.ts",
-  "test/integration/webhooks/processes.test.ts",
-  "test/sim/delays/{full-disks,schedules}.test.ts",
-  "test/sim/{alarms,callers,edges,modes,presence,retention-rules,shrink,sim,sim-of-many,transactions,users,work}.test.ts",
-  "test/unit/clients/update-pace.test.ts",
-  "test/unit/cluster/log/{disk,snapshot}-faults.test.ts",
-  "test/unit/cluster/transport/strangers.test.ts",
-  "test/unit/contracts/{log-store,message-store,transport}.test.ts",
-  "test/unit/golden/data-directory.test.ts",
-  "test/unit/load/**/*.test.ts",
-  "test/unit/mqtt/delivery/{inflight-table,share-turns,slow-line}.test.ts",
-  "test/unit/mqtt/packets/fuzz.test.ts",
-  "test/unit/replica/{reply-topics,retention-rules}.test.ts",
-  "test/unit/state-machine/{session,shared}-properties.test.ts",
-  "test/unit/store/{chores-thread,lmdb-state-store,packing-faults,repair,segment-store.crash,segment-store.fuzz,two-crashes}.test.ts",
-  "test/unit/topics/shared-work.test.ts",
-];
-/** Slow files that measure the memory or the sockets of their process, or replace its clock. */
-const SLOW_APART = [
-  "test/fuzz/**/*.test.ts",
-  "test/integration/edge/cut-off.test.ts",
-  "test/unit/cluster/transport/tcp-transport.test.ts",
-  "test/unit/state-machine/footprint.test.ts",
-];
-/** They type the commands of the manual into a shell, and most of their time is the start of programs: `npm run suite pages`. */
-const PAGES = [
-  "test/integration/docs/{access,bridges,consumers,device-certificates,fleet,home-assistant,pages,recipes,tls-recipes,webhooks}.test.ts",
-  "test/integration/docs/{alarms,logins,requests,schedules,transactions}.test.ts",
-  "test/integration/access/tokens-page.test.ts",
-  "test/integration/backup/pages.test.ts",
-  "test/integration/cli/manual.test.ts",
-];
-/** They need more than Node, and are run by `npm run suite NAME`. */
-const ELSEWHERE = ["test/external/**"];
 
 /** Tests make much garbage and run most code briefly, so V8 should collect and optimise later. Node 22 has no interrupt budget. */
 const V8_FLAGS = [
@@ -102,11 +36,29 @@ function timeouts(seconds: number, hookSeconds = seconds): Options {
   return { testTimeout: 1_000 * seconds, hookTimeout: 1_000 * hookSeconds };
 }
 
+/** For files that share a process. A process for each file would load and optimise the product hundreds of times. */
+const SHARED: Options = { ...OWN, isolate: false, execArgv: V8_FLAGS };
+
+const SUFFIXES = ["isolated", "slow", "memory", "pages", "smoke"] as const;
+
+/** Selects the files named NAME.SUFFIX.test.ts, in any folder. */
+function withSuffix(suffix: (typeof SUFFIXES)[number]): Options {
+  return { include: [`test/**/*.${suffix}.test.ts`] };
+}
+
+/** Selects the files without a suffix in these folders. */
+function inFolders(...folders: string[]): Options {
+  return {
+    include: folders.map((folder) => `${folder}/**/*.test.{ts,js}`),
+    exclude: ["**/node_modules/**", `**/*.{${SUFFIXES.join()}}.test.ts`],
+  };
+}
+
 /** `isBuilt`: the tests import the product from dist/. */
 function project(name: string, options: Options, isBuilt = true): TestProjectInlineConfiguration {
   const { maxWorkers = WORKERS } = options;
   return {
-    plugins: isBuilt ? [builtModules] : [],
+    plugins: isBuilt ? [builtModules()] : [],
     // Examples name the package as its users do.
     resolve: {
       alias: { "@jangada/client": fileURLToPath(new URL("clients/js/src/index.ts", import.meta.url)) },
@@ -125,30 +77,30 @@ function project(name: string, options: Options, isBuilt = true): TestProjectInl
 export default defineConfig({
   test: {
     sequence: { sequencer: SlowestFirst },
+    globalSetup: "test/support/global-setup.ts",
+    reporters: [["minimal", { summary: true }]],
+    coverage: {
+      include: ["{src,cluster,common,clients/js/src}/**/*.ts"],
+      reporter: ["text-summary", "html"],
+      reportsDirectory: "test-output/coverage",
+    },
     projects: [
-      // One process runs many files: starting one for each takes as long as a quarter of the tests.
-      project("together", {
-        ...OWN,
-        isolate: false,
-        execArgv: V8_FLAGS,
-        include: ["test/**/*.test.ts", "clients/examples/**/*.test.js"],
-        exclude: [...ELSEWHERE, ...APART, ...PAGES, ...SLOW, ...SLOW_APART],
-      }),
-      project("apart", { ...OWN, include: APART }, false),
-      project("slow", {
-        ...OWN,
-        isolate: false,
-        execArgv: V8_FLAGS,
-        include: SLOW,
-        exclude: [...APART, ...PAGES, ...SLOW_APART],
-      }),
-      project("slow-apart", { ...OWN, include: SLOW_APART }, false),
-      project("pages", { ...OWN, isolate: false, maxConcurrency: 2, include: PAGES }),
+      project("unit", { ...SHARED, ...inFolders("test/unit", "test/reference", "test/tidy") }),
+      // `vi.mock` replaces only modules that vitest loads from their source.
+      project("isolated", { ...OWN, ...withSuffix("isolated") }, false),
+      project("integration", { ...SHARED, ...inFolders("test/integration", "clients/examples") }),
+      project("sim", { ...SHARED, ...inFolders("test/sim") }),
+      project("smoke", { ...timeouts(600), ...withSuffix("smoke") }),
+      project("slow", { ...SHARED, ...withSuffix("slow") }),
+      project("memory", { ...OWN, ...withSuffix("memory") }, false),
+      project("fuzz", { ...OWN, ...inFolders("test/fuzz") }, false),
+      project("tools", { ...SHARED, ...inFolders("test/tools") }),
+      project("pages", { ...OWN, isolate: false, maxConcurrency: 2, ...withSuffix("pages") }),
       project("browser", {
         ...OFFLINE,
         ...timeouts(120),
         isolate: false,
-        include: ["test/external/browser/**/*.test.ts"],
+        ...inFolders("test/external/browser"),
       }),
       project("recipes", {
         ...timeouts(60, 240),
@@ -162,17 +114,9 @@ export default defineConfig({
         include: ["test/external/{snippets,generated}/**/*.snippet.ts"],
       }),
       // From a git address npm fetches all development tools and builds, which takes minutes beside other tests.
-      project(
-        "install",
-        { ...timeouts(600), maxWorkers: 2, include: ["test/external/install/**/*.test.ts"] },
-        false,
-      ),
+      project("install", { ...timeouts(600), maxWorkers: 2, ...inFolders("test/external/install") }, false),
       // Images are built and programs installed, so these run one after the other, and each takes minutes.
-      project(
-        "deploy",
-        { ...timeouts(1_200), maxWorkers: 1, include: ["test/external/deploy/**/*.test.ts"] },
-        false,
-      ),
+      project("deploy", { ...timeouts(1_200), maxWorkers: 1, ...inFolders("test/external/deploy") }, false),
     ],
   },
 });

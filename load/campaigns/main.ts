@@ -6,7 +6,7 @@ import { launch, type Program } from "../lib/launcher.js";
 import { repositoryRoot } from "../lib/paths.js";
 
 interface Campaign extends Program {
-  /** Its form in CI: the options of each short run, or a test that runs its code. */
+  /** Its form in CI: the options of each short run, or the test or script that runs its code. */
   readonly short: readonly [string, ...string[]] | { readonly test: string };
 }
 
@@ -31,7 +31,7 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   "bridge-comparison": {
     file: "load/campaigns/bridge-comparison/main.js",
     summary: "mosquitto's bridge and ours under the same lines and events; needs mosquitto",
-    short: { test: "test/integration/import/comparison.test.ts" },
+    short: { test: "test/integration/import/comparison.slow.test.ts" },
   },
   linearizable: {
     file: "load/campaigns/linearizable/main.js",
@@ -85,12 +85,13 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
     file: "load/campaigns/compose/main.js",
     summary: "the compose file while nodes are killed, cut off and paused; needs Docker or Podman",
     // CI has no container engine, so it runs only the clients and their checks.
-    short: { test: "test/unit/load/compose-verdict.test.ts" },
+    short: { test: "test/tools/compose-verdict.test.ts" },
   },
   "home-assistant": {
     file: "load/campaigns/home-assistant/main.js",
     summary: "Home Assistant with 200 devices while it restarts and nodes die; needs a Python that has it",
-    short: ["--python python3.14 --devices 10 --protocols 5 --only commands,wills"],
+    // It is a part of its own there, because it has so much to install.
+    short: { test: ".ci/full" },
   },
   "crash-places": {
     file: "test/integration/crash-places/main.js",
@@ -100,7 +101,7 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   "disk-calls": {
     file: "test/integration/disk-calls/main.js",
     summary: "each call to the disk fails in turn",
-    short: { test: "test/integration/disk-calls/disk-calls.test.ts" },
+    short: { test: "test/integration/disk-calls/disk-calls.slow.test.ts" },
   },
   corruption: {
     file: "test/integration/corruption/main.js",
@@ -120,7 +121,7 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   },
 };
 
-/** Prints a line with the name and the options of each short run, for .ci/run. Throws if a named test is gone. */
+/** Prints a line with the name and the options of each short run, for .ci/full. Throws if a named test is gone. */
 function listShortRuns(): void {
   for (const [name, { short }] of Object.entries(CAMPAIGNS)) {
     if ("test" in short) accessSync(join(repositoryRoot(), short.test));

@@ -43,9 +43,9 @@ export class Options {
     return value;
   }
 
-  /** `--seed`, or a random one. */
+  /** `--seed`, or else the variable TEST_SEED, or else a random seed. */
   seed(): number {
-    return this.number("seed", Math.floor(Math.random() * 2 ** 32), 0);
+    return this.number("seed", Number(process.env["TEST_SEED"] || Math.floor(Math.random() * 2 ** 32)), 0);
   }
 
   /** A text that is not empty. */

@@ -23,7 +23,11 @@ const miniSearch = {
     fuzzy: (term) => (term.length > 5 ? 0.2 : false),
     /** A guide answers a question better than the reference, and that better than a page for contributors. */
     boostDocument: (id) => {
-      if (/\/(internals|formats|src\/|ARCHITECTURE|CONTRIBUTING|CHANGELOG|RELIABILITY|RESULTS)/.test(id))
+      if (
+        /\/(internals|formats|adding-a-command|campaigns|packaging|src\/|ARCHITECTURE|CONTRIBUTING|CHANGELOG|RELIABILITY|RESULTS)/.test(
+          id,
+        )
+      )
         return 0.2;
       return /\/(reference|clients)\//.test(id) ? 0.5 : 1;
     },

@@ -1,6 +1,6 @@
 /**
  * The declaration of a replicated feature, which features.ts gathers. A field that every command has to decide has no default, so that a
- * forgotten one does not compile. CONTRIBUTING.md has an example.
+ * forgotten one does not compile. docs/adding-a-command.md has an example.
  */
 
 import type { Login } from "../base/access/model.js";

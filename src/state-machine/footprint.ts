@@ -2,7 +2,7 @@
  * The memory that the parts of the state take on a node, in bytes. It is counted instead of read from the heap, so garbage plays no part,
  * a deletion counts at once, and the cost of a command is known before it is committed. It decides no result of a command.
  *
- * The figures are those of V8 on 64 bits, with hash tables a third empty. test/unit/state-machine/footprint.test.ts compares them with the heap.
+ * The figures are those of V8 on 64 bits, with hash tables a third empty. test/unit/state-machine/footprint.memory.test.ts compares them with the heap.
  */
 import { FatalError } from "../base/errors.js";
 import { type GivenMemory, memoryFor, type StateSize, TOPIC_AT_WORK_BYTES } from "../base/limits/limits.js";

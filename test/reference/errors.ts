@@ -1,4 +1,4 @@
-/** The errors that have a row in src/base/errors.ts. test/tidy.test.ts finds a code that the page lacks. */
+/** The errors that have a row in src/base/errors.ts. test/tidy.isolated.test.ts finds a code that the page lacks. */
 import { type ErrorRow, MQTT_ERRORS, REQUEST_ERRORS, TRANSPORT_ERRORS } from "../../src/base/errors.js";
 import { ALLOWED_REASONS, Reason } from "../../src/protocols/mqtt/packets/reason-codes.js";
 import { blocks, code, joined, list, sentence } from "./markdown.js";

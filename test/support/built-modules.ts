@@ -1,30 +1,43 @@
 /**
- * Makes tests import the product, the load tools and the simulator from `dist`. Node then runs them itself, which takes a seventh less time than
- * with vitest's rewritten imports.
+ * A vitest plugin that decides whether tests import the product from dist/ or from its source.
+ *
+ * A single run uses dist/: Node then loads the modules itself, which is faster than vitest's rewritten
+ * imports. Watch mode and coverage use the source, because vitest tracks only the modules that it loads.
  */
-import { execFileSync } from "node:child_process";
 import { dirname, relative, resolve } from "node:path";
+import { pathToFileURL } from "node:url";
 import type { Plugin } from "vitest/config";
-import { builtFile, repositoryRoot } from "../../load/lib/paths.js";
+import { repositoryRoot } from "../../load/lib/paths.js";
 
-const BUILT = /^(src|cluster|common|load|test\/sim)\/.*\.js$/;
+const BUILT = /^(src|cluster|common|load|test\/sim)\/.*(?<!\.test)\.[jt]s$/;
 
-/** Several projects have the plugin. */
-let isBuilt = false;
+/** The path of a source file's compiled form, or `null` if tests always load it from its source. */
+function compiledPath(file: string): string | null {
+  const path = relative(repositoryRoot(), file);
+  return BUILT.test(path) ? resolve(repositoryRoot(), "dist", path.replace(/\.ts$/, ".js")) : null;
+}
 
-export const builtModules: Plugin = {
-  name: "built-modules",
-  enforce: "pre",
-  config() {
-    // A plain `npx vitest run` must not test an older build.
-    if (!isBuilt)
-      execFileSync(process.execPath, ["build/main.js"], { cwd: repositoryRoot(), stdio: "inherit" });
-    isBuilt = true;
-    return { test: { server: { deps: { external: [/\/dist\/.*\.js$/] } } } };
-  },
-  resolveId(id, importer) {
-    if (importer === undefined || !id.startsWith(".")) return null;
-    const path = relative(repositoryRoot(), resolve(dirname(importer), id));
-    return BUILT.test(path) ? builtFile(path) : null;
-  },
-};
+export function builtModules(): Plugin {
+  let usesSource = false;
+  return {
+    name: "built-modules",
+    enforce: "pre",
+    config: () => ({ test: { server: { deps: { external: [/\/dist\/.*\.js$/] } } } }),
+    configureVitest({ vitest }) {
+      usesSource = vitest.config.watch || vitest.config.coverage.enabled;
+    },
+    resolveId(id, importer) {
+      if (usesSource || importer === undefined || !id.startsWith(".")) return null;
+      return compiledPath(resolve(dirname(importer), id));
+    },
+    // Modules look for the scripts of their child processes beside themselves, and only dist/ has those.
+    transform(code, id) {
+      const compiled = compiledPath(id);
+      if (compiled === null) return null;
+      const relocated = code
+        .replaceAll("import.meta.url", JSON.stringify(pathToFileURL(compiled).href))
+        .replaceAll("import.meta.dirname", JSON.stringify(dirname(compiled)));
+      return { code: relocated, map: null };
+    },
+  };
+}

@@ -5,3 +5,9 @@ import { type Random, randomFrom } from "../../src/base/runtime/random.js";
 export function seededRandom(seed: number): Random {
   return randomFrom(seededUnits(seed));
 }
+
+/** Arbitrary bytes that are the same in every run. */
+export function seededBytes(length: number): Buffer {
+  const next = seededUnits(length);
+  return Buffer.from(Uint8Array.from({ length }, () => 256 * next()));
+}

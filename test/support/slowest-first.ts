@@ -3,10 +3,7 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 
 /** From the longest on; all others follow, as vitest has them. */
 const SLOWEST = [
-  "embed/guest",
-  "sim/sim.",
-  "sim/sim-of-many",
-  "cluster/open-job",
+  "sim/sim",
   "access/matrix",
   "large-requests/",
   "cluster/",

@@ -3,7 +3,7 @@ import type { PeerIdentity, RefusalCode } from "../../cluster/transport/handshak
 import type { TcpTransportOptions } from "../../cluster/transport/tcp-transport.js";
 import { TcpTransport } from "../../cluster/transport/tcp-transport.js";
 import type { PeerFrame } from "../../cluster/transport/transport.js";
-import { freePort } from "../../load/lib/support.js";
+import { freePort, seededRandom } from "../../load/lib/support.js";
 import { TcpProxy } from "../../load/lib/tcp-proxy.js";
 import type { TransportPair } from "../unit/contracts/transport.contract.js";
 import { RunningClock } from "./running-clock.js";
@@ -42,7 +42,7 @@ export function makePeer(id: string, other: Partial<TcpTransportOptions> = {}): 
     onMet: (met) => peer.met.push(met),
     onRefused: (refuser, code, text) => peer.refused.push({ peer: refuser, code, text }),
     ticker: peerClock,
-    random: Math.random,
+    random: seededRandom(Number.parseInt(id, 36)),
     onWarning: (_facts, text) => peer.warnings.push(text),
     ...other,
   });

@@ -12,7 +12,7 @@ import { askOnce, topicPath } from "../../lib/http-client.js";
 import { noise } from "../../lib/noise.js";
 import { Options } from "../../lib/options.js";
 import { builtFile } from "../../lib/paths.js";
-import { runMain, setDeadline } from "../../lib/support.js";
+import { runMain, seededRandom, setDeadline } from "../../lib/support.js";
 import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 import { Campaign, runCases, until, waitForMore } from "../harness/campaign.js";
 import type { Stored, StoredTopics } from "../harness/checker.js";
@@ -152,8 +152,10 @@ async function check(
 
 async function flipBits(path: string): Promise<void> {
   const file = await open(path, "r+");
+  // The contents of a backup differ from run to run, so a fixed seed still hits other fields each time.
+  const random = seededRandom(1);
   for (let flip = 0; flip < FLIPS; flip++) {
-    const at = Math.floor(Math.random() * (await file.stat()).size);
+    const at = Math.floor(random() * (await file.stat()).size);
     const { buffer } = await file.read(Buffer.alloc(1), 0, 1, at);
     await file.write(Buffer.of(buffer.readUInt8() ^ (1 << (at % 8))), 0, 1, at);
     await assert.rejects(jangada("backup", "verify", path), /backup_damaged/, `byte ${at}`);

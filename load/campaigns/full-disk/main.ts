@@ -6,7 +6,7 @@ import { JSON_BODY } from "../../lib/consumer-api.js";
 import { askOnce } from "../../lib/http-client.js";
 import { Options } from "../../lib/options.js";
 import { findProgram } from "../../lib/paths.js";
-import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
+import { runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.js";
 import { SmallDiskTestbed, smallDisksUnavailable } from "../faults/failing-disk.js";
 import { type Log, runCases } from "../harness/campaign.js";
 import { stopCleanly } from "../harness/node-ends.js";
@@ -139,12 +139,18 @@ class Round {
 }
 
 /** The usual publishers and event streams of a course run beside the large messages, and are checked at the end. */
-async function runCase(given: Case, diskMib: number, directory: string, log: Log): Promise<ScenarioReport> {
+async function runCase(
+  given: Case,
+  diskMib: number,
+  seed: number,
+  directory: string,
+  log: Log,
+): Promise<ScenarioReport> {
   const testbed = new SmallDiskTestbed(directory, (id) => (id <= given.small ? diskMib : 10 * diskMib), []);
   const conditions = {
     testbed,
     rounds: 1,
-    random: Math.random,
+    random: seededRandom(seed),
     log,
     holdMs: 0,
     aftermathMs: 0,
@@ -187,13 +193,15 @@ const CASES = {
 const CASE_MS_MAX = 600_000;
 
 async function main(): Promise<number> {
-  const given = new Options(["only", "mib"]);
+  const given = new Options(["only", "mib", "seed"]);
   const names = given.words("only", Object.keys(CASES) as (keyof typeof CASES)[]);
   const obstacle = smallDisksUnavailable();
   if (obstacle !== null) throw new Error(obstacle);
   setDeadline(names.length * CASE_MS_MAX, "full-disk");
+  const seed = given.seed();
+  console.log(`full disks, --seed ${seed}`);
   return runCases("full-disk", names, (name, directory) =>
-    runCase(CASES[name], given.number("mib", 300), directory, console.log),
+    runCase(CASES[name], given.number("mib", 300), seed, directory, console.log),
   );
 }
 

@@ -42,7 +42,7 @@ async function oldProgram(refOrPath: string): Promise<string> {
   return join(directory, ...PROGRAM);
 }
 
-const LAST_RELEASE = "4d5b3ab";
+const LAST_RELEASE = "33484220";
 const ROUND_SECONDS_MAX = 900;
 const BUILD_SECONDS_MAX = 600;
 

@@ -6,10 +6,8 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { sample } from "../../support/effort.js";
 import { readText } from "../../tidy/source.js";
 import { expectEmbeddable } from "./embedded.js";
-import { emptyFolder, expectWorking, freshCheckout, serve, sh, tool } from "./support.js";
+import { emptyFolder, expectWorking, freshCheckout, projectWith, serve, sh, tool } from "./support.js";
 
-const PACKAGES_MAX = 40;
-const BYTES_MAX = 50_000_000;
 const APP = `
 import { Jangada } from "@jangada/client";
 const jangada = new Jangada("URL");
@@ -30,17 +28,6 @@ beforeAll(async () => {
   server = join(checkout, await sh(checkout, "npm pack --silent"));
   client = join(checkout, await sh(checkout, "npm pack --silent ./clients/js"));
 });
-
-/** Installs in a new project, and checks the number of packages, their size, and that none has an install script. */
-async function projectWith(spec: string): Promise<string> {
-  const project = emptyFolder();
-  writeFileSync(join(project, "package.json"), '{ "type": "module" }');
-  await sh(project, `npm install --allow-git=all '${spec}'`);
-  expect((await sh(project, "npm ls --all")).split("\n").length).toBeLessThanOrEqual(PACKAGES_MAX);
-  expect(Number.parseInt(await sh(project, "du -sk node_modules"), 10) * 1024).toBeLessThan(BYTES_MAX);
-  expect(readFileSync(join(project, "package-lock.json"), "utf8")).not.toContain("hasInstallScript");
-  return project;
-}
 
 describe("the server", () => {
   it.each(["its package", "a git address"])(

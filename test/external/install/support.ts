@@ -1,6 +1,6 @@
 /** A user's shell, a fresh checkout, and the check that an installed node works. */
 import { execFile } from "node:child_process";
-import { cpSync, existsSync, mkdtempSync, symlinkSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, expect, onTestFinished } from "vitest";
@@ -83,4 +83,18 @@ export async function expectWorking(url: string): Promise<void> {
     expect(assets).not.toEqual([]);
     for (const asset of assets) await textAt(`${url}/${asset}`);
   }
+}
+
+const PACKAGES_MAX = 40;
+const BYTES_MAX = 50_000_000;
+
+/** Installs in a new project, and checks the number of packages, their size, and that none has an install script. */
+export async function projectWith(spec: string): Promise<string> {
+  const project = emptyFolder();
+  writeFileSync(join(project, "package.json"), '{ "type": "module" }');
+  await sh(project, `npm install --allow-git=all '${spec}'`);
+  expect((await sh(project, "npm ls --all")).split("\n").length).toBeLessThanOrEqual(PACKAGES_MAX);
+  expect(Number.parseInt(await sh(project, "du -sk node_modules"), 10) * 1024).toBeLessThan(BYTES_MAX);
+  expect(readFileSync(join(project, "package-lock.json"), "utf8")).not.toContain("hasInstallScript");
+  return project;
 }

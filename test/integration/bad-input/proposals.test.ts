@@ -1,5 +1,5 @@
 /** What a member may hand the leader for the log: bytes that no node could read again never get there. */
-import { randomBytes } from "node:crypto";
+
 import { connect, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import {
@@ -11,6 +11,7 @@ import {
 import { DialerHandshake } from "../../../cluster/transport/handshake.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { eventually } from "../../support/eventually.js";
+import { seededBytes } from "../../support/seeded-random.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
@@ -88,7 +89,7 @@ describe("a proposal of a peer", () => {
   it.each<[string, Uint8Array]>([
     ["nothing at all", new Uint8Array(0)],
     ["one byte", new Uint8Array([1])],
-    ["noise", randomBytes(300)],
+    ["noise", seededBytes(300)],
     ["an envelope that is cut short", whole.subarray(0, -1)],
     ["an envelope with more behind it", Buffer.concat([whole, new Uint8Array(1)])],
     ["an envelope of a later release", Buffer.concat([new Uint8Array([200]), whole.subarray(1)])],

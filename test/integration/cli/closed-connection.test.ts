@@ -20,7 +20,7 @@ async function closing(first: number): Promise<string> {
   server = createServer({ allowHalfOpen: true }, (socket: Socket) => {
     socket.on("error", () => undefined);
     connections += 1;
-    if (connections <= first) socket.end();
+    if (connections <= first) socket.resume().end();
     else socket.once("data", () => socket.end(ANSWER));
   });
   server.listen(0, "127.0.0.1");

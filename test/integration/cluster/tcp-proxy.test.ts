@@ -1,4 +1,5 @@
 /** The faults of the proxy that only campaigns use. A campaign would pass just as well if they did not strike. */
+
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
@@ -9,6 +10,7 @@ import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { autoClose } from "../../support/cleanup.js";
 import { listening } from "../../support/endpoints.js";
+import { needsLinux } from "../../support/linux.js";
 import { until } from "../../support/until.js";
 
 const echoServer = (port = 0) =>
@@ -42,7 +44,7 @@ it("delays by the round trip, and a silenced connection carries neither bytes no
 });
 
 it("a network knows a member by the address that it dials from", async ({ skip }) => {
-  skip(process.platform !== "linux", "only Linux has all addresses of 127.0.0.0/8");
+  needsLinux({ skip }, "all addresses of 127.0.0.0/8");
   const network = new ProxyNetwork(new LoopbackTestbed("/nowhere"));
   onTestFinished(() => network.close());
   await network.place(1);

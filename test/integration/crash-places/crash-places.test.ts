@@ -2,10 +2,11 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, describe, expect, test } from "vitest";
+import { afterAll, beforeEach, describe, expect, test } from "vitest";
 import { CRASH_POINTS } from "../../../cluster/ready-loop.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { sample } from "../../support/effort.js";
+import { needsLinux } from "../../support/linux.js";
 import { SingleNode } from "./single.js";
 import { Table } from "./table.js";
 
@@ -18,6 +19,8 @@ const PLACES = [
   "before rename ./groups/N/log/N.seg",
   "before rename ./groups/N/snapshots/tmp-N",
 ];
+
+beforeEach((context) => needsLinux(context, "/proc/self/fd"));
 
 describe("a node that is killed around one kind of call on one kind of file", () => {
   const directory = temporaryDirectory("crash-places");

@@ -1,4 +1,4 @@
-/** Which of the things that a route does not declare it refuses, and which it lets pass. promises/guards.test.ts walks all routes. */
+/** Which of the things that a route does not declare it refuses, and which it lets pass. promises/guards.slow.test.ts walks all routes. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";

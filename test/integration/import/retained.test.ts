@@ -1,14 +1,16 @@
 /** `--from` against a real mosquitto: all retained messages, whole and once, and what is said when they cannot be read. */
+
 import { existsSync } from "node:fs";
 import type { Socket } from "node:net";
 import type { IPublishPacket } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort, waitUntil } from "../../../load/lib/support.js";
+import { sample } from "../../support/effort.js";
 import { startTestNode } from "../../support/test-node.js";
 import { clientOf, mosquittoOr, OWN_ACCOUNT, PATIENCE_MS, Site, startMosquitto } from "./support.js";
 
 /** Both are far beyond the queue of the mosquitto here; the larger also beyond MQTT's 65,535 messages in flight. */
-const MANY = process.env["THOROUGH"] ? 100_000 : 2_000;
+const MANY = sample(2_000, 100_000);
 
 async function openMosquitto(program: string) {
   const port = await freePort();

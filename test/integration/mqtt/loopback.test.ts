@@ -1,4 +1,5 @@
 /** `localhost` is 127.0.0.1 to some programs and ::1 to others: a node that serves its own machine is at both, for MQTT and for HTTP. */
+
 import { createServer, type Server } from "node:net";
 import { networkInterfaces } from "node:os";
 import mqtt from "mqtt";
@@ -6,6 +7,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { accepts, freePort } from "../../../load/lib/support.js";
 import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
 import { startHttpHost } from "../../support/http-host.js";
+import { needsLinux } from "../../support/linux.js";
 import { startTestNode } from "../../support/test-node.js";
 import { startMqtt } from "./support/server.js";
 
@@ -58,10 +60,11 @@ describe("on a machine with IPv6", () => {
     await node.close();
   });
 
-  it.each([
+  it.for([
     ["127.0.0.2", "127.0.0.1"],
     ["::1", "127.0.0.1"],
-  ])("--host %s is that address alone", async (host, other) => {
+  ] as const)("--host %s is that address alone", async ([host, other], context) => {
+    if (host === "127.0.0.2") needsLinux(context, "all addresses of 127.0.0.0/8");
     // A port that the system picks for one address may be another test's at the other.
     const node = await startTestNode({ host, mqttPort: await freePort(), httpPort: await freePort() });
     expect([await accepts(node.mqttPort, host), await accepts(node.httpPort, host)]).toEqual([true, true]);

@@ -1,4 +1,4 @@
-/** A SUBSCRIBE with `jangada-last` or `jangada-since`. test/unit/mqtt/delivery/exactly-once.test.ts puts it through faults. */
+/** A SUBSCRIBE with `jangada-last` or `jangada-since`. test/unit/mqtt/delivery/exactly-once.isolated.test.ts puts it through faults. */
 import {
   generate,
   type IConnectPacket,

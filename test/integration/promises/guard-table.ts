@@ -1,4 +1,4 @@
-/** For each route that changes something, a request that succeeds. guards.test.ts fails for a route without one. */
+/** For each route that changes something, a request that succeeds. guards.slow.test.ts fails for a route without one. */
 import type { Api } from "../consumers/api.js";
 import { ISSUER, PASSWORD } from "../http/access/closed-host.js";
 

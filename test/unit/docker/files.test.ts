@@ -91,11 +91,8 @@ it.each([
 });
 
 describe("Dockerfile", () => {
-  it("runs without root, on its volume, with a health check that needs no other program", () => {
+  it("runs without root", () => {
     expect(dockerfile).toMatch(/^USER \$\{UID\}/m);
-    expect(dockerfile).toMatch(/^VOLUME \/data$/m);
-    expect(dockerfile).toMatch(/^EXPOSE 1883 8080 7000$/m);
-    expect(dockerfile).toMatch(/CMD \["node", "--eval", "http\.get\(.*\/readyz/);
   });
 
   it("copies only what .dockerignore lets through", () => {

@@ -1,4 +1,4 @@
-/** What commands really store, against what their checks said before. footprint.test.ts ties the counted memory to the heap. */
+/** What commands really store, against what their checks said before. footprint.memory.test.ts ties the counted memory to the heap. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { chargedBytesOf } from "../../../src/base/limits/limits.js";

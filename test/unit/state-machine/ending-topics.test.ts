@@ -167,11 +167,3 @@ it("the records of forgotten names are what they were, and so are their hashes",
   for (const [key, value] of golden) loaded.load({ key, value });
   expect(names.map((name) => loaded.positionOf(name))).toEqual([1, 2, 3]);
 });
-
-it("the hashes of forgotten names take bounded memory, and the oldest go", () => {
-  const forgotten = new ForgottenNames();
-  for (let nth = 1; nth <= 1_400_000; nth += 1) forgotten.add(`answers/${nth}`, nth);
-  expect(forgotten.outsideBytes).toBeLessThanOrEqual(10 * 2 ** 20);
-  const found = [1, 700_000, 1_400_000].map((nth) => forgotten.positionOf(`answers/${nth}`));
-  expect(found).toEqual([0, 700_000, 1_400_000]);
-});

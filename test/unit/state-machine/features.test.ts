@@ -48,7 +48,7 @@ it.each<[string, Coded]>([
   expect(() => codeTable(codecs)).toThrow(/the code/);
 });
 
-it("the example in CONTRIBUTING.md is the code of delays", () => {
+it("the example in docs/adding-a-command.md is the code of delays", () => {
   const root = new URL("../../../", import.meta.url);
   const folder = new URL("src/state-machine/delays/", root);
   const flat = (text: string): string => text.replace(/\s+/g, " ");
@@ -56,9 +56,8 @@ it("the example in CONTRIBUTING.md is the code of delays", () => {
     .filter((name) => name.endsWith(".ts"))
     .map((name) => flat(readFileSync(new URL(name, folder), "utf8")))
     .join("");
-  const page = readFileSync(new URL("CONTRIBUTING.md", root), "utf8");
-  const section = page.split(/^## /m).find((text) => text.startsWith("Adding a command")) ?? "";
-  const blocks = Array.from(section.matchAll(/^```ts\n(.*?)\n```/gms), ([, block = ""]) => flat(block));
+  const page = readFileSync(new URL("docs/adding-a-command.md", root), "utf8");
+  const blocks = Array.from(page.matchAll(/^```ts\n(.*?)\n```/gms), ([, block = ""]) => flat(block));
   expect(blocks).toHaveLength(4);
   expect(blocks.filter((block) => !code.includes(block))).toEqual([]);
 });

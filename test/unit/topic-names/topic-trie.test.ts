@@ -2,7 +2,6 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import { TopicTrie } from "../../../src/base/topic-names/topic-trie.js";
-import { heapBytes } from "../../support/garbage.js";
 import { seededRandom } from "../../support/seeded-random.js";
 
 // Few letters, so that filters and names meet; empty levels and `$` among them.
@@ -119,21 +118,4 @@ test("taking away what is not there changes nothing", () => {
   for (const filter of ["a", "a/b/c", "a/#", "z"]) trie.remove(filter, "x");
   trie.remove("a/b", "y");
   expect([...trie.match("a/b")]).toEqual(["x"]);
-});
-
-describe("a filter costs little more than its text", () => {
-  const COUNT = 50_000;
-
-  test.each([
-    ["exact", (i: number) => `site/${i % 50}/device/${i}/cmd`, 80],
-    ["with wildcards", (i: number) => `site/+/device/${i}/#`, 160],
-  ])("%s", (_, filterOf, bytesMax) => {
-    const filters = Array.from({ length: COUNT }, (_, i) => Buffer.from(filterOf(i)).toString());
-    const before = heapBytes();
-    const trie = new TopicTrie<string>();
-    for (const filter of filters) trie.add(filter, filter);
-    const bytes = (heapBytes() - before) / COUNT;
-    expect(bytes).toBeLessThan(bytesMax);
-    expect(trie.match("site/7/device/7/cmd").size).toBe(1);
-  });
 });

@@ -1,0 +1,135 @@
+/** The built program on file systems that lack a feature. A preloaded module fails the calls as such a file system does. */
+
+import { existsSync, mkdtempSync, readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { lockDirectory } from "../../../cluster/log/directory-lock.js";
+import { needsLinux } from "../../support/linux.js";
+import { outcomeOf, run, start } from "./support.js";
+
+const PRELOAD = `
+  import fs from "node:fs";
+  import net from "node:net";
+  import { syncBuiltinESMExports } from "node:module";
+  const lacks = (feature) => process.env.LACKS.split(" ").includes(feature);
+  const failure = (code) => Object.assign(new Error(code), { code });
+  const { open, statfs } = fs.promises;
+  const { listen } = net.Server.prototype;
+  if (lacks("mmap") && process.execArgv.includes("-e")) process.kill(process.pid, "SIGKILL");
+  if (lacks("links")) fs.promises.link = () => Promise.reject(failure("EPERM"));
+  fs.promises.statfs = async (path) => ({ ...(await statfs(path)), type: 0x65735546, ...JSON.parse(process.env.STATFS ?? "{}"),
+    ...(lacks("frsize") && { frsize: undefined }) });
+  fs.promises.open = async (...args) => {
+    const handle = await open(...args);
+    if (lacks((await handle.stat()).isDirectory() ? "directory-sync" : "sync"))
+      handle.sync = () => Promise.reject(failure(process.env.SYNC_CODE ?? "EINVAL"));
+    return handle;
+  };
+  net.Server.prototype.listen = function (...args) {
+    if (!lacks("sockets") || typeof args[0] !== "string") return listen.apply(this, args);
+    process.nextTick(() => this.emit("error", failure("ENOTSUP")));
+    return this;
+  };
+  syncBuiltinESMExports();`;
+
+const SHARED_FOLDER = "sockets links directory-sync";
+let directory = "";
+let kills: (() => Promise<unknown>)[] = [];
+
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), "jangada-file-system-"));
+  kills = [];
+});
+afterEach(async () => {
+  for (const kill of kills) await kill();
+  rmSync(directory, { recursive: true });
+});
+
+const argsOf = (verb: string): string[] => [verb, "--data-dir", directory, "--mqtt-port=0", "--http-port=0"];
+const lacking = (features: string): Record<string, string> => ({
+  NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(PRELOAD)}`,
+  LACKS: features,
+});
+
+async function said(verb: string, features: string, env: Record<string, string> = {}): Promise<string> {
+  const { stdout, stderr } = await run(argsOf(verb), { env: { ...lacking(features), ...env } });
+  return `${stdout}${stderr}`;
+}
+
+async function serve(features: string): Promise<{ url: string; log: string; kill(): Promise<unknown> }> {
+  const child = start(argsOf("serve"), lacking(features));
+  const ended = outcomeOf(child);
+  const kill = (): Promise<unknown> => {
+    child.kill("SIGKILL");
+    return ended;
+  };
+  kills.push(kill);
+  let log = "";
+  child.stdout.on("data", (chunk) => {
+    log += chunk;
+  });
+  await expect.poll(() => log).toContain('"ready"');
+  return { url: `http://${/"http":"(.+?)"/.exec(log)?.[1]}/topics/t/messages`, log, kill };
+}
+
+it("a shared folder keeps messages over kill -9, for one node at a time", async () => {
+  const first = await serve(SHARED_FOLDER);
+  expect(first.log).toMatch(/cannot sync directories.*\n.*has no hard links/);
+  expect((await fetch(first.url, { method: "POST", body: "kept" })).status).toBe(201);
+  expect(await said("serve", SHARED_FOLDER)).toContain("directory_locked");
+  await expect(lockDirectory(directory)).rejects.toMatchObject({ code: "directory_locked" });
+  await first.kill();
+  await (await lockDirectory(directory)).release();
+  const second = await serve(SHARED_FOLDER);
+  expect(await (await fetch(second.url)).json()).toMatchObject({ messages: [{ payload: "kept" }] });
+});
+
+it("a socket from the other side of a shared folder keeps the node out", async () => {
+  const socket = join(directory, "lock-0123456789abcdef.sock");
+  writeFileSync(socket, "");
+  expect(await said("serve", "sockets")).toMatch(/directory_locked.*remove lock-0123456789abcdef.sock/);
+  expect(existsSync(socket)).toBe(true);
+});
+
+it.each<[string, Record<string, string>, RegExp]>([
+  ["mmap", {}, /directory_unusable.*shared memory maps.*--data-dir on a local disk/],
+  ["mmap", { STATFS: '{"bavail":0}' }, /disk_full/],
+  ["sync", {}, /directory_unusable.*cannot sync files.*--data-dir on a local disk/],
+  ["directory-sync", { SYNC_CODE: "EIO" }, /directory_unusable.*EIO/],
+])("without %s (%j) the node ends with one line", async (features, env, line) => {
+  expect((await said("serve", features, env)).trim().split("\n")).toEqual([expect.stringMatching(line)]);
+});
+
+it("doctor names the missing features and leaves nothing behind", async () => {
+  expect(await said("doctor", SHARED_FOLDER)).toMatch(/cannot sync directories.*\n.*has no hard links/);
+  expect(await said("doctor", "mmap")).toContain(`${directory} cannot hold the state store`);
+  expect(readdirSync(directory)).toEqual([]);
+});
+
+describe("on Linux", () => {
+  beforeEach((context) => needsLinux(context, "flock(1) and GNU stat"));
+
+  it("without sockets and flock(1) the node says what to install", async () => {
+    expect(await said("serve", "sockets", { PATH: directory })).toMatch(
+      /no unix sockets.*install util-linux/,
+    );
+  });
+
+  it("on Windows the node names WSL", async () => {
+    const windows = encodeURIComponent('Object.defineProperty(process, "platform", { value: "win32" })');
+    const NODE_OPTIONS = `${lacking("")["NODE_OPTIONS"]} --import=data:text/javascript,${windows}`;
+    // LMDB's loader takes the system from this variable.
+    const env = { PATH: directory, NODE_OPTIONS, npm_config_platform: "linux", LIBC: "glibc" };
+    expect(await said("serve", "sockets", env)).toMatch(/disk_failed.*Windows .*; run it in WSL/);
+  });
+
+  it.each(["nothing", "frsize"])(
+    "free space on a bind mount from a Mac is right when Node lacks %s",
+    async (features) => {
+      const frsize = statfsSync(directory).bsize;
+      const STATFS = JSON.stringify({ bsize: 256 * frsize, frsize, bavail: (300 * 2 ** 20) / frsize });
+      expect(await said("doctor", features, { STATFS })).toMatch(/ 300(\.0)? ?MiB free/);
+    },
+  );
+});

@@ -1,0 +1,158 @@
+/** Every command of README and docs, run in the order of its page, or named here with what shows that it works. */
+import { existsSync, readdirSync } from "node:fs";
+import { EventSource } from "eventsource";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { readText } from "../../tidy/source.js";
+import { begins, commandsIn, commandsSaid, type DocCommand } from "./doc-commands.js";
+import { translated } from "./pretend-network.js";
+import { Terminal } from "./terminal.js";
+
+const ALL_PAGES = [
+  "README.md",
+  "CONTRIBUTING.md",
+  "docker/README.md",
+  "clients/js/README.md",
+  "clients/chat/README.md",
+  ...readdirSync("docs")
+    .filter((name) => name.endsWith(".md"))
+    .map((name) => `docs/${name}`),
+];
+
+/** A page whose commands have a test of their own names it: `<!-- tested by test/NAME.test.ts -->`. */
+function hasOwnTest(page: string): boolean {
+  const file = /^<!-- tested by (\S+\.test\.ts) -->$/m.exec(readText(page))?.[1];
+  return file !== undefined && existsSync(file);
+}
+
+const PAGES = ALL_PAGES.filter((page) => !hasOwnTest(page));
+
+/** What needs more than Node, or is this test itself. */
+const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
+  [/^npm ci && npm start$/, "test/external/deploy/fresh-clone.test.ts (npm run suite deploy)"],
+  [/^npm ci && npm test$/, ".ci/run"],
+  [/^npm run (check|suite integration)$/, ".ci/run"],
+  [/^npm run docs$/, "test/external/install/site.test.ts"],
+  [/^npm run (?!build|cluster)/, "test/external/deploy/campaigns.test.ts (npm run suite deploy)"],
+  [/^docker compose /, "test/external/deploy/compose.test.ts (npm run suite deploy)"],
+  [/^docker run /, "test/external/deploy/docker-run.test.ts (npm run suite deploy)"],
+  [/^npm (pack|install) /, "test/external/install/packages.test.ts (npm run suite install)"],
+  [/^(pip install|python3) /, "test/external/deploy/clients.test.ts (npm run suite deploy)"],
+  [/^npx jangada chat /, "test/external/browser/chat.test.ts, test/integration/cli/chat.slow.test.ts"],
+  [
+    /^(nginx|caddy|mosquitto -c) |-p 1888 |'site-7\/#'/,
+    "test/integration/docs/recipes.pages.test.ts, where these programs are",
+  ],
+  [/^sudo /, "test/external/deploy/systemd.test.ts (npm run suite deploy)"],
+  [/^kubectl /, "test/external/deploy/kubernetes.test.ts (npm run suite deploy)"],
+];
+
+/**
+ * A comment such as `<!-- run with one node -->` begins a chapter, and says what is there before its first command. The commands up to the
+ * next such comment are run one after the other on the same machines.
+ */
+const CHAPTER = /^<!-- run (with one node|with nothing|with three machines) -->$/gm;
+
+/** The README's section that fleet.pages.test.ts runs. */
+const REAL_DEVICE = "Connect a real device";
+/** The README's ways to start, which share their ports. Each has a test of its own below. */
+const STARTS = "One node or three";
+
+const isElsewhere = ({ text, section }: DocCommand): boolean =>
+  [REAL_DEVICE, STARTS].includes(section) || ELSEWHERE.some(([pattern]) => pattern.test(text));
+
+function commandsOf(page: string, sections: readonly string[]): readonly DocCommand[] {
+  const commands = commandsIn(readText(page)).filter((command) => !isElsewhere(command));
+  return sections.flatMap((section) => commands.filter((command) => command.section === section));
+}
+
+/** Those before a place in the page. */
+const commandsBefore = (page: string, end?: number): readonly DocCommand[] =>
+  commandsIn(readText(page).slice(0, end)).filter((command) => !isElsewhere(command));
+
+const marksOf = (page: string) => [...readText(page).matchAll(CHAPTER)];
+
+const CHAPTERS = PAGES.flatMap((page) =>
+  marksOf(page).map(({ 1: begins, index }, at, marks) => {
+    const commands = commandsBefore(page, marks[at + 1]?.index).slice(commandsBefore(page, index).length);
+    return { page, section: commands[0]?.section, begins, commands };
+  }),
+);
+
+describe("every command", () => {
+  const all = PAGES.flatMap((page) => commandsIn(readText(page)).map((command) => ({ page, ...command })));
+
+  it("of a page is run here, or shown elsewhere", () => {
+    expect(PAGES.flatMap((page) => commandsBefore(page, marksOf(page)[0]?.index))).toEqual([]);
+    expect(CHAPTERS.filter(({ commands }) => commands.length === 0)).toEqual([]);
+    const used = ELSEWHERE.filter(([pattern]) => all.some(({ text }) => pattern.test(text)));
+    expect(used).toEqual(ELSEWHERE);
+  });
+
+  it("within a sentence stands in a block too", () => {
+    const said = PAGES.flatMap((page) => commandsSaid(readText(page)).map((text) => ({ page, text })));
+    expect(said.length).toBeGreaterThan(0);
+    // The blocks of a page with its own test are run too.
+    const blocks = ALL_PAGES.flatMap((page) => commandsIn(readText(page)));
+    expect(said.filter(({ text }) => !blocks.some((command) => begins(command.text, text)))).toEqual([]);
+  });
+
+  // One after the other, they would outlast all other files of the suite.
+  it.concurrent.for(CHAPTERS)(
+    "of $page, from $section, works",
+    async ({ commands, begins }, { onTestFinished }) => {
+      const terminal = await Terminal.open();
+      onTestFinished(() => terminal.close());
+      if (begins === "with one node") await terminal.type(["npx jangada serve"]);
+      if (begins === "with three machines")
+        await terminal.type(textsOf("docs/cluster.md", ["On several machines"]));
+      await terminal.type(commands.flatMap(typed));
+    },
+  );
+
+  const readme = readText("README.md");
+  const starts = commandsIn(readme).flatMap(({ section, text }) => (section === STARTS ? [text] : []));
+
+  it("of the README's first screen starts one node or three", () => {
+    expect(starts).toEqual(["npm start -- --single-node", "npm run cluster"]);
+  });
+
+  it.each(starts)("after %s, the README's stream gets what its POST sends", async (start) => {
+    const terminal = await Terminal.open();
+    onTestFinished(() => terminal.close());
+    await terminal.type([start]);
+    const path = /new EventSource\("(.+?)"\)/.exec(readme)?.[1];
+    const source = new EventSource(`http://127.0.0.1:${terminal.ports.http}${path}`);
+    onTestFinished(() => source.close());
+    const heard: string[] = [];
+    source.onmessage = ({ data }) => heard.push(data);
+    await expect.poll(() => source.readyState).toBe(EventSource.OPEN);
+    await terminal.type(textsOf("README.md", ["Run it"]));
+    await expect.poll(() => heard).toEqual(["hello"]);
+  });
+});
+
+function textsOf(page: string, sections: readonly string[]): readonly string[] {
+  return commandsOf(page, sections).flatMap(typed);
+}
+
+/** As it is written; the page that says "and on the others with their own number" is followed. */
+function typed({ text, section }: DocCommand): readonly string[] {
+  const isOnEach = section === "On several machines" && text.includes("--node-id 1 ");
+  return isOnEach ? [1, 2, 3].map((id) => text.replace("--node-id 1 ", `--node-id ${id} `)) : [text];
+}
+
+describe("a command is run as it is written, but for", () => {
+  const ports = { mqtt: 20_000, http: 21_000, peer: 22_000, edge: 23_000, front: 24_000 };
+  it.each([
+    ["curl http://127.0.0.1:8081/topics", "curl http://127.0.0.1:21001/topics"],
+    ["mosquitto_pub -t a -m b", "mosquitto_pub -p 20000 -t a -m b"],
+    ["npx jangada topics ls", "node dist/jangada.js topics ls"],
+    [
+      "npx jangada serve --node-id 2 --initial-cluster 1=10.0.0.1:7001,2=10.0.0.2:7001 --host 0.0.0.0",
+      "node dist/jangada.js serve --node-id 2 --initial-cluster 1=127.0.0.1:22000,2=127.0.0.1:22001 --host 127.0.0.1" +
+        " --mqtt-port 20001 --http-port 21001 --data-dir machine-2",
+    ],
+  ])("%s", (text, expected) => {
+    expect(translated(text, ports, "dist")).toBe(expected);
+  });
+});

@@ -1,0 +1,81 @@
+/** What the docs, the alerts and the dashboard say of metrics, against the answers of a real node and its edge. */
+
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { expect, it } from "vitest";
+import { parse } from "yaml";
+import { repositoryRoot } from "../../../load/lib/paths.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { needsLinux } from "../../support/linux.js";
+import { startTestNode } from "../../support/test-node.js";
+import { readText } from "../../tidy/source.js";
+import { ask, startTlsNode } from "../tls/support.js";
+
+const node = await startTlsNode();
+const edge = await startTestNode({ edgeOf: [`http://${node.node.http}`] });
+const ofEdge = await (await fetch(`${edge.url}/metrics`)).text().finally(edge.close);
+const exposed = await ask(node.https, "/metrics").then(text).finally(node.close);
+const grants = [{ right: "read", filter: "$SYS/#" }] as const;
+const asking = await startTestNode({}, silentLogger, () => ({ user: "monitor", grants }));
+const ofLogins = await fetch(`${asking.url}/metrics`, { headers: { authorization: "Bearer key" } })
+  .then((answer) => answer.text())
+  .finally(asking.close);
+const known = new Set(
+  [...`${exposed}\n${ofEdge}\n${ofLogins}`.matchAll(/^# TYPE (\w+) (\w+)$/gm)].flatMap(([, name, type]) =>
+    (type === "histogram" ? ["", "_bucket", "_sum", "_count"] : [""]).map((suffix) => name + suffix),
+  ),
+);
+const metricsIn = (source: string): string[] => source.match(/\b(?:jangada|nodejs|process)_[a-z]\w*/g) ?? [];
+
+const alerts = readText("docker/alerts.yml");
+const dashboard = readText("docker/grafana/dashboards/jangada.json");
+
+it("every metric that a page, an alert or the dashboard names exists", (context) => {
+  needsLinux(context, "the gauges of file descriptors");
+  const pages = readdirSync(join(repositoryRoot(), "docs"), { recursive: true, encoding: "utf8" }).filter(
+    (name) => name.endsWith(".md"),
+  );
+  const texts = [
+    ...pages.map((name) => `docs/${name}`),
+    "README.md",
+    "RELIABILITY.md",
+    "docker/README.md",
+  ].map(readText);
+  const named = new Set(metricsIn([...texts, alerts, dashboard].join("\n")));
+  expect(named.size).toBeGreaterThan(40);
+  // A page may name a family, as in `jangada_user_*`.
+  const exists = (name: string): boolean =>
+    name.endsWith("_") ? [...known].some((one) => one.startsWith(name)) : known.has(name);
+  expect([...named].filter((name) => !exists(name))).toEqual([]);
+});
+
+it("the labels by which alerts select gauges have those values", () => {
+  for (const series of [
+    'jangada_store_held_bytes{reason="sessions"}',
+    'jangada_retention_early_messages_total{retention="topic"}',
+    'jangada_retention_early_messages_total{retention="rule"}',
+  ]) {
+    expect(alerts).toContain(series);
+    expect(exposed).toContain(`\n${series} 0\n`);
+  }
+});
+
+it("the outcomes by which an alert judges a login service are those that a node counts", () => {
+  const selected = [...alerts.matchAll(/outcome=~"(.+?)"/g)].flatMap(([, outcomes]) => outcomes!.split("|"));
+  const counted = [...ofLogins.matchAll(/^jangada_login_questions_total\{outcome="(\w+)"/gm)];
+  expect(selected.sort()).toEqual(counted.map(([, outcome]) => outcome).sort());
+  expect(ofLogins).toContain('\njangada_logins_unasked_total{reason="overloaded"} 0\n');
+});
+
+it("the dashboard needs no job name and no label that only our own scrape job gives", () => {
+  expect(dashboard).not.toMatch(/\b(job|node)=|\{\{node\}\}|by \([^)]*\bnode\b/);
+});
+
+it("the operations page explains each alert, and names the metric for free space", () => {
+  const page = readText("docs/monitoring.md");
+  const { groups } = parse(alerts) as { groups: { rules: { alert?: string }[] }[] };
+  const explained = [...page.matchAll(/^\| `(Jangada\w+)` /gm)].map(([, name]) => name);
+  expect(explained).toEqual(groups.flatMap(({ rules }) => rules.flatMap(({ alert }) => alert ?? [])));
+  expect(metricsIn(page)).toContain("jangada_disk_free_bytes");
+});

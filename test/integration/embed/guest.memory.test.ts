@@ -1,0 +1,45 @@
+import { expect, it } from "vitest";
+import { sample } from "../../support/effort.js";
+import { needsLinux } from "../../support/linux.js";
+import { CLEAN, host } from "./host-program.js";
+
+const WARM_UP = sample(20, 50);
+const MEASURED = sample(40, 150);
+
+it("many brokers leave no handle, thread, folder or growing memory", {
+  timeout: 900_000,
+}, async (context) => {
+  needsLinux(context, "/proc");
+  const { said, ...outcome } = await host(`
+    const count = (folder) => fs.readdirSync("/proc/self/" + folder).length;
+    const measured = async () => {
+      while (process.getActiveResourcesInfo().some((name) => /TCP|Port/.test(name))) await new Promise(setImmediate);
+      gc();
+      const { rss, heapUsed } = process.memoryUsage();
+      const maps = fs.readFileSync("/proc/self/maps", "utf8").split("\\n").filter((line) => line.includes(process.env.TMPDIR));
+      say({ files: count("fd"), threads: count("task"), maps, rss: rss / 2 ** 20, heap: heapUsed / 2 ** 20 });
+    };
+    for (let n = 1; n <= ${WARM_UP + MEASURED}; n++) {
+      const broker = await startBroker();
+      const messages = await broker.client.subscribe("a");
+      await broker.client.publish("a", "hello");
+      for await (const _ of messages) await broker.close();
+      if (n === ${WARM_UP} || n === ${WARM_UP + MEASURED}) await measured();
+    }
+    const { createServer } = await import("node:http");
+    for (let n = 0; n < ${MEASURED}; n++) {
+      const server = createServer((_, response) => response.end());
+      await new Promise((resolve) => server.listen(0, "127.0.0.1", resolve));
+      await Promise.all([1, 2].map(async () => (await fetch("http://127.0.0.1:" + server.address().port)).text()));
+      server.close().closeAllConnections();
+    }
+    await measured();
+  `);
+  expect(outcome).toEqual(CLEAN);
+  const [early, late, control] = said;
+  expect(late).toMatchObject({ files: early.files, threads: early.threads, maps: [] });
+  // The `fetch` of Node 20 keeps 25 KiB for each address that it has ever asked, as the plain servers show.
+  expect(late.heap - early.heap - (control.heap - late.heap)).toBeLessThan(1);
+  // One broker that stayed would take more.
+  expect(late.rss - early.rss).toBeLessThan(40);
+});

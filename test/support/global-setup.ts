@@ -1,0 +1,17 @@
+/** Brings dist/ up to date before each run, also in watch mode. Threads and child processes always load it. */
+import { spawnSync } from "node:child_process";
+import type { TestProject } from "vitest/node";
+import { repositoryRoot } from "../../load/lib/paths.js";
+
+/** Returns whether the build succeeded. It prints its own errors. */
+function build(): boolean {
+  return (
+    spawnSync(process.execPath, ["build/main.js"], { cwd: repositoryRoot(), stdio: "inherit" }).status === 0
+  );
+}
+
+export function setup(project: TestProject): void {
+  if (!build()) throw new Error("the build failed");
+  // A syntax error must not end watch mode.
+  project.onTestsRerun(() => void build());
+}

@@ -1,0 +1,56 @@
+/** The judge of `npm run campaign bridge-comparison` finds each kind of difference, and excuses only those on its list. */
+import { readFileSync } from "node:fs";
+import { expect, it } from "vitest";
+import { BETTER, Judge, type Seen } from "../../load/campaigns/bridge-comparison/judge.js";
+import { LINE_SETS, type SetName } from "../../load/campaigns/bridge-comparison/lines.js";
+import { FAULTS, type Publish, scriptOf } from "../../load/campaigns/bridge-comparison/script.js";
+
+const topic = "out/a";
+const PUBLISHES: readonly Publish[] = [
+  { serial: 1, end: "near", topic, qos: 1, kind: "retained" },
+  { serial: 2, end: "near", topic, qos: 1, kind: "plain" },
+  { serial: 3, end: "near", topic, qos: 0, kind: "plain" },
+  { serial: 4, end: "near", topic, qos: 1, kind: "retained" },
+];
+
+/** The serials that the far end heard, and after a slash the one that it retains. */
+function seen(text: string): { near: Seen; far: Seen } {
+  const [serials = "", value] = text.split("/");
+  const heard = [...serials].map((payload) => ({ topic, payload, retain: "14".includes(payload), qos: 1 }));
+  return { near: { heard: [], retained: {} }, far: { heard, retained: value ? { [topic]: value } : {} } };
+}
+
+it.each<[string, SetName, "cut" | null, string, string, (string | null)[]]>([
+  ["nothing", "kept", "cut", "124/4", "124/4", []],
+  ["a lost message", "kept", "cut", "124/4", "14/4", [null]],
+  ["a lost retained message", "kept", "cut", "124/4", "24/4", [null]],
+  ["a doubled message", "kept", "cut", "124/4", "1224/4", [null]],
+  ["a wrong order", "kept", "cut", "124/4", "214/4", [null]],
+  ["an old retained value", "kept", "cut", "124/4", "124/1", [null]],
+  ["a missing retained value", "kept", "cut", "124/4", "124", [null]],
+  ["a stale command", "clean", "cut", "4/4", "24/4", [null]],
+  ["a stale command at QoS 0", "qos-0", "cut", "4/4", "34/4", [null]],
+  ["any difference while the link is up", "kept", null, "124/4", "1234/4", [null]],
+  ["mosquitto's repeat", "kept", "cut", "1244/4", "124/4", ["repeats"]],
+  ["mosquitto's loss at QoS 0", "kept", "cut", "124/4", "1234/4", ["qos-0"]],
+  ["mosquitto's old value", "kept", "cut", "124/1", "124/4", ["outdated"]],
+])("judges %s", (_, set, fault, theirs, ours, verdicts) => {
+  const step = { fault, before: [], publishes: PUBLISHES };
+  const found = new Judge(LINE_SETS[set], "3.1.1").compare(step, {
+    mosquitto: seen(theirs),
+    jangada: seen(ours),
+  });
+  expect(found.map(({ better }) => better)).toEqual(verdicts);
+});
+
+it("makes the same events of the same seed, with every fault in each round", () => {
+  const script = scriptOf(7, 1, FAULTS);
+  expect(scriptOf(7, 1, FAULTS)).toEqual(script);
+  expect(scriptOf(8, 1, FAULTS)).not.toEqual(script);
+  expect(script.flatMap(({ fault }) => fault ?? []).sort()).toEqual([...FAULTS].sort());
+});
+
+it("excuses only what the manual lists", () => {
+  const page = readFileSync("docs/mosquitto.md", "utf8");
+  for (const name of Object.keys(BETTER)) expect(page).toContain(`| \`${name}\` |`);
+});

@@ -1,0 +1,93 @@
+/** The fleet's proof finds each kind of fault, and its clients and the floor work together. */
+
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { numberedPayload } from "../../load/bench/clients/sequence.js";
+import { floor, Group } from "../../load/bench/contestants.js";
+import type { FleetArgs, FleetReport } from "../../load/bench/loaders/fleet/main.js";
+import type { Plan, Shape } from "../../load/bench/loaders/fleet/plan.js";
+import { findSequences, Pool } from "../../load/bench/loaders/fleet/stream-clients.js";
+import { FleetTally } from "../../load/bench/loaders/fleet/tally.js";
+import { withLoader } from "../../load/bench/rounds.js";
+import { needsLinux } from "../support/linux.js";
+
+const planOf = (shape: Shape): Plan => ({ shape, publishers: 2, subscribers: 2, rate: 200 });
+
+it.each<[Shape, string, string]>([
+  ["pairs", "0:0 1:1", "ok"],
+  ["pairs", "0:0", "1 MISSING"],
+  ["pairs", "0:0 1:1 1:1", "1 DOUBLED"],
+  ["streams", "0:0 0:1", "1 MISSING, 1 ASTRAY"],
+  ["pairs", "0:0 1:1 0:2", "1 ASTRAY"],
+  ["share", "1:0 1:1", "ok"],
+  ["share", "0:0 1:0", "1 MISSING, 1 DOUBLED"],
+  ["broadcast", "0:0 1:0 0:1 1:1", "ok"],
+  ["broadcast", "0:0 0:0 0:1 1:1", "1 MISSING, 1 DOUBLED"],
+])("%s with the deliveries (subscriber:message) %s is %s", (shape, deliveries, proof) => {
+  const tally = new FleetTally(planOf(shape), 2);
+  tally.acknowledge();
+  tally.acknowledge();
+  for (const one of deliveries.split(" ")) tally.deliver(Number(one[0]), Number(one[2]));
+  expect([tally.proof, tally.isOver]).toEqual([proof, !proof.includes("MISSING")]);
+});
+
+it("a missing acknowledgement is awaited, and a failure ends the wait", () => {
+  const tally = new FleetTally(planOf("pairs"), 1);
+  tally.deliver(0, 0);
+  expect([tally.proof, tally.isOver]).toEqual(["1 UNACKNOWLEDGED", false]);
+  tally.fail("closed");
+  expect([tally.proof, tally.isOver]).toEqual(["FAILED: closed, 1 UNACKNOWLEDGED", true]);
+});
+
+it("a stream's numbers are found once, however its text is split", () => {
+  const numbers = [200_000_001, 200_000_002];
+  const text = numbers.map((number) => `data: ${numberedPayload(number, 40)}\n\n`).join("");
+  for (let size = 1; size <= text.length; size++) {
+    const found: number[] = [];
+    let rest = "";
+    for (let at = 0; at < text.length; at += size)
+      rest = findSequences(rest + text.slice(at, at + size), (number) => found.push(number));
+    expect(found).toEqual(numbers);
+  }
+});
+
+it("a server may close the back end's idle connection, but not one that waits for an answer", async () => {
+  let connections = 0;
+  const server = createServer((socket) => {
+    connections += 1;
+    const isFirst = connections === 1;
+    socket.on("data", () => socket.end(isFirst ? "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n" : ""));
+    if (isFirst) socket.on("close", () => setTimeout(() => pool.send("second"), 100));
+  });
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const events: string[] = [];
+  const pool = new Pool([{ host: "127.0.0.1", port: (server.address() as AddressInfo).port }], {
+    onAcknowledged: () => events.push("acknowledged"),
+    onFailure: (fault) => events.push(`${fault}: number ${connections}`),
+  });
+  pool.send("first");
+  await vi.waitFor(() => expect(events).toHaveLength(2), 10_000);
+  expect(events).toEqual(["acknowledged", "a publisher's connection was closed: number 2"]);
+});
+
+describe("on Linux", () => {
+  beforeEach((context) => needsLinux(context, "/proc and all addresses of 127.0.0.0/8"));
+
+  it.each<Shape>(["pairs", "share", "broadcast", "streams"])(
+    "a small fleet of the shape %s has its proof",
+    async (shape) => {
+      const group = new Group();
+      onTestFinished(() => group.stop());
+      const node = shape === "streams" ? (await group.serve({})).http : (await floor.start(group)).mqtt;
+      const timing = { pids: group.pids, warmUpMs: 20, warmUpRate: 1_000, measureMs: 50 };
+      const args: FleetArgs = { plan: planOf(shape), nodes: [node], dialect: "jangada", ...timing };
+      const report = await withLoader("fleet/main", undefined, (loader) =>
+        loader.ask<FleetReport>("run", args),
+      );
+      expect(report.proof).toBe("ok");
+      expect(report.p50).toBeGreaterThan(0);
+    },
+  );
+});

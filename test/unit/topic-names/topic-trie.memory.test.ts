@@ -1,0 +1,20 @@
+import { describe, expect, test } from "vitest";
+import { TopicTrie } from "../../../src/base/topic-names/topic-trie.js";
+import { heapBytes } from "../../support/garbage.js";
+
+describe("a filter costs little more than its text", () => {
+  const COUNT = 50_000;
+
+  test.each([
+    ["exact", (i: number) => `site/${i % 50}/device/${i}/cmd`, 80],
+    ["with wildcards", (i: number) => `site/+/device/${i}/#`, 160],
+  ])("%s", (_, filterOf, bytesMax) => {
+    const filters = Array.from({ length: COUNT }, (_, i) => Buffer.from(filterOf(i)).toString());
+    const before = heapBytes();
+    const trie = new TopicTrie<string>();
+    for (const filter of filters) trie.add(filter, filter);
+    const bytes = (heapBytes() - before) / COUNT;
+    expect(bytes).toBeLessThan(bytesMax);
+    expect(trie.match("site/7/device/7/cmd").size).toBe(1);
+  });
+});
