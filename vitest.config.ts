@@ -37,7 +37,12 @@ function timeouts(seconds: number, hookSeconds = seconds): Options {
 }
 
 /** For files that share a process. A process for each file would load and optimise the product hundreds of times. */
-const SHARED: Options = { ...OWN, isolate: false, execArgv: V8_FLAGS };
+const SHARED: Options = {
+  ...OWN,
+  isolate: false,
+  execArgv: V8_FLAGS,
+  setupFiles: ["test/support/setup.ts", "test/support/shared-process.ts"],
+};
 
 const SUFFIXES = ["isolated", "slow", "memory", "pages", "smoke"] as const;
 
@@ -91,7 +96,7 @@ export default defineConfig({
       project("integration", { ...SHARED, ...inFolders("test/integration", "clients/examples") }),
       project("sim", { ...SHARED, ...inFolders("test/sim") }),
       project("smoke", { ...timeouts(600), ...withSuffix("smoke") }),
-      project("slow", { ...SHARED, ...withSuffix("slow") }),
+      project("slow", { ...OWN, execArgv: V8_FLAGS, ...withSuffix("slow") }),
       project("memory", { ...OWN, ...withSuffix("memory") }, false),
       project("fuzz", { ...OWN, ...inFolders("test/fuzz") }, false),
       project("tools", { ...SHARED, ...inFolders("test/tools") }),

@@ -1,8 +1,7 @@
-/** Runs before each test file, to fix the seed, guard against leaks and make assertions cheaper. */
+/** Runs before each test file, to fix the seed and make assertions cheaper. */
 import fc from "fast-check";
-import { afterAll, chai, expect, vi } from "vitest";
+import { chai, expect } from "vitest";
 import { keepTickShape } from "../../src/base/runtime/tick-shape.js";
-import { watchForLeaks } from "./leaks.js";
 
 /** vitest compares bytes one by one, and then again as properties. Arrays of different classes are left to it. */
 function sameBytes(one: unknown, other: unknown): boolean | undefined {
@@ -17,13 +16,3 @@ if (chai.config.useProxy) {
   keepTickShape();
   fc.configureGlobal({ seed: Number(process.env["TEST_SEED"] || 1) });
 }
-
-// Most files share a process, so each must leave it as it found it. This hook runs after the file's own hooks.
-const expectNoLeaks = watchForLeaks();
-afterAll(async () => {
-  vi.useRealTimers();
-  vi.restoreAllMocks();
-  vi.unstubAllEnvs();
-  vi.unstubAllGlobals();
-  await expectNoLeaks();
-});

@@ -30,7 +30,8 @@ const PAGES = ALL_PAGES.filter((page) => !hasOwnTest(page));
 const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm ci && npm start$/, "test/external/deploy/fresh-clone.test.ts (npm run suite deploy)"],
   [/^npm ci && npm test$/, ".ci/run"],
-  [/^npm run (check|suite integration)$/, ".ci/run"],
+  [/^npm (ci|test|run check|run suite integration)$/, ".ci/run"],
+  [/^npm run test:(watch|coverage)/, "the suites of .ci/run, with other options of vitest"],
   [/^npm run docs$/, "test/external/install/site.test.ts"],
   [/^npm run (?!build|cluster)/, "test/external/deploy/campaigns.test.ts (npm run suite deploy)"],
   [/^docker compose /, "test/external/deploy/compose.test.ts (npm run suite deploy)"],
