@@ -1,8 +1,7 @@
-/** Runs before each test file, and makes the process and its assertions cheaper. */
+/** Runs before each test file, to fix the seed and make assertions cheaper. */
 import fc from "fast-check";
 import { chai, expect } from "vitest";
 import { keepTickShape } from "../../src/base/runtime/tick-shape.js";
-import { sample } from "./effort.js";
 
 /** vitest compares bytes one by one, and then again as properties. Arrays of different classes are left to it. */
 function sameBytes(one: unknown, other: unknown): boolean | undefined {
@@ -15,6 +14,5 @@ if (chai.config.useProxy) {
   chai.config.useProxy = false;
   expect.addEqualityTesters([sameBytes]);
   keepTickShape();
-  // `npm test` gives the same result every time. The thorough run tries new inputs.
-  fc.configureGlobal(sample({ seed: 1 }, {}));
+  fc.configureGlobal({ seed: Number(process.env["TEST_SEED"] || 1) });
 }
