@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { connect, type Socket } from "node:net";
-import { afterEach, expect, it } from "vitest";
+import { afterEach, expect, it, onTestFinished } from "vitest";
 import { WebSocketServer } from "ws";
 import { limits } from "../../../src/base/limits/limits.js";
 import { WebSocketStream } from "../../../src/protocols/http/server/websocket-stream.js";
@@ -40,6 +40,7 @@ async function open(): Promise<{ readonly stream: WebSocketStream; readonly sock
       "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n",
   );
   const both = await made;
+  onTestFinished(() => void both.socket.destroy());
   expect(String(await once(client, "data"))).toContain(" 101 ");
   client.removeAllListeners("data").pause();
   return both;
