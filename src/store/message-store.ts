@@ -126,7 +126,7 @@ export interface Survey {
 export interface RetentionLimits {
   /** The timestamp before which messages are older than this age, which may be Infinity. */
   readonly cutoffOf: (ageMs: number) => number;
-  /** The limit on live bytes on disk outside budgets. The oldest messages of ordinary topics go first, then those of the largest protected ones. */
+  /** The limit on live bytes on disk outside budgets. See retention/eviction.ts. */
   readonly bytesMax: number;
   /** `null` for a topic that is gone. */
   readonly topic: (topicId: number) => TopicLimits | null;

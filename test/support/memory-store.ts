@@ -353,7 +353,7 @@ function pastTopicLimits(messages: readonly StoredMessage[], policy: RetentionPo
   return past;
 }
 
-/** The oldest messages that exceed the node's limit, or the budget of their rule. */
+/** The messages that exceed the node's limit, or the budget of their rule. */
 function beyondBytes(messages: readonly StoredMessage[], policy: RetentionPolicy): StoredMessage[] {
   const budgets = messages.map(({ topic }) => {
     const rule = policy.topic(topic.id)?.rule;
@@ -361,8 +361,27 @@ function beyondBytes(messages: readonly StoredMessage[], policy: RetentionPolicy
   });
   return [...new Set(budgets)].flatMap((rule) => {
     const its = messages.filter((_, at) => budgets[at] === rule);
-    return rule?.whenFull === "refuse" ? [] : head(its, bytesOf(its) - (rule?.bytes ?? policy.bytesMax));
+    return rule?.whenFull === "refuse" ? [] : evicted(its, bytesOf(its) - (rule?.bytes ?? policy.bytesMax));
   });
+}
+
+/** The messages that eviction takes to free so many bytes (docs/retention.md), oldest first. None is exempt. */
+function evicted(messages: readonly StoredMessage[], bytes: number): StoredMessage[] {
+  const sizes = new Map<number, number>();
+  const resize = ({ topic, payload }: StoredMessage, sign: 1 | -1): void =>
+    void sizes.set(topic.id, (sizes.get(topic.id) ?? 0) + sign * (payload.length + 32));
+  for (const message of messages) resize(message, 1);
+  const kept = new Set(messages);
+  for (let excess = bytes; excess > 0 && kept.size > 0; ) {
+    const threshold = Math.max(...sizes.values()) / 2;
+    for (const message of kept) {
+      if (excess <= 0 || (sizes.get(message.topic.id) ?? 0) <= threshold) continue;
+      kept.delete(message);
+      resize(message, -1);
+      excess -= message.payload.length;
+    }
+  }
+  return messages.filter((message) => !kept.has(message));
 }
 
 /** The first messages, as many as it takes for so many bytes. */

@@ -25,6 +25,14 @@ export interface TopicState {
   account: Account;
 }
 
+/** What a message adds to a size beside its payload, so that empty messages count too. */
+const MESSAGE_SIZE = 32;
+
+/** The uncompressed size of some messages, by which eviction compares topics. `bytes` are of payloads. */
+export function sizeOf({ messages, bytes }: Pick<TopicState, "messages" | "bytes">): number {
+  return bytes + MESSAGE_SIZE * messages;
+}
+
 export class TopicTable {
   readonly #states = new Map<number, TopicState>();
   readonly #resolve: (topicId: number) => TopicRef | undefined;

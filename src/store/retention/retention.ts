@@ -4,7 +4,6 @@
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
-import { levelFor } from "../../base/limits/limits.js";
 import type { RetentionRule } from "../../state-machine/command.js";
 import type {
   EarlyRemoval,
@@ -16,20 +15,18 @@ import type {
 import {
   type Account,
   accountOf,
-  ORDINARY,
+  isBudgeted,
   ordinaryRoom,
   TIERS,
   type Tier,
   tierOf,
 } from "../messages/account.js";
-import { diskBytesOf } from "../messages/block.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
-import type { SegmentIndex } from "../messages/segment-index.js";
 import type { TopicState, TopicTable } from "../messages/topic-table.js";
-import { cutsOfBudgets } from "./budget-cuts.js";
+import { evict, type Pool } from "./eviction.js";
 import { cutsOfHeld, type HeldExcess } from "./held-cuts.js";
 import { isWasteful } from "./rewrite-choice.js";
-import { bytesByAccount, liveBytes, type SegmentUsage, type Usage, visitTopics } from "./segment-usage.js";
+import { bytesByAccount, liveBytes, type SegmentUsage, type Usage } from "./segment-usage.js";
 import { type Goes, TrimPlan } from "./trim-plan.js";
 
 export interface Segments {
@@ -182,35 +179,51 @@ export class RetentionRound implements RetentionOutcome {
     return hasRules;
   }
 
+  /** Within a budget, as within the node's limit, the topics with a retention of their own lose last. */
   async #applyBudgets(): Promise<void> {
-    const { plan } = this;
-    await this.#cut(await cutsOfBudgets({ ...this.#segments, plan, usages: await plan.usages() }));
+    const used = bytesByAccount((await this.plan.usages()).values());
+    const pools = new Map<Account, Pool>();
+    for (const [account, usedBytes] of used) {
+      if (!isBudgeted(account) || account.rule.whenFull === "refuse") continue;
+      const { rule, isProtected } = account;
+      const protectedBytes = used.get(accountOf({ rule, isProtected: true })) ?? 0;
+      const capacity = isProtected ? rule.bytes : ordinaryRoom(rule.bytes, protectedBytes);
+      const bytesIn = ({ accounts }: Usage): number => accounts.get(account) ?? 0;
+      if (usedBytes > capacity) pools.set(account, { capacity, bytesIn, stopsAt: "message" });
+    }
+    if (pools.size > 0) await this.#evict((account) => pools.get(account));
   }
 
   async #applyNodeLimit(): Promise<void> {
     const { bytesMax } = this.#policy;
     if (this.#segments.catalog.bytes() <= bytesMax) return;
-    const usages = [...(await this.plan.usages())];
-    const protectedBytes = sum(usages.map(([, usage]) => usage.protected));
-    if (protectedBytes > bytesMax) {
-      const segments = usages.filter(([, usage]) => usage.protected > 0).map(([segment]) => segment);
-      await this.#levelProtected(segments, bytesMax / protectedBytes);
-    }
-    const ordinary = new Map(usages.map(([segment, usage]) => [segment, ordinaryCost(usage)]));
-    const cut = cutFor(ordinary, sum(ordinary.values()) - ordinaryRoom(bytesMax, protectedBytes));
-    if (cut > 0) await this.#cut(new Map([[ORDINARY, cut]]));
+    const protectedBytes = await this.#applyToTier("protected", {
+      capacity: bytesMax,
+      bytesIn: (usage) => usage.protected,
+      stopsAt: "message",
+    });
+    const capacity = ordinaryRoom(bytesMax, protectedBytes);
+    await this.#applyToTier("ordinary", { capacity, bytesIn: ordinaryCost, stopsAt: "segment" });
   }
 
-  /** Trims the topics of each account up to its position. */
-  async #cut(cuts: ReadonlyMap<Account, number>): Promise<void> {
-    if (cuts.size === 0) return;
-    const cutOf = ({ account }: TopicState): number => cuts.get(account) ?? 0;
-    const oldest: TopicState[] = [];
-    for (const state of this.#segments.table.states()) {
-      if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
-      if (state.messages > 0 && state.firstPosition <= cutOf(state)) oldest.push(state);
-    }
-    await this.plan.advance(oldest, ({ lastPosition }, { state }) => lastPosition <= cutOf(state));
+  /** Evicts from a tier that exceeds its capacity, and returns the bytes that it had before. */
+  async #applyToTier(tier: Tier, pool: Pool): Promise<number> {
+    const usedBytes = sum([...(await this.plan.usages()).values()].map(pool.bytesIn));
+    if (usedBytes > pool.capacity)
+      await this.#evict((account) => (tierOf(account) === tier ? pool : undefined));
+    return usedBytes;
+  }
+
+  async #evict(poolOf: (account: Account) => Pool | undefined): Promise<void> {
+    const pools = new Map<Pool, TopicState[]>();
+    await this.#scheduler.each(this.#segments.table.states(), (state) => {
+      const pool = poolOf(state.account);
+      if (pool === undefined || state.messages === 0) return;
+      const topics = pools.get(pool);
+      if (topics === undefined) pools.set(pool, [state]);
+      else topics.push(state);
+    });
+    await evict(this.#segments.catalog, this.plan, pools);
   }
 
   async #measureRules(): Promise<void> {
@@ -237,45 +250,6 @@ export class RetentionRound implements RetentionOutcome {
       const { firstPosition, firstTimestampMs } = trim ?? state;
       if (firstPosition > 0) figures.oldestMs = Math.min(figures.oldestMs, firstTimestampMs);
     }
-  }
-
-  /** Cuts the largest protected topics to one size, so that `share` of their bytes stays and small ones lose nothing. */
-  async #levelProtected(segments: readonly Segment[], share: number): Promise<void> {
-    const { catalog, table } = this.#segments;
-    const sizes = new Map<TopicState, number>();
-    const add = (state: TopicState, bytes: number): void =>
-      void sizes.set(state, (sizes.get(state) ?? 0) + bytes);
-    const needsRows = (index: SegmentIndex, id: number): boolean => {
-      const state = table.get(id);
-      if (state === undefined || tierOf(state.account) !== "protected") return false;
-      const { diskBytes, firstPosition = 0 } = index.summary(id) ?? {};
-      if (diskBytes === undefined || this.plan.floorOf(state) >= firstPosition) return true;
-      add(state, diskBytes);
-      return false;
-    };
-    for (const segment of segments) {
-      const reading = catalog.use(segment, ({ index }) =>
-        visitTopics(
-          catalog.scheduler,
-          index,
-          (id) => needsRows(index, id),
-          (id, blocks) => {
-            const state = table.get(id);
-            if (state !== undefined)
-              add(state, sum(blocks.map((block) => diskBytesOf(block, this.plan.floorOf(state)))));
-          },
-        ),
-      );
-      await catalog.suspects.unlessDamaged(reading);
-    }
-    const level = levelFor(sizes.values(), sum(sizes.values()) * share);
-    const largest = [...sizes].filter(([, size]) => size > level).map(([state]) => state);
-    await this.plan.advance(largest, ({ diskBytes }, { state }) => {
-      const size = sizes.get(state) ?? 0;
-      if (diskBytes === undefined || size <= level) return false;
-      sizes.set(state, size - diskBytes);
-      return true;
-    });
   }
 
   /** Counts the bytes that the plan keeps beyond the proposal, and how many of them are too many. */
@@ -340,16 +314,4 @@ function sum(values: Iterable<number>): number {
   let total = 0;
   for (const value of values) total += value;
   return total;
-}
-
-/** The last position of the oldest segments whose bytes add up to `excessBytes`; 0 when there is no excess. */
-function cutFor(bytesBySegment: ReadonlyMap<Segment, number>, excessBytes: number): number {
-  let cut = 0;
-  let left = excessBytes;
-  for (const [{ lastPosition }, bytes] of bytesBySegment) {
-    if (left <= 0) break;
-    left -= bytes;
-    cut = lastPosition;
-  }
-  return cut;
 }

@@ -1,7 +1,7 @@
 /** New floors for topics. A plan changes nothing until the store applies it. */
 
 import type { StoredMessage } from "../../state-machine/effects.js";
-import { type BlockEntry, diskBytesOf } from "../messages/block.js";
+import type { BlockEntry } from "../messages/block.js";
 import { messagesAbove, partAbove } from "../messages/block-reader.js";
 import {
   diskBytes,
@@ -9,7 +9,7 @@ import {
   type SegmentCatalog,
   type SegmentHandle,
 } from "../messages/segment-catalog.js";
-import type { TopicState } from "../messages/topic-table.js";
+import { sizeOf, type TopicState } from "../messages/topic-table.js";
 import { PRELOAD_TOPICS_MIN, type SegmentUsage, type Usage } from "./segment-usage.js";
 
 /** The planned trim of one topic. */
@@ -30,8 +30,8 @@ export interface Portion {
   readonly bytes: number;
   readonly lastPosition: number;
   readonly newestTimestampMs: number;
-  /** Only a message and a block have it. */
-  readonly diskBytes?: number | undefined;
+  /** The plan will not offer its parts, so it goes or stays as a whole. */
+  readonly isIndivisible?: boolean;
 }
 
 /** Decides on a topic's oldest portion. After a no for all blocks of a segment, it is asked block by block. */
@@ -61,6 +61,12 @@ export class TrimPlan {
   /** See `TopicTrim.firstPosition`. */
   firstOf(state: TopicState): number {
     return (this.trims.get(state.ref.id) ?? state).firstPosition;
+  }
+
+  /** The size of the messages that the plan leaves in a topic. */
+  sizeOf(state: TopicState): number {
+    const trim = this.trims.get(state.ref.id);
+    return sizeOf(state) - (trim === undefined ? 0 : sizeOf(trim));
   }
 
   /** By topic id, the floors that rise. */
@@ -139,7 +145,7 @@ export class TrimPlan {
     const summary = handle.index.summary(id);
     if (summary === undefined || summary.lastPosition <= trim.floor) return false;
     // The summary suffices when all of the topic's blocks here are untrimmed and all are to go.
-    if (summary.firstPosition > trim.floor && goes({ ...summary, diskBytes: undefined }, trim)) {
+    if (summary.firstPosition > trim.floor && goes(summary, trim)) {
       take(trim, summary);
       return false;
     }
@@ -152,16 +158,15 @@ export class TrimPlan {
         waitForRepair(trim);
         return true;
       }
-      const whole = { ...part, diskBytes: diskBytesOf(block, trim.floor) };
+      const whole = { ...part, isIndivisible: !isExact || part.messages <= 1 };
       if (goes(whole, trim)) {
         take(trim, whole);
         continue;
       }
-      const messages =
-        isExact && whole.messages > 1
-          ? await suspects.unlessDamaged(messagesAbove(handle, block, trim.floor), segment.number)
-          : null;
-      const oldest = messages === null ? whole : takeMessages(messages, block, trim, goes);
+      const messages = whole.isIndivisible
+        ? null
+        : await suspects.unlessDamaged(messagesAbove(handle, block, trim.floor), segment.number);
+      const oldest = messages === null ? whole : takeMessages(messages, trim, goes);
       if (oldest === null) continue;
       trim.firstPosition = oldest.firstPosition;
       trim.firstTimestampMs = oldest.newestTimestampMs;
@@ -194,7 +199,6 @@ function waitForRepair(trim: TopicTrim): void {
 /** Gives the first message of the block that stays. */
 function takeMessages(
   messages: readonly StoredMessage[],
-  block: BlockEntry,
   trim: TopicTrim,
   goes: Goes,
 ): Pick<BlockEntry, "firstPosition" | "newestTimestampMs"> | null {
@@ -204,7 +208,7 @@ function takeMessages(
       bytes: payload.length,
       lastPosition: position,
       newestTimestampMs: timestampMs,
-      diskBytes: diskBytesOf(block, trim.floor) - diskBytesOf(block, position),
+      isIndivisible: true,
     };
     if (!goes(one, trim)) return { firstPosition: position, newestTimestampMs: timestampMs };
     take(trim, one);

@@ -24,7 +24,7 @@ export const RETENTION: readonly Mutant[] = [
     rule: "a refusing rule removes nothing early",
     nodes: 1,
     conditions: withRules({}),
-    edits: edit(`${STORE}/retention/budget-cuts.js`, 'account.rule.whenFull === "refuse"', "false"),
+    edits: edit(`${STORE}/retention/retention.js`, 'account.rule.whenFull === "refuse"', "false"),
     shows: REMOVED,
   },
   {
@@ -34,8 +34,8 @@ export const RETENTION: readonly Mutant[] = [
     conditions: withRules({ retentionBytes: 1_000 }),
     edits: edit(
       `${STORE}/retention/retention.js`,
-      "cuts.get(account) ?? 0",
-      "cuts.get(account) ?? cuts.get(ORDINARY) ?? 0",
+      "tierOf(account) === tier",
+      "tierOf(account) === tier || isBudgeted(account)",
     ),
     shows: REMOVED,
   },

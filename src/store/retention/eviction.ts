@@ -1,0 +1,193 @@
+/**
+ * Plans the eviction from pools of topics that exceed their capacity. docs/retention.md states the rule.
+ *
+ * Bytes on disk decide how much is evicted. The topics' uncompressed sizes decide from whom, because those
+ * are in memory. Sizes within a factor of two count as equal, so a uniform fleet loses whole segments.
+ */
+import type { Scheduler } from "../../../common/scheduler.js";
+import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
+import { sizeOf, type TopicState } from "../messages/topic-table.js";
+import { CutSearch, findCuts } from "./cut-search.js";
+import type { Usage } from "./segment-usage.js";
+import type { TrimPlan } from "./trim-plan.js";
+
+/** The newest segments are exempt up to this part of a pool, so that slow subscribers can catch up. */
+const EXEMPT_SHARE = 1 / 8;
+
+/** Topics that compete for the same bytes on disk. */
+export interface Pool {
+  readonly capacity: number;
+  /** The bytes of a segment that count against the capacity. */
+  readonly bytesIn: (usage: Usage) => number;
+  /** Eviction either stops as soon as the pool is just full, or continues to the end of a segment. */
+  readonly stopsAt: "message" | "segment";
+}
+
+/** Oldest first. */
+type Usages = ReadonlyMap<Segment, Usage>;
+
+/** Extends the plan until each pool fits. The pools advance together, to share the reads of indexes. */
+export async function evict(
+  catalog: SegmentCatalog,
+  plan: TrimPlan,
+  pools: ReadonlyMap<Pool, readonly TopicState[]>,
+): Promise<void> {
+  const { scheduler } = catalog;
+  let usages = await plan.usages();
+  let evictions = Array.from(pools, ([pool, topics]) => new Eviction(scheduler, plan, pool, topics, usages));
+  while (evictions.length > 0) {
+    const steps = new Map<Eviction, Step>();
+    for (const eviction of evictions) {
+      const step = await eviction.nextStep(usages);
+      if (step !== null) steps.set(eviction, step);
+    }
+    const searches = [...steps.values()].flatMap(({ search }) => search ?? []);
+    await findCuts(catalog, searches);
+    await takeSteps(scheduler, plan, steps.values());
+    // A cut within a segment has left its pool just full.
+    evictions = [...steps].filter(([, step]) => cutOf(step) === step.end).map(([eviction]) => eviction);
+    if (evictions.length > 0) usages = await plan.usages();
+  }
+}
+
+/** Trims topics up to a position, each for as long as its size is above the threshold. */
+interface Step {
+  readonly topics: readonly TopicState[];
+  readonly threshold: number;
+  /** The last position of a segment. A search may choose a lower one. */
+  readonly end: number;
+  readonly search?: CutSearch;
+}
+
+function cutOf({ search, end }: Step): number {
+  return search?.cut ?? end;
+}
+
+async function takeSteps(scheduler: Scheduler, plan: TrimPlan, steps: Iterable<Step>): Promise<void> {
+  const byTopic = new Map<TopicState, Step>();
+  for (const step of steps) {
+    await scheduler.each(step.topics, (state) => {
+      if (plan.firstOf(state) <= cutOf(step)) byTopic.set(state, step);
+    });
+  }
+  await plan.advance(byTopic.keys(), (portion, { state }) => {
+    const step = byTopic.get(state);
+    if (step === undefined || portion.lastPosition > cutOf(step)) return false;
+    const surplus = plan.sizeOf(state) - step.threshold;
+    return portion.isIndivisible ? surplus > 0 : surplus >= sizeOf(portion);
+  });
+}
+
+/** The progress of one pool in one round. */
+class Eviction {
+  readonly #scheduler: Scheduler;
+  readonly #plan: TrimPlan;
+  readonly #pool: Pool;
+  readonly #topics: readonly TopicState[];
+  readonly #exemptAbove: number;
+  /** The topics that cannot be trimmed further until a file is repaired. */
+  readonly #blocked = new Set<TopicState>();
+  #threshold = 0;
+  /** The topics above the threshold, and the position through which the previous step trimmed them. */
+  #largest: readonly TopicState[] = [];
+  #trimmedThrough = 0;
+
+  constructor(
+    scheduler: Scheduler,
+    plan: TrimPlan,
+    pool: Pool,
+    topics: readonly TopicState[],
+    usages: Usages,
+  ) {
+    this.#scheduler = scheduler;
+    this.#plan = plan;
+    this.#pool = pool;
+    this.#topics = topics;
+    this.#exemptAbove = exemptAbove(pool, usages);
+  }
+
+  /** Returns `null` when the pool fits, or has nothing more to evict. */
+  async nextStep(usages: Usages): Promise<Step | null> {
+    const { capacity, bytesIn, stopsAt } = this.#pool;
+    let usedBytes = 0;
+    for (const usage of usages.values()) usedBytes += bytesIn(usage);
+    if (usedBytes <= capacity) return null;
+    let oldest = await this.#selectLargest(this.#largest);
+    if (this.#largest.length === 0) {
+      await this.#lowerThreshold();
+      oldest = await this.#selectLargest(this.#topics);
+    }
+    let excessBytes = usedBytes * (1 - (await this.#blockedShare())) - capacity;
+    const targets = { topics: this.#largest, threshold: this.#threshold };
+    let step: Step | null = null;
+    for (const [segment, usage] of usages) {
+      const end = segment.lastPosition;
+      if (end < oldest) continue;
+      if (excessBytes <= 0 || end > this.#exemptAbove) break;
+      const bytes = bytesIn(usage);
+      if (stopsAt === "message" && bytes > excessBytes) {
+        const query = { ...targets, segment, excessBytes, bytes };
+        step ??= { ...targets, end, search: new CutSearch(this.#scheduler, this.#plan, query) };
+        break;
+      }
+      step = { ...targets, end };
+      excessBytes -= bytes;
+    }
+    this.#trimmedThrough = step?.end ?? 0;
+    return step;
+  }
+
+  /** Keeps those of the topics that have more to lose, and returns the position of their oldest message. */
+  async #selectLargest(topics: readonly TopicState[]): Promise<number> {
+    const largest: TopicState[] = [];
+    let oldest = Number.POSITIVE_INFINITY;
+    await this.#scheduler.each(topics, (state) => {
+      if (this.#plan.sizeOf(state) <= this.#threshold || !this.#canLose(state)) return;
+      const first = this.#plan.firstOf(state);
+      if (first <= this.#trimmedThrough) this.#blocked.add(state);
+      else {
+        largest.push(state);
+        oldest = Math.min(oldest, first);
+      }
+    });
+    this.#largest = largest;
+    return oldest;
+  }
+
+  async #lowerThreshold(): Promise<void> {
+    let sizeMax = 0;
+    await this.#scheduler.each(this.#topics, (state) => {
+      if (this.#canLose(state)) sizeMax = Math.max(sizeMax, this.#plan.sizeOf(state));
+    });
+    this.#threshold = sizeMax / 2;
+    this.#trimmedThrough = 0;
+  }
+
+  #canLose(state: TopicState): boolean {
+    const first = this.#plan.firstOf(state);
+    return first > 0 && first <= this.#exemptAbove && !this.#blocked.has(state);
+  }
+
+  /** The part of the pool that only damage keeps. It counts as freed, so that no other topic pays for it. */
+  async #blockedShare(): Promise<number> {
+    if (this.#blocked.size === 0) return 0;
+    let total = 0;
+    let blocked = 0;
+    await this.#scheduler.each(this.#topics, (state) => {
+      const size = this.#plan.sizeOf(state);
+      total += size;
+      if (this.#blocked.has(state)) blocked += Math.max(0, size - this.#threshold);
+    });
+    return blocked / total;
+  }
+}
+
+/** The position above which the pool's messages are exempt. */
+function exemptAbove({ capacity, bytesIn }: Pool, usages: Usages): number {
+  let bytes = 0;
+  for (const [segment, usage] of [...usages].reverse()) {
+    bytes += bytesIn(usage);
+    if (bytes > capacity * EXEMPT_SHARE) return segment.lastPosition;
+  }
+  return 0;
+}
