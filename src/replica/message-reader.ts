@@ -162,14 +162,14 @@ export class MessageReader {
 
   /**
    * The highest position above `after` that this node's retention removed from the matching topics; 0 if a session at
-   * `after` has lost nothing.
+   * `after` has lost nothing. See `ReadQuery` for `isBacklog`.
    */
-  trimmedThrough(filters: FilterSet, after: number, through?: number): number {
+  trimmedThrough(filters: FilterSet, after: number, through?: number, isBacklog?: boolean): number {
     const { store, brokers } = this.#options;
     const names = filters.filters.map(({ filter }) => filter);
     return Math.max(
       this.#endedThrough(names, after),
-      store.trimmedThrough(brokers.selection(filters), after, through),
+      store.trimmedThrough(brokers.selection(filters), after, through, isBacklog),
     );
   }
 

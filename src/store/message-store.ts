@@ -35,6 +35,11 @@ export interface ReadQuery {
   readonly messagesMax: number;
   /** Stops once this many bytes of payloads and properties are gathered (at least one message is given). */
   readonly bytesMax: number;
+  /**
+   * The reader is a persistent session that was offline, and drops QoS 0 messages. The store may leave them
+   * out, and need not report their removal as a gap.
+   */
+  readonly isBacklog?: boolean;
 }
 
 export interface ScanQuery extends Pick<ReadQuery, "after" | "through"> {
@@ -51,6 +56,8 @@ export interface ReadPage {
    * gap. Messages that other topics still keep below it are returned as usual.
    */
   readonly trimmedThrough: number;
+  /** An estimate of the messages that were left out because of `isBacklog`. */
+  readonly skipped?: number;
 }
 
 /** Asks for the `last` newest kept messages up to `through` that are from `sinceMs` or later. */
@@ -73,8 +80,11 @@ export interface TopicStats {
   readonly firstPosition: number;
 }
 
-/** For each topic, the position above which a session or share needs its messages; Infinity when none does. */
-export type HoldAbove = (topicId: number) => number;
+/**
+ * Gives the position above which a session, share or consumer needs a topic's messages of a QoS; Infinity
+ * when none does. 1 stands for QoS 2 as well. Whoever needs those of QoS 0 also needs the others.
+ */
+export type HoldAbove = (topicId: number, qos: 0 | 1) => number;
 
 /** The bytes that stay only for sessions, shares and consumers, by topic and by span of positions. */
 export interface HeldTable {
@@ -83,6 +93,8 @@ export interface HeldTable {
   readonly ends: readonly number[];
   /** A row of spans for each topic. */
   readonly bytes: Float64Array;
+  /** The topics whose held messages are known to have only QoS 0. */
+  readonly qos0Topics?: ReadonlySet<number>;
 }
 
 /** The age and the payload bytes in force for a topic. */
@@ -132,6 +144,8 @@ export interface RetentionLimits {
   readonly topic: (topicId: number) => TopicLimits | null;
   /** The limit on held bytes beyond `bytesMax`. Defaults to 0. */
   readonly heldBytesMax?: number;
+  /** As in `RewritePolicy`. Only a packed copy can leave out the QoS 0 messages among held ones. */
+  readonly mayPack?: boolean;
   /**
    * Called after `holds` when too much is held. Gives each cell a whole number that does not rise along a row. The highest are
    * dropped first, and of equal ones the oldest. By default all are equal.
@@ -263,9 +277,12 @@ export interface MessageStore {
 
   /**
    * The highest position above `after` (0) that was trimmed out of any of these topics; 0 when none was. Damaged messages that were
-   * given up count too, unless they all lie above `through`.
+   * given up count too, unless they all lie above `through`. See `ReadQuery` for `isBacklog`.
    */
-  trimmedThrough(topics: TopicSelection, after?: number, through?: number): number;
+  trimmedThrough(topics: TopicSelection, after?: number, through?: number, isBacklog?: boolean): number;
+
+  /** A lower bound on the topic's QoS 0 messages above a position, without a read. Infinity stands for all. */
+  qos0Messages?(topicId: number, after: number): number;
 
   /**
    * Called before `open`, this makes the store go on despite damage, and leave it to `repairs`. `onSuspect` is called when a read

@@ -40,9 +40,10 @@ import type {
 import { messagesDamaged } from "./message-store.js";
 import { BLOCK_HEADER_BYTES, ROW_BYTES } from "./messages/block.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
-import { holesIn, withGaps } from "./messages/holes.js";
+import { holesFor, holesIn, withGaps } from "./messages/holes.js";
 import { PackedScan, unpackRange } from "./messages/packed-scan.js";
 import { PastSearch } from "./messages/past-search.js";
+import { withSkipped } from "./messages/qos0-runs.js";
 import { RecentMessages } from "./messages/recent-messages.js";
 import { Recovery } from "./messages/recovery.js";
 import { CURRENT, settleReplacement, stageReplacement } from "./messages/replacement.js";
@@ -247,12 +248,17 @@ export class SegmentStore implements MessageStore {
 
   readRecent(query: ReadQuery): ReadPage | null {
     const opened = this.#counted();
-    const page = opened.reader.readRecent(query);
-    return page && this.#shown(opened, page, query);
+    const skip = query.isBacklog ? opened.table.qos0.skip(query) : null;
+    const page = opened.reader.readRecent(skip?.query ?? query);
+    return page && withSkipped(this.#shown(opened, page, query), skip);
   }
 
   read(query: ReadQuery): Promise<ReadPage> {
-    return this.#reading(async (opened) => this.#shown(opened, await opened.reader.read(query), query));
+    return this.#reading(async (opened) => {
+      const skip = query.isBacklog ? opened.table.qos0.skip(query) : null;
+      const page = await opened.reader.read(skip?.query ?? query);
+      return withSkipped(this.#shown(opened, page, query), skip);
+    });
   }
 
   async scan(query: ScanQuery, plan: ScanPlan): Promise<readonly Summed[]> {
@@ -314,12 +320,28 @@ export class SegmentStore implements MessageStore {
     return { messages: state.messages, bytes: state.bytes, firstPosition: state.firstPosition };
   }
 
-  trimmedThrough(topics: TopicSelection, after = 0, through = Number.POSITIVE_INFINITY): number {
+  qos0Messages(topicId: number, after: number): number {
+    const { table } = this.#counted();
+    const state = table.get(topicId);
+    if (state === undefined) return 0;
+    const above = Math.max(after, state.firstPosition - 1);
+    if (state.qos0Above <= above) return Number.POSITIVE_INFINITY;
+    // The runs still count the messages that a rewrite has removed.
+    return table.qos0.countAbove(state, Math.max(above, this.trimmedThrough({ ids: [topicId] }, above)));
+  }
+
+  trimmedThrough(
+    topics: TopicSelection,
+    after = 0,
+    through = Number.POSITIVE_INFINITY,
+    isBacklog = false,
+  ): number {
     const { table, reclaimer } = this.#state;
     const { lost } = reclaimer.kept.trims;
-    const floor = table.trimmedThrough(topics, after);
+    const floor = table.trimmedThrough(topics, after, isBacklog);
     if (!lost?.length || through <= after) return floor;
-    return holesIn(lost, topics, after, through).reduce((most, hole) => Math.max(most, hole.through), floor);
+    const holes = holesFor(holesIn(lost, topics, after, through), isBacklog);
+    return holes.reduce((most, hole) => Math.max(most, hole.through), floor);
   }
 
   retain(policy: RetentionPolicy): Promise<RetentionOutcome> {

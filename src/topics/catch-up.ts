@@ -85,10 +85,14 @@ export class CatchUp implements PageSource {
     this.#blocked.delete(straggler);
   }
 
-  /** The kept batch that continues after a cursor, or `null`. Drops a batch with messages of a deleted topic. */
-  keptAfter(broker: TopicBroker, cursor: number): Page | null {
+  /**
+   * The kept batch that continues after a cursor, or `null`. Drops a batch with messages of a deleted topic.
+   * A reader of all messages also drops the page of a backlog, so that its own page can be kept instead.
+   */
+  keptAfter(broker: TopicBroker, cursor: number, isBacklog: boolean): Page | null {
     const kept = broker.kept.find(cursor);
-    if (kept === null || this.topics.holdAllOf(kept)) return kept;
+    if (kept === null) return null;
+    if ((isBacklog || kept.batch.skipped === null) && this.topics.holdAllOf(kept)) return kept;
     broker.kept.remove(kept);
     return null;
   }

@@ -238,8 +238,11 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
   #nextPage(): Page | "full" | null {
     const broker = this.#broker;
     const limit = this.#changes[0]?.at ?? Number.POSITIVE_INFINITY;
+    const { backlogThrough = 0 } = this.#sink;
+    const isBacklog = this.#cursor < backlogThrough;
     const fits = (page: Page | null): page is Page =>
       page !== null &&
+      (isBacklog || page.batch.skipped === null) &&
       page.batch.after <= this.#cursor &&
       this.#cursor < page.batch.through &&
       page.trimmedThrough <= limit;
@@ -247,10 +250,11 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     this.#landed = null;
     if (fits(landed)) return landed;
     const { catchUp } = this.#fanout;
-    const kept = catchUp.keptAfter(broker, this.#cursor);
+    const kept = catchUp.keptAfter(broker, this.#cursor, isBacklog);
     if (fits(kept)) return kept;
     const reader = catchUp.readerOf(broker);
-    const page = this.#guard(() => reader.read(this.#cursor, Math.min(broker.flushedThrough, limit), this));
+    const through = Math.min(broker.flushedThrough, limit, isBacklog ? backlogThrough : limit);
+    const page = this.#guard(() => reader.read(this.#cursor, through, this, isBacklog));
     if (page === "reading") this.#waitingFor = reader;
     return page === "reading" || page === undefined ? null : page;
   }
@@ -261,15 +265,20 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
       this.#gapToldThrough = trimmedThrough;
       this.#guard(() => this.#sink.gap(after, trimmedThrough));
     }
-    const through = Math.min(batch.through, this.#changes[0]?.at ?? batch.through);
+    // A page that was read for another session's backlog may reach beyond this one's.
+    const usableThrough = batch.skipped === null ? batch.through : (this.#sink.backlogThrough ?? 0);
+    const through = Math.min(batch.through, usableThrough, this.#changes[0]?.at ?? batch.through);
     if (!this.#isOpen() || this.#cursor >= through) return;
     const part = this.#fanout.slices.of(batch, this.#cursor, through);
-    if (part.messages.length === 0) {
-      this.#cursor = through;
-      return;
+    const from = this.#cursor;
+    if (part.messages.length === 0) this.#cursor = through;
+    else {
+      this.#handOver(part);
+      this.#broker.kept.reweigh(batch);
     }
-    this.#handOver(part);
-    this.#broker.kept.reweigh(batch);
+    if (!batch.skipped || !this.#isOpen()) return;
+    const skipped = Math.round((batch.skipped * (this.#cursor - from)) / (batch.through - batch.after));
+    if (skipped > 0) this.#guard(() => this.#sink.skipped?.(skipped, this.#cursor));
   }
 
   /** True when the sink took the whole batch and is still writable. */

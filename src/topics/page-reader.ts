@@ -2,7 +2,7 @@
 
 import { assertInvariant } from "../base/errors.js";
 import type { MessageStore, ReadPage, ReadQuery, TopicSelection } from "../store/message-store.js";
-import type { FilterSet } from "./filter-set.js";
+import { FilterSet } from "./filter-set.js";
 import type { KeptBatches, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
 import { type PresentTopics, selectTopics } from "./topic-selection.js";
@@ -39,9 +39,11 @@ export class PageReader {
   readonly #kept: KeptBatches;
   /** Reads in flight by the cursor they start from. */
   readonly #reads = new Map<number, Set<PageWaiter>>();
-  #selection: TopicSelection | null = null;
-  /** `PresentTopics.arrivals` when the selection was made. */
-  #selectedAt = 0;
+  /** The latest selection, with `PresentTopics.arrivals` when it was made. */
+  #selection: { readonly filters: FilterSet; readonly topics: TopicSelection; readonly at: number } | null =
+    null;
+  /** Once a backlog has needed a second page: the filters without those of QoS 0, which get none of it. */
+  #backlogFilters: FilterSet | null = null;
   /** Caches `TopicDirectory.endedThrough` while `PresentTopics.departures` equals `#endedAt`. */
   #endedThrough = 0;
   #endedAt = -1;
@@ -55,16 +57,16 @@ export class PageReader {
   /**
    * The page after the cursor, up to `through`, if it is in memory. Otherwise "reading" (the waiter will be called) or
    * "full" (try again: too many reads are in flight, or the topic names are still being sorted). Errors of the store
-   * are passed on.
+   * are passed on. See `ReadQuery` for `isBacklog`.
    */
-  read(cursor: number, through: number, waiter: PageWaiter): Page | "reading" | "full" {
+  read(cursor: number, through: number, waiter: PageWaiter, isBacklog = false): Page | "reading" | "full" {
     const waiters = this.#reads.get(cursor);
     if (waiters !== undefined) {
       waiters.add(waiter);
       return "reading";
     }
     const { store, limits } = this.#source;
-    const topics = this.#select();
+    const topics = this.#select((isBacklog ? this.#backlogFilters : null) ?? this.#filters);
     if (topics === null) return "full";
     const query: ReadQuery = {
       topics,
@@ -72,6 +74,7 @@ export class PageReader {
       through: Math.min(through, this.#kept.nextStart(cursor)),
       messagesMax: limits.catchUpPageMessagesMax,
       bytesMax: limits.catchUpPageBytesMax,
+      isBacklog,
     };
     if ("ids" in query.topics && query.topics.ids.length === 0) {
       const batch = new DeliveryBatch(this.#filters, [], cursor, query.through);
@@ -89,14 +92,15 @@ export class PageReader {
   }
 
   /** `null` while the topic names are still being sorted. */
-  #select(): TopicSelection | null {
+  #select(filters: FilterSet): TopicSelection | null {
     const { topics } = this.#source;
     const known = this.#selection;
     // A predicate also covers topics that were created since.
-    if (known !== null && ("accepts" in known || this.#selectedAt === topics.arrivals)) return known;
-    this.#selection = selectTopics(this.#filters, topics);
-    this.#selectedAt = topics.arrivals;
-    return this.#selection;
+    if (known?.filters === filters && ("accepts" in known.topics || known.at === topics.arrivals))
+      return known.topics;
+    const selected = selectTopics(filters, topics);
+    this.#selection = selected && { filters, topics: selected, at: topics.arrivals };
+    return selected;
   }
 
   /** The highest trimmed position in the range, over present and ended topics. */
@@ -134,8 +138,17 @@ export class PageReader {
     const { after, through } = query;
     assertInvariant(page.next > after, "the store must give pages that go on");
     const batch = new DeliveryBatch(this.#filters, page.messages, after, Math.min(page.next, through));
+    if (query.isBacklog) {
+      batch.skipped = page.skipped ?? 0;
+      if (page.next < through) this.#backlogFilters ??= withoutQos0(this.#filters);
+    }
     const trimmedThrough = this.#trimmedThrough(query, page.trimmedThrough);
     this.#kept.add(batch, trimmedThrough, this.#source.budget);
     return { batch, trimmedThrough };
   }
+}
+
+function withoutQos0(filters: FilterSet): FilterSet {
+  const rest = filters.asked.filter(({ qos }) => qos > 0);
+  return rest.length === filters.asked.length ? filters : new FilterSet(rest);
 }

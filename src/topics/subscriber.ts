@@ -33,6 +33,11 @@ export class DeliveryBatch {
   readonly through: number;
   readonly messages: readonly StoredMessage[];
   readonly filters: FilterSet;
+  /**
+   * Set for a page of a persistent session's backlog, which may lack QoS 0 messages and so serves no other
+   * subscriber. It estimates how many were left out.
+   */
+  skipped: number | null = null;
   /** A list, because most batches are encoded in one format and none in more than a few. */
   #encodings: Encoding | null = null;
   readonly #cutFrom: { readonly whole: DeliveryBatch; readonly from: number } | null;
@@ -113,6 +118,10 @@ function indexAbove(messages: readonly StoredMessage[], position: number): numbe
 export interface SubscriberSink {
   /** Node sends its bytes only after the turn that wrote them, as for HTTP/2. The pacing of flushes counts that time too. */
   readonly writesLater?: boolean;
+  /** Up to this position the sink drops what it would deliver at QoS 0, so those messages need not be read. */
+  readonly backlogThrough?: number;
+  /** About this many of those messages, up to this position, were skipped. */
+  skipped?(messages: number, through: number): void;
   /**
    * Takes all or the beginning of a batch and returns the last position taken (`batch.through` for all, `batch.after`
    * for nothing). The rest is offered again after `Subscription.resume()`.

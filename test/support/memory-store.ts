@@ -195,9 +195,18 @@ export class MemoryMessageStore implements MessageStore {
   #plan(policy: RetentionPolicy, consent: Consent | null): Plan {
     const mayGo = ({ topic, position }: StoredMessage): boolean =>
       consent === null || position <= (consent.through.get(topic.id) ?? 0);
-    const isHeld = ({ topic, position }: StoredMessage): boolean =>
-      consent !== null && position > consent.holdAbove(topic.id);
+    const isNeeded = ({ topic, position, qos }: StoredMessage): boolean =>
+      consent !== null && position > consent.holdAbove(topic.id, qos === 0 ? 0 : 1);
     const readable = this.#messages.filter(({ topic }) => !this.#forgotten.has(topic.id));
+    // A floor cannot pass a needed message. The unneeded ones behind it stay, but do not count.
+    const heldFrom = new Map(
+      readable
+        .filter(isNeeded)
+        .reverse()
+        .map(({ topic, position }) => [topic.id, position]),
+    );
+    const isHeld = ({ topic, position }: StoredMessage): boolean =>
+      position >= (heldFrom.get(topic.id) ?? Number.POSITIVE_INFINITY);
     const floors = new Map<number, number>();
     for (const messages of groupedByTopic(readable)) {
       for (const message of pastTopicLimits(messages, policy)) {
@@ -207,7 +216,7 @@ export class MemoryMessageStore implements MessageStore {
     }
     const left = readable.filter(({ topic, position }) => position > (floors.get(topic.id) ?? 0));
     const excess = beyondBytes(left, policy).filter(mayGo);
-    const held = excess.filter(isHeld);
+    const held = excess.filter(isNeeded);
     const lost = head(held, bytesOf(held) - (policy.heldBytesMax ?? 0));
     for (const { topic, position } of [...excess.filter((message) => !isHeld(message)), ...lost]) {
       floors.set(topic.id, position);

@@ -7,6 +7,7 @@ import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js
 import { isLoopback } from "../../config/hosts.js";
 import { clusterOf, isOpen, metricsOf, nodeFacts } from "../remote/node-facts.js";
 import { bad, type Finding, good, warning } from "./examinations.js";
+import { overviewFindings } from "./overview-findings.js";
 
 const LAG_ENTRIES_MAX = 10_000;
 const APPEND_MS_MAX = 100;
@@ -33,6 +34,7 @@ export async function examineNode(
       ...groupFindings(group),
       accessFinding(await isOpen(base), host),
       ...(isEdge ? [] : [...storageFindings(facts, figures), ...damageFindings(figures)]),
+      ...(await overviewFindings(base)),
       ...memoryFindings(figures),
       ...loadFindings(figures),
     ];

@@ -45,6 +45,7 @@ export interface LagSources extends UnreadSources {
 interface Reader {
   readonly key: string;
   readonly cursors: Cursors;
+  readonly isOffline?: boolean;
   /** Messages that count besides those above the cursors. */
   readonly more: number;
   /** Messages a second that the reader takes; `null` when rates do not tell its trend. */
@@ -190,6 +191,7 @@ export class Lags {
     const waiting = this.#waitingFor(session);
     return {
       key: clientId,
+      isOffline: owner === null,
       cursors: cursorsOf(owed, Math.max(live.through, live.inflightThrough)),
       more: open - live.done.length + shared.length + waiting,
       outflow: owner === null && waiting === 0 ? 0 : null,

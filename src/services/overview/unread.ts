@@ -15,7 +15,7 @@ import type { Meters } from "./meters.js";
 export interface UnreadSources {
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Machine;
-  readonly store: Pick<MessageStore, "stats" | "read" | "readRecent">;
+  readonly store: Pick<MessageStore, "stats" | "read" | "readRecent" | "qos0Messages">;
   readonly selection: (filters: FilterSet) => TopicSelection;
   readonly meters: Meters;
   readonly clock: Clock;
@@ -72,7 +72,8 @@ export class UnreadCounter {
     this.#offsets.clear();
   }
 
-  async count<Reader extends { readonly cursors: Cursors }>(
+  /** For an offline session, the messages that the store knows to have QoS 0 do not count. */
+  async count<Reader extends { readonly cursors: Cursors; readonly isOffline?: boolean }>(
     readers: readonly Reader[],
     counted: (reader: Reader, unread: Unread) => void,
   ): Promise<void> {
@@ -93,7 +94,7 @@ export class UnreadCounter {
     const wide = plans.filter(({ parts }) => parts.some(isWide));
     const reading = { leftMs: READING_MS };
     for (const { reader, parts } of [...narrow, ...wide]) {
-      counted(reader, await this.#sum(parts, reading));
+      counted(reader, await this.#sum(parts, reading, reader.isOffline));
       if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
   }
@@ -162,8 +163,8 @@ export class UnreadCounter {
     cohort.picks = picks;
   }
 
-  async #sum(parts: readonly Part[], reading: { leftMs: number }): Promise<Unread> {
-    const { clock, machine, meters } = this.#sources;
+  async #sum(parts: readonly Part[], reading: { leftMs: number }, isOffline = false): Promise<Unread> {
+    const { clock, machine, meters, store } = this.#sources;
     const seen = new Set<Topic>();
     let [messages, inflow] = [0, 0];
     let isExact = !parts.some(({ cohort }) => cohort.isSampled);
@@ -173,6 +174,8 @@ export class UnreadCounter {
       for (const { topic, weight } of cohort.picks) {
         if (seen.has(topic)) continue;
         seen.add(topic);
+        const dropped = isOffline ? (store.qos0Messages?.(topic.id, after) ?? 0) : 0;
+        if (dropped === Number.POSITIVE_INFINITY) continue;
         let count = this.#known(topic, after);
         if (count === null && reading.leftMs > 0) {
           const startMs = clock.monotonicMs();
@@ -182,7 +185,7 @@ export class UnreadCounter {
           if (systemScheduler.isDue()) await systemScheduler.nextTurn();
         }
         isExact &&= count !== null;
-        messages += weight * (count ?? this.#guess(topic, after));
+        messages += weight * Math.max(0, (count ?? this.#guess(topic, after)) - dropped);
         inflow += weight * (meters.topics.get(topic.id)?.messagesIn ?? 0);
       }
     }

@@ -21,7 +21,7 @@ import type { PostponedRemoval, RetentionPreview } from "./control.js";
 import { NeededMessages } from "./needed-messages.js";
 import type { Postponement } from "./postponement.js";
 import { asksForMore } from "./rule-advice.js";
-import { REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
+import { NAMED_MAX, REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
 
 /** Messages that one round of retention removed although sessions still needed them. */
 export interface SessionLoss {
@@ -255,7 +255,7 @@ export class Housekeeping {
     const needed = new NeededMessages(() => replica.machine, clock.scheduler);
     const holds = async (wouldGo: ReadonlyMap<number, number>): Promise<HoldAbove> => {
       await needed.gather(wouldGo);
-      return (topicId) => needed.above(topicId);
+      return (topicId, qos) => needed.above(topicId, qos);
     };
     const hasHolders = machine.sessions.size + machine.shares.size + machine.consumers.size > 0;
     return { needed, policy: hasHolders ? { holds, rankHeld: (table) => needed.rank(table) } : {} };
@@ -283,14 +283,11 @@ export interface RetentionReport {
   readonly postponed: PostponedRemoval | null;
 }
 
-/** Topics named in a report or a log line. */
-const NAMED_MAX = 10;
-
 /** One round's early removals from ordinary topics, from protected ones, or from those in the budget of a rule. */
 export interface EarlyLoss extends EarlyCount {
   readonly retention: "node" | "topic" | "rule";
   readonly topics: number;
-  /** The topics that lost most. */
+  /** The topics that lost most. Eviction takes from the largest, so these have filled the limit. */
   readonly names: readonly string[];
 }
 

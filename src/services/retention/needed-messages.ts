@@ -1,6 +1,7 @@
 /**
  * Finds the messages that retention would remove but kept sessions, shares or consumers still need. Sessions are scanned once a
- * round, a few each turn. Subscriptions with QoS 0 need nothing.
+ * round, a few each turn. Only consumers need QoS 0 messages,
+ * and subscriptions with QoS 0 need nothing.
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
@@ -20,7 +21,7 @@ const SESSIONS_PER_PAGE = 256;
 const SHARE = 0;
 
 /** A session, or the cursors of one share or consumer. */
-type Reader = Session | BacklogCursor[];
+type Reader = Session | { readonly cursors: BacklogCursor[]; readonly index: CursorIndex };
 
 /** The sessions that need messages of one topic or filter. Optimised for a single session. */
 class SessionCursors {
@@ -56,6 +57,30 @@ class SessionCursors {
   }
 }
 
+/** The cursors of one kind of reader. A key is the id of a topic, or a filter with wildcards. */
+class CursorIndex {
+  readonly byKey = new Map<number | string, SessionCursors>();
+  readonly #wildcards = new TopicTrie<SessionCursors>();
+
+  add(key: number | string, session: number, above: number): void {
+    const present = this.byKey.get(key);
+    if (present !== undefined) {
+      present.add(session, above);
+      return;
+    }
+    const cursors = new SessionCursors(session, above);
+    this.byKey.set(key, cursors);
+    if (typeof key === "string") this.#wildcards.add(key, cursors);
+  }
+
+  *matching(topicId: number, name: string | undefined): Iterable<SessionCursors> {
+    if (this.byKey.size === 0) return;
+    const exact = this.byKey.get(topicId);
+    if (exact !== undefined) yield exact;
+    if (name !== undefined) yield* this.#wildcards.match(name);
+  }
+}
+
 /** For one round of retention. */
 export class NeededMessages {
   readonly #machine: () => Source;
@@ -63,11 +88,13 @@ export class NeededMessages {
   #wouldGo: ReadonlyMap<number, number> = new Map();
   /** The highest position that retention would remove. */
   #through = 0;
-  readonly #byTopic = new Map<number, SessionCursors>();
-  readonly #byWildcard = new Map<string, SessionCursors>();
-  readonly #trie = new TopicTrie<SessionCursors>();
-  /** Caches `above` by topic. */
-  readonly #aboves = new Map<number, number>();
+  /** Sessions and shares need the messages of QoS 1 and 2. Consumers need all. */
+  readonly #ofSessions = new CursorIndex();
+  readonly #ofConsumers = new CursorIndex();
+  /** See `HeldTable.qos0Topics`. */
+  #qos0Topics: ReadonlySet<number> | undefined;
+  /** Caches `above` by QoS and topic. */
+  readonly #aboves = [new Map<number, number>(), new Map<number, number>()] as const;
 
   /** `machine` is a getter because a snapshot replaces the machine. */
   constructor(machine: () => Source, scheduler: Scheduler) {
@@ -81,20 +108,20 @@ export class NeededMessages {
     for (const position of wouldGo.values()) this.#through = Math.max(this.#through, position);
     if (wouldGo.size === 0) return;
     await this.#eachSession((session) =>
-      eachFilter(session, (filter, above) => this.#add(session.number, filter, above)),
+      eachFilter(session, (filter, above) => this.#add(this.#ofSessions, session.number, filter, above)),
     );
-    await this.#scheduler.each(this.#otherCursors(), ({ filter, position }) =>
-      this.#add(SHARE, filter, position - 1),
+    await this.#scheduler.each(this.#otherCursors(), ([{ filter, position }, index]) =>
+      this.#add(index, SHARE, filter, position - 1),
     );
   }
 
-  /** The position above which the topic's messages are needed; Infinity if retention would remove no needed message. */
-  above(topicId: number): number {
-    let above = this.#aboves.get(topicId);
+  /** See `HoldAbove`. It may also be Infinity if retention would remove no needed message. */
+  above(topicId: number, qos: 0 | 1 = 1): number {
+    let above = this.#aboves[qos].get(topicId);
     if (above === undefined) {
       above = Number.POSITIVE_INFINITY;
-      for (const cursors of this.#cursorsOf(topicId)) above = Math.min(above, cursors.above);
-      this.#aboves.set(topicId, above);
+      for (const cursors of this.#cursorsOf(topicId, qos === 0)) above = Math.min(above, cursors.above);
+      this.#aboves[qos].set(topicId, above);
     }
     return above;
   }
@@ -115,7 +142,8 @@ export class NeededMessages {
   }
 
   /** See `RetentionPolicy.rankHeld`, and backlog-ranks.ts. */
-  async rank({ topicIds, ends, bytes }: HeldTable): Promise<Float64Array> {
+  async rank({ topicIds, ends, bytes, qos0Topics }: HeldTable): Promise<Float64Array> {
+    this.#qos0Topics = qos0Topics;
     const eachMatch = async (
       cells: Float64Array,
       visit: (cursors: SessionCursors, spans: Float64Array) => void,
@@ -156,11 +184,11 @@ export class NeededMessages {
     await this.#eachSession((session) => session.isKept && add(session.login.user, session));
     // The cursors of one reader come together.
     let cursors: BacklogCursor[] = [];
-    for (const cursor of this.#otherCursors()) {
+    for (const [cursor, index] of this.#otherCursors()) {
       if (cursors[0]?.reader === cursor.reader) cursors.push(cursor);
       else {
         cursors = [cursor];
-        add(cursor.user, cursors);
+        add(cursor.user, { cursors, index });
       }
       if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
     }
@@ -169,21 +197,20 @@ export class NeededMessages {
 
   #needsOf(reader: Reader): readonly Need[] {
     const needs: Need[] = [];
+    const index = "cursors" in reader ? reader.index : this.#ofSessions;
     const add = (filter: string, above: number): void => {
-      const cursors = isWildcard(filter)
-        ? this.#byWildcard.get(filter)
-        : this.#byTopic.get(this.#machine().topics.byName(filter)?.id ?? 0);
+      const cursors = index.byKey.get(this.#keyOf(filter));
       if (cursors !== undefined && cursors.row !== -1 && above < this.#through)
         needs.push({ row: cursors.row, above });
     };
-    if (Array.isArray(reader)) for (const { filter, position } of reader) add(filter, position - 1);
+    if ("cursors" in reader) for (const { filter, position } of reader.cursors) add(filter, position - 1);
     else eachFilter(reader, add);
     return needs;
   }
 
-  *#otherCursors(): Iterable<BacklogCursor> {
-    yield* this.#machine().shares.cursors();
-    yield* this.#machine().consumers.cursors();
+  *#otherCursors(): Iterable<readonly [BacklogCursor, CursorIndex]> {
+    for (const cursor of this.#machine().shares.cursors()) yield [cursor, this.#ofSessions];
+    for (const cursor of this.#machine().consumers.cursors()) yield [cursor, this.#ofConsumers];
   }
 
   /** Visits the sessions whose cursors are below a message that would go. */
@@ -195,36 +222,20 @@ export class NeededMessages {
     }
   }
 
-  #add(session: number, filter: string, above: number): void {
+  #add(index: CursorIndex, session: number, filter: string, above: number): void {
     if (above >= this.#through) return;
-    if (isWildcard(filter)) this.#addWildcard(session, filter, above);
-    else this.#addExact(session, filter, above);
+    const key = this.#keyOf(filter);
+    if (typeof key === "string" || above < (this.#wouldGo.get(key) ?? 0)) index.add(key, session, above);
   }
 
-  #addWildcard(session: number, filter: string, above: number): void {
-    const present = this.#byWildcard.get(filter);
-    if (present !== undefined) {
-      present.add(session, above);
-      return;
-    }
-    const cursors = new SessionCursors(session, above);
-    this.#byWildcard.set(filter, cursors);
-    this.#trie.add(filter, cursors);
+  #keyOf(filter: string): number | string {
+    return isWildcard(filter) ? filter : (this.#machine().topics.byName(filter)?.id ?? 0);
   }
 
-  #addExact(session: number, name: string, above: number): void {
-    const topicId = this.#machine().topics.byName(name)?.id ?? 0;
-    if ((this.#wouldGo.get(topicId) ?? 0) <= above) return;
-    const present = this.#byTopic.get(topicId);
-    if (present === undefined) this.#byTopic.set(topicId, new SessionCursors(session, above));
-    else present.add(session, above);
-  }
-
-  *#cursorsOf(topicId: number): Iterable<SessionCursors> {
-    const exact = this.#byTopic.get(topicId);
-    if (exact !== undefined) yield exact;
-    const topic = this.#machine().topics.byId(topicId);
-    if (topic !== undefined) yield* this.#trie.match(topic.name);
+  *#cursorsOf(topicId: number, isQos0 = this.#qos0Topics?.has(topicId)): Iterable<SessionCursors> {
+    const name = this.#machine().topics.byId(topicId)?.name;
+    if (!isQos0) yield* this.#ofSessions.matching(topicId, name);
+    yield* this.#ofConsumers.matching(topicId, name);
   }
 }
 

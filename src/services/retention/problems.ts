@@ -30,12 +30,20 @@ export function ruleRows(views: readonly RuleView[]): RuleRow[] {
 }
 
 /** A rule without a budget is cut short by `--retention-bytes`, which is a problem of its own. */
-export function ruleProblems(views: readonly RuleView[]): Problem[] {
+export function ruleProblems(
+  views: readonly RuleView[],
+  evictedTopics: (rule: RuleView["rule"]) => readonly string[] = () => [],
+): Problem[] {
   const troubled = views.filter(({ rule, state }) => state !== "ok" && rule.bytes !== undefined);
-  return worstFirst(troubled).slice(0, RULES_NAMED_MAX).map(problemOf);
+  return worstFirst(troubled)
+    .slice(0, RULES_NAMED_MAX)
+    .map((view) => problemOf(view, evictedTopics(view.rule)));
 }
 
-function problemOf({ rule, state, usedBytes, reachMs, budgetReachMs }: RuleView): Problem {
+function problemOf(
+  { rule, state, usedBytes, reachMs, budgetReachMs }: RuleView,
+  evicted: readonly string[],
+): Problem {
   const { filter: subject, ageMs = Number.POSITIVE_INFINITY, bytes = 0, whenFull } = rule;
   const budget = `The budget of the retention rule ${subject}`;
   const asked = Number.isFinite(ageMs) ? ` instead of ${formatSpan(ageMs)}` : "";
@@ -45,8 +53,8 @@ function problemOf({ rule, state, usedBytes, reachMs, budgetReachMs }: RuleView)
     return problem("rule_refusing", true, { subject, cause, remedy });
   }
   if (state === "cut_short") {
-    const cause = `${budget} (${formatBytes(bytes)}) removed messages early in the last hour. It reaches back ${formatSpan(reachMs ?? 0)}${asked}.`;
-    return problem("rule_cut_short", true, { subject, cause, remedy });
+    const cause = `${budget} (${formatBytes(bytes)}) removed messages early in the last hour, from its largest topics.`;
+    return problem("rule_cut_short", true, { subject, topics: [...evicted], cause, remedy });
   }
   const leftMs = Math.max(0, (budgetReachMs ?? 0) - (reachMs ?? 0));
   const then =
@@ -83,7 +91,7 @@ export function* removalProblems(
     yield problem("removed_early", own.length > 0, {
       node,
       topics: (own.length > 0 ? own : recent).map(({ topic }) => topic),
-      cause: `In the last hour node ${node} reached \`--retention-bytes\` and removed messages within ${limit}.`,
+      cause: `In the last hour node ${node} reached \`--retention-bytes\` and removed messages within ${limit}, from the largest topics.`,
       remedy:
         "Raise `--retention-bytes`, give topics a budget (`jangada retention set`), or shorten the retention of large topics (`jangada topics ls --sort bytes`).",
     });

@@ -6,6 +6,7 @@
 import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
+import { PACKING_SINCE } from "../../state-machine/behaviour.js";
 import type {
   BudgetUse,
   Command,
@@ -63,6 +64,8 @@ type RuleOf = (topic: Topic) => RetentionRule | undefined;
 export const REST_FACTOR = 10;
 /** A survey that takes less needs no rest. */
 const QUICK_MS = 50;
+/** The number of topics that a report or a log line names. */
+export const NAMED_MAX = 10;
 const CUT_SHORT_MS = 3_600_000;
 const UNCOUNTED =
   "What this removes could not be counted, because stored messages on this node are damaged or being replaced. Ask another member.";
@@ -75,7 +78,11 @@ export class RuleKeeper implements RetentionControl {
   #applied: RuleSet | null = null;
   /** By filter, `BudgetUse.addedBytes` at the last whole round. */
   #measuredAt: ReadonlyMap<string, number> = new Map();
-  readonly #cutAtMs = new WeakMap<RetentionRule, number>();
+  /** The latest early removal from each rule's topics, with the names of those that lost most. */
+  readonly #cuts = new WeakMap<
+    RetentionRule,
+    { readonly atMs: number; readonly topics: readonly string[] }
+  >();
   #survey: { readonly rules: RuleSet; readonly done: Promise<void>; restsUntilMs: number } | null = null;
 
   constructor(options: RuleKeeperOptions) {
@@ -118,8 +125,19 @@ export class RuleKeeper implements RetentionControl {
   }
 
   removedEarly(removals: readonly EarlyRemoval[]): void {
-    const nowMs = this.#options.clock.nowMs();
-    for (const { rule } of removals) if (rule !== undefined) this.#cutAtMs.set(rule, nowMs);
+    const atMs = this.#options.clock.nowMs();
+    const byRule = new Map<RetentionRule, string[]>();
+    for (const { rule, topic } of removals.toSorted((a, b) => b.bytes - a.bytes)) {
+      if (rule === undefined) continue;
+      const topics = byRule.get(rule) ?? [];
+      if (topics.length < NAMED_MAX) byRule.set(rule, [...topics, topic]);
+    }
+    for (const [rule, topics] of byRule) this.#cuts.set(rule, { atMs, topics });
+  }
+
+  /** The topics that lost most in the latest eviction under a rule. */
+  evictedTopics(rule: RetentionRule): readonly string[] {
+    return this.#cuts.get(rule)?.topics ?? [];
   }
 
   of(name: string): TopicRetention {
@@ -172,7 +190,7 @@ export class RuleKeeper implements RetentionControl {
         figures: this.#figures.get(rule.filter),
         nowMs,
         isRefusing: retention.isRefusing(rule),
-        isCutShort: nowMs - (this.#cutAtMs.get(rule) ?? Number.NEGATIVE_INFINITY) < CUT_SHORT_MS,
+        isCutShort: nowMs - (this.#cuts.get(rule)?.atMs ?? Number.NEGATIVE_INFINITY) < CUT_SHORT_MS,
       }),
     );
   }
@@ -306,6 +324,7 @@ export class RuleKeeper implements RetentionControl {
       cutoffOf: terms.cutoffOf,
       bytesMax: terms.bytes,
       heldBytesMax: terms.heldBytes,
+      mayPack: machine().behaviour >= PACKING_SINCE,
       topic: (id) => {
         const topic = machine().topics.byId(id);
         return topic === undefined ? null : this.#limitsOf(topic.retention, ruleOf(topic), terms);

@@ -68,7 +68,10 @@ export function createRetention(parts: RetentionParts): RetentionService {
     },
     overview(mayRead) {
       const views = rules.latest().filter(({ rule }) => mayRead(rule.filter));
-      const problems = [...ruleProblems(views), ...rules.overbooked().map(overbookedProblem)];
+      const problems = [
+        ...ruleProblems(views, (rule) => rules.evictedTopics(rule)),
+        ...rules.overbooked().map(overbookedProblem),
+      ];
       return { problems, retention: ruleRows(views) };
     },
   };
@@ -159,14 +162,14 @@ function createHousekeeping(
     },
     onEarlyLoss: (loss) => {
       if (loss.retention === "node")
-        logger.info(
+        logger.warn(
           loss,
-          "messages were removed before their --retention-age, because all messages together exceeded --retention-bytes",
+          "messages were removed before their --retention-age, because all messages together exceeded --retention-bytes; the largest topics lost them",
         );
       else if (loss.retention === "rule")
         logger.warn(
           loss,
-          "the budget of a retention rule is full, so its topics lost their oldest messages early; see jangada retention ls",
+          "the budget of a retention rule is full, so its largest topics lost their oldest messages early; see jangada retention ls",
         );
       else
         logger.warn(

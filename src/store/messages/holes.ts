@@ -9,6 +9,27 @@ export function isLive(table: TopicTable, { topicId, through }: Hole): boolean {
   return topicId === UNKNOWN_TOPIC || through > (table.found(topicId)?.floor ?? through);
 }
 
+/**
+ * The hole that stands for the QoS 0 messages which a rewrite has removed from a topic, up to a position.
+ * Its count of 0 tells it from damage.
+ */
+export function qos0Hole(topicId: number, through: number): Hole {
+  return { topicId, after: 0, through, messages: 0 };
+}
+
+/** Keeps only the longest `qos0Hole` of each topic, and all other holes. */
+export function withoutCovered(holes: readonly Hole[]): Hole[] {
+  const ends = new Map<number, number>();
+  for (const { topicId, through, messages } of holes)
+    if (messages === 0) ends.set(topicId, Math.max(through, ends.get(topicId) ?? 0));
+  return Array.from(ends, ([topicId, through]) => qos0Hole(topicId, through)).concat(holesFor(holes, true));
+}
+
+/** The holes that are gaps to a reader. The backlog of a persistent session misses no QoS 0 message. */
+export function holesFor(holes: readonly Hole[] = [], isBacklog = false): readonly Hole[] {
+  return isBacklog ? holes.filter(({ messages }) => messages > 0) : holes;
+}
+
 /** Joins a topic's holes across neighbouring groups, so that a lost file has one for each topic instead of each block. */
 export class HoleList {
   readonly #holes: Hole[] = [];
@@ -53,7 +74,7 @@ export function holesIn(
 export function withGaps(page: ReadPage, query: ReadQuery, lost: readonly Hole[] | undefined): ReadPage {
   if (!lost?.length || page.next <= query.after) return page;
   let { trimmedThrough } = page;
-  for (const hole of holesIn(lost, query.topics, query.after, page.next)) {
+  for (const hole of holesIn(holesFor(lost, query.isBacklog), query.topics, query.after, page.next)) {
     if ((page.messages[0]?.position ?? Number.POSITIVE_INFINITY) <= hole.after) {
       const messages = page.messages.filter(({ position }) => position <= hole.after);
       return { messages, next: hole.after, trimmedThrough };

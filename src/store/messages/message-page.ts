@@ -17,23 +17,23 @@ export const BODY_BYTES = 2;
 export const ROOM = 3;
 /** The position of the previous message of the same topic; 0 for none. */
 export const PREVIOUS = 4;
+export const QOS = 5;
 export type Figure =
   | typeof TIMESTAMP
   | typeof PAYLOAD_BYTES
   | typeof BODY_BYTES
   | typeof ROOM
-  | typeof PREVIOUS;
+  | typeof PREVIOUS
+  | typeof QOS;
 
 /** The further numbers of a copied message. `START` is the place of its payload in the page's bytes, and its properties follow. */
-const OFFSET = 5;
-const EXPIRY = 6;
-const PUBLISHER = 7;
-const FLAGS = 8;
-const START = 9;
-const NUMBERS = 10;
+const OFFSET = 6;
+const EXPIRY = 7;
+const PUBLISHER = 8;
+const RETAIN = 9;
+const START = 10;
+const NUMBERS = 11;
 
-const QOS = 3;
-const RETAIN = 4;
 const EMPTY: Buffer = Buffer.alloc(0);
 
 export class MessagePage {
@@ -61,6 +61,7 @@ export class MessagePage {
     numbers[at + BODY_BYTES] = length;
     numbers[at + ROOM] = roomOf(message);
     numbers[at + PREVIOUS] = 0;
+    numbers[at + QOS] = message.qos;
     this.#topics[slot] = message.topic;
     this.#rests[slot] = length > COPIED_BYTES_MAX ? message : message.contentType;
     if (length > COPIED_BYTES_MAX) return;
@@ -72,7 +73,7 @@ export class MessagePage {
     numbers[at + OFFSET] = message.offset;
     numbers[at + EXPIRY] = message.expiresAtMs;
     numbers[at + PUBLISHER] = message.publisher;
-    numbers[at + FLAGS] = message.qos + (message.retain ? RETAIN : 0);
+    numbers[at + RETAIN] = message.retain ? 1 : 0;
     numbers[at + START] = start;
   }
 
@@ -81,7 +82,6 @@ export class MessagePage {
     const rest = this.#rests[slot];
     if (typeof rest !== "string") return rest as StoredMessage;
     const start = this.figure(slot, START);
-    const flags = this.figure(slot, FLAGS);
     const middle = start + this.figure(slot, PAYLOAD_BYTES);
     return {
       position,
@@ -90,8 +90,8 @@ export class MessagePage {
       timestampMs: this.figure(slot, TIMESTAMP),
       payload: this.#part(start, middle, isCopy),
       contentType: rest,
-      qos: (flags & QOS) as StoredMessage["qos"],
-      retain: flags >= RETAIN,
+      qos: this.figure(slot, QOS) as StoredMessage["qos"],
+      retain: this.figure(slot, RETAIN) === 1,
       expiresAtMs: this.figure(slot, EXPIRY),
       properties: this.#part(middle, start + this.figure(slot, BODY_BYTES), isCopy),
       publisher: this.figure(slot, PUBLISHER),

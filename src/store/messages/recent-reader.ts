@@ -40,7 +40,7 @@ export class RecentReader {
   begin(query: ReadQuery): Reading {
     const { topics, after } = query;
     const through = Math.max(after, Math.min(query.through, this.#recent.lastPosition));
-    const gap = Math.min(this.#table.trimmedThrough(topics, after), through);
+    const gap = Math.min(this.#table.trimmedThrough(topics, after, query.isBacklog), through);
     const waiting = waitingTopics(topics, this.#table, after);
     const start = waiting === null ? after : this.skip(waiting, after, through);
     const visible = visibleAbove(topics, this.#table);

@@ -136,7 +136,7 @@ export class SegmentReader {
     after: number,
     through: number,
   ): Promise<number> {
-    const ids = topicsByIndex(reading, handle.index, after, through);
+    const ids = topicsByIndex(reading, segment, handle.index, after, through);
     if (ids !== null) return this.#takeTopics(reading, handle, ids, after, through);
     if (handle.index.isPacked) return this.#scan.take(reading, segment, handle, after, through);
     return this.#takeGroups(reading, segment, handle, after, through);
@@ -259,12 +259,15 @@ const TOPICS_BY_INDEX_MAX = 16;
 const TOPICS_TRIED_MAX = 2_048;
 /** One read by index costs about as much as scanning this many messages. */
 const OTHERS_PER_READ = 64;
+/** The same in bytes, for large messages. */
+const BYTES_PER_READ = 16 * 1024;
 /** In a packed segment, each page inflates rows and a piece for each topic. */
 const OTHERS_PER_PACKED_TOPIC = 512;
 
 /** The topics to read by index; `null` when there are so many that reading everything is quicker. */
 function topicsByIndex(
   { waiting, page, visibleAbove: visible }: Reading,
+  segment: Segment,
   index: SegmentIndex,
   after: number,
   through: number,
@@ -274,9 +277,9 @@ function topicsByIndex(
     if (index.topicCount > TOPICS_TRIED_MAX) return null;
     for (const id of index.topicIds()) {
       if (visible(id) === NOTHING_VISIBLE) continue;
-      if (ids.push(id) > TOPICS_BY_INDEX_MAX) return null;
+      if (ids.push(id) > TOPICS_BY_INDEX_MAX && !hasLargeBlocks(segment, index)) return null;
     }
-    return ids;
+    return ids.length <= TOPICS_BY_INDEX_MAX || savesBytes(segment, index, ids, page) ? ids : null;
   }
   let reads = 0;
   for (const { ref } of waiting) {
@@ -287,7 +290,33 @@ function topicsByIndex(
   }
   const lookups = index.isPacked ? ids.length * Math.ceil(reads / page.messagesLeft) : 0;
   const cost = Math.max(reads * OTHERS_PER_READ, lookups * OTHERS_PER_PACKED_TOPIC);
-  return ids.length <= TOPICS_BY_INDEX_MAX || cost < through - after ? ids : null;
+  return ids.length <= TOPICS_BY_INDEX_MAX || cost < through - after || savesBytes(segment, index, ids, page)
+    ? ids
+    : null;
+}
+
+function hasLargeBlocks({ bytes }: Segment, { blockCount }: SegmentIndex): boolean {
+  return bytes > blockCount * BYTES_PER_READ;
+}
+
+/** Whether the other topics have such large messages that a scan costs more than reading these by index. */
+function savesBytes(
+  segment: Segment,
+  index: SegmentIndex,
+  ids: readonly number[],
+  page: Reading["page"],
+): boolean {
+  if (!hasLargeBlocks(segment, index)) return false;
+  let messages = 0;
+  let bytes = 0;
+  for (const id of ids) {
+    const summary = index.summary(id);
+    messages += summary?.messages ?? 0;
+    bytes += summary?.bytes ?? 0;
+  }
+  const pages = Math.ceil(Math.max(messages / page.messagesLeft, bytes / page.bytesLeft));
+  const reads = Math.min(messages, index.blockCount) + ids.length * pages;
+  return reads * BYTES_PER_READ < segment.bytes - bytes;
 }
 
 /**

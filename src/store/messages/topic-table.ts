@@ -6,10 +6,11 @@ import type { Scheduler } from "../../../common/scheduler.js";
 import type { TopicRef } from "../../state-machine/effects.js";
 import type { TopicSelection } from "../message-store.js";
 import { type Account, ORDINARY } from "./account.js";
-import { PAYLOAD_BYTES, TIMESTAMP } from "./message-page.js";
+import { PAYLOAD_BYTES, QOS, ROOM, TIMESTAMP } from "./message-page.js";
+import { Qos0Runs, type TopicQos } from "./qos0-runs.js";
 import type { RecentMessages } from "./recent-messages.js";
 
-export interface TopicState {
+export interface TopicState extends TopicQos {
   ref: TopicRef;
   /** Above the floor. */
   messages: number;
@@ -21,6 +22,8 @@ export interface TopicState {
   /** Of the newest message, whether trimmed or not; 0 when there was none. */
   lastPosition: number;
   floor: number;
+  /** The floor as persistent sessions see it. It stays behind while they lose only QoS 0 messages. */
+  backlogFloor: number;
   /** As of the last round of retention. */
   account: Account;
 }
@@ -34,6 +37,7 @@ export function sizeOf({ messages, bytes }: Pick<TopicState, "messages" | "bytes
 }
 
 export class TopicTable {
+  readonly qos0: Qos0Runs;
   readonly #states = new Map<number, TopicState>();
   readonly #resolve: (topicId: number) => TopicRef | undefined;
   #floorMax = 0;
@@ -47,6 +51,7 @@ export class TopicTable {
   /** Recovery counts the messages up to `countedThrough`; `countThrough` counts later ones. */
   constructor(resolve: (topicId: number) => TopicRef | undefined, countedThrough: number) {
     this.#resolve = resolve;
+    this.qos0 = new Qos0Runs(countedThrough);
     this.#countedThrough = countedThrough;
   }
 
@@ -146,6 +151,7 @@ export class TopicTable {
       const topic = recent.topicAt(at);
       const state = this.#states.get(topic.id) ?? this.#create(topic);
       recent.link(at, state.lastPosition);
+      this.qos0.add(state, at, recent.figureAt(at, QOS), recent.figureAt(at, ROOM));
       count(state, recent, at);
     }
     this.#countedThrough = Math.max(this.#countedThrough, position);
@@ -192,40 +198,51 @@ export class TopicTable {
     this.#version += 1;
   }
 
-  setFloor(state: TopicState, floor: number): void {
+  /** `sparesBacklogs` says that no persistent session waits for any of the trimmed messages. */
+  setFloor(state: TopicState, floor: number, sparesBacklogs = false): void {
     if (floor <= state.floor) return;
     state.floor = floor;
+    if (!sparesBacklogs) state.backlogFloor = floor;
+    this.qos0.forget(state.ref.id, floor);
     this.#floorMax = Math.max(this.#floorMax, floor);
     this.#byFloor = null;
     this.#version += 1;
   }
 
-  /** Payloads of the topic were erased. */
-  shrink(topicId: number, bytes: number): void {
+  /** A rewrite has removed payload bytes or whole messages above the topic's floor. */
+  shrink(topicId: number, bytes: number, messages = 0): void {
     const state = this.#states.get(topicId);
-    if (state !== undefined) state.bytes -= bytes;
+    if (state === undefined) return;
+    state.bytes -= bytes;
+    state.messages -= messages;
+    // Otherwise the first position may now be too low, until the next round of retention looks it up.
+    if (state.messages === 0) state.firstPosition = 0;
   }
 
   forget(topicId: number): void {
     if (!this.#states.delete(topicId)) return;
+    this.qos0.forget(topicId, Number.POSITIVE_INFINITY);
     this.#byFloor = null;
     this.#version += 1;
   }
 
-  /** The highest floor of the selected topics that is above `after`; 0 when none is. */
-  trimmedThrough(topics: TopicSelection, after: number): number {
+  /** The highest floor (or backlog floor) of the selected topics that is above `after`; 0 when none is. */
+  trimmedThrough(topics: TopicSelection, after: number, isBacklog = false): number {
     if (this.#floorMax <= after) return 0;
+    const kind = isBacklog ? "backlogFloor" : "floor";
+    let highest = after;
     if ("ids" in topics) {
-      let highest = 0;
-      for (const id of topics.ids) highest = Math.max(highest, this.#states.get(id)?.floor ?? 0);
-      return highest > after ? highest : 0;
+      for (const id of topics.ids) highest = Math.max(highest, this.#states.get(id)?.[kind] ?? 0);
+    } else {
+      this.#byFloor ??= [...this.#states.values()]
+        .filter((s) => s.floor > 0)
+        .sort((a, b) => b.floor - a.floor);
+      for (const state of this.#byFloor) {
+        if (state.floor <= highest) break;
+        if (state[kind] > highest && topics.accepts(state.ref.id)) highest = state[kind];
+      }
     }
-    this.#byFloor ??= [...this.#states.values()].filter((s) => s.floor > 0).sort((a, b) => b.floor - a.floor);
-    for (const state of this.#byFloor) {
-      if (state.floor <= after) return 0;
-      if (topics.accepts(state.ref.id)) return state.floor;
-    }
-    return 0;
+    return highest > after ? highest : 0;
   }
 
   #create(ref: TopicRef): TopicState {
@@ -237,6 +254,9 @@ export class TopicTable {
       firstTimestampMs: 0,
       lastPosition: 0,
       floor: 0,
+      backlogFloor: 0,
+      qos0Above: this.qos0.knownAbove,
+      latestQos0Run: null,
       account: ORDINARY,
     };
     this.#states.set(ref.id, state);

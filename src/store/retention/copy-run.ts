@@ -3,6 +3,7 @@
 import type { Pace } from "../../../common/disk.js";
 import { asError } from "../../../common/errors.js";
 import type { Scheduler } from "../../../common/scheduler.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
 import { type DeletedNames, unlessErased } from "../erased-letters.js";
 import { decodeBlockEntry } from "../messages/block.js";
 import { openGroup, readBytes } from "../messages/block-reader.js";
@@ -39,27 +40,34 @@ export interface CopyJob extends SegmentHeader {
   readonly letters?:
     | { readonly topics: ReadonlyMap<number, string>; readonly deleted: DeletedNames }
     | undefined;
+  /** In place of `letters`: by topic id, the position up to which a packed copy leaves out QoS 0 messages. */
+  readonly qos0Through?: ReadonlyMap<number, number> | undefined;
 }
 
-export interface Copied extends Omit<SealedSegment, "marks"> {
+/** The messages and payload bytes that a copy has left out above a topic's floor. */
+interface Removed {
+  readonly messages: number;
+  readonly bytes: number;
+  readonly lastPosition: number;
+}
+
+export interface Copied {
+  /** `null` when nothing is left of the run. */
+  readonly segment: Omit<SealedSegment, "marks"> | null;
   readonly topicIds: Uint32Array;
-  /** Of payloads, by topic id. */
-  readonly erasedBytes: ReadonlyMap<number, number>;
+  /** By topic id. */
+  readonly removed: ReadonlyMap<number, Removed>;
 }
 
-/** `null` when nothing is left of the run. An error has the number of the `segment` that was being copied, if any. */
-export async function copyRun(
-  { disk, scheduler }: StorePorts,
-  job: CopyJob,
-  pace: Pace,
-): Promise<Copied | null> {
+/** An error has the number of the `segment` that was being copied, if any. */
+export async function copyRun({ disk, scheduler }: StorePorts, job: CopyJob, pace: Pace): Promise<Copied> {
   const catalog = new SegmentCatalog(job.directory, disk, new Suspects(null), scheduler, 0);
   const floors = new Map<number, number>();
   for (let at = 0; at < job.floors.length; at += 2) floors.set(job.floors[at] ?? 0, job.floors[at + 1] ?? 0);
   const floorOf: FloorOf = (id) => floors.get(id) ?? Number.POSITIVE_INFINITY;
   let topicIds = new Uint32Array();
-  const erasedBytes = new Map<number, number>();
-  const edit = job.letters && erasing(job.letters, erasedBytes);
+  const removed = new Map<number, Removed>();
+  const edit = editOf(job, removed);
   const copied = await writeCopy(catalog, job, async (copy) => {
     const packer = job.isPacked ? new Packer(copy, job.packSizes, scheduler, floorOf, edit) : null;
     // A packer keeps no bytes that it is given, so one buffer serves all steps.
@@ -79,19 +87,36 @@ export async function copyRun(
     await packer?.finish();
     topicIds = Uint32Array.from(copy.index.topicIds());
   }).finally(() => catalog.close());
-  return copied && { ...copied, topicIds, erasedBytes };
+  return { segment: copied, topicIds, removed };
 }
 
-function erasing(
-  { topics, deleted }: NonNullable<CopyJob["letters"]>,
-  erasedBytes: Map<number, number>,
-): Edit {
+/** The job's change to single messages, which adds what it removes to `removed`. */
+function editOf({ letters, qos0Through }: CopyJob, removed: Map<number, Removed>): Edit | undefined {
+  const note = ({ topic, payload, position }: StoredMessage, count: 0 | 1): void => {
+    const { messages = 0, bytes = 0 } = removed.get(topic.id) ?? {};
+    removed.set(topic.id, {
+      messages: messages + count,
+      bytes: bytes + payload.length,
+      lastPosition: position,
+    });
+  };
+  if (letters !== undefined) {
+    return {
+      topics: letters.topics,
+      of(letter) {
+        const left = unlessErased(letter, letters.deleted);
+        if (left !== letter) note(letter, 0);
+        return left;
+      },
+    };
+  }
+  if (qos0Through === undefined) return undefined;
   return {
-    topics,
-    of(letter) {
-      const [left, { id }] = [unlessErased(letter, deleted), letter.topic];
-      if (left !== letter) erasedBytes.set(id, (erasedBytes.get(id) ?? 0) + letter.payload.length);
-      return left;
+    topics: new Map(Array.from(qos0Through.keys(), (id) => [id, ""])),
+    of(message) {
+      if (message.qos > 0 || message.position > (qos0Through.get(message.topic.id) ?? 0)) return message;
+      note(message, 1);
+      return null;
     },
   };
 }
@@ -109,10 +134,10 @@ function copyLiveBlocks(
 }
 
 /** Reads only the groups in which the index shows a live message. With `room`, the next group may overwrite the last. */
-async function* liveGroups(
+export async function* liveGroups(
   scheduler: Scheduler,
   handle: SegmentHandle,
-  segment: Source,
+  segment: Pick<Source, "bytes">,
   floorOf: FloorOf,
   room: Buffer | undefined,
 ): AsyncGenerator<SourceGroup> {

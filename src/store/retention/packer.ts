@@ -64,7 +64,8 @@ export interface SourceGroup {
 /** Changes the messages of these topics, whose names it has by their ids. */
 export interface Edit {
   readonly topics: ReadonlyMap<number, string>;
-  of(message: StoredMessage): StoredMessage;
+  /** Returns `null` to leave the message out. */
+  of(message: StoredMessage): StoredMessage | null;
 }
 
 /** False for large payloads that do not compress, such as pictures: packing would write them once more and gain nothing. */
@@ -176,7 +177,9 @@ export class Packer {
   }
 
   readonly #take = (message: StoredMessage): void => {
-    this.#records.add(this.#edit?.of(message) ?? message);
+    const edited = this.#edit === undefined ? message : this.#edit.of(message);
+    if (edited === null) return;
+    this.#records.add(edited);
     this.#topicIds.add(message.topic.id);
   };
 

@@ -12,13 +12,13 @@ import type {
   RewritePolicy,
   Survey,
 } from "../message-store.js";
-import { isLive } from "../messages/holes.js";
-import type { RecentMessages } from "../messages/recent-messages.js";
+import { isLive, withoutCovered } from "../messages/holes.js";
 import type { KeptTrims } from "../messages/recovery.js";
 import { diskError, storeFileName } from "../messages/segment-format.js";
 import { encodeTrims, type Trims, wantsRanges, withDropped } from "../messages/trims.js";
 import type { Hole } from "../repairs.js";
-import { RetentionRound } from "./retention.js";
+import { Qos0Scans } from "./qos0-scan.js";
+import { RetentionRound, type UnneededQos0 } from "./retention.js";
 import { type RewriteParts, RewriteRound } from "./rewrite.js";
 import { SegmentUsage, type Spared } from "./segment-usage.js";
 import type { TopicTrim } from "./trim-plan.js";
@@ -26,8 +26,8 @@ import type { TopicTrim } from "./trim-plan.js";
 export const NO_BYTES: HeldBytes = { retention: 0, topic: 0, rule: 0, sessions: 0, dead: 0 };
 const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
-export interface ReclaimerParts extends Omit<RewriteParts, "usage" | "drop" | "isSparseKnown"> {
-  readonly recent: RecentMessages;
+export interface ReclaimerParts
+  extends Omit<RewriteParts, "usage" | "qos0Scans" | "record" | "drop" | "isSparseKnown"> {
   /** Removes files once no snapshot needs them. */
   readonly remove: (paths: readonly string[]) => void;
 }
@@ -40,13 +40,22 @@ export class Reclaimer {
   readonly #parts: ReclaimerParts & RewriteParts;
   #isSparseKnown = false;
   #lastRewrite: RewriteRound | null = null;
+  /** Passed from a round of retention to the rewrite that follows it. */
+  #unneededQos0: UnneededQos0 | null = null;
   #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
   constructor(parts: ReclaimerParts, kept: KeptTrims) {
     const usage = new SegmentUsage(parts.catalog, parts.table, parts.recent);
     const drop = async (numbers: ReadonlySet<number>): Promise<void> =>
       parts.remove(await this.#persist(new Map(), numbers));
-    this.#parts = { ...parts, usage, drop, isSparseKnown: () => this.#isSparseKnown };
+    this.#parts = {
+      ...parts,
+      usage,
+      qos0Scans: new Qos0Scans(parts.catalog.scheduler),
+      drop,
+      record: (holes, dropped) => this.record(holes, dropped),
+      isSparseKnown: () => this.#isSparseKnown,
+    };
     this.kept = kept;
   }
 
@@ -119,8 +128,10 @@ export class Reclaimer {
     const round = new RewriteRound(this.#parts, policy, this.#lastRewrite);
     this.#lastRewrite = round;
     this.hasWork = false;
+    const unneededQos0 = this.#unneededQos0;
+    this.#unneededQos0 = null;
     try {
-      await round.run();
+      await round.run(unneededQos0);
       this.held = await usage.held(this.#spared);
     } catch (error) {
       if (!round.isOvertaken && !this.#parts.catalog.suspects.explains(error))
@@ -182,10 +193,11 @@ export class Reclaimer {
     for (const number of catalog.suspects.miscounted) drops.delete(number);
     if (catalog.active !== null && drops.has(catalog.active.number)) await writer.seal();
     const needless = drops.size + plan.moved().size > 0 ? await this.#persist(plan.trims, drops) : [];
-    this.#hide(plan.trims);
+    this.#hide(round);
     if (drops.size > 0) catalog.drop(drops);
     remove(needless);
     this.#spared = round.held;
+    this.#unneededQos0 = round.unneededQos0;
     const early = round.early();
     if (early.length > 0) onEarly?.(early);
     if (!isByTopicOnly) onMeasured?.(round.rules);
@@ -201,7 +213,7 @@ export class Reclaimer {
     const before = this.kept;
     const drops = withDropped(before.trims, dropped);
     const version = wantsRanges(drops) && isSparseKnown() ? 2 : 1;
-    const lost = holes.concat(before.trims.lost ?? []).filter((hole) => isLive(table, hole));
+    const lost = withoutCovered(holes.concat(before.trims.lost ?? [])).filter((hole) => isLive(table, hole));
     lost.sort((a, b) => a.after - b.after);
     const trims: Trims = {
       version: lost.length > 0 ? 3 : version,
@@ -217,7 +229,7 @@ export class Reclaimer {
     return before.number > 0 ? [catalog.path(before.number, "trims"), ...segments] : segments;
   }
 
-  #hide(trims: ReadonlyMap<number, TopicTrim>): void {
+  #hide({ plan: { trims }, qos0Trimmed }: RetentionRound): void {
     const { table, recent, writer, usage } = this.#counted();
     const unwritten = new Set<number>();
     for (const [topicId, trim] of trims) {
@@ -227,7 +239,7 @@ export class Reclaimer {
       state.bytes -= trim.bytes;
       state.firstPosition = trim.firstPosition;
       state.firstTimestampMs = trim.firstTimestampMs;
-      table.setFloor(state, trim.floor);
+      table.setFloor(state, trim.floor, qos0Trimmed.has(topicId));
       if (state.messages > 0 && trim.firstPosition === 0) unwritten.add(topicId);
     }
     // Some topics keep only messages appended since the round began, which are not written yet.

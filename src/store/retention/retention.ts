@@ -24,7 +24,8 @@ import {
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
 import type { TopicState, TopicTable } from "../messages/topic-table.js";
 import { evict, type Pool } from "./eviction.js";
-import { cutsOfHeld, type HeldExcess } from "./held-cuts.js";
+import { cutsOfHeld, type HeldExcess, type HeldRange } from "./held-cuts.js";
+import type { Qos0Scans } from "./qos0-scan.js";
 import { isWasteful } from "./rewrite-choice.js";
 import { bytesByAccount, liveBytes, type SegmentUsage, type Usage } from "./segment-usage.js";
 import { type Goes, TrimPlan } from "./trim-plan.js";
@@ -33,12 +34,26 @@ export interface Segments {
   readonly catalog: SegmentCatalog;
   readonly table: TopicTable;
   readonly usage: SegmentUsage;
+  readonly qos0Scans: Qos0Scans;
+}
+
+/** The QoS 0 messages that are past their retention, and that only a rewrite can remove. */
+export interface UnneededQos0 {
+  /** By topic id, their highest position. */
+  readonly through: ReadonlyMap<number, number>;
+  /** By segment number, an estimate of their bytes on disk. */
+  readonly bytes: ReadonlyMap<number, number>;
 }
 
 export class RetentionRound implements RetentionOutcome {
   plan: TrimPlan;
   readonly lost = new Map<number, number>();
   lostMessages = 0;
+  /** The topics that are trimmed past a session's cursor, but only by QoS 0 messages. */
+  readonly qos0Trimmed = new Set<number>();
+  /** Set when the backlogs exceed their limit. */
+  unneededQos0: UnneededQos0 | null = null;
+  readonly #qos0Through = new Map<number, number>();
   /** Bytes on disk that stay only for sessions and shares. */
   readonly held = { ordinary: 0, protected: 0, budgeted: 0 };
   /** See `Survey.rules`. */
@@ -74,6 +89,7 @@ export class RetentionRound implements RetentionOutcome {
       if (ruleNow(id) === state.account.rule) continue;
       this.plan.trims.delete(id);
       this.lost.delete(id);
+      this.#qos0Through.delete(id);
     }
   }
 
@@ -86,27 +102,46 @@ export class RetentionRound implements RetentionOutcome {
     const states = [...proposal.trims.values()].map(({ state }) => state);
     await this.plan.advance(states, ({ lastPosition }, { state }) => {
       if (lastPosition > proposal.floorOf(state)) return false;
-      if (lastPosition <= holdAbove(state.ref.id)) return true;
-      heldTopics.add(state);
-      return false;
+      const { id } = state.ref;
+      if (lastPosition <= holdAbove(id, 1)) return true;
+      const isHeld = lastPosition > Math.min(holdAbove(id, 0), this.#endOfQos0(state, holdAbove(id, 1)));
+      if (isHeld) heldTopics.add(state);
+      else this.qos0Trimmed.add(id);
+      return !isHeld;
     });
     if (heldTopics.size === 0) return;
     const held = await this.#countHeld(proposal);
     if (held.excessBytes <= 0) return;
-    const ranges = Array.from(heldTopics, (state) => ({
-      topicId: state.ref.id,
-      above: this.plan.floorOf(state),
-      through: proposal.floorOf(state),
-    }));
-    const cuts = await cutsOfHeld(catalog, { ...held, ranges }, this.#policy.rankHeld);
+    const ranges: HeldRange[] = [];
+    await this.#scheduler.each(heldTopics, (state) => {
+      const above = this.plan.floorOf(state);
+      const through = proposal.floorOf(state);
+      const qos0Through = this.#policy.mayPack ? Math.min(through, holdAbove(state.ref.id, 0)) : 0;
+      if (qos0Through > above) this.#qos0Through.set(state.ref.id, qos0Through);
+      const isQos0 = this.#endOfQos0(state, holdAbove(state.ref.id, 1)) >= through;
+      ranges.push({ state, above, through, qos0Through, isQos0 });
+    });
+    const { cuts, qos0Bytes } = await cutsOfHeld(this.#segments, { ...held, ranges }, this.#policy.rankHeld);
+    this.unneededQos0 = { through: this.#qos0Through, bytes: qos0Bytes };
     const losers = [...heldTopics].filter(({ ref }) => cuts.has(ref.id));
     await this.plan.advance(losers, ({ lastPosition, messages }, { state }) => {
       if (lastPosition > Math.min(cuts.get(state.ref.id) ?? 0, proposal.floorOf(state))) return false;
       this.lost.set(state.ref.id, lastPosition);
       this.lostMessages += messages;
+      if (lastPosition > this.#endOfQos0(state, holdAbove(state.ref.id, 1)))
+        this.qos0Trimmed.delete(state.ref.id);
+      else this.qos0Trimmed.add(state.ref.id);
       return true;
     });
     await this.#countHeld(proposal);
+  }
+
+  /** The position up to which the topic's stored messages above `after` are known to have QoS 0. */
+  #endOfQos0(state: TopicState, after: number): number {
+    const { catalog, table } = this.#segments;
+    // A file that has lost its index may have older messages than the table knows.
+    const emptyThrough = catalog.suspects.unlisted.length > 0 ? state.floor : state.firstPosition - 1;
+    return table.qos0.endOfRun(state, Math.max(after, emptyThrough));
   }
 
   /** The part of the plan that is within the topics' own limits. */

@@ -8,6 +8,8 @@ import type { Pace } from "../../../common/disk.js";
 import { asError, isDiskFull, systemCode, unlessDamaged } from "../../../common/errors.js";
 import { DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
 import type { Erasure, ErasureStep, RewriteOutcome, RewritePolicy } from "../message-store.js";
+import { qos0Hole } from "../messages/holes.js";
+import type { RecentMessages } from "../messages/recent-messages.js";
 import {
   diskBytes,
   type SealedSegment,
@@ -16,15 +18,18 @@ import {
   TopicMarks,
 } from "../messages/segment-catalog.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
+import type { Hole } from "../repairs.js";
 import { removeCopy } from "./copy.js";
 import type { Copied, CopyJob } from "./copy-run.js";
 import { isWorthPacking, type PackSizes } from "./packer.js";
-import type { Segments } from "./retention.js";
+import type { Segments, UnneededQos0 } from "./retention.js";
 import { chooseRuns, isSound, isWasteful, type Run, runOf } from "./rewrite-choice.js";
 import { liveBytes, type Usage } from "./segment-usage.js";
 
 /** The active segment is sealed early only to free at least this part of a full one. */
 const SEAL_SHARE_MIN = 1 / 16;
+/** A segment is rewritten for its unneeded QoS 0 messages once they take this part of it. */
+const QOS0_SHARE_MIN = 1 / 8;
 /** A round ends after this many runs, or when it has packed this much, so that retention gets its turn. */
 const RUNS_MAX = 16;
 const PACKED_BYTES_MAX = 128 * 1024 * 1024;
@@ -37,16 +42,21 @@ const OLD_SPAN_MAX = 2 ** 22;
 
 export interface RewriteParts extends Segments {
   readonly writer: SegmentWriter;
+  readonly recent: RecentMessages;
   readonly segmentBytes: number;
   readonly packSizes: PackSizes;
   /** `copyRun` as a chore. */
-  readonly copy: (job: CopyJob, pace: Pace) => Promise<Copied | null>;
+  readonly copy: (job: CopyJob, pace: Pace) => Promise<Copied>;
   readonly isSparseKnown: () => boolean;
   /** Whether a snapshot or a backup reads the files by their names. */
   readonly isHeld: () => boolean;
   /** Records segments as dropped and removes their files. */
   readonly drop: (numbers: ReadonlySet<number>) => Promise<void>;
+  /** See `Reclaimer.record`. */
+  readonly record: (holes: readonly Hole[], dropped: readonly number[]) => Promise<void>;
 }
+
+type Edits = Pick<CopyJob, "letters" | "qos0Through">;
 
 /** Ends a copy that is not wanted any more. */
 class GivenUp extends Error {}
@@ -58,7 +68,7 @@ export class RewriteRound implements RewriteOutcome {
   isUnfinished = false;
   readonly #parts: RewriteParts;
   readonly #policy: RewritePolicy;
-  readonly #version: number;
+  #version: number;
   readonly #appendedBytes: number;
   readonly #isFlooded: boolean;
 
@@ -81,12 +91,13 @@ export class RewriteRound implements RewriteOutcome {
     return this.#parts.writer.appendedBytes - this.#appendedBytes > FLOOD_BYTES;
   }
 
-  async run(): Promise<void> {
+  async run(unneededQos0: UnneededQos0 | null): Promise<void> {
     const { catalog, usage, segmentBytes, isHeld, isSparseKnown } = this.#parts;
     const { roomBytes, bytesMax } = this.#policy;
     // Messages that the table does not know of would pass for dead ones.
     for (const segment of catalog.sealed)
       segment.isDamaged ||= catalog.suspects.miscounted.has(segment.number);
+    if (unneededQos0 !== null) await this.#removeQos0(unneededQos0);
     const isPressed = catalog.bytes() > bytesMax;
     await this.#sealIfWasteful(isPressed);
     const usages = new Map<SealedSegment, Usage>();
@@ -137,11 +148,30 @@ export class RewriteRound implements RewriteOutcome {
       if (run.liveBytes > this.#policy.roomBytes) return { erasedThrough, obstacle: "room" };
       const letters = hasLetters ? { topics: letterTopics, deleted } : undefined;
       // The next round of retention drops a file without live messages.
-      if (run.liveBytes === 0 || isHeld() || !(await this.#rewrite(run, letters)))
+      if (run.liveBytes === 0 || isHeld() || !(await this.#rewrite(run, { letters })))
         return { erasedThrough, obstacle: "busy" };
       if (segment.lastPosition < through) return { erasedThrough: segment.lastPosition };
     }
     return { erasedThrough: through, ...(isHeld() && { obstacle: "busy" }) };
+  }
+
+  /** Rewrites the segments in which QoS 0 messages that no reader needs lie among held ones. */
+  async #removeQos0({ through, bytes }: UnneededQos0): Promise<void> {
+    const { catalog, usage, writer, segmentBytes, isHeld } = this.#parts;
+    const isDue = (segment: Segment): boolean =>
+      (bytes.get(segment.number) ?? 0) >= diskBytes(segment) * QOS0_SHARE_MIN;
+    const { active } = catalog;
+    if (active !== null && isDue(active) && (bytes.get(active.number) ?? 0) >= segmentBytes * SEAL_SHARE_MIN)
+      await writer.exclusive(() => writer.roll());
+    for (const segment of catalog.sealed.filter((it) => isDue(it) && !it.isDamaged)) {
+      const run = runOf(segment, await usage.of(segment), { hasWaste: true, isToPack: true });
+      const copyBytes = run.liveBytes - (bytes.get(segment.number) ?? 0);
+      if (this.writtenBytes + copyBytes > this.#policy.roomBytes) continue;
+      if (isHeld() || !(await this.#rewrite(run, { qos0Through: through }))) return;
+      // The next round of retention counts the held bytes again.
+      this.isUnfinished = true;
+      if (this.writtenBytes >= PACKED_BYTES_MAX) return;
+    }
   }
 
   #contentOf(segment: Segment): Promise<{ hasDeleted: boolean; letterTopics: Map<number, string> }> {
@@ -165,7 +195,7 @@ export class RewriteRound implements RewriteOutcome {
     }
   }
 
-  async #copy(run: Run, number: number, letters: CopyJob["letters"]): Promise<Copied | null> {
+  async #copy(run: Run, number: number, edits: Edits): Promise<Copied> {
     const { catalog, writer, table, packSizes, copy } = this.#parts;
     const { basePosition, lastPosition, isPacked } = run;
     const segments = run.segments.map(({ kind, number, bytes }) => ({ kind, number, bytes }));
@@ -179,7 +209,7 @@ export class RewriteRound implements RewriteOutcome {
         throw new GivenUp();
     };
     const header = { number, basePosition, lastPosition, isPacked };
-    const job = { ...header, directory: catalog.directory, segments, floors, packSizes, letters };
+    const job = { ...header, directory: catalog.directory, segments, floors, packSizes, ...edits };
     return copy(job, pace).catch((error: Error & { segment?: number }) => {
       const source = run.segments.find(({ number }) => number === error.segment);
       if (source !== undefined) catalog.suspects.note(source.number, error);
@@ -202,11 +232,12 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /** False when the run stays as it is. */
-  async #rewrite(run: Run, letters?: CopyJob["letters"]): Promise<boolean> {
-    const { catalog, writer } = this.#parts;
+  async #rewrite(run: Run, edits: Edits = {}): Promise<boolean> {
+    const { catalog, table, writer } = this.#parts;
+    const floors = new Map(Array.from(edits.qos0Through?.keys() ?? [], (id) => [id, table.get(id)?.floor]));
     const number = run.segments.at(-1)?.number ?? 0;
     const copy = await writer
-      .beside(() => this.#copy(run, number, letters))
+      .beside(() => this.#copy(run, number, edits))
       .catch((error: unknown) => {
         if (error instanceof GivenUp || isDiskFull(error) || this.isOvertaken) return null;
         if (isSound(run)) throw error;
@@ -215,34 +246,50 @@ export class RewriteRound implements RewriteOutcome {
         this.isUnfinished = true;
         return null;
       });
-    if (copy !== null && (await this.#swap(run, copy))) {
-      return true;
-    }
-    await writer.beside(() => removeCopy(catalog, number));
-    return false;
+    const hasResult = copy !== null && (copy.segment !== null || copy.removed.size > 0);
+    const isSwapped = hasResult && (await this.#swap(run, copy, floors));
+    if (!isSwapped || copy.segment === null) await writer.beside(() => removeCopy(catalog, number));
+    return isSwapped;
   }
 
-  /** The checkpoint makes the deletions durable that the copy relies on. */
-  #swap(run: Run, { topicIds, erasedBytes, ...facts }: Copied): Promise<boolean> {
-    const { catalog, table, usage, writer, isHeld, drop } = this.#parts;
-    const copy = { ...facts, marks: new TopicMarks(topicIds, topicIds.length) };
+  /**
+   * The checkpoint makes the deletions durable that the copy relies on. The copy is given up if one of
+   * `floors` has moved, because the messages that it has left out would be subtracted twice.
+   */
+  #swap(run: Run, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
+    const { table, writer, isHeld } = this.#parts;
     if (writer.isClosed) throw storeClosed();
     return this.#policy.atCheckpoint(async (mark) => {
       // A start cuts the mark's segment to the mark's bytes, so that file must stay as it is.
-      const mustWait = isHeld() || mark.segment <= copy.number;
+      const mustWait = isHeld() || run.segments.some(({ number }) => mark.segment <= number);
       this.isUnfinished ||= mustWait;
       if (mustWait) return false;
       return writer.exclusive(async () => {
         if (this.isOvertaken) return false;
-        await catalog.replace(run.segments, copy);
-        this.writtenBytes += diskBytes(copy);
-        this.freedBytes += run.totalBytes - diskBytes(copy);
-        for (const [id, bytes] of erasedBytes) table.shrink(id, bytes);
-        if (erasedBytes.size > 0) usage.outdateAll();
-        const covered = run.segments.slice(0, -1).map(({ number }) => number);
-        if (covered.length > 0) await drop(new Set(covered));
+        for (const [id, floor] of floors) if ((table.get(id)?.floor ?? floor) !== floor) return false;
+        await this.#replace(run, copied);
         return true;
       });
     });
+  }
+
+  async #replace(run: Run, { segment, topicIds, removed }: Copied): Promise<void> {
+    const { catalog, table, usage, recent, drop, record } = this.#parts;
+    const copy = segment && { ...segment, marks: new TopicMarks(topicIds, topicIds.length) };
+    const numbers = run.segments.map(({ number }) => number);
+    const holes = [...removed].flatMap(([id, it]) => (it.messages > 0 ? qos0Hole(id, it.lastPosition) : []));
+    if (holes.length > 0) {
+      // The holes are durable first, so that no message is missing without a gap after a crash.
+      await record(holes, copy === null ? numbers : []);
+      this.#version = catalog.version;
+      recent.evict(run.lastPosition, 0);
+    }
+    if (copy !== null) await catalog.replace(run.segments, copy);
+    const copyBytes = copy === null ? 0 : diskBytes(copy);
+    this.writtenBytes += copyBytes;
+    this.freedBytes += run.totalBytes - copyBytes;
+    for (const [id, { bytes, messages }] of removed) table.shrink(id, bytes, messages);
+    if (removed.size > 0) usage.outdateAll();
+    if (numbers.length > 1) await drop(new Set(numbers.slice(0, -1)));
   }
 }

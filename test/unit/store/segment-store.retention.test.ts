@@ -17,11 +17,15 @@ import { filled, opened, segmentsOf } from "./store-on-disk.js";
 
 describe("retention", () => {
   it("drops whole segments, the oldest first, and nothing while they are held", async () => {
-    const { disk, mark } = await filled();
-    const store = await opened(disk, mark);
+    const disk = new SimulatedDisk();
+    const store = await opened(disk);
+    const stream = new Stream();
+    // The topics have the same size, because a small one would keep its messages.
+    for (let i = 0; i < 40; i += 1) store.append(stream.batch(1, 2, 3));
+    const mark = await store.sync();
     const before = segmentsOf(disk);
     const letGo = store.hold();
-    await store.retain(policy({ bytesMax: Math.ceil(store.bytes() / 2) }));
+    await store.retain(policy({ bytesMax: Math.ceil(store.bytes() * 0.7) }));
     expect(segmentsOf(disk)).toEqual(before);
     const first = (await readAll(store)).messages[0]!.position;
     expect(first).toBeGreaterThan(1);

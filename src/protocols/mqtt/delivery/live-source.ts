@@ -32,6 +32,7 @@ const NONE_ADDED: ReadonlyMap<string, number> = new Map();
 export class LiveSource implements SubscriberSink {
   /** How often the source has moved on by sending. */
   turns = 0;
+  backlogThrough = 0;
   readonly #options: DeliveryOptions;
   readonly #sender: Sender;
   readonly #owner: LiveOwner;
@@ -129,6 +130,11 @@ export class LiveSource implements SubscriberSink {
     this.#owner.liveMoved(cursor);
   }
 
+  skipped(messages: number, through: number): void {
+    if (through > (this.#progress?.offlineAbove ?? 0))
+      this.#options.context.metrics.dropped("offline", messages);
+  }
+
   gap(after: number, resumedAt: number): void {
     reportGap(this.#options, after, resumedAt);
     // Another node may still have these messages.
@@ -163,6 +169,7 @@ export class LiveSource implements SubscriberSink {
 
   /** Continues a kept session from its committed state. */
   resume({ subscriptions, live: state, sentThrough, openedAt, closedAt }: Session): Progress {
+    this.backlogThrough = openedAt;
     const sent = Math.max(state.through, sentThrough);
     this.#progress = new Progress(LIVE, {
       state,

@@ -16,7 +16,7 @@ export function lostMessages(messages: Pick<Broker["messages"], "trimmedThrough"
   let lostAbove = Number.POSITIVE_INFINITY;
   let lostThrough = 0;
   for (const [above, subscriptions] of [...byStart(session), ...begunPasts(session)]) {
-    const trimmedThrough = messages.trimmedThrough(new FilterSet(subscriptions), above);
+    const trimmedThrough = messages.trimmedThrough(new FilterSet(subscriptions), above, undefined, true);
     if (trimmedThrough <= above) continue;
     lostAbove = Math.min(lostAbove, above);
     lostThrough = Math.max(lostThrough, trimmedThrough);
