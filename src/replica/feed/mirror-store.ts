@@ -104,9 +104,16 @@ export class MirrorStore {
       after: query.after,
       messagesMax: finite(query.messagesMax),
       bytesMax: finite(query.bytesMax),
+      // A member of 1.0.0 ignores this, and skips nothing.
+      ...(query.isBacklog && { isBacklog: true }),
     });
     const messages = decodePage(bytes, this.#resolve);
-    return { messages, next: Number(params["next"]), trimmedThrough: Number(params["trimmedThrough"]) };
+    return {
+      messages,
+      next: Number(params["next"]),
+      trimmedThrough: Number(params["trimmedThrough"]),
+      ...(query.isBacklog && { skipped: Number(params["skipped"] ?? 0) }),
+    };
   }
 
   async startOfPast(query: PastQuery): Promise<number> {

@@ -276,7 +276,7 @@ function topicsByIndex(
   if (waiting === null) {
     if (index.topicCount > TOPICS_TRIED_MAX) return null;
     for (const id of index.topicIds()) {
-      if (visible(id) === NOTHING_VISIBLE) continue;
+      if (visible(id) === NOTHING_VISIBLE || (index.summary(id)?.lastPosition ?? 0) <= after) continue;
       if (ids.push(id) > TOPICS_BY_INDEX_MAX && !hasLargeBlocks(segment, index)) return null;
     }
     return ids.length <= TOPICS_BY_INDEX_MAX || savesBytes(segment, index, ids, page) ? ids : null;
