@@ -142,6 +142,8 @@ export interface RetentionLimits {
   readonly bytesMax: number;
   /** `null` for a topic that is gone. */
   readonly topic: (topicId: number) => TopicLimits | null;
+  /** In the first limits of a survey, allows it to leave out all other topics, and `bytesMax`. */
+  readonly topicIds?: readonly number[] | undefined;
   /** The limit on held bytes beyond `bytesMax`. Defaults to 0. */
   readonly heldBytesMax?: number;
   /** As in `RewritePolicy`. Only a packed copy can leave out the QoS 0 messages among held ones. */

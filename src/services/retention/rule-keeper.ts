@@ -5,6 +5,7 @@
 
 import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
+import { prefixRange } from "../../base/topic-names/prefix-range.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import { PACKING_SINCE } from "../../state-machine/behaviour.js";
 import type {
@@ -67,6 +68,9 @@ const QUICK_MS = 50;
 /** The number of topics that a report or a log line names. */
 export const NAMED_MAX = 10;
 const CUT_SHORT_MS = 3_600_000;
+const TOPICS_SORTED_PER_TURN = 5_000;
+/** A partial survey copies its topics and caches nothing, so it pays only up to this part of all topics. */
+const PARTIAL_SHARE_MAX = 1 / 4;
 const UNCOUNTED =
   "What this removes could not be counted, because stored messages on this node are damaged or being replaced. Ask another member.";
 
@@ -223,7 +227,10 @@ export class RuleKeeper implements RetentionControl {
     const isIdle = matched.ruled === 0;
     const [changed, unchanged] = isIdle
       ? []
-      : await store.survey([{ ...limits, topic: this.#limits(after).topic }, limits]);
+      : await store.survey([
+          { ...limits, topic: this.#limits(after).topic, topicIds: matched.topicIds },
+          limits,
+        ]);
     const facts = {
       figures: changed?.rules.get(filter),
       nowMs: clock.nowMs(),
@@ -293,15 +300,23 @@ export class RuleKeeper implements RetentionControl {
     return survey === undefined ? null : removedBeyond(survey);
   }
 
+  /**
+   * Counts the topics of a change. It gives their ids if a survey of them alone will do, which is when they
+   * will compete with no other topics for a budget or for the node's full limit.
+   */
   async #matched(
     filter: string,
     isSet: boolean,
     before: RuleOf,
     after: RuleOf,
-  ): Promise<Matched & { messages: number }> {
-    const { machine, clock, store } = this.#options;
+  ): Promise<Matched & { messages: number; topicIds: readonly number[] | undefined }> {
+    const { clock, store, terms } = this.#options;
     const matched = { messages: 0, ruled: 0, withOwn: 0, overridden: 0, exposed: 0, unruled: 0 };
-    for (const topic of machine().topics.all()) {
+    const topics = await this.#sortedTopics();
+    const isNodeFull = store.bytes() > terms().bytes;
+    const topicIds: number[] = [];
+    let competes = false;
+    for (const topic of prefixRange(topics, filter)) {
       if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
       if (!filterMatches(filter, topic.name)) continue;
       const [old, next] = [before(topic), after(topic)];
@@ -310,12 +325,23 @@ export class RuleKeeper implements RetentionControl {
         continue;
       }
       matched.ruled += 1;
+      topicIds.push(topic.id);
+      competes ||= next?.bytes === undefined ? isNodeFull : next.filter !== filter;
       matched.messages += store.stats(topic.id).messages;
       if (isSet && isOwn(topic.retention)) matched.withOwn += 1;
       if (next === undefined && topic.retention.ageMs === undefined) matched.unruled += 1;
       else if (old?.whenFull === "refuse" && next?.whenFull !== "refuse") matched.exposed += 1;
     }
-    return matched;
+    const isPartial = !competes && topicIds.length <= PARTIAL_SHARE_MAX * topics.length;
+    return { ...matched, topicIds: isPartial ? topicIds : undefined };
+  }
+
+  async #sortedTopics(): Promise<readonly Topic[]> {
+    for (;;) {
+      const topics = this.#options.machine().topics.inOrder(TOPICS_SORTED_PER_TURN);
+      if (topics !== null) return topics;
+      await this.#options.clock.scheduler.nextTurn();
+    }
   }
 
   #limits(ruleOf: RuleOf, terms: Terms = this.#options.terms()): RetentionLimits {

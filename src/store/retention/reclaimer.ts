@@ -17,6 +17,7 @@ import type { KeptTrims } from "../messages/recovery.js";
 import { diskError, storeFileName } from "../messages/segment-format.js";
 import { encodeTrims, type Trims, wantsRanges, withDropped } from "../messages/trims.js";
 import type { Hole } from "../repairs.js";
+import { surveyTopics } from "./partial-survey.js";
 import { Qos0Scans } from "./qos0-scan.js";
 import { RetentionRound, type UnneededQos0 } from "./retention.js";
 import { type RewriteParts, RewriteRound } from "./rewrite.js";
@@ -101,6 +102,11 @@ export class Reclaimer {
   ): Promise<readonly Survey[]> {
     const { writer } = this.#parts;
     if (writer.isClosed) return [];
+    const topicIds = all[0]?.topicIds;
+    if (topicIds !== undefined && holds === undefined)
+      return this.#unlessDamaged([], async () =>
+        writer.isClosed ? [] : surveyTopics(this.#counted(), topicIds, all),
+      );
     const rounds = all.map((limits) => new RetentionRound(this.#parts, limits));
     const forEach = async (step: (round: RetentionRound) => Promise<void>): Promise<boolean> =>
       !writer.isClosed &&

@@ -201,6 +201,36 @@ export class SegmentUsage {
     return usage ?? { ...UNREADABLE, total: diskBytes(segment) };
   }
 
+  /** Measures only the topics of the table, without listing those of the segment. It leaves out shared headers. */
+  protected async measureByTopic(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
+    const { scheduler, suspects } = this.#catalog;
+    const accounts = new Map<Account, number>();
+    const reading = this.#catalog.use(segment, async (handle) => {
+      const { index } = handle;
+      let visited = 0;
+      try {
+        for (const state of this.#table.states()) {
+          if (scheduler.isDue()) await scheduler.nextTurn();
+          const floor = floorOf(state);
+          const summary = index.summary(state.ref.id);
+          if (summary === undefined || summary.lastPosition <= floor) continue;
+          let bytes = index.isPacked && floor < summary.firstPosition ? summary.diskBytes : undefined;
+          if (bytes === undefined) {
+            visited += 1;
+            if (visited === PRELOAD_TOPICS_MIN) await index.preload();
+            const blocks = await index.blocks(state.ref.id, floor, Number.POSITIVE_INFINITY);
+            bytes = await this.#bytesAbove(segment, handle, blocks, state, floor);
+          }
+          addTo(accounts, state.account, bytes);
+        }
+      } finally {
+        index.unload();
+      }
+    });
+    await suspects.unlessDamaged(reading);
+    return { total: diskBytes(segment), ...tiersOf(accounts, totalOf(accounts)), accounts, deleted: 0 };
+  }
+
   /** Reads no rows of wholly live topics in the most common account: their bytes are the remainder. */
   #measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
     return this.#catalog.use(segment, async (handle) => {

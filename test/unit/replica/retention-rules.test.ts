@@ -1,6 +1,6 @@
 /** Retention rules on a member: the machine, the rounds and the store of segments together, on a disk in memory. */
 import { createHash } from "node:crypto";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { Housekeeping } from "../../../src/services/retention/housekeeping.js";
 import { ruleProblems } from "../../../src/services/retention/problems.js";
@@ -266,4 +266,53 @@ it("a preview warns of what cannot be honoured", async () => {
   expect(await warnings(setRule("audit/a"))).toMatch(/1 topic will leave a rule that refuses/);
   expect(await warnings(removeRule("audit/#"))).toMatch(/1 topic will have the node's retention/);
   await expect(warnings(removeRule("t"))).rejects.toMatchObject({ code: "rule_not_found" });
+});
+
+describe("the preview of a rule for a few of many topics", () => {
+  const fleet = (sites: number): string[] =>
+    Array.from({ length: 4 * sites }, (_, n) => `site${n % sites}/${n}`);
+
+  it("takes ten times the steps for ten times the rules", async () => {
+    const stepsFor = async (sites: number): Promise<number> => {
+      const { write, rules, apply, machine, clock } = await memberWith(1 << 24, []);
+      await write(1, ...fleet(sites));
+      const spies = [vi.spyOn(machine.topics, "byId"), vi.spyOn(clock.scheduler, "isDue")];
+      for (let site = 0; site < sites; site += 1) {
+        const change = setRule(`site${site}/#`, { bytes: 50_000 });
+        expect(await rules.preview(change)).toMatchObject({ topics: 4 });
+        apply(change);
+      }
+      return spies.reduce((sum, { mock }) => sum + mock.calls.length, 0);
+    };
+    expect((await stepsFor(50)) / (await stepsFor(5))).toBeLessThan(15);
+  });
+
+  it.each([
+    ["below the node's limit", 4, []],
+    ["at the node's limit", 12, []],
+    ["within a wider budget", 12, [setRule("#", { bytes: 120_000 })]],
+  ])("agrees with a survey of all topics, %s", async (_, minutes, wider) => {
+    const own = setRule("site1/#", { bytes: 30_000 });
+    const { write, round, rules, store } = await memberWith(20_000, [own, ...wider]);
+    await write(minutes, ...fleet(5));
+    await round();
+    await round();
+    const survey = store.survey.bind(store);
+    const limits = [
+      { last: 1 },
+      { ageMs: 90_000 },
+      { bytes: 6_000 },
+      { bytes: 6_000, whenFull: "refuse" },
+    ] as const;
+    const changes = limits.flatMap((limit) => [setRule("site0/#", limit), setRule("site1/#", limit)]);
+    let removed = 0;
+    for (const change of [...changes, removeRule("site1/#")]) {
+      store.survey = survey;
+      const preview = await rules.preview(change);
+      store.survey = (all) => survey(all.map((one) => ({ ...one, topicIds: undefined })));
+      expect(preview).toEqual(await rules.preview(change));
+      removed += preview.removes.messages;
+    }
+    expect(removed).toBeGreaterThan(0);
+  });
 });

@@ -1,0 +1,35 @@
+/** Surveys a few topics as if the store had no others, at a cost that depends only on those topics. */
+import type { RetentionLimits, Survey } from "../message-store.js";
+import type { RecentMessages } from "../messages/recent-messages.js";
+import type { Segment } from "../messages/segment-catalog.js";
+import { type TopicState, TopicTable } from "../messages/topic-table.js";
+import { RetentionRound, type Segments } from "./retention.js";
+import { SegmentUsage, type Usage } from "./segment-usage.js";
+
+class PartialUsage extends SegmentUsage {
+  override measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
+    return this.measureByTopic(segment, floorOf);
+  }
+}
+
+/** No message may be written meanwhile. */
+export async function surveyTopics(
+  { catalog, table: whole, recent, qos0Scans }: Segments & { readonly recent: RecentMessages },
+  topicIds: readonly number[],
+  all: readonly RetentionLimits[],
+): Promise<Survey[]> {
+  // A round assigns accounts to its topics. It gets copies, so that the store's measurements stay valid.
+  const table = new TopicTable((id) => whole.get(id)?.ref, 0);
+  await catalog.scheduler.each(topicIds, (id) => {
+    const copy = table.found(id);
+    if (copy !== undefined) Object.assign(copy, whole.get(id));
+  });
+  const segments = { catalog, table, qos0Scans, usage: new PartialUsage(catalog, table, recent) };
+  const surveys: Survey[] = [];
+  for (const limits of all) {
+    const round = new RetentionRound(segments, { ...limits, bytesMax: Number.POSITIVE_INFINITY });
+    await round.propose((id) => table.forget(id));
+    surveys.push({ rules: round.rules, trims: round.plan.trims });
+  }
+  return surveys;
+}
