@@ -3,9 +3,10 @@
 import { describe, expect, it } from "vitest";
 import { Scheduler, systemScheduler } from "../../../common/scheduler.js";
 import { NeededMessages } from "../../../src/services/retention/needed-messages.js";
-import { PAST_SINCE } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_BEHAVIOUR, PAST_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Command, SubscriptionOptions } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
+import { put } from "../consumers/script.js";
 import { Driver } from "../state-machine/driver.js";
 import { close, open, optionsOf, progress, subscribe, unsubscribe } from "../state-machine/session-script.js";
 
@@ -176,6 +177,21 @@ describe("those who lose something are counted", () => {
     expect(count({ c: 9 })).toBe(2);
     expect(count({ a: 7, b: 8 })).toBe(3);
   });
+});
+
+it("holds QoS 0 messages only for consumers, and charges no session for them", async () => {
+  const story = new Story();
+  story.apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR });
+  story.offline("viewer", { filter: "cam/#" });
+  story.apply(put(story.driver.machine, "archive", { filters: ["cam/picture"] }));
+  story.publish("cam/event", "cam/picture");
+  const wouldGo = { "cam/event": 1, "cam/picture": 2 };
+  const holds = await story.holds(wouldGo);
+  const topicIds = [...story.byId(wouldGo).keys()];
+  expect(topicIds.map((id) => holds.above(id, 0))).toEqual([Number.POSITIVE_INFINITY, 1]);
+  const bytes = Float64Array.of(100, 0, 0, 500_000);
+  const ranks = await holds.rank({ topicIds, ends: [1, 2], bytes, qos0Topics: new Set(topicIds.slice(1)) });
+  expect([ranks[0], ranks[3]]).toEqual([100, 500_100]);
 });
 
 it("goes through many sessions in turns, with the present machine after each", async () => {

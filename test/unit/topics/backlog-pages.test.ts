@@ -1,0 +1,45 @@
+/** Pages that are read for the backlog of a persistent session may lack QoS 0 messages. */
+import { expect, it } from "vitest";
+import { Bench, RecordingSink, subscribe } from "./fan-out-bench.js";
+
+class SessionSink extends RecordingSink {
+  readonly backlogThrough: number;
+  skippedMessages = 0;
+
+  constructor(backlogThrough: number) {
+    super();
+    this.backlogThrough = backlogThrough;
+  }
+
+  skipped(messages: number): void {
+    this.skippedMessages += messages;
+  }
+}
+
+/** Subscribes the sinks together to four stored messages of QoS 0, and returns the number of reads. */
+async function catchUp(sinks: readonly RecordingSink[]): Promise<number> {
+  const bench = new Bench();
+  const { store } = bench;
+  const read = store.read.bind(store);
+  store.read = (query) =>
+    read(query).then((page) =>
+      query.isBacklog ? { ...page, messages: [], skipped: page.messages.length } : page,
+    );
+  bench.publish(["a", "a", "a", "a"]);
+  store.recentAbove = bench.head;
+  for (const sink of sinks) subscribe(bench, "a", 0, sink);
+  await bench.settle();
+  return store.reads;
+}
+
+it("sessions share the pages of their backlogs", async () => {
+  expect(await catchUp(Array.from({ length: 50 }, () => new SessionSink(4)))).toBe(1);
+});
+
+it("no subscriber misses a message outside its own backlog", async () => {
+  const sessions = [new SessionSink(4), new SessionSink(2)];
+  const sinks = [...sessions, new RecordingSink()];
+  await catchUp(sinks);
+  expect(sinks.map(({ positions }) => positions)).toEqual([[], [3, 4], [1, 2, 3, 4]]);
+  expect(sessions.map(({ skippedMessages }) => skippedMessages)).toEqual([4, 2]);
+});
