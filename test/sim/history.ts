@@ -20,7 +20,7 @@ import { Proposals } from "./order/proposals.js";
 import { ClientBook } from "./presence/client-book.js";
 import { PresenceBook } from "./presence/presence-book.js";
 import { mayTrim, type Profile } from "./profile.js";
-import { RuleBook } from "./retention/rule-book.js";
+import { LossAudit } from "./retention/loss-audit.js";
 import { SessionBook } from "./session-book.js";
 import { tagOf } from "./sim-disk.js";
 import { TimeBook } from "./time/time-book.js";
@@ -40,7 +40,7 @@ export class History {
   readonly delays: DelayBook;
   readonly room: RoomBook;
   readonly presences: PresenceBook;
-  readonly rules: RuleBook;
+  readonly losses: LossAudit;
   readonly alarms: AlarmBook;
   readonly edges: EdgeBook;
   readonly voters: Set<NodeId>;
@@ -72,7 +72,7 @@ export class History {
     this.consumers = new ConsumerBook(world, this.time, this.machine, this.book.access, mayTrim(profile));
     this.delays = new DelayBook(world, this.time, this.book.access, ceilings.delayedMessagesMax);
     this.presences = new PresenceBook(world, this.time);
-    this.rules = new RuleBook(world, profile);
+    this.losses = new LossAudit(world, voters);
     this.alarms = new AlarmBook(world, this.time, this.machine, profile.alarmWaitMs);
     this.room = new RoomBook(world);
     this.#clients = new ClientBook(world, this.machine, this.book);
@@ -145,7 +145,7 @@ export class History {
     this.consumers.applied(envelope, applied, index);
     this.presences.applied(envelope, applied);
     this.#clients.applied(envelope, applied);
-    this.rules.applied(envelope, applied);
+    this.losses.applied(envelope, applied, index, proposal.atMs);
     this.alarms.applied(envelope, applied, proposal);
     this.edges.applied(envelope, applied);
   }
@@ -179,6 +179,7 @@ export class History {
     if (kind === "add-learner") {
       this.#world.check(!this.removed.has(id), () => `node ${id} was removed, and is added again`);
       this.learners.add(id);
+      this.losses.memberAdded(id);
     } else if (kind === "promote") {
       this.learners.delete(id);
       this.voters.add(id);
@@ -186,6 +187,7 @@ export class History {
       this.learners.delete(id);
       this.voters.delete(id);
       this.removed.set(id, index);
+      this.losses.memberRemoved(id);
     }
     this.time.votersChange();
   }

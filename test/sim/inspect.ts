@@ -25,6 +25,7 @@ async function checkStore({ world, ledger, profile }: Setting, id: string, life:
   const messages = await messagesOf(life, through);
   // Read from two states, they say nothing.
   if (life.restores !== restores || restores % 2 === 1) return;
+  life.removals.check();
   for (const message of messages) {
     const { position } = message;
     world.check(!there.has(position), () => `node ${id} keeps position ${position} twice`);
@@ -35,9 +36,13 @@ async function checkStore({ world, ledger, profile }: Setting, id: string, life:
     if (position > through) break;
     // Deleted by an entry that was applied once, it may be gone before this node has applied that entry again.
     if (there.has(position) || ledger.isDeleted(topicId)) continue;
-    const isTrimmed = ledger.hasEnded(topicId) || position <= life.store.trimmedThrough({ ids: [topicId] });
+    // The audit has checked the floors and the ends of topics.
+    const topics = { ids: [topicId] };
+    if (ledger.hasEnded(topicId) || position <= life.store.trimmedThrough(topics, 0, 0)) continue;
+    // A repair gives up the damaged messages that all other members have removed.
+    const isGivenUp = life.store.trimmedThrough(topics, position - 1, position) >= position;
     world.check(
-      mayTrim(profile) && isTrimmed,
+      isGivenUp && mayTrim(profile) && (profile.files?.corruptionMs ?? 0) > 0,
       () => `node ${id} has lost ${messageId} at position ${position}`,
     );
   }

@@ -26,7 +26,8 @@ import { seededRandom } from "../support/seeded-random.js";
 import type { Scope } from "./event-queue.js";
 import { changeAt } from "./history.js";
 import { intercept, type Life, watchEffects } from "./life.js";
-import { isAlone } from "./profile.js";
+import { isAlone, PLENTY, retentionSettingsOf } from "./profile.js";
+import { RemovalObserver } from "./retention/removal-observer.js";
 import type { Host } from "./setting.js";
 import { createSimAuthenticator, createSimEdge } from "./sim-edge.js";
 import { simPorts } from "./sim-ports.js";
@@ -46,6 +47,7 @@ export class MemberLife implements Life {
   readonly presences: Presences;
   readonly requests: Requests;
   readonly feeds: Feeds;
+  readonly removals: RemovalObserver;
   isServing = false;
   /** It listens, which a paused member does too. */
   takesEdges = false;
@@ -72,6 +74,8 @@ export class MemberLife implements Life {
       fail(error);
       this.#failed(error);
     });
+    Object.assign(ports.config, retentionSettingsOf(profile, host.id));
+    if (ports.config.sessionBacklogBytes < PLENTY) ports.metrics.sessionMessagesLost.inc = () => undefined;
     this.#core = createCore(ports);
     const { member, serving } = this.#core;
     this.retention = member.upkeep.retention.rules;
@@ -85,7 +89,7 @@ export class MemberLife implements Life {
     this.requests = serving.requests;
     this.presences = serving.presences;
     this.#watchEntries();
-    if (profile.hasRules) this.#watchRetention();
+    this.removals = new RemovalObserver(host.setting, this, serving.clock);
     if (profile.hasEdges) this.#watchGaps();
     host.setting.history.proposals.watch(serving, this.raft);
     watchEffects(host.setting, this, serving);
@@ -155,19 +159,6 @@ export class MemberLife implements Life {
     if (error instanceof ClusterError && EXPELLING.has(error.code)) host.onExpelled(error.code);
     else if (host.explains(error)) host.onDiskFailed(error);
     else host.setting.world.fail(`node ${host.id} stopped by itself: ${error.message}`);
-  }
-
-  #watchRetention(): void {
-    const { rules } = this.#host.setting.history;
-    intercept(this.#core.serving.clock, "nowMs", (nowMs) => () => {
-      const shownMs = rules.clockShows(nowMs());
-      if (this.raft.diskPressure.isPausedAndNeeded) rules.agesWhilePaused(this.replica.machine, shownMs);
-      return shownMs;
-    });
-    intercept(this.feeds, "retained", (retained) => () => {
-      if (this.scope.alive) rules.retained(this.id, this.store);
-      retained();
-    });
   }
 
   #watchGaps(): void {

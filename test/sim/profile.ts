@@ -84,6 +84,14 @@ export interface Profile {
   readonly retentionBytes: number;
   /** A day, or so short that topics are emptied while they are used: then some are used that nothing but a publish makes. */
   readonly retentionAgeMs: number;
+  /** Only offline sessions expect to lose messages, so a run with a small limit has no other persistent ones. */
+  readonly sessionBacklogBytes: number;
+  /** By node id, the settings that differ from the three above. */
+  readonly memberSettings: Readonly<Record<string, Partial<RetentionSettings>>>;
+  /** The largest payload of the camera; 0 for a run without one. */
+  readonly pictureBytes: number;
+  /** Persistent sessions that never reconnect. Only without users. */
+  readonly offlineSessions: number;
   /** Whether topics are given a retention of their own while they are used. */
   readonly topicRetention: boolean;
   /** Whether retention rules are set and removed. Short runs have them only where a test or a hunt asks. */
@@ -114,6 +122,8 @@ export interface Profile {
   /** Of the stores of production; `null` where nodes run on their twins. */
   readonly files: FilesProfile | null;
 }
+
+export type RetentionSettings = Pick<Profile, "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes">;
 
 export interface EdgesProfile {
   /** Edges on machines of their own. */
@@ -282,8 +292,58 @@ export function isAlone({ voters, membershipChance }: Profile): boolean {
 }
 
 /** Whether retention may drop something of a topic that there is. */
-export function mayTrim({ retentionBytes, topicRetention, hasRules, retentionAgeMs }: Profile): boolean {
-  return retentionBytes < PLENTY || topicRetention || hasRules || retentionAgeMs < DAY_MS;
+export function mayTrim(profile: Profile): boolean {
+  const hasFewBytes = allSettingsOf(profile).some(({ retentionBytes }) => retentionBytes < PLENTY);
+  return hasFewBytes || profile.topicRetention || profile.hasRules || hasShortAge(profile);
+}
+
+/** Whether any member's `--retention-age` empties topics while they are used. */
+export function hasShortAge(profile: Profile): boolean {
+  return allSettingsOf(profile).some(({ retentionAgeMs }) => retentionAgeMs < DAY_MS);
+}
+
+export function retentionSettingsOf(profile: Profile, node: string): RetentionSettings {
+  const { retentionAgeMs, retentionBytes, sessionBacklogBytes, memberSettings } = profile;
+  return { retentionAgeMs, retentionBytes, sessionBacklogBytes, ...memberSettings[node] };
+}
+
+function allSettingsOf(profile: Profile): RetentionSettings[] {
+  return [profile, ...Object.keys(profile.memberSettings).map((node) => retentionSettingsOf(profile, node))];
+}
+
+/** Gives about half of the founders, and of the first two nodes that join, settings of their own. */
+function memberSettingsOf(chance: Chance, nodes: Size): Profile["memberSettings"] {
+  const settings: Record<string, Partial<RetentionSettings>> = {};
+  for (let node = 1; node <= nodes + 2; node += 1) {
+    if (chance.of(0.5)) continue;
+    settings[node] = {
+      retentionAgeMs: chance.pick([500, 5_000, DAY_MS]),
+      retentionBytes: chance.pick([2_000, 20_000, PLENTY]),
+    };
+  }
+  return settings;
+}
+
+/** The conditions under which retention could remove too much. Short runs have them only where a test asks. */
+function retentionPressureOf(chance: Chance, nodes: Size): Partial<Profile> {
+  const mixed = {
+    memberSettings: chance.of(0.3) ? memberSettingsOf(chance, nodes) : {},
+    pictureBytes: chance.pick([0, 800, 4_000]),
+  };
+  if (chance.of(0.9)) return mixed;
+  return {
+    ...mixed,
+    pictureBytes: 4_000,
+    offlineSessions: chance.whole(1, 2),
+    retentionBytes: chance.pick([2_000, 10_000]),
+    sessionBacklogBytes: chance.pick([2_000, 20_000]),
+    clients: 0,
+    roamers: 0,
+    members: 0,
+    workers: 0,
+    hasBridge: false,
+    hasUsers: false,
+  };
 }
 
 export function profileOf(
@@ -339,6 +399,11 @@ export function profileOf(
     cutsAtFarewell: false,
     membershipChance: alone ? 0 : grows ? 0.3 : chance.pick([0, 0.15, 0.3]),
     files,
+    sessionBacklogBytes: PLENTY,
+    memberSettings: {},
+    pictureBytes: 0,
+    offlineSessions: 0,
+    ...(length === "long" && retentionPressureOf(chance.stream("retention pressure"), nodes)),
   };
 }
 

@@ -7,7 +7,7 @@ import type { CommandResult, Published } from "../../src/state-machine/effects.j
 import type { Chance } from "./chance.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";
 import type { Life } from "./life.js";
-import { DAY_MS } from "./profile.js";
+import { hasShortAge } from "./profile.js";
 import { calmly, type Setting } from "./setting.js";
 
 const KEPT_TOPICS = ["keep/a", "keep/b", "keep/b/c"];
@@ -163,7 +163,7 @@ export class Publisher {
   }
 
   #publish(life: Life, asked: string, count: number): void {
-    const isReply = this.#setting.profile.retentionAgeMs < DAY_MS && this.#whims.of(0.4);
+    const isReply = hasShortAge(this.#setting.profile) && this.#whims.of(0.4);
     const topic = isReply ? this.#whims.pick(REPLY_TOPICS) : asked;
     const { ids, messages: made } = this.#messages(life, count);
     const messages = isReply ? made.map((message) => ({ ...message, retain: false })) : made;

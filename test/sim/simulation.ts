@@ -28,6 +28,8 @@ import { type Length, mqttFilterOf, type Profile, profileOf, type Size } from ".
 import { Publisher } from "./publisher.js";
 import { Reader } from "./reader.js";
 import { Caller } from "./requests/caller.js";
+import { startCamera } from "./retention/camera.js";
+import { createOfflineSessions } from "./retention/offline-sessions.js";
 import { RuleOperator } from "./retention/rule-operator.js";
 import { Roamer } from "./roamer.js";
 import { type Seams, SOUND } from "./seams.js";
@@ -185,6 +187,8 @@ class Simulation {
     if (profile.hasUsers) new SimAdministrator(setting, serving).start();
     if (profile.workers > 0) new SimOperator(setting, members).start();
     if (profile.hasRules) new RuleOperator(setting, serving).start();
+    if (profile.pictureBytes > 0) startCamera(setting, door);
+    createOfflineSessions(setting, () => this.#group.door());
     if (profile.hasBridge)
       for (const part of [new BridgeOperator(setting, members), setting.otherBroker]) part.start();
     this.#delayer = profile.hasDelays ? new SimDelayer(setting, serving) : null;

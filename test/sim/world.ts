@@ -116,6 +116,13 @@ export interface Counts {
   "removed by a rule's age": number;
   "removed by a rule's last": number;
   "removed by a rule's budget": number;
+  "removed by the node's age": number;
+  "removed by the node's bytes": number;
+  "removed by a topic's age": number;
+  "removed by a topic's bytes": number;
+  "removed by the backlog limit": number;
+  "snapshots with less history": number;
+  "topics ended": number;
   "refused by a rule": number;
   "silences raised": number;
   "excesses raised": number;
@@ -218,6 +225,13 @@ export const NO_COUNTS: Readonly<Counts> = {
   "removed by a rule's age": 0,
   "removed by a rule's last": 0,
   "removed by a rule's budget": 0,
+  "removed by the node's age": 0,
+  "removed by the node's bytes": 0,
+  "removed by a topic's age": 0,
+  "removed by a topic's bytes": 0,
+  "removed by the backlog limit": 0,
+  "snapshots with less history": 0,
+  "topics ended": 0,
   "refused by a rule": 0,
   "silences raised": 0,
   "excesses raised": 0,

@@ -7,7 +7,7 @@ import { contentTypeOf, payloadOf } from "../ledger.js";
 import type { Life } from "../life.js";
 import { MemberLife } from "../member-life.js";
 import type { Setting } from "../setting.js";
-import { RULE_FILTERS } from "./rule-book.js";
+import { RULE_FILTERS } from "./log-model.js";
 
 /** Actions in the hostile time, on average. */
 const ACTIONS = 150;
@@ -61,7 +61,7 @@ export class RuleOperator {
     return { kind: "set-retention", rule: { filter, ...limits, whenFull: "drop" } };
   }
 
-  /** The book notices if a preview removes anything. */
+  /** The audit notices if a preview removes anything. */
   #preview(life: MemberLife): void {
     life.retention.preview(this.#change()).catch((error: unknown) => {
       if (life.scope.alive && life.isServing && !(error instanceof JangadaError) && !life.explains(error))

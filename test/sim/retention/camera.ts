@@ -1,0 +1,38 @@
+/** Publishes large pictures, mostly at QoS 0, and now and then a small event at QoS 1 or 2. */
+import type { Chance } from "../chance.js";
+import { contentTypeOf, payloadOf } from "../ledger.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+
+/** Some events share the topic of the pictures. */
+const PICTURES = "keep/camera";
+const EVENTS = [PICTURES, "keep/camera/events"];
+/** The average number of messages while faults are injected. */
+const MESSAGES = 60;
+
+export function startCamera(setting: Setting, door: () => Life | null): void {
+  const { world, profile } = setting;
+  const chance = world.chance.stream("camera");
+  const next = (number: number): void => {
+    if (world.nowMs >= profile.hostileMs) return;
+    const life = door();
+    if (life !== null) publish(setting, life, `camera-${number}`, chance);
+    world.after(chance.around(profile.hostileMs / MESSAGES), () => next(number + 1));
+  };
+  next(1);
+}
+
+function publish({ profile, ledger }: Setting, life: Life, id: string, chance: Chance): void {
+  const isEvent = chance.of(0.2);
+  const bytes = isEvent ? chance.whole(20, 60) : chance.whole(profile.pictureBytes / 2, profile.pictureBytes);
+  const qos = isEvent || chance.of(0.05) ? chance.pick([1, 2] as const) : (0 as const);
+  const body = { payload: payloadOf(id, bytes), contentType: contentTypeOf(id) };
+  const messages = [{ ...body, qos, retain: false, expiresAtMs: 0, properties: new Uint8Array(0) }];
+  const topic = isEvent ? chance.pick(EVENTS) : PICTURES;
+  life.submit(
+    { kind: "publish", topic, messages, autoCreate: true, idempotency: null, publisher: 0, receipt: null },
+    (result) => {
+      if (result.kind === "published") ledger.acknowledged([id], result);
+    },
+  );
+}

@@ -1,0 +1,190 @@
+/**
+ * What the committed log says about retention: the messages of each topic, and the rules and the topics' own
+ * settings at each entry. Like the rest of the model, it follows docs/retention.md and imports only types from
+ * the product.
+ */
+import type { Command, Envelope, RetentionRule } from "../../../src/state-machine/command.js";
+import type { Applied, Effect } from "../../../src/state-machine/effects.js";
+import type { World } from "../world.js";
+
+/** The most specific comes first, so that the model needs none of the product's ranking. */
+export const RULE_FILTERS = ["audit/b", "audit/#", "keep/b/#", "keep/+", "+/a", "#"] as const;
+/** The client ids of the persistent sessions that never reconnect begin with this. */
+export const OFFLINE_PREFIX = "offline-";
+
+export interface Message {
+  readonly position: number;
+  readonly qos: number;
+  readonly payloadBytes: number;
+  readonly propertyBytes: number;
+  readonly timestampMs: number;
+  /** The true time at which its entry was proposed. */
+  readonly proposedAtMs: number;
+}
+
+export interface Topic {
+  readonly id: number;
+  readonly name: string;
+  readonly messages: Message[];
+  /** The index of the entry that deleted or ended it, or Infinity. */
+  goneAt: number;
+}
+
+export interface OwnRetention {
+  readonly ageMs?: number | undefined;
+  readonly bytes?: number | undefined;
+}
+
+/** The replicated settings between two changes. */
+export interface Policy {
+  readonly fromIndex: number;
+  readonly rules: ReadonlyMap<string, RetentionRule>;
+  /** By topic name. */
+  readonly own: ReadonlyMap<string, OwnRetention>;
+  /** The latest time that any member's clock showed before the next change. */
+  untilMs: number;
+}
+
+/** A subscription that waits for the matching messages above a position. */
+export interface Cursor {
+  readonly filter: string;
+  readonly above: number;
+}
+
+export class LogModel {
+  readonly topics = new Map<number, Topic>();
+  /** The subscriptions at QoS 1 or 2 of the sessions that never reconnect. */
+  readonly offlineCursors: Cursor[] = [];
+  head = 0;
+  readonly #world: World;
+  #policy: Policy = { fromIndex: 0, rules: new Map(), own: new Map(), untilMs: 0 };
+  readonly #policies: Policy[] = [this.#policy];
+  readonly #offlineSessions = new Set<number>();
+  /** By filter, the payload that a refusing rule has accepted since it was last set or measured. */
+  readonly #accepted = new Map<string, number>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  noteTime(nowMs: number): void {
+    this.#policy.untilMs = Math.max(this.#policy.untilMs, nowMs);
+  }
+
+  /** The policies in force from one entry to another, oldest first. There is at least one. */
+  policiesBetween(fromIndex: number, toIndex: number): Policy[] {
+    const first = this.#policies.findLastIndex((policy) => policy.fromIndex <= fromIndex);
+    return this.#policies.slice(first).filter((policy, at) => at === 0 || policy.fromIndex <= toIndex);
+  }
+
+  apply(envelope: Envelope, { results, effects }: Applied, index: number, proposedAtMs: number): void {
+    this.noteTime(envelope.timeMs);
+    for (const effect of effects) this.#applyEffect(effect, index, proposedAtMs);
+    for (const [at, command] of envelope.commands.entries()) {
+      const result = results[at];
+      if (result === undefined || result.kind === "failed") continue;
+      if (result.kind === "published" && result.replayed) continue;
+      if (command.kind === "open-session" && result.kind === "opened") {
+        if (command.clientId.startsWith(OFFLINE_PREFIX)) this.#offlineSessions.add(result.session);
+      } else this.#applyCommand(command, index);
+    }
+  }
+
+  #applyEffect(effect: Effect, index: number, proposedAtMs: number): void {
+    if (effect.kind === "topic-deleted" || effect.kind === "topic-ended") {
+      const topic = this.topics.get(effect.topic.id);
+      if (topic !== undefined) topic.goneAt = index;
+    }
+    if (effect.kind !== "append") return;
+    for (const { topic: ref, position, qos, payload, properties, timestampMs } of effect.messages) {
+      const topic = this.topics.get(ref.id) ?? { ...ref, messages: [], goneAt: Number.POSITIVE_INFINITY };
+      const sizes = { payloadBytes: payload.length, propertyBytes: properties.length };
+      topic.messages.push({ position, qos, ...sizes, timestampMs, proposedAtMs });
+      this.topics.set(ref.id, topic);
+      this.head = position;
+    }
+  }
+
+  #applyCommand(command: Command, index: number): void {
+    switch (command.kind) {
+      case "set-retention":
+        this.#setRule(index, command.rule.filter, command.rule);
+        return;
+      case "remove-retention":
+        this.#setRule(index, command.filter, undefined);
+        return;
+      case "update-topic": {
+        const { ageMs, bytes } = { ...this.#policy.own.get(command.topic), ...command.retention };
+        const own = { ageMs: ageMs ?? undefined, bytes: bytes ?? undefined };
+        this.#setOwn(index, command.topic, (own.ageMs ?? own.bytes) === undefined ? undefined : own);
+        return;
+      }
+      case "delete-topic":
+        if (this.#policy.own.has(command.topic)) this.#setOwn(index, command.topic, undefined);
+        return;
+      case "subscribe":
+        if (!this.#offlineSessions.has(command.session)) return;
+        for (const { filter } of command.subscriptions)
+          this.offlineCursors.push({ filter, above: this.head });
+        return;
+      case "measure-budgets":
+        this.#accepted.clear();
+        return;
+      case "publish":
+        this.#checkBudget(command.topic, command.messages[0]?.payload.length ?? 0);
+        return;
+      default:
+    }
+  }
+
+  #setRule(fromIndex: number, filter: string, rule: RetentionRule | undefined): void {
+    this.#policy = { ...this.#policy, fromIndex, rules: withEntry(this.#policy.rules, filter, rule) };
+    this.#policies.push(this.#policy);
+    this.#accepted.delete(filter);
+  }
+
+  #setOwn(fromIndex: number, topic: string, own: OwnRetention | undefined): void {
+    this.#policy = { ...this.#policy, fromIndex, own: withEntry(this.#policy.own, topic, own) };
+    this.#policies.push(this.#policy);
+  }
+
+  #checkBudget(topic: string, payloadBytes: number): void {
+    const { filter = "", whenFull, bytes = 0 } = ruleOf(this.#policy, topic) ?? {};
+    if (whenFull !== "refuse") return;
+    const accepted = this.#accepted.get(filter) ?? 0;
+    this.#world.check(accepted < bytes, () => `retention: ${filter} takes a message beyond its budget`);
+    this.#accepted.set(filter, accepted + payloadBytes);
+  }
+}
+
+export function ruleOf({ rules }: Policy, topic: string): RetentionRule | undefined {
+  return rules.get(RULE_FILTERS.find((filter) => rules.has(filter) && matches(filter, topic)) ?? "");
+}
+
+/** Matches a topic name against a filter (MQTT 5.0, 4.7). */
+export function matches(filter: string, topic: string): boolean {
+  if (topic.startsWith("$") && !filter.startsWith("$")) return false;
+  const levels = topic.split("/");
+  for (const wanted of filter.split("/")) {
+    if (wanted === "#") return true;
+    const level = levels.shift();
+    if (level === undefined || (wanted !== "+" && wanted !== level)) return false;
+  }
+  return levels.length === 0;
+}
+
+export function messagesBetween({ messages }: Topic, above: number, through: number): Message[] {
+  return messages.filter(({ position }) => position > above && position <= through);
+}
+
+/** Returns a copy of a map in which the key has this value, or is missing. */
+function withEntry<Value>(
+  map: ReadonlyMap<string, Value>,
+  key: string,
+  value: Value | undefined,
+): Map<string, Value> {
+  const copy = new Map(map);
+  if (value === undefined) copy.delete(key);
+  else copy.set(key, value);
+  return copy;
+}

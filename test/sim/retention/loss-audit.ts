@@ -1,0 +1,126 @@
+/**
+ * Checks that a documented rule accounts for every committed message that disappears from a member:
+ *
+ * - a round of that member's own retention was allowed to remove it (removal-rules.ts);
+ * - the member installed a snapshot from a member that was allowed to remove it;
+ * - its topic was deleted, or it was given up after damage (../inspect.ts, which reads the whole store).
+ *
+ * The end of a topic accounts for nothing: every member must have removed its messages before.
+ */
+import type { Envelope } from "../../../src/state-machine/command.js";
+import type { Applied } from "../../../src/state-machine/effects.js";
+import type { World } from "../world.js";
+import { LogModel, type Message, messagesBetween, type Topic } from "./log-model.js";
+import { type Floors, RemovalRules, type Round, type Verdict } from "./removal-rules.js";
+
+/** The removals from one member's disk, or from the files in a snapshot. */
+interface Removals {
+  /** The highest floors that are accounted for. */
+  readonly floors: Map<number, number>;
+  /** The rounds that are running or were interrupted, whose removals may show later. */
+  readonly rounds: Set<Round>;
+}
+
+export class LossAudit {
+  readonly log: LogModel;
+  readonly #world: World;
+  readonly #disks = new Map<string, Removals>();
+  /** By the index of the snapshot. */
+  readonly #snapshots = new Map<number, Removals>();
+  /** By member, the head of the stream when it joined. */
+  readonly #members: Map<string, number>;
+
+  constructor(world: World, founders: readonly string[]) {
+    this.#world = world;
+    this.log = new LogModel(world);
+    this.#members = new Map(founders.map((id) => [id, 0]));
+  }
+
+  applied(envelope: Envelope, applied: Applied, index: number, proposedAtMs: number): void {
+    this.log.apply(envelope, applied, index, proposedAtMs);
+    for (const effect of applied.effects) if (effect.kind === "topic-ended") this.#checkEnd(effect.topic.id);
+  }
+
+  memberAdded(node: string): void {
+    this.#members.set(node, this.log.head);
+  }
+
+  memberRemoved(node: string): void {
+    this.#members.delete(node);
+  }
+
+  roundBegan(node: string, round: Round): void {
+    this.check(node, round.before);
+    removalsOf(this.#disks, node).rounds.add(round);
+  }
+
+  roundEnded(node: string, round: Round, floors: Floors): void {
+    this.check(node, floors);
+    removalsOf(this.#disks, node).rounds.delete(round);
+  }
+
+  snapshotTaken(node: string, index: number): void {
+    merge(removalsOf(this.#snapshots, index), removalsOf(this.#disks, node));
+  }
+
+  snapshotInstalled(node: string, index: number): void {
+    const hasRisen = merge(removalsOf(this.#disks, node), removalsOf(this.#snapshots, index));
+    if (hasRisen) this.#world.counts["snapshots with less history"] += 1;
+  }
+
+  /** Accounts for the messages that a member has removed since the last check. */
+  check(node: string, floors: Floors): void {
+    const disk = removalsOf(this.#disks, node);
+    for (const [id, floor] of floors) {
+      const topic = this.log.topics.get(id);
+      const accounted = disk.floors.get(id) ?? 0;
+      if (topic === undefined || floor <= accounted) continue;
+      for (const message of messagesBetween(topic, accounted, floor)) {
+        const verdict = this.#judge(disk, topic, message);
+        const removal = `node ${node} removes ${message.position} of ${topic.name}`;
+        if ("reason" in verdict) this.#world.counts[`removed by ${verdict.reason}`] += 1;
+        else this.#world.fail(`retention: ${removal}, which its rule keeps: ${verdict.objection}`);
+      }
+      disk.floors.set(id, floor);
+    }
+  }
+
+  #judge({ rounds }: Removals, topic: Topic, message: Message): Verdict {
+    let verdict: Verdict = { objection: "no round of retention has run" };
+    for (const round of rounds) {
+      verdict = new RemovalRules(this.log, round).judge(topic, message);
+      if ("reason" in verdict) break;
+    }
+    return verdict;
+  }
+
+  #checkEnd(topicId: number): void {
+    const topic = this.log.topics.get(topicId);
+    const newest = topic?.messages.at(-1);
+    if (topic === undefined || newest === undefined) return;
+    this.#world.counts["topics ended"] += 1;
+    for (const [node, joinedAt] of this.#members) {
+      const disk = removalsOf(this.#disks, node);
+      // A member that joined after the newest message may also have joined after the leader asked.
+      if (Math.max(joinedAt, disk.floors.get(topicId) ?? 0) >= newest.position) continue;
+      this.#world.check(
+        "reason" in this.#judge(disk, topic, newest),
+        () => `retention: ${topic.name} ends while node ${node} keeps its message ${newest.position}`,
+      );
+    }
+  }
+}
+
+function removalsOf<Key>(all: Map<Key, Removals>, key: Key): Removals {
+  const removals = all.get(key) ?? { floors: new Map(), rounds: new Set() };
+  all.set(key, removals);
+  return removals;
+}
+
+/** Returns whether any floor has risen. */
+function merge(into: Removals, from: Removals): boolean {
+  const higher = [...from.floors].filter(([id, floor]) => floor > (into.floors.get(id) ?? 0));
+  for (const [id, floor] of higher) into.floors.set(id, floor);
+  for (const round of from.rounds) into.rounds.add(round);
+  return higher.length > 0;
+}

@@ -1,0 +1,137 @@
+/** Reports a member's rounds of retention and its snapshots to the audit. It ignores the limits that the product computes. */
+import type { Clock } from "../../../src/base/runtime/clock.js";
+import type { Machine } from "../../../src/state-machine/machine.js";
+import { intercept } from "../life.js";
+import type { MemberLife } from "../member-life.js";
+import { retentionSettingsOf } from "../profile.js";
+import type { Setting } from "../setting.js";
+import type { Cursor } from "./log-model.js";
+import type { Floors, Progress, Round } from "./removal-rules.js";
+
+export class RemovalObserver {
+  readonly #setting: Setting;
+  readonly #life: MemberLife;
+  #round: Round | null = null;
+  /** The latest reading of the member's clock. */
+  #clockMs = 0;
+  #packed = { bytes: 0, through: 0 };
+
+  /** `clock` shows the log's time. */
+  constructor(setting: Setting, life: MemberLife, clock: Clock) {
+    this.#setting = setting;
+    this.#life = life;
+    const { losses } = setting.history;
+    const { id, scope, store, replica } = life;
+    intercept(clock, "nowMs", (nowMs) => () => {
+      const shownMs = nowMs();
+      this.#clockMs = Math.max(this.#clockMs, shownMs);
+      losses.log.noteTime(shownMs);
+      return shownMs;
+    });
+    intercept(store, "retain", (retain) => (policy) => this.#observeRound(() => retain(policy)));
+    intercept(store, "rewrite", (rewrite) => async (policy) => {
+      const outcome = await rewrite(policy);
+      this.#notePacking();
+      return outcome;
+    });
+    intercept(replica, "apply", (apply) => (entries) => {
+      apply(entries);
+      this.#extendRound();
+    });
+    intercept(replica, "pin", (pin) => async (purpose) => {
+      const pinned = await pin(purpose);
+      losses.snapshotTaken(id, pinned.index);
+      return pinned;
+    });
+    intercept(replica, "restore", (restore) => async (source) => {
+      if (scope.alive) losses.snapshotInstalled(id, source.meta.index);
+      await restore(source);
+      this.#extendRound();
+    });
+  }
+
+  /** Checks the store's present floors. A running round does that when it ends. */
+  check(): void {
+    if (this.#round === null) this.#setting.history.losses.check(this.#life.id, this.#floors());
+  }
+
+  async #observeRound<Outcome>(run: () => Promise<Outcome>): Promise<Outcome> {
+    const { losses } = this.#setting.history;
+    const life = this.#life;
+    if (!life.scope.alive) return run();
+    const { restores } = life;
+    const wasIntact = this.#isIntact();
+    const round = this.#newRound();
+    losses.roundBegan(life.id, round);
+    this.#round = round;
+    const outcome = await run();
+    this.#round = null;
+    if (!life.scope.alive || life.restores !== restores || restores % 2 === 1) return outcome;
+    const floors = this.#floors();
+    if (wasIntact && this.#isIntact()) round.after = floors;
+    losses.roundEnded(life.id, round, floors);
+    return outcome;
+  }
+
+  #newRound(): Round {
+    const { world, profile, history } = this.#setting;
+    const { id, raft, replica } = this.#life;
+    this.#notePacking();
+    return {
+      settings: retentionSettingsOf(profile, id),
+      hasFiles: profile.files !== null,
+      start: progressOf(replica.machine),
+      end: progressOf(replica.machine),
+      clockMs: Math.max(this.#clockMs, replica.machine.timeMs),
+      isPausedAndNeeded: raft.diskPressure.isPausedAndNeeded,
+      trueMs: history.time.isTrue ? world.nowMs : Number.POSITIVE_INFINITY,
+      packedThrough: this.#packed.through,
+      cursors: cursorsOf(replica.machine),
+      before: this.#floors(),
+      after: null,
+    };
+  }
+
+  #extendRound(): void {
+    if (this.#round === null) return;
+    const { machine } = this.#life.replica;
+    this.#round.end = progressOf(machine);
+    this.#round.cursors.push(...cursorsOf(machine));
+  }
+
+  #notePacking(): void {
+    const { store, replica } = this.#life;
+    const bytes = store.figures?.packedBytes ?? 0;
+    if (bytes !== this.#packed.bytes) this.#packed = { bytes, through: replica.machine.head };
+  }
+
+  /** Whether the store has all the messages above its floors. */
+  #isIntact(): boolean {
+    const { store, replica } = this.#life;
+    if (replica.needsSnapshot || store.repairs?.isSound === false) return false;
+    return [...this.#floors()].every(([id, floor]) => store.trimmedThrough({ ids: [id] }) === floor);
+  }
+
+  #floors(): Floors {
+    const { store, replica } = this.#life;
+    return new Map(
+      Array.from(replica.machine.topics.all(), ({ id }) => [id, store.trimmedThrough({ ids: [id] }, 0, 0)]),
+    );
+  }
+}
+
+function progressOf({ appliedIndex, head }: Machine): Progress {
+  return { index: appliedIndex, head };
+}
+
+/** The cursors come from the replicated state. The simulated clients check them, by what they receive. */
+function cursorsOf({ sessions, shares, consumers }: Machine): Cursor[] {
+  const ofSessions = sessions.page(0, sessions.size).flatMap(({ subscriptions, live, passes }) => {
+    const pasts = passes.flatMap(({ pastAfter }) => pastAfter ?? []);
+    return subscriptions
+      .filter(({ qos, share }) => qos > 0 && share === "")
+      .map(({ filter, since }) => ({ filter, above: Math.min(Math.max(live.through, since), ...pasts) }));
+  });
+  const others = [...shares.cursors(), ...consumers.cursors()];
+  return [...ofSessions, ...others.map(({ filter, position }) => ({ filter, above: position - 1 }))];
+}

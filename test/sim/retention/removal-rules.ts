@@ -1,0 +1,208 @@
+/**
+ * Decides which rule of docs/retention.md allows a round of retention to remove a message.
+ *
+ * The model does not know the layout of the files, and entries are applied while a round runs. It therefore
+ * works with upper and lower bounds, and objects only if the removal is wrong for all values between them.
+ */
+import type { RetentionRule } from "../../../src/state-machine/command.js";
+import type { RetentionSettings } from "../profile.js";
+import {
+  type Cursor,
+  type LogModel,
+  type Message,
+  matches,
+  messagesBetween,
+  type Policy,
+  ruleOf,
+  type Topic,
+} from "./log-model.js";
+
+/** More than a message takes on disk beside its payload and properties, even alone in a file. */
+const OVERHEAD_BYTES_MAX = 500;
+/** These three are the figures of docs/retention.md#eviction. */
+const SIZE_PER_MESSAGE = 32;
+const EXEMPT_SHARE = 1 / 8;
+const DEAD_SHARE_MAX = 1 / 8;
+/** The log's time runs this much faster while it catches up, and clocks this close count as equal. */
+const CLOCK_RATE_MAX = 1.05;
+const CLOCK_SLACK_MS = 2_000;
+
+/** By topic id, the position through which a member has removed the topic's messages. */
+export type Floors = ReadonlyMap<number, number>;
+
+/** How far a member has applied the log. */
+export interface Progress {
+  readonly index: number;
+  readonly head: number;
+}
+
+/** What the simulator has observed of one round of retention on one member. */
+export interface Round {
+  readonly settings: RetentionSettings;
+  /** The store in memory counts only payloads, and has one pool for each limit. */
+  readonly hasFiles: boolean;
+  readonly start: Progress;
+  end: Progress;
+  /** The member's own reading of the log's time. */
+  readonly clockMs: number;
+  /** A paused member that a majority needs goes on ageing messages by the rules that it knows. */
+  readonly isPausedAndNeeded: boolean;
+  /** The true time, or Infinity once a majority's clocks have been wrong. */
+  readonly trueMs: number;
+  /** The messages above this position are not compressed. */
+  readonly packedThrough: number;
+  /** Covers all that sessions, shares and consumers may have held during the round. */
+  readonly cursors: Cursor[];
+  readonly before: Floors;
+  /** Stays `null` if the round did not finish, or if files waited for a repair. */
+  after: Floors | null;
+}
+
+export type Reason =
+  | "the node's age"
+  | "a rule's age"
+  | "a topic's age"
+  | "a rule's last"
+  | "a topic's bytes"
+  | "a rule's budget"
+  | "the node's bytes"
+  | "the backlog limit";
+
+export type Verdict = { readonly reason: Reason } | { readonly objection: string };
+
+export class RemovalRules {
+  readonly #log: LogModel;
+  readonly #round: Round;
+  /** A round uses the rules that it began with, and the topics' own settings of any moment. */
+  readonly #first: Policy;
+  readonly #policies: readonly Policy[];
+
+  constructor(log: LogModel, round: Round) {
+    this.#log = log;
+    this.#round = round;
+    this.#policies = log.policiesBetween(round.start.index, round.end.index);
+    this.#first = this.#policies[0]!;
+  }
+
+  judge(topic: Topic, message: Message): Verdict {
+    if (message.position > this.#round.end.head) return { objection: "it came after the round" };
+    const reason = this.#policies.map((policy) => this.#limitPassed(policy, topic, message)).find(Boolean);
+    const verdict = reason === undefined ? this.#judgeEviction(topic, message) : { reason };
+    if ("objection" in verdict || !isAwaited(this.#log.offlineCursors, topic, message)) return verdict;
+    return this.#judgeBacklog();
+  }
+
+  #limitPassed(policy: Policy, topic: Topic, message: Message): Reason | undefined {
+    const { settings, end } = this.#round;
+    const rule = ruleOf(this.#first, topic.name);
+    const own = policy.own.get(topic.name);
+    const ageMs = this.#ageOf(message);
+    if (own?.ageMs !== undefined) {
+      if (ageMs > own.ageMs) return "a topic's age";
+    } else if (rule !== undefined) {
+      if (ageMs > (rule.ageMs ?? Number.POSITIVE_INFINITY)) return "a rule's age";
+    } else if (ageMs > settings.retentionAgeMs) return "the node's age";
+    const later = messagesBetween(topic, message.position, end.head);
+    if (own?.bytes !== undefined && payloadOf(later) >= own.bytes) return "a topic's bytes";
+    if (own === undefined && rule?.last !== undefined && later.length >= rule.last) return "a rule's last";
+    return undefined;
+  }
+
+  /** Messages do not age on a member that has missed a change of policy, nor faster than true time. */
+  #ageOf({ timestampMs, proposedAtMs }: Message): number {
+    const { clockMs, isPausedAndNeeded, trueMs } = this.#round;
+    const nowMs = isPausedAndNeeded ? clockMs : Math.min(clockMs, this.#first.untilMs);
+    return Math.min(nowMs - timestampMs, CLOCK_RATE_MAX * (trueMs - proposedAtMs) + CLOCK_SLACK_MS);
+  }
+
+  #judgeEviction(topic: Topic, message: Message): Verdict {
+    const { settings, hasFiles } = this.#round;
+    const budget = this.#budgetOf(topic);
+    if (budget?.whenFull === "refuse") return { objection: "a budget that refuses evicts nothing" };
+    const limit = budget?.bytes ?? settings.retentionBytes;
+    // Outside budgets, whole blocks and files go, so only the size before the round is certain.
+    const isRounded = hasFiles && budget === undefined;
+    const own = this.#storedBefore(topic).filter(({ position }) => isRounded || position >= message.position);
+    const neighbours = this.#topics().filter((other) => other !== topic && this.#budgetOf(other) === budget);
+    const pool = this.#poolOf(topic);
+    const counted = neighbours.filter(
+      (other) => !hasFiles || pool !== "first" || this.#poolOf(other) !== "second",
+    );
+    const usedBytes = this.#diskBytesMax([...own, ...counted.flatMap((other) => this.#storedBefore(other))]);
+    if (usedBytes <= limit) return { objection: `its pool has at most ${usedBytes} of ${limit} bytes` };
+    for (const other of neighbours) {
+      if (pool === "either" || this.#poolOf(other) !== pool) continue;
+      const size = this.#comparedSize(other, limit);
+      if (sizeOf(own) <= size / 2)
+        return { objection: `its topic has a size of ${sizeOf(own)}, while ${other.name} keeps ${size}` };
+    }
+    return { reason: budget === undefined ? "the node's bytes" : "a rule's budget" };
+  }
+
+  /** A lower bound of a topic's size after the round. It is 0 if the comparison may leave the topic out. */
+  #comparedSize(topic: Topic, limit: number): number {
+    const { after, start, end, cursors, hasFiles, packedThrough } = this.#round;
+    if (after === null || topic.goneAt <= end.index) return 0;
+    const rule = ruleOf(this.#first, topic.name);
+    if (this.#policies.some((policy) => ruleOf(policy, topic.name) !== rule)) return 0;
+    const floor = after.get(topic.id) ?? 0;
+    const newest = messagesBetween(topic, floor, end.head).at(-1)?.position ?? 0;
+    if (cursors.some(({ filter, above }) => above < newest && matches(filter, topic.name))) return 0;
+    const kept = messagesBetween(topic, floor, start.head);
+    const diskBytesMin = payloadOf(kept.filter(({ position }) => position > packedThrough));
+    return hasFiles && diskBytesMin <= EXEMPT_SHARE * limit ? 0 : sizeOf(kept);
+  }
+
+  #judgeBacklog(): Verdict {
+    const { cursors, settings } = this.#round;
+    const bytes = this.#diskBytesMax(
+      this.#topics().flatMap((topic) =>
+        this.#storedBefore(topic).filter((it) => isAwaited(cursors, topic, it)),
+      ),
+    );
+    const limit = settings.sessionBacklogBytes;
+    if (bytes > limit) return { reason: "the backlog limit" };
+    return { objection: `a session waits for it, and the backlogs have at most ${bytes} of ${limit} bytes` };
+  }
+
+  #topics(): Topic[] {
+    return [...this.#log.topics.values()].filter(({ goneAt }) => goneAt > this.#round.start.index);
+  }
+
+  /** Includes the messages that arrived during the round. */
+  #storedBefore(topic: Topic): Message[] {
+    return messagesBetween(topic, this.#round.before.get(topic.id) ?? 0, this.#round.end.head);
+  }
+
+  #budgetOf({ name }: Topic): RetentionRule | undefined {
+    const rule = ruleOf(this.#first, name);
+    return rule?.bytes === undefined ? undefined : rule;
+  }
+
+  /** Each limit has two pools, and the second gets what the first leaves. A topic can move during a round. */
+  #poolOf({ name }: Topic): "first" | "second" | "either" {
+    const rule = ruleOf(this.#first, name);
+    if (rule !== undefined && rule.bytes === undefined) return "first";
+    if (this.#policies.every(({ own }) => own.has(name))) return "first";
+    return this.#policies.some(({ own }) => own.has(name)) ? "either" : "second";
+  }
+
+  #diskBytesMax(messages: readonly Message[]): number {
+    if (!this.#round.hasFiles) return payloadOf(messages);
+    const overhead = messages.reduce((sum, { propertyBytes }) => sum + propertyBytes + OVERHEAD_BYTES_MAX, 0);
+    return Math.ceil((payloadOf(messages) + overhead) / (1 - DEAD_SHARE_MAX));
+  }
+}
+
+/** An offline session is never sent messages of QoS 0. */
+function isAwaited(cursors: readonly Cursor[], { name }: Topic, { position, qos }: Message): boolean {
+  return qos > 0 && cursors.some(({ filter, above }) => above < position && matches(filter, name));
+}
+
+function payloadOf(messages: readonly Message[]): number {
+  return messages.reduce((sum, { payloadBytes }) => sum + payloadBytes, 0);
+}
+
+function sizeOf(messages: readonly Message[]): number {
+  return payloadOf(messages) + SIZE_PER_MESSAGE * messages.length;
+}
