@@ -143,20 +143,7 @@ class Simulation {
       hostileMs: drawn.hostileMs * HOSTILE_FACTOR[mode],
       ...given,
     };
-    const network = new SimNetwork(world, profile.encodeFrames, profile.tickMs);
-    const history = new History(world, profile);
-    const ledger = new Ledger(world);
-    const setting = {
-      world,
-      profile,
-      seams,
-      network,
-      history,
-      endpoint: new SimEndpoint(world, profile, history),
-      otherBroker: new OtherBroker({ world, profile, history, ledger }),
-      ledger,
-      strokes: new Strokes(world.chance.stream("strokes"), new Set(leftOut)),
-    };
+    const setting = createSetting(world, profile, seams, leftOut);
     this.#mode = mode;
     this.#world = world;
     this.#profile = profile;
@@ -488,6 +475,28 @@ class Simulation {
     for (const node of nodes) void node.stop();
     await this.#until("every node stops", () => nodes.every(({ life }, i) => life !== lives[i]));
   }
+}
+
+export function createSetting(
+  world: World,
+  profile: Profile,
+  seams: Seams = SOUND,
+  leftOut: readonly string[] = [],
+): Setting {
+  const network = new SimNetwork(world, profile.encodeFrames, profile.tickMs);
+  const history = new History(world, profile);
+  const ledger = new Ledger(world);
+  return {
+    world,
+    profile,
+    seams,
+    network,
+    history,
+    endpoint: new SimEndpoint(world, profile, history),
+    otherBroker: new OtherBroker({ world, profile, history, ledger }),
+    ledger,
+    strokes: new Strokes(world.chance.stream("strokes"), new Set(leftOut)),
+  };
 }
 
 function named(letter: string, count: number): string[] {

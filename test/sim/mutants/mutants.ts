@@ -3,6 +3,7 @@
 import { ALARMS } from "./alarm-mutants.js";
 import { BRIDGES } from "./bridge-mutants.js";
 import { FEED } from "./feed-mutants.js";
+import { LOSSES } from "./loss-mutants.js";
 import {
   CHANGING_MEMBERS,
   DECAYING_DISKS,
@@ -580,6 +581,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PRESENCE,
   ...REQUESTS,
   ...RETENTION,
+  ...LOSSES,
   ...TRANSACTIONS,
   ...ALARMS,
   ...FEED,

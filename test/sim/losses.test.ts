@@ -1,0 +1,85 @@
+/** Runs in which retention removes much, and the model in retention/ has to account for every message. */
+import { expect, test } from "vitest";
+import { sample } from "../support/effort.js";
+import { Group } from "./group.js";
+import { contentTypeOf, payloadOf } from "./ledger.js";
+import {
+  FULL_BUDGETS,
+  FULL_NODE,
+  MIXED_MEMBERS,
+  OWN_RETENTION,
+  withBacklog,
+} from "./mutants/loss-mutants.js";
+import { PLENTY, profileOf } from "./profile.js";
+import { createSetting, type RunResult, run } from "./simulation.js";
+import { SLICE_TIMEOUT_MS, total, violations } from "./slice.js";
+import { World } from "./world.js";
+
+const SEEDS = sample(2, 40);
+const SEEDS_MAX = 40;
+
+test.each([
+  ["removed by the node's bytes", 1, FULL_NODE],
+  ["removed by a rule's budget", 1, FULL_BUDGETS],
+  ["removed by a topic's bytes", 1, OWN_RETENTION],
+  ["removed by the backlog limit", 1, withBacklog(5_000)],
+  ["removed by the node's age", 3, MIXED_MEMBERS],
+] as const)(
+  "messages are %s only as documented",
+  { timeout: SLICE_TIMEOUT_MS },
+  async (count, nodes, conditions) => {
+    const results: RunResult[] = [];
+    for (let seed = 1; seed <= SEEDS || (seed <= SEEDS_MAX && total(results, count) === 0); seed += 1)
+      results.push(await run({ length: "short", seed, nodes, ...conditions }));
+    expect(violations(results)).toEqual([]);
+    expect(total(results, count)).toBeGreaterThan(0);
+  },
+);
+
+test("a new leader with a shorter retention ends a topic only when it is empty on all members", async () => {
+  const retentionAgeMs = 6_000;
+  const world = new World(1);
+  world.isCalm = true;
+  const setting = createSetting(world, {
+    ...profileOf(world.chance, 3, "short", "twins"),
+    hasFullDisks: false,
+    retentionAgeMs,
+    retentionBytes: PLENTY,
+    memberSettings: { 4: { retentionAgeMs: 100 } },
+    retentionPeriodMs: 50,
+    topicEmptyMs: 100,
+  });
+  const group = new Group(setting, () => undefined);
+  const until = async (isDone: () => boolean): Promise<void> => {
+    const isReached = await world.runUntil(world.nowMs + 2 * retentionAgeMs, isDone);
+    expect(world.violation).toBeNull();
+    expect(isReached).toBe(true);
+  };
+  const storedMessages = (): (number | undefined)[] =>
+    group.serving().map(({ replica, store }) => {
+      const topic = replica.machine.topics.byName("quiet");
+      return topic && store.stats(topic.id).messages;
+    });
+
+  for (const node of group.nodes) void node.start();
+  await until(() => group.serving().length === 3);
+  const body = { payload: payloadOf("reading", 10), contentType: contentTypeOf("reading") };
+  const messages = [
+    { ...body, qos: 1, retain: false, expiresAtMs: 0, properties: new Uint8Array(0) } as const,
+  ];
+  const options = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
+  group.door()?.submit({ kind: "publish", topic: "quiet", messages, ...options }, () => undefined);
+  await until(() => storedMessages().every((count) => count === 1));
+
+  const fourth = group.add("joins as voter");
+  void fourth.start();
+  await until(() => fourth.isServing && setting.history.voters.has(fourth.id));
+  const transfer = group.door()?.cluster.transferLeadership(fourth.id);
+  await until(() => fourth.life?.raft.isLeader === true);
+  await world.runUntil(world.nowMs + retentionAgeMs / 2);
+  expect(world.violation).toBeNull();
+  expect(await transfer).toBe(fourth.id);
+  expect(storedMessages()).toEqual([1, 1, 1, 0]);
+
+  await until(() => storedMessages().every((count) => count === undefined));
+});

@@ -1,0 +1,61 @@
+/** The planted bugs by which one topic or one member removes the data of another. */
+import type { Profile } from "../profile.js";
+import { type Conditions, edit, type Mutant, withRules } from "./mutant.js";
+
+const EVICTION = "dist/src/store/retention/eviction.js";
+const UNFAIR = /its topic has a size of/;
+
+/** A camera beside small publishers, on the production stores. */
+function withCamera(more: Partial<Profile>): Conditions {
+  return withRules({
+    hasRules: false,
+    hasUsers: false,
+    workers: 0,
+    publishers: 1,
+    pictureBytes: 4_000,
+    ...more,
+  });
+}
+
+export const FULL_NODE = withCamera({ retentionBytes: 10_000 });
+export const FULL_BUDGETS = withCamera({ hasRules: true });
+export const OWN_RETENTION = withCamera({ topicRetention: true, publishers: 3 });
+export const MIXED_MEMBERS = withCamera({
+  files: null,
+  topicEmptyMs: 20,
+  memberSettings: { 1: { retentionAgeMs: 50 }, 2: { retentionAgeMs: 300, retentionBytes: 5_000 } },
+});
+
+export function withBacklog(sessionBacklogBytes: number): Conditions {
+  return withCamera({ offlineSessions: 1, retentionBytes: 2_000, sessionBacklogBytes });
+}
+
+/** With a threshold of 0, all topics of a pool lose in the order of publication. */
+const OLDEST_FIRST = edit(EVICTION, "sizeMax / 2", "0");
+
+export const LOSSES: readonly Mutant[] = [
+  {
+    name: "losses: the node's limit evicts the oldest messages of all topics",
+    rule: "docs/retention.md: the largest topics lose first",
+    nodes: 1,
+    conditions: FULL_NODE,
+    edits: OLDEST_FIRST,
+    shows: UNFAIR,
+  },
+  {
+    name: "losses: a budget evicts the oldest messages of all topics",
+    rule: "docs/retention.md: the largest topics lose first",
+    nodes: 1,
+    conditions: FULL_BUDGETS,
+    edits: OLDEST_FIRST,
+    shows: UNFAIR,
+  },
+  {
+    name: "losses: the leader ends a topic that is empty in its own store",
+    rule: "a topic ends only when no member has messages in it",
+    nodes: 3,
+    conditions: MIXED_MEMBERS,
+    edits: edit("dist/src/replica/topic-keeper.js", "await this.#options.emptyEverywhere(", "("),
+    shows: /ends while node \d+ keeps/,
+  },
+];
