@@ -1,7 +1,7 @@
 /** What must hold of a node that has just come up, or at rest: its store, its state and its answers agree with what was seen. */
 import type { StoredMessage } from "../../src/state-machine/effects.js";
 import type { MemberLife } from "./member-life.js";
-import { mayTrim } from "./profile.js";
+import { mayTrim, PLENTY } from "./profile.js";
 import type { Setting } from "./setting.js";
 
 async function messagesOf(life: MemberLife, through: number): Promise<StoredMessage[]> {
@@ -32,17 +32,20 @@ async function checkStore({ world, ledger, profile }: Setting, id: string, life:
     there.add(position);
     ledger.observe(`the store of node ${id}`, message);
   }
-  for (const { position, topicId, id: messageId } of ledger.facts) {
+  for (const { position, topicId, qos, id: messageId } of ledger.facts) {
     if (position > through) break;
     // Deleted by an entry that was applied once, it may be gone before this node has applied that entry again.
     if (there.has(position) || ledger.isDeleted(topicId)) continue;
     // The audit has checked the floors and the ends of topics.
     const topics = { ids: [topicId] };
     if (ledger.hasEnded(topicId) || position <= life.store.trimmedThrough(topics, 0, 0)) continue;
-    // A repair gives up the damaged messages that all other members have removed.
-    const isGivenUp = life.store.trimmedThrough(topics, position - 1, position) >= position;
+    // A repair gives up the damaged messages that all other members have removed. A full backlog drops the
+    // QoS 0 messages among those that it holds. Readers must be told of both gaps.
+    const mayBeGivenUp = mayTrim(profile) && (profile.files?.corruptionMs ?? 0) > 0;
+    const mayBeDropped = qos === 0 && profile.sessionBacklogBytes < PLENTY;
+    const isInGap = life.store.trimmedThrough(topics, position - 1, position, qos > 0) >= position;
     world.check(
-      isGivenUp && mayTrim(profile) && (profile.files?.corruptionMs ?? 0) > 0,
+      isInGap && (mayBeGivenUp || mayBeDropped),
       () => `node ${id} has lost ${messageId} at position ${position}`,
     );
   }

@@ -51,6 +51,18 @@ export const LOSSES: readonly Mutant[] = [
     shows: UNFAIR,
   },
   {
+    name: "losses: QoS 0 messages count in a persistent session's backlog",
+    rule: "docs/retention.md: a backlog holds only what will be delivered",
+    nodes: 1,
+    conditions: withBacklog(5_000),
+    edits: edit(
+      "dist/src/services/retention/housekeeping.js",
+      "needed.above(topicId, qos)",
+      "needed.above(topicId, 1)",
+    ),
+    shows: /a session waits for it/,
+  },
+  {
     name: "losses: the leader ends a topic that is empty in its own store",
     rule: "a topic ends only when no member has messages in it",
     nodes: 3,

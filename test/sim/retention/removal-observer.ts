@@ -1,5 +1,9 @@
-/** Reports a member's rounds of retention and its snapshots to the audit. It ignores the limits that the product computes. */
+/**
+ * Reports a member's rounds of retention and its snapshots to the audit. It passes on what the store has
+ * removed, and none of the limits that the product has computed.
+ */
 import type { Clock } from "../../../src/base/runtime/clock.js";
+import { PACKING_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import { intercept } from "../life.js";
 import type { MemberLife } from "../member-life.js";
@@ -86,6 +90,7 @@ export class RemovalObserver {
       isPausedAndNeeded: raft.diskPressure.isPausedAndNeeded,
       trueMs: history.time.isTrue ? world.nowMs : Number.POSITIVE_INFINITY,
       packedThrough: this.#packed.through,
+      backlogsCountQos0: profile.files !== null && replica.machine.behaviour < PACKING_SINCE,
       cursors: cursorsOf(replica.machine),
       before: this.#floors(),
       after: null,

@@ -51,6 +51,8 @@ export interface Round {
   readonly trueMs: number;
   /** The messages above this position are not compressed. */
   readonly packedThrough: number;
+  /** Files can lose the QoS 0 messages among held ones only once the cluster version allows packing. */
+  readonly backlogsCountQos0: boolean;
   /** Covers all that sessions, shares and consumers may have held during the round. */
   readonly cursors: Cursor[];
   readonly before: Floors;
@@ -88,8 +90,8 @@ export class RemovalRules {
     if (message.position > this.#round.end.head) return { objection: "it came after the round" };
     const reason = this.#policies.map((policy) => this.#limitPassed(policy, topic, message)).find(Boolean);
     const verdict = reason === undefined ? this.#judgeEviction(topic, message) : { reason };
-    if ("objection" in verdict || !isAwaited(this.#log.offlineCursors, topic, message)) return verdict;
-    return this.#judgeBacklog();
+    const isAwaited = message.qos > 0 && isAhead(this.#log.offlineCursors, topic, message);
+    return "reason" in verdict && isAwaited ? this.#judgeBacklog() : verdict;
   }
 
   #limitPassed(policy: Policy, topic: Topic, message: Message): Reason | undefined {
@@ -154,12 +156,11 @@ export class RemovalRules {
   }
 
   #judgeBacklog(): Verdict {
-    const { cursors, settings } = this.#round;
-    const bytes = this.#diskBytesMax(
-      this.#topics().flatMap((topic) =>
-        this.#storedBefore(topic).filter((it) => isAwaited(cursors, topic, it)),
-      ),
+    const { cursors, settings, backlogsCountQos0 } = this.#round;
+    const unsent = this.#topics().flatMap((topic) =>
+      this.#storedBefore(topic).filter((it) => isAhead(cursors, topic, it)),
     );
+    const bytes = this.#diskBytesMax(unsent.filter(({ qos }) => qos > 0 || backlogsCountQos0));
     const limit = settings.sessionBacklogBytes;
     if (bytes > limit) return { reason: "the backlog limit" };
     return { objection: `a session waits for it, and the backlogs have at most ${bytes} of ${limit} bytes` };
@@ -194,9 +195,9 @@ export class RemovalRules {
   }
 }
 
-/** An offline session is never sent messages of QoS 0. */
-function isAwaited(cursors: readonly Cursor[], { name }: Topic, { position, qos }: Message): boolean {
-  return qos > 0 && cursors.some(({ filter, above }) => above < position && matches(filter, name));
+/** Whether any of the subscriptions has yet to reach the message. */
+function isAhead(cursors: readonly Cursor[], { name }: Topic, { position }: Message): boolean {
+  return cursors.some(({ filter, above }) => above < position && matches(filter, name));
 }
 
 function payloadOf(messages: readonly Message[]): number {
