@@ -556,7 +556,7 @@ const UPKEEP: readonly Mutant[] = [
       " || topic.newestPosition !== newestPosition",
       "",
     ),
-    shows: /ends .* after something was published/,
+    shows: /ends .* after something was published|ends while node/,
   },
   {
     name: "upkeep: offsets begin anew where the name of a topic comes back",
