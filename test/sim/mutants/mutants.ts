@@ -541,8 +541,8 @@ const UPKEEP: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       "dist/cluster/behaviours.js",
-      "return answers.includes(null) ? null : Math.min(this.#newest, ...answers.map(Number));",
-      "return this.#newest;",
+      "return answers.includes(null) ? null : Math.min(this.limit, ...answers.map(Number));",
+      "return this.limit;",
     ),
     shows: /knows behaviour 1, the group works by \d/,
   },
