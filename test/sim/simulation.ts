@@ -28,6 +28,8 @@ import { type Length, mqttFilterOf, type Profile, profileOf, type Size } from ".
 import { Publisher } from "./publisher.js";
 import { Reader } from "./reader.js";
 import { Caller } from "./requests/caller.js";
+import { startCamera } from "./retention/camera.js";
+import { createOfflineSessions } from "./retention/offline-sessions.js";
 import { RuleOperator } from "./retention/rule-operator.js";
 import { Roamer } from "./roamer.js";
 import { type Seams, SOUND } from "./seams.js";
@@ -141,20 +143,7 @@ class Simulation {
       hostileMs: drawn.hostileMs * HOSTILE_FACTOR[mode],
       ...given,
     };
-    const network = new SimNetwork(world, profile.encodeFrames, profile.tickMs);
-    const history = new History(world, profile);
-    const ledger = new Ledger(world);
-    const setting = {
-      world,
-      profile,
-      seams,
-      network,
-      history,
-      endpoint: new SimEndpoint(world, profile, history),
-      otherBroker: new OtherBroker({ world, profile, history, ledger }),
-      ledger,
-      strokes: new Strokes(world.chance.stream("strokes"), new Set(leftOut)),
-    };
+    const setting = createSetting(world, profile, seams, leftOut);
     this.#mode = mode;
     this.#world = world;
     this.#profile = profile;
@@ -185,6 +174,8 @@ class Simulation {
     if (profile.hasUsers) new SimAdministrator(setting, serving).start();
     if (profile.workers > 0) new SimOperator(setting, members).start();
     if (profile.hasRules) new RuleOperator(setting, serving).start();
+    if (profile.pictureBytes > 0) startCamera(setting, door);
+    createOfflineSessions(setting, () => this.#group.door());
     if (profile.hasBridge)
       for (const part of [new BridgeOperator(setting, members), setting.otherBroker]) part.start();
     this.#delayer = profile.hasDelays ? new SimDelayer(setting, serving) : null;
@@ -484,6 +475,28 @@ class Simulation {
     for (const node of nodes) void node.stop();
     await this.#until("every node stops", () => nodes.every(({ life }, i) => life !== lives[i]));
   }
+}
+
+export function createSetting(
+  world: World,
+  profile: Profile,
+  seams: Seams = SOUND,
+  leftOut: readonly string[] = [],
+): Setting {
+  const network = new SimNetwork(world, profile.encodeFrames, profile.tickMs);
+  const history = new History(world, profile);
+  const ledger = new Ledger(world);
+  return {
+    world,
+    profile,
+    seams,
+    network,
+    history,
+    endpoint: new SimEndpoint(world, profile, history),
+    otherBroker: new OtherBroker({ world, profile, history, ledger }),
+    ledger,
+    strokes: new Strokes(world.chance.stream("strokes"), new Set(leftOut)),
+  };
 }
 
 function named(letter: string, count: number): string[] {

@@ -5,7 +5,9 @@
 
 import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
+import { prefixRange } from "../../base/topic-names/prefix-range.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
+import { PACKING_SINCE } from "../../state-machine/behaviour.js";
 import type {
   BudgetUse,
   Command,
@@ -63,7 +65,12 @@ type RuleOf = (topic: Topic) => RetentionRule | undefined;
 export const REST_FACTOR = 10;
 /** A survey that takes less needs no rest. */
 const QUICK_MS = 50;
+/** The number of topics that a report or a log line names. */
+export const NAMED_MAX = 10;
 const CUT_SHORT_MS = 3_600_000;
+const TOPICS_SORTED_PER_TURN = 5_000;
+/** A partial survey copies its topics and caches nothing, so it pays only up to this part of all topics. */
+const PARTIAL_SHARE_MAX = 1 / 4;
 const UNCOUNTED =
   "What this removes could not be counted, because stored messages on this node are damaged or being replaced. Ask another member.";
 
@@ -75,7 +82,11 @@ export class RuleKeeper implements RetentionControl {
   #applied: RuleSet | null = null;
   /** By filter, `BudgetUse.addedBytes` at the last whole round. */
   #measuredAt: ReadonlyMap<string, number> = new Map();
-  readonly #cutAtMs = new WeakMap<RetentionRule, number>();
+  /** The latest early removal from each rule's topics, with the names of those that lost most. */
+  readonly #cuts = new WeakMap<
+    RetentionRule,
+    { readonly atMs: number; readonly topics: readonly string[] }
+  >();
   #survey: { readonly rules: RuleSet; readonly done: Promise<void>; restsUntilMs: number } | null = null;
 
   constructor(options: RuleKeeperOptions) {
@@ -118,8 +129,19 @@ export class RuleKeeper implements RetentionControl {
   }
 
   removedEarly(removals: readonly EarlyRemoval[]): void {
-    const nowMs = this.#options.clock.nowMs();
-    for (const { rule } of removals) if (rule !== undefined) this.#cutAtMs.set(rule, nowMs);
+    const atMs = this.#options.clock.nowMs();
+    const byRule = new Map<RetentionRule, string[]>();
+    for (const { rule, topic } of removals.toSorted((a, b) => b.bytes - a.bytes)) {
+      if (rule === undefined) continue;
+      const topics = byRule.get(rule) ?? [];
+      if (topics.length < NAMED_MAX) byRule.set(rule, [...topics, topic]);
+    }
+    for (const [rule, topics] of byRule) this.#cuts.set(rule, { atMs, topics });
+  }
+
+  /** The topics that lost most in the latest eviction under a rule. */
+  evictedTopics(rule: RetentionRule): readonly string[] {
+    return this.#cuts.get(rule)?.topics ?? [];
   }
 
   of(name: string): TopicRetention {
@@ -172,7 +194,7 @@ export class RuleKeeper implements RetentionControl {
         figures: this.#figures.get(rule.filter),
         nowMs,
         isRefusing: retention.isRefusing(rule),
-        isCutShort: nowMs - (this.#cutAtMs.get(rule) ?? Number.NEGATIVE_INFINITY) < CUT_SHORT_MS,
+        isCutShort: nowMs - (this.#cuts.get(rule)?.atMs ?? Number.NEGATIVE_INFINITY) < CUT_SHORT_MS,
       }),
     );
   }
@@ -205,7 +227,10 @@ export class RuleKeeper implements RetentionControl {
     const isIdle = matched.ruled === 0;
     const [changed, unchanged] = isIdle
       ? []
-      : await store.survey([{ ...limits, topic: this.#limits(after).topic }, limits]);
+      : await store.survey([
+          { ...limits, topic: this.#limits(after).topic, topicIds: matched.topicIds },
+          limits,
+        ]);
     const facts = {
       figures: changed?.rules.get(filter),
       nowMs: clock.nowMs(),
@@ -275,15 +300,23 @@ export class RuleKeeper implements RetentionControl {
     return survey === undefined ? null : removedBeyond(survey);
   }
 
+  /**
+   * Counts the topics of a change. It gives their ids if a survey of them alone will do, which is when they
+   * will compete with no other topics for a budget or for the node's full limit.
+   */
   async #matched(
     filter: string,
     isSet: boolean,
     before: RuleOf,
     after: RuleOf,
-  ): Promise<Matched & { messages: number }> {
-    const { machine, clock, store } = this.#options;
+  ): Promise<Matched & { messages: number; topicIds: readonly number[] | undefined }> {
+    const { clock, store, terms } = this.#options;
     const matched = { messages: 0, ruled: 0, withOwn: 0, overridden: 0, exposed: 0, unruled: 0 };
-    for (const topic of machine().topics.all()) {
+    const topics = await this.#sortedTopics();
+    const isNodeFull = store.bytes() > terms().bytes;
+    const topicIds: number[] = [];
+    let competes = false;
+    for (const topic of prefixRange(topics, filter)) {
       if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
       if (!filterMatches(filter, topic.name)) continue;
       const [old, next] = [before(topic), after(topic)];
@@ -292,12 +325,23 @@ export class RuleKeeper implements RetentionControl {
         continue;
       }
       matched.ruled += 1;
+      topicIds.push(topic.id);
+      competes ||= next?.bytes === undefined ? isNodeFull : next.filter !== filter;
       matched.messages += store.stats(topic.id).messages;
       if (isSet && isOwn(topic.retention)) matched.withOwn += 1;
       if (next === undefined && topic.retention.ageMs === undefined) matched.unruled += 1;
       else if (old?.whenFull === "refuse" && next?.whenFull !== "refuse") matched.exposed += 1;
     }
-    return matched;
+    const isPartial = !competes && topicIds.length <= PARTIAL_SHARE_MAX * topics.length;
+    return { ...matched, topicIds: isPartial ? topicIds : undefined };
+  }
+
+  async #sortedTopics(): Promise<readonly Topic[]> {
+    for (;;) {
+      const topics = this.#options.machine().topics.inOrder(TOPICS_SORTED_PER_TURN);
+      if (topics !== null) return topics;
+      await this.#options.clock.scheduler.nextTurn();
+    }
   }
 
   #limits(ruleOf: RuleOf, terms: Terms = this.#options.terms()): RetentionLimits {
@@ -306,6 +350,7 @@ export class RuleKeeper implements RetentionControl {
       cutoffOf: terms.cutoffOf,
       bytesMax: terms.bytes,
       heldBytesMax: terms.heldBytes,
+      mayPack: machine().behaviour >= PACKING_SINCE,
       topic: (id) => {
         const topic = machine().topics.byId(id);
         return topic === undefined ? null : this.#limitsOf(topic.retention, ruleOf(topic), terms);

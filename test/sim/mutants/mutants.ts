@@ -3,6 +3,7 @@
 import { ALARMS } from "./alarm-mutants.js";
 import { BRIDGES } from "./bridge-mutants.js";
 import { FEED } from "./feed-mutants.js";
+import { LOSSES } from "./loss-mutants.js";
 import {
   CHANGING_MEMBERS,
   DECAYING_DISKS,
@@ -540,8 +541,8 @@ const UPKEEP: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       "dist/cluster/behaviours.js",
-      "return answers.includes(null) ? null : Math.min(this.#newest, ...answers.map(Number));",
-      "return this.#newest;",
+      "return answers.includes(null) ? null : Math.min(this.limit, ...answers.map(Number));",
+      "return this.limit;",
     ),
     shows: /knows behaviour 1, the group works by \d/,
   },
@@ -555,7 +556,7 @@ const UPKEEP: readonly Mutant[] = [
       " || topic.newestPosition !== newestPosition",
       "",
     ),
-    shows: /ends .* after something was published/,
+    shows: /ends .* after something was published|ends while node/,
   },
   {
     name: "upkeep: offsets begin anew where the name of a topic comes back",
@@ -580,6 +581,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PRESENCE,
   ...REQUESTS,
   ...RETENTION,
+  ...LOSSES,
   ...TRANSACTIONS,
   ...ALARMS,
   ...FEED,
