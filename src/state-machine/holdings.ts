@@ -12,6 +12,8 @@ export class Holding {
   items = 0;
   /** Includes the missing topics that the user's wills and delayed messages will make. */
   topics = 0;
+  /** See `TopicPool`. */
+  systemTopics = 0;
   retained = 0;
   retainedBytes = 0;
   delayed = 0;

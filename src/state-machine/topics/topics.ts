@@ -12,6 +12,7 @@ import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, numberOf, recordKey, type StateRecord } from "../records/records.js";
 import type { RuledTopic } from "../retention/rule-set.js";
 import type { Retention } from "./commands.js";
+import { type TopicPool, topicPoolOf } from "./topic-pool.js";
 import { decodeTopic, encodeTopic, type TopicRecord } from "./topic-records.js";
 
 /** The read-only view of a topic, valid between two envelopes. */
@@ -45,6 +46,7 @@ export class Topics {
   readonly #byName = new Map<string, TopicState>();
   readonly #byId = new Map<number, TopicState>();
   readonly #list = new TopicList();
+  readonly #counts: Record<TopicPool, number> = { topics: 0, systemTopics: 0 };
   #nextId = 1;
   #memoryBytes = 0;
   readonly #changed: TopicState[] = [];
@@ -96,6 +98,11 @@ export class Topics {
 
   get size(): number {
     return this.#byName.size;
+  }
+
+  /** The number of existing topics in a pool. */
+  countIn(pool: TopicPool): number {
+    return this.#counts[pool];
   }
 
   /** See footprint.ts. */
@@ -199,7 +206,11 @@ export class Topics {
   #count({ name, user }: TopicState, sign: 1 | -1): void {
     this.#memoryBytes += sign * topicCost(name);
     const holding = this.#holdings.count(user, sign);
-    holding.topics += sign;
+    const pool = topicPoolOf(name);
+    if (pool !== null) {
+      this.#counts[pool] += sign;
+      holding[pool] += sign;
+    }
     holding.topicMemory += sign * newTopicCost(name);
     this.#onName(name, user, sign);
   }

@@ -16,7 +16,7 @@ import type { CommandRules } from "../../feature.js";
 import type { State } from "../../state.js";
 import type { PublishCommand } from "../../topics/commands.js";
 import { applyPublish } from "../../topics/rules/publish.js";
-import { applyDelete, createTopic } from "../../topics/rules/topic-commands.js";
+import { applyDelete, createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
 import { NO_RETENTION } from "../../topics/topic-records.js";
 import type {
   AckCommand,
@@ -212,7 +212,7 @@ export function applyBury(
   }
   const topic = consumer.deadTopic;
   if (state.topics.byName(topic) === undefined) {
-    if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
+    if (!topicsFit(state, [topic])) return { kind: "failed", code: "too_many_topics" };
     effects.topicCreated(createTopic(state, topic, NO_RETENTION).ref);
   }
   const after = state.topics.byName(topic)?.newestPosition ?? 0;

@@ -11,7 +11,7 @@ import type { State } from "../../state.js";
 import { NO_PROPERTIES } from "../../topics/commands.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
 import { applyPublish } from "../../topics/rules/publish.js";
-import { createTopic } from "../../topics/rules/topic-commands.js";
+import { createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
 import { NO_RETENTION } from "../../topics/topic-records.js";
 import type { AnnounceClientsCommand, HoldPresenceCommand, ReleasePresenceCommand } from "../commands.js";
 
@@ -83,7 +83,7 @@ export function announceClients(state: State, effects: EffectList): void {
     0,
   )) {
     const topic = clientTopicOf(clientId);
-    if (makesTopic && topics.byName(topic) === undefined && topics.size < state.topicsMax)
+    if (makesTopic && topics.byName(topic) === undefined && topicsFit(state, [topic]))
       effects.topicCreated(
         createTopic(state, topic, NO_RETENTION, chargedUser(state, { onBehalfOf: user })).ref,
       );

@@ -20,7 +20,7 @@ import { applyPublish, isOfSession } from "./publish.js";
 import { applyCreate, applyDelete, applyEndTopics, applyUpdate, mayEnd } from "./topic-commands.js";
 
 interface TopicQueries {
-  readonly topics: Pick<Topics, "size" | "expectedCount" | "all" | "page" | "inOrder"> & {
+  readonly topics: Pick<Topics, "size" | "countIn" | "expectedCount" | "all" | "page" | "inOrder"> & {
     byName(name: string): Topic | undefined;
     byId(id: number): Topic | undefined;
   };
@@ -40,6 +40,7 @@ interface TopicQueries {
 }
 
 const DELETE_TOPICS = "Delete unused topics (`jangada topics delete --prefix PREFIX`)";
+const RAISE_TOPICS = `${DELETE_TOPICS}, or raise \`--max-topics\`.`;
 const CLEAR_RETAINED = `${DELETE_TOPICS}, or clear their retained messages with empty ones.`;
 
 export const TOPICS = {
@@ -129,7 +130,8 @@ export const TOPICS = {
     metrics.gauge("retained_messages", "Retained messages", () => view().retained.count);
   },
   ceilings: ({ topics, retained }, { topicsMax }) => [
-    ["topics", topics.size, topicsMax, `${DELETE_TOPICS}, or raise \`--max-topics\`.`],
+    ["topics", topics.countIn("topics"), topicsMax, RAISE_TOPICS],
+    ["topics under $clients/ and $pins/", topics.countIn("systemTopics"), topicsMax, RAISE_TOPICS],
     ["retained messages", retained.count, limits.retainedMessagesMax, CLEAR_RETAINED],
     ["bytes of retained messages", retained.bytes, limits.retainedBytesMax, CLEAR_RETAINED],
   ],

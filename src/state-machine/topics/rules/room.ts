@@ -10,7 +10,7 @@ import type { Needs, TopicWrite } from "../../needs.js";
 import { exceedsBudget } from "../../retention/rules/budgets.js";
 import type { State } from "../../state.js";
 import { lastRetained } from "./growth.js";
-import { isValidName } from "./topic-commands.js";
+import { isValidName, topicsFit } from "./topic-commands.js";
 
 const BUDGET_FULL: Failed = Object.freeze({ kind: "failed", code: "retention_full" });
 
@@ -35,8 +35,7 @@ export function refusalOfRoom(state: State, needs: Needs): Failed | null {
     if (refusal !== null) return named(refusal, write, needs);
     if (isMissing) missing = (missing ?? new Set<string>()).add(write.topic);
   }
-  if (missing !== null && topics.size + missing.size > state.topicsMax)
-    return { kind: "failed", code: "too_many_topics" };
+  if (missing !== null && !topicsFit(state, [...missing])) return { kind: "failed", code: "too_many_topics" };
   if (!delaysFit(state, needs)) return { kind: "failed", code: "delayed_full" };
   return retainedFit(state, needs) ? null : { kind: "failed", code: "retained_full" };
 }
@@ -50,7 +49,7 @@ function refusalOfNewTopic(state: State, { topic, autoCreate }: TopicWrite): Fai
   const isPins = isPinsTopic(topic) && state.behaviour >= PINS_SINCE;
   if (!isPins && !isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
   if (!autoCreate) return { kind: "failed", code: "topic_not_found" };
-  return state.topics.size >= state.topicsMax ? { kind: "failed", code: "too_many_topics" } : null;
+  return topicsFit(state, [topic]) ? null : { kind: "failed", code: "too_many_topics" };
 }
 
 /** Here and below, the room that one write frees does not count for another, so their order does not matter. */

@@ -1,7 +1,12 @@
 /** Creating, changing, deleting and ending topics. A deletion also removes the retained message and the idempotency keys. */
 
 import { bridgeOf, isTopicName } from "../../../base/topic-names/topic-name.js";
-import { BRIDGE_STATES_SINCE, ENDING_TOPICS_SINCE, FORGOTTEN_NAMES_SINCE } from "../../behaviour.js";
+import {
+  ALARM_TOPICS_SINCE,
+  BRIDGE_STATES_SINCE,
+  ENDING_TOPICS_SINCE,
+  FORGOTTEN_NAMES_SINCE,
+} from "../../behaviour.js";
 import { forgetDeadLetters } from "../../consumers/discard-letters.js";
 import { type CommandResult, DONE, type EffectList } from "../../effects.js";
 import type { State } from "../../state.js";
@@ -12,6 +17,7 @@ import type {
   Retention,
   UpdateTopicCommand,
 } from "../commands.js";
+import { topicPoolOf } from "../topic-pool.js";
 import { retentionOf } from "../topic-records.js";
 import type { Topic, TopicState } from "../topics.js";
 import { type Charged, chargedUser } from "./charged-user.js";
@@ -25,6 +31,17 @@ const BAD_RETENTION: CommandResult = Object.freeze({
 /** Before behaviour 6, every name under `$` is refused. */
 export function isValidName(state: State, name: string): boolean {
   return isTopicName(name) && (state.behaviour >= BRIDGE_STATES_SINCE || bridgeOf(name) === null);
+}
+
+/** Whether these new topics fit the replicated limit. Before cluster version 9, all topics count together. */
+export function topicsFit({ behaviour, topics, topicsMax }: State, names: readonly string[]): boolean {
+  if (behaviour < ALARM_TOPICS_SINCE) return topics.size + names.length <= topicsMax;
+  const added = { topics: 0, systemTopics: 0 };
+  return names.map(topicPoolOf).every((pool) => {
+    if (pool === null) return true;
+    added[pool] += 1;
+    return topics.countIn(pool) + added[pool] <= topicsMax;
+  });
 }
 
 export function applyCreate(
@@ -41,7 +58,7 @@ export function applyCreate(
     return { kind: "failed", code: "topic_exists" };
   }
   if (retention.ageMs === 0 || retention.bytes === 0) return BAD_RETENTION;
-  if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
+  if (!topicsFit(state, [name])) return { kind: "failed", code: "too_many_topics" };
   const topic = createTopic(
     state,
     name,
