@@ -56,6 +56,8 @@ export class AlarmRule {
   /** All wait equally long, so a queue orders them by their due times, and a reading allocates nothing. */
   #first: Watch | null = null;
   #last: Watch | null = null;
+  /** A watch in the queue at which the search for the next place begins. */
+  #searchFrom: Watch | null = null;
 
   constructor(number: number, name: string, settings: AlarmSettings) {
     this.number = number;
@@ -87,8 +89,8 @@ export class AlarmRule {
     watch.isUnreadable = isUnreadable;
   }
 
-  /** A live reading belongs at the end of the queue. Those of the past come newest first, and so belong near its beginning. */
   move(watch: Watch, phase: Phase): void {
+    if (watch === this.#searchFrom) this.#searchFrom = watch.next;
     if (watch.phase === "waiting") this.#join(watch.previous, watch.next);
     watch.previous = null;
     watch.next = null;
@@ -98,10 +100,22 @@ export class AlarmRule {
       watch.phase = phase;
     }
     if (phase !== "waiting") return;
-    let next = this.#last === null || inQueue(this.#last, watch) < 0 ? null : this.#first;
-    while (next !== null && inQueue(next, watch) < 0) next = next.next;
+    const next = this.#successorOf(watch);
     this.#join(next === null ? this.#last : next.previous, watch);
     this.#join(watch, next);
+  }
+
+  /**
+   * Finds the watch before which this one belongs; `null` for the end, where live readings go. Past readings
+   * arrive sorted, so each search continues from the last one, and all together pass the queue once.
+   */
+  #successorOf(watch: Watch): Watch | null {
+    if (this.#last === null || inQueue(this.#last, watch) < 0) return null;
+    let next = this.#searchFrom ?? this.#last;
+    while (next.next !== null && inQueue(next, watch) < 0) next = next.next;
+    while (next.previous !== null && inQueue(watch, next.previous) < 0) next = next.previous;
+    this.#searchFrom = next;
+    return next;
   }
 
   #join(previous: Watch | null, next: Watch | null): void {
