@@ -1,7 +1,6 @@
 /** Finds the reply of a device that answers on a topic of its own, among the messages that follow the request. */
 
 import { packed } from "../../base/codec/owned-copy.js";
-import { fieldValueAt } from "../../base/fields/scanner.js";
 import type { FieldPath } from "../../base/fields/syntax.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import type { Broker } from "../../replica/broker.js";
@@ -13,6 +12,7 @@ import {
 } from "../../state-machine/message-properties.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import type { BatchEncoder, DeliveryBatch } from "../../topics/subscriber.js";
+import { fieldNameOf, ReplyFields } from "./reply-fields.js";
 
 /** A field of the request that its reply repeats. `value` comes from `fieldValueAt`. */
 export interface MatchedField {
@@ -45,34 +45,56 @@ function isLate({ properties }: StoredMessage): boolean {
 
 const keyOf = (value: string, correlation: string): string => `${value.length} ${value}${correlation}`;
 
-/** Indexes a batch once for all the requests that match by the same field, of which thousands may share a topic. */
-class ReplyIndex implements BatchEncoder<ReadonlyMap<string, StoredMessage>> {
-  requests = 0;
-  readonly #path: FieldPath | undefined;
+/** The field name under which replies are indexed for the requests without a `match` field. */
+const NO_FIELD = "";
 
-  constructor(path: FieldPath | undefined) {
-    this.#path = path;
+interface IndexedBatch {
+  /** See `ReplyFields.versionOf`. */
+  readonly version: number;
+  /** The first reply by field name, then by `keyOf`. */
+  readonly replies: ReadonlyMap<string, ReadonlyMap<string, StoredMessage>>;
+}
+
+/** Indexes a batch once for all the requests with the same reply filter, of which there may be thousands. */
+class ReplyIndex implements BatchEncoder<IndexedBatch> {
+  requests = 0;
+  readonly #filter: string;
+  readonly #fields: ReplyFields;
+
+  constructor(filter: string, fields: ReplyFields) {
+    this.#filter = filter;
+    this.#fields = fields;
   }
 
-  encode(messages: readonly StoredMessage[]): ReadonlyMap<string, StoredMessage> {
-    const index = new Map<string, StoredMessage>();
+  encode(messages: readonly StoredMessage[]): IndexedBatch {
+    const replies = new Map<string, Map<string, StoredMessage>>();
     // Backwards, so that the first of equal replies stays.
     for (const message of messages.toReversed()) {
-      const value = this.#path === undefined ? "" : fieldValueAt(message.payload, this.#path);
-      if (value === null) continue;
       const correlation = correlationOf(message.properties);
-      const namesRequest = this.#path !== undefined || correlation !== "";
-      if (namesRequest || !isLate(message)) index.set(keyOf(value, correlation), message);
+      const add = (name: string, value: string): void => {
+        replies.set(name, (replies.get(name) ?? new Map()).set(keyOf(value, correlation), message));
+      };
+      if (correlation !== "" || !isLate(message)) add(NO_FIELD, "");
+      for (const [name, value] of this.#fields.valuesOf(this.#filter, message)) add(name, value);
     }
-    return index;
+    return { version: this.#fields.versionOf(this.#filter), replies };
+  }
+
+  isStale({ version }: IndexedBatch): boolean {
+    return version < this.#fields.versionOf(this.#filter);
   }
 
   /**
    * A message with other Correlation Data answers another request. One that names no request counts only while this one could be
    * delivered: a device that returns later reports its state without having got the command.
    */
-  find(batch: DeliveryBatch, { field, correlation, expiresAtMs }: WantedReply): StoredMessage | undefined {
-    const index = batch.encodedBy(this);
+  find(
+    batch: DeliveryBatch,
+    fieldName: string,
+    { field, correlation, expiresAtMs }: WantedReply,
+  ): StoredMessage | undefined {
+    const index = batch.encodedBy(this).replies.get(fieldName);
+    if (index === undefined) return undefined;
     const value = field?.value ?? "";
     const named = correlation === "" ? undefined : index.get(keyOf(value, correlation));
     const next = index.get(keyOf(value, ""));
@@ -83,7 +105,8 @@ class ReplyIndex implements BatchEncoder<ReadonlyMap<string, StoredMessage>> {
 
 export class TopicReplies {
   readonly #broker: Pick<Broker, "subscribe">;
-  /** By the path of the field, as JSON. */
+  readonly #fields = new ReplyFields();
+  /** By reply filter. */
   readonly #indexes = new Map<string, ReplyIndex>();
 
   constructor(broker: Pick<Broker, "subscribe">) {
@@ -92,31 +115,34 @@ export class TopicReplies {
 
   /** Calls `found` with the reply, or with `null` if that may have been removed. The caller cancels exactly once, at the latest then. */
   listen(wanted: WantedReply, found: (reply: StoredMessage | null) => void): Cancel {
-    const name = JSON.stringify(wanted.field?.path ?? null);
-    const index = this.#indexes.get(name) ?? new ReplyIndex(wanted.field?.path);
-    this.#indexes.set(name, index);
+    const { filter, field } = wanted;
+    const fieldName = field === null ? NO_FIELD : fieldNameOf(field.path);
+    const removeField = field && this.#fields.add(filter, field.path);
+    const index = this.#indexes.get(filter) ?? new ReplyIndex(filter, this.#fields);
+    this.#indexes.set(filter, index);
     index.requests += 1;
     const lost = (): void => found(null);
     const subscription = this.#broker.subscribe({
-      filters: new FilterSet([{ filter: wanted.filter, qos: 0 }]),
+      filters: new FilterSet([{ filter, qos: 0 }]),
       after: wanted.after,
       sink: {
         isWritable: () => true,
         deliver(batch) {
-          const reply = index.find(batch, wanted);
+          const reply = index.find(batch, fieldName, wanted);
           if (reply !== undefined) found(reply);
           return batch.through;
         },
         // Without a field, the message after a gap would pass for the one that is gone.
-        gap: wanted.field === null ? lost : () => undefined,
+        gap: field === null ? lost : () => undefined,
         topicDeleted: lost,
         failed: lost,
       },
     });
     return () => {
       subscription.close();
+      removeField?.();
       index.requests -= 1;
-      if (index.requests === 0) this.#indexes.delete(name);
+      if (index.requests === 0) this.#indexes.delete(filter);
     };
   }
 }

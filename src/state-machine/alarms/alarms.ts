@@ -3,6 +3,7 @@
  * same alarms at the same entry. Since behaviour 8.
  */
 
+import { FieldScanner } from "../../base/fields/scanner.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { StoredMessage } from "../effects.js";
@@ -66,6 +67,10 @@ export class Alarms {
   readonly #unsent = new Map<string, records.Unsent>();
   /** The last deciding reading of each watch that has flapped in this envelope. Its further changes would cost time, and cancel out. */
   readonly #flapping = new Map<Watch, Reading>();
+  /** Finds the fields of all rules. The first message after a change of the rules builds it. */
+  #scanner: FieldScanner | null = null;
+  /** The last result of `keptValue`, so that the rules that keep the same value share one copy. */
+  #keptValue = "";
   #uptime = new Uptime();
   #turn = 0;
   readonly #changed = new Set<records.Stored>();
@@ -155,8 +160,12 @@ export class Alarms {
 
   /** A will is no sign of life. */
   offer(topic: AlarmedTopic, message: StoredMessage, isWill: boolean): void {
-    for (const rule of this.#rulesOf(topic)) {
-      const reading = isWill && rule.criteria.when === null ? null : rule.criteria.read(message);
+    const rules = this.#rulesOf(topic);
+    if (rules.length === 0) return;
+    this.#scanner ??= new FieldScanner([...this.all()].flatMap(({ criteria }) => criteria.paths));
+    const fields = this.#scanner.scan(message.payload);
+    for (const rule of rules) {
+      const reading = isWill && rule.criteria.when === null ? null : rule.criteria.read(message, fields);
       if (reading === null) continue;
       const watch = this.#watchOf(rule, topic.name);
       if (!this.#flapping.has(watch)) this.#take(watch, reading);
@@ -230,13 +239,18 @@ export class Alarms {
     }
   }
 
-  takeUnsent(): records.Unsent | undefined {
-    const [unsent] = this.#unsent.values();
-    if (unsent === undefined) return undefined;
-    this.#unsent.delete(unsent.topic);
-    for (const payload of unsent.payloads) this.memoryBytes -= unsentCost(payload);
-    this.#drop(unsent);
-    return unsent;
+  /** Removes and yields the oldest unsent messages, until their number has reached `messagesMax`. */
+  *takeUnsent(messagesMax: number): Iterable<records.Unsent> {
+    let messages = 0;
+    // One iterator serves all, because each new one would step over the deleted entries again.
+    for (const unsent of this.#unsent.values()) {
+      if (messages >= messagesMax) return;
+      messages += unsent.payloads.length;
+      this.#unsent.delete(unsent.topic);
+      for (const payload of unsent.payloads) this.memoryBytes -= unsentCost(payload);
+      this.#drop(unsent);
+      yield unsent;
+    }
   }
 
   /** Ends an envelope. */
@@ -350,7 +364,7 @@ export class Alarms {
     const isTelling =
       verdict === "holds" || (isRaised ? verdict === "ends" : isUnreadable && watch.phase === "normal");
     if (isTelling || isUnreadable !== watch.isUnreadable) {
-      if (isTelling) watch.value = keptValue(value);
+      if (isTelling) watch.value = this.#keep(value);
       rule.markUnreadable(watch, isUnreadable);
       this.touch(watch);
     }
@@ -358,6 +372,11 @@ export class Alarms {
     if (isSilence || (verdict === "holds" && watch.phase === "normal")) this.#begin(watch, past);
     else if (watch.phase !== "normal" && (verdict === "ends" || (verdict === "between" && !isRaised)))
       this.#move(watch, "normal");
+  }
+
+  #keep(value: string): string {
+    if (value !== this.#keptValue) this.#keptValue = keptValue(value);
+    return this.#keptValue;
   }
 
   #begin(watch: Watch, past?: LastReading): void {
@@ -452,6 +471,7 @@ export class Alarms {
     this.memoryBytes += sign * ruleCost(rule.name, rule.settings);
     for (const match of this.#matches.values()) Object.assign(match, { rules: [], isStale: true });
     this.#matches.clear();
+    this.#scanner = null;
     this.#isUptimeChanged = true;
   }
 

@@ -1,7 +1,8 @@
 /** The conditions of an alarm rule, and what they make of a message. The scanner thus decides replicated results. */
 
-import { compared, holds, textAt } from "../../base/fields/scanner.js";
-import { CONDITION_RULE, type Condition, parseCondition } from "../../base/fields/syntax.js";
+import { type Comparable, comparableOf, meets } from "../../base/fields/field-value.js";
+import type { Fields } from "../../base/fields/scanner.js";
+import { CONDITION_RULE, type Condition, type FieldPath, parseCondition } from "../../base/fields/syntax.js";
 import { CLIENTS_PREFIX, isConsumerName, isTopicFilter } from "../../base/topic-names/topic-name.js";
 import type { StoredMessage } from "../effects.js";
 import type { AlarmSettings, Reading } from "./commands.js";
@@ -34,27 +35,35 @@ export class Criteria {
     this.until = until === "" ? null : conditionOf("until", until);
   }
 
+  /** The fields that `read` looks at. */
+  get paths(): FieldPath[] {
+    return [...this.#where, this.when, this.until].filter((it) => it !== null).map(({ path }) => path);
+  }
+
   /** Whether a value that met the `when` of an earlier revision meets this one. */
   stillHolds({ when: before }: Criteria, value: string): boolean {
     const { when } = this;
-    return when === null || (before !== null && isSameField(before, when) && judged(value, when) === true);
+    return (
+      when === null ||
+      (before !== null && isSameField(before, when) && judged(comparableOf(value), when) === true)
+    );
   }
 
   /** `null` for a message that the rule passes over. One that deletes a retained message is no report. */
-  read({ payload, retain }: Pick<StoredMessage, "payload" | "retain">): Reading | null {
+  read({ payload, retain }: Pick<StoredMessage, "payload" | "retain">, fields: Fields): Reading | null {
     const { when, until } = this;
     if (retain && payload.length === 0) return null;
-    for (const condition of this.#where) if (holds(payload, condition) !== true) return null;
+    for (const condition of this.#where) if (meets(fields(condition.path), condition) !== true) return null;
     if (when === null) return NO_READING;
-    const text = textAt(payload, when.path);
-    const isMet = judged(text, when);
-    if (isMet === true) return { verdict: "holds", value: text ?? "" };
-    const ending = until === null ? text : textAt(payload, until.path);
+    const value = fields(when.path);
+    const isMet = judged(value, when);
+    if (isMet === true) return { verdict: "holds", value: value?.text ?? "" };
+    const ending = until === null ? value : fields(until.path);
     const isOver = until === null ? isMet === false || null : judged(ending, until);
-    if (isOver === true) return { verdict: "ends", value: ending ?? "" };
+    if (isOver === true) return { verdict: "ends", value: ending?.text ?? "" };
     return {
       verdict: isMet === false ? "between" : isOver === false ? "none" : "unreadable",
-      value: text ?? "",
+      value: value?.text ?? "",
     };
   }
 }
@@ -63,10 +72,9 @@ export class Criteria {
 const NO_VALUE = /^(?:null|-?nan|)$/i;
 
 /** A missing value is neither equal to another nor unequal, unless the condition names it. */
-function judged(text: string | null, condition: Condition): boolean | null {
-  return text !== null && NO_VALUE.test(text) && !NO_VALUE.test(condition.text)
-    ? null
-    : compared(text, condition);
+function judged(value: Comparable | undefined, condition: Condition): boolean | null {
+  const isMissing = value?.number === null && NO_VALUE.test(value.text ?? "");
+  return isMissing && !NO_VALUE.test(condition.text) ? null : meets(value, condition);
 }
 
 function isSameField(one: Condition, other: Condition): boolean {

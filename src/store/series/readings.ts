@@ -1,6 +1,7 @@
 /** Turns a page of a topic's messages into readings. */
 import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
-import { holds, numberAt, textAt } from "../../base/fields/scanner.js";
+import { meets } from "../../base/fields/field-value.js";
+import { FieldScanner, type Fields, textAt } from "../../base/fields/scanner.js";
 import type { Condition, FieldPath } from "../../base/fields/syntax.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { readMessageProperties, TIME_PROPERTY } from "../../state-machine/message-properties.js";
@@ -64,9 +65,13 @@ export function later(one: Reading | null, other: Reading | null): Reading | nul
 }
 
 /** The text that a message gives as its own time; `null` for none. */
-export function ownTimeOf({ payload, properties }: StoredMessage, time: Selection["time"]): string | null {
+export function ownTimeOf(
+  { payload, properties }: StoredMessage,
+  time: Selection["time"],
+  fields?: Fields,
+): string | null {
   if (time === "stored") return null;
-  const text = time === null ? null : textAt(payload, time);
+  const text = time && (fields === undefined ? textAt(payload, time) : (fields(time)?.text ?? null));
   if (text !== null || properties.length === 0) return text;
   return (
     readMessageProperties(properties).userProperties.find(([name]) => name === TIME_PROPERTY)?.[1] ?? null
@@ -84,16 +89,18 @@ export async function readingsOf(
   let latest: Reading | null = null;
   let [fromMs, toMs, expiresAtMs] = [Number.POSITIVE_INFINITY, 0, Number.POSITIVE_INFINITY];
   let stepBytes = 0;
+  const scanner = scannerOf(selection);
   for (const message of messages) {
     const { position } = message;
     const storedMs = dates.dateOf(message.timestampMs);
-    const written = ownTimeOf(message, selection.time);
+    const fields = scanner.scan(message.payload);
+    const written = ownTimeOf(message, selection.time, fields);
     const ownMs = written === null ? null : local.read(written, storedMs);
     const timeMs = ownMs ?? storedMs;
     const hasTime = ownMs !== null || (written === null && !Array.isArray(selection.time));
     const expires = selection.hasExpired ? 0 : message.expiresAtMs;
     if (expires > nowMs) expiresAtMs = Math.min(expiresAtMs, expires);
-    const value = expires !== 0 && expires <= nowMs ? "expired" : numberOrCause(message, selection, hasTime);
+    const value = expires !== 0 && expires <= nowMs ? "expired" : numberOrCause(fields, selection, hasTime);
     const isInRange = timeMs >= sinceMs && timeMs < beforeMs;
     if (typeof value === "number") {
       const reading = { timeMs, position, value };
@@ -111,8 +118,14 @@ export async function readingsOf(
   return { readings: readings.sort(byTime), tally, prior, latest, fromMs, toMs, expiresAtMs };
 }
 
-function numberOrCause({ payload }: StoredMessage, selection: Selection, hasTime: boolean): number | Cause {
-  for (const condition of selection.conditions) if (holds(payload, condition) !== true) return "unselected";
-  const value = numberAt(payload, selection.path);
+function scannerOf({ path, conditions, time }: Selection): FieldScanner {
+  const paths = [path, ...conditions.map((condition) => condition.path)];
+  return new FieldScanner(time === null || time === "stored" ? paths : [...paths, time]);
+}
+
+function numberOrCause(fields: Fields, selection: Selection, hasTime: boolean): number | Cause {
+  for (const condition of selection.conditions)
+    if (meets(fields(condition.path), condition) !== true) return "unselected";
+  const value = fields(selection.path)?.number ?? null;
   return value === null ? "skipped" : hasTime ? value : "badTimes";
 }

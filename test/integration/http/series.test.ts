@@ -3,13 +3,13 @@ import fc from "fast-check";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import type { Series } from "../../../clients/js/src/series.js";
 import { numberOf, numericFieldsOf } from "../../../common/fields.js";
-import { numberAt } from "../../../src/base/fields/scanner.js";
 import { PastReads } from "../../../src/protocols/http/past/past-reads.js";
 import { fieldPathOf } from "../../../src/protocols/http/past/series-query.js";
 import { POINTS_MAX } from "../../../src/store/series/grid.js";
 import { LineReader } from "../../../src/store/series/line.js";
 import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
 import { sample } from "../../support/effort.js";
+import { numberAt } from "../../support/fields.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { as, closedHost, grant, revoke } from "./access/closed-host.js";
 

@@ -1,5 +1,7 @@
 /** Judges the last message of each topic by a rule that is being set. The state machine sees only the messages that come later. */
 
+import { FieldScanner } from "../../../base/fields/scanner.js";
+import { prefixRange } from "../../../base/topic-names/prefix-range.js";
 import { filterMatches, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { TopicView } from "../../../replica/broker.js";
 import { Criteria, keptValue, NO_READING } from "../../../state-machine/alarms/criteria.js";
@@ -17,16 +19,19 @@ export interface Survey {
 export async function survey({ broker, clock }: HttpContext, settings: AlarmSettings): Promise<Survey> {
   const { filter, where } = settings;
   const criteria = new Criteria(settings);
+  const scanner = new FieldScanner(criteria.paths);
+  const withoutMessage = where.length > 0 ? null : NO_READING;
   const readings: LastReading[] = [];
   let passedOver = 0;
-  const names = isWildcard(filter) ? await broker.topics.inOrder() : [{ name: filter }];
+  const names = isWildcard(filter) ? prefixRange(await broker.topics.inOrder(), filter) : [{ name: filter }];
   for (const { name } of names) {
     if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
     if (!filterMatches(filter, name)) continue;
     const topic = broker.topics.get(name);
     const position = topic?.newestPosition ?? 0;
     const message = topic && (await lastMessage(broker, topic));
-    const reading = message === undefined ? (where.length > 0 ? null : NO_READING) : criteria.read(message);
+    const reading =
+      message === undefined ? withoutMessage : criteria.read(message, scanner.scan(message.payload));
     if (reading === null && isWildcard(filter)) {
       passedOver += Number(where.length > 0);
       continue;

@@ -102,12 +102,10 @@ export function sendAlarms(state: State, effects: EffectList): void {
   if (effects.lacksRoom) alarms.noteOutage();
   if (!alarms.isInUse) return;
   alarms.endFlapping();
-  if (!effects.lacksRoom) alarms.raiseDue(SENT_PER_ENVELOPE_MAX);
-  for (let sent = 0; !effects.lacksRoom && sent < SENT_PER_ENVELOPE_MAX; ) {
-    const unsent = alarms.takeUnsent();
-    if (unsent === undefined) break;
-    for (const payload of unsent.payloads) send(state, unsent, payload, effects);
-    sent += unsent.payloads.length;
+  if (!effects.lacksRoom) {
+    alarms.raiseDue(SENT_PER_ENVELOPE_MAX);
+    for (const unsent of alarms.takeUnsent(SENT_PER_ENVELOPE_MAX))
+      for (const payload of unsent.payloads) send(state, unsent, payload, effects);
   }
   alarms.schedule();
 }

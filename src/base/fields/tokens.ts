@@ -1,0 +1,68 @@
+/** Steps over the tokens of JSON bytes. It tolerates malformed input, so an offset may lie past the end. */
+import { limits } from "../limits/limits.js";
+
+export const QUOTE = 0x22;
+export const BACKSLASH = 0x5c;
+export const COMMA = 0x2c;
+export const OPEN_OBJECT = 0x7b;
+export const CLOSE_OBJECT = 0x7d;
+export const OPEN_ARRAY = 0x5b;
+export const CLOSE_ARRAY = 0x5d;
+const COLON = 0x3a;
+const SPACE = 0x20;
+const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
+
+/** The offset of something that is missing or malformed. */
+export const NOWHERE = -1;
+
+const decoder = new TextDecoder();
+
+export function decode(bytes: Uint8Array, start: number, end: number): string {
+  return decoder.decode(bytes.subarray(start, end));
+}
+
+/** Returns the offset of the top-level value. */
+export function startOf(payload: Uint8Array): number {
+  const hasMark =
+    payload[0] === BYTE_ORDER_MARK[0] && BYTE_ORDER_MARK.every((byte, at) => payload[at] === byte);
+  return afterSpace(payload, hasMark ? BYTE_ORDER_MARK.length : 0);
+}
+
+/** Returns the offset of the value of the object member at `start`. */
+export function afterKey(bytes: Uint8Array, start: number): number {
+  if (bytes[start] !== QUOTE) return NOWHERE;
+  const colon = afterSpace(bytes, afterString(bytes, start));
+  return bytes[colon] === COLON ? afterSpace(bytes, colon + 1) : NOWHERE;
+}
+
+export function afterSpace(bytes: Uint8Array, start: number): number {
+  let at = start;
+  while (at < bytes.length && (bytes[at] ?? 0) <= SPACE) at += 1;
+  return at;
+}
+
+export function afterString(bytes: Uint8Array, start: number): number {
+  let at = start + 1;
+  while (at < bytes.length && bytes[at] !== QUOTE) at += bytes[at] === BACKSLASH ? 2 : 1;
+  return at + 1;
+}
+
+/** Returns the end of a value. `openBrackets` is the number of its brackets that are open at `start`. */
+export function afterValue(bytes: Uint8Array, start: number, openBrackets = 0): number {
+  let at = start;
+  for (let depth = openBrackets; at < bytes.length; ) {
+    const byte = bytes[at] ?? 0;
+    if (byte === OPEN_OBJECT || byte === OPEN_ARRAY) depth += 1;
+    else if (byte === CLOSE_OBJECT || byte === CLOSE_ARRAY) depth -= 1;
+    if (depth < 0 || (depth === 0 && (byte === COMMA || byte <= SPACE))) break;
+    at = byte === QUOTE ? afterString(bytes, at) : at + 1;
+  }
+  return at;
+}
+
+/** A valid JSON string. Catching an exception for each invalid key instead would take seconds. */
+const STRING = /^"(?:[ !#-[\]-\uffff]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/;
+
+export function stringOf(written: string): string | null {
+  return written.length <= limits.matchedFieldBytesMax && STRING.test(written) ? JSON.parse(written) : null;
+}

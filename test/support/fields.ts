@@ -1,0 +1,14 @@
+/** Scans a payload for a single field. */
+import { meets } from "../../src/base/fields/field-value.js";
+import { FieldScanner } from "../../src/base/fields/scanner.js";
+import type { Condition, FieldPath } from "../../src/base/fields/syntax.js";
+
+const valueAt = (payload: Uint8Array, path: FieldPath) => new FieldScanner([path]).scan(payload)(path);
+
+export function numberAt(payload: Uint8Array, path: FieldPath): number | null {
+  return valueAt(payload, path)?.number ?? null;
+}
+
+export function holds(payload: Uint8Array, condition: Condition): boolean | null {
+  return meets(valueAt(payload, condition.path), condition);
+}
