@@ -229,6 +229,18 @@ export class Alarms {
     if (this.size > 0) this.#touchUptime().beginGrace(GRACE_MS, atMs);
   }
 
+  /** How long a waiting watch has waited, without the time in which the cluster took no messages. */
+  waitedMs(watch: Watch): number {
+    return this.#uptime.nowMs - watch.heardMs;
+  }
+
+  /** Restarts the wait of a waiting watch. An alarm that follows still reports when the silence began. */
+  restartWait(watch: Watch): void {
+    const { sinceMs } = watch;
+    this.#begin(watch);
+    watch.sinceMs = sinceMs;
+  }
+
   /** Raises the alarms that are due, until so many topics have unsent messages. */
   raiseDue(unsentMax: number): void {
     for (const rule of this.#rules.values()) {
@@ -506,4 +518,4 @@ function write(out: RecordBatch, item: records.Stored): void {
   out.put(recordKey("w", item.number));
 }
 
-export type AlarmsView = Pick<Alarms, "size" | "get" | "all" | "troubleMs">;
+export type AlarmsView = Pick<Alarms, "size" | "get" | "all" | "troubleMs" | "waitedMs">;
