@@ -1,0 +1,27 @@
+/** The cluster's own topics and the replicated limit of topics. */
+import { describe, expect, it } from "vitest";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
+import { publishOf } from "../commands/arbitrary-command.js";
+import { Driver } from "./driver.js";
+import { open } from "./session-script.js";
+
+const settings = { filter: "d/1", where: [], when: "> 8", until: "", forMs: 0 };
+
+describe.each<[string, Command[]]>([
+  ["$alarms/hot/d/1", [{ kind: "set-alarm", name: "hot", settings }]],
+  ["$clients/lamp", [{ kind: "announce-clients", isOn: true }, open("lamp")]],
+  ["$pins/ana", [publishOf("$pins/ana", "[]")]],
+])("%s", (name, commands) => {
+  it.each([
+    ["counts against the limit at cluster version 8", 8, ["failed", "failed"]],
+    ["leaves the limit to devices since then", NEWEST_BEHAVIOUR, ["published", "failed"]],
+  ])("%s", (_, behaviour, expected) => {
+    const driver = new Driver({ topicsMax: 2 });
+    driver.apply({ kind: "adopt-behaviour", behaviour }, ...commands, publishOf("d/1", "9"));
+    driver.checkpoint();
+    driver.restart();
+    expect(driver.machine.topics.byName(name)).toBeDefined();
+    expect(["d/2", "d/3"].map((topic) => driver.result(publishOf(topic, "1")).kind)).toEqual(expected);
+  });
+});
