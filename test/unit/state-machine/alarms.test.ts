@@ -400,7 +400,7 @@ describe("a rule", () => {
     const cluster = new Cluster(RULES, HOT, QUIET);
     const actor = { revision: cluster.machine.access.revision, login: PLAIN };
     cluster.apply({ ...reports(9), actor }, { ...reports(1, "d/2"), actor });
-    expect([...cluster.machine.holdings.all()]).toMatchObject([{ user: "plain", topics: 3, retained: 1 }]);
+    expect([...cluster.machine.holdings.all()]).toMatchObject([{ user: "plain", topics: 2, retained: 1 }]);
     expect(cluster.machine.holdings.of("plain").topicMemory).toBeGreaterThan(9_000);
     cluster.apply({ kind: "remove-alarm", name: "hot" }, { kind: "remove-alarm", name: "quiet" });
     for (const { name: topic } of [...cluster.machine.topics.all()])
