@@ -2,7 +2,9 @@
  * A trie of field paths, in which the scanner looks up each key and array element of a payload. A node's
  * children are built only when a payload reaches it, because a path may have hundreds of steps.
  */
-import { type FieldValue, meets } from "./field-value.js";
+import { EqualityIndex } from "./equality-index.js";
+import type { FieldValue } from "./field-value.js";
+import { Interned } from "./interned.js";
 import type { Condition, FieldPath } from "./syntax.js";
 import { afterString, BACKSLASH, decode, QUOTE, stringOf } from "./tokens.js";
 
@@ -87,17 +89,6 @@ export class PathNode {
   }
 }
 
-/** Gives one object for all equal paths or conditions, so that they can be the keys of a map. */
-export class Interned<Item extends FieldPath | Condition> {
-  readonly #byJson = new Map<string, Item>();
-
-  of(item: Item): Item {
-    const json = JSON.stringify(item);
-    if (!this.#byJson.has(json)) this.#byJson.set(json, item);
-    return this.#byJson.get(json) ?? item;
-  }
-}
-
 /** The children of a node by the keys of an object. */
 class Members {
   readonly #byKey: ReadonlyMap<string, PathNode>;
@@ -141,39 +132,23 @@ function spells(bytes: Uint8Array, start: number, end: number, text: string): bo
   return true;
 }
 
-type Selector = readonly [Condition, PathNode];
-
 /** The children of a node by the elements of an array, which a step selects by index or as in `[n=temp]`. */
 export class Elements {
   readonly byIndex: ReadonlyMap<number, PathNode>;
   /** The fields of an element that the conditions test. */
   readonly tested = new PathNode();
-  /** By tested field, then by value. The condition in a step is always an equality. */
-  readonly #selectors = new Map<FieldPath, Map<string | number | null, Selector[]>>();
+  readonly #byCondition: EqualityIndex<PathNode>;
 
-  constructor(byIndex: ReadonlyMap<number, PathNode>, selectors: Iterable<Selector>) {
+  constructor(byIndex: ReadonlyMap<number, PathNode>, byCondition: ReadonlyMap<Condition, PathNode>) {
     this.byIndex = byIndex;
-    const paths = new Interned<FieldPath>();
-    for (const selector of selectors) {
-      const [{ path, number, text }] = selector;
-      const field = paths.of(path);
-      const byValue = this.#selectors.get(field) ?? new Map<string | number | null, Selector[]>();
-      const equal = byValue.get(number ?? text) ?? [];
-      equal.push(selector);
-      this.#selectors.set(field, byValue.set(number ?? text, equal));
-    }
-    for (const field of this.#selectors.keys()) this.tested.add(field);
+    this.#byCondition = new EqualityIndex(byCondition);
+    for (const field of this.#byCondition.fields()) this.tested.add(field);
   }
 
   /** Returns the children whose conditions an element with these `tested` fields meets. */
   selectedBy(fields: ReadonlyMap<FieldPath, FieldValue>): PathNode[] {
     const selected: PathNode[] = [];
-    for (const [field, value] of fields) {
-      const byValue = this.#selectors.get(field);
-      for (const key of [value.text, value.number])
-        for (const [condition, child] of byValue?.get(key) ?? [])
-          if (meets(value, condition)) selected.push(child);
-    }
+    for (const [field, value] of fields) this.#byCondition.collect(field, value, selected);
     return selected;
   }
 }

@@ -7,7 +7,8 @@
  */
 import { ANALYSED_CHARACTERS_MAX } from "../../../common/fields.js";
 import { FieldValue } from "./field-value.js";
-import { type Elements, Interned, PathNode } from "./path-tree.js";
+import { Interned } from "./interned.js";
+import { type Elements, PathNode } from "./path-tree.js";
 import type { FieldPath } from "./syntax.js";
 import {
   afterKey,

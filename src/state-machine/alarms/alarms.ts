@@ -3,7 +3,6 @@
  * same alarms at the same entry. Since behaviour 8.
  */
 
-import { FieldScanner } from "../../base/fields/scanner.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { StoredMessage } from "../effects.js";
@@ -17,6 +16,7 @@ import { AlarmRule, inQueue, Watch } from "./alarm-rule.js";
 import type { AlarmSettings, LastReading, Reading } from "./commands.js";
 import { raisedCost, ruleCost, unsentCost, WATCH_BYTES, watchCost } from "./costs.js";
 import { Criteria, isSameKind, keptValue, NO_READING } from "./criteria.js";
+import { RuleSelector } from "./rule-selector.js";
 import { GRACE_MS, Uptime } from "./uptime.js";
 
 /** A topic remembers its rules. Topics with the same rules share one of these. */
@@ -67,8 +67,8 @@ export class Alarms {
   readonly #unsent = new Map<string, records.Unsent>();
   /** The last deciding reading of each watch that has flapped in this envelope. Its further changes would cost time, and cancel out. */
   readonly #flapping = new Map<Watch, Reading>();
-  /** Finds the fields of all rules. The first message after a change of the rules builds it. */
-  #scanner: FieldScanner | null = null;
+  /** The first message after a change of the rules builds it. */
+  #selector: RuleSelector | null = null;
   /** The last result of `keptValue`, so that the rules that keep the same value share one copy. */
   #keptValue = "";
   #uptime = new Uptime();
@@ -162,9 +162,9 @@ export class Alarms {
   offer(topic: AlarmedTopic, message: StoredMessage, isWill: boolean): void {
     const rules = this.#rulesOf(topic);
     if (rules.length === 0) return;
-    this.#scanner ??= new FieldScanner([...this.all()].flatMap(({ criteria }) => criteria.paths));
-    const fields = this.#scanner.scan(message.payload);
-    for (const rule of rules) {
+    this.#selector ??= new RuleSelector(this.all());
+    const fields = this.#selector.scanner.scan(message.payload);
+    for (const rule of this.#selector.candidates(rules, fields)) {
       const reading = isWill && rule.criteria.when === null ? null : rule.criteria.read(message, fields);
       if (reading === null) continue;
       const watch = this.#watchOf(rule, topic.name);
@@ -350,7 +350,7 @@ export class Alarms {
     const key = rules.map(({ number }) => number).join();
     topic.alarmMatch = this.#matches.get(key) ?? { rules, isStale: false };
     this.#matches.set(key, topic.alarmMatch);
-    return rules;
+    return topic.alarmMatch.rules;
   }
 
   #watchOf(rule: AlarmRule, topic: string): Watch {
@@ -483,7 +483,7 @@ export class Alarms {
     this.memoryBytes += sign * ruleCost(rule.name, rule.settings);
     for (const match of this.#matches.values()) Object.assign(match, { rules: [], isStale: true });
     this.#matches.clear();
-    this.#scanner = null;
+    this.#selector = null;
     this.#isUptimeChanged = true;
   }
 

@@ -26,18 +26,18 @@ export class Criteria {
   /** `null` in a rule about silence. */
   readonly when: Condition | null;
   readonly until: Condition | null;
-  readonly #where: readonly Condition[];
+  readonly where: readonly Condition[];
 
   /** Throws unless `problemOfAlarm` has passed the settings. */
   constructor({ where, when, until }: AlarmSettings) {
-    this.#where = where.map((text) => conditionOf("where", text));
+    this.where = where.map((text) => conditionOf("where", text));
     this.when = when === "" ? null : conditionOf("when", when);
     this.until = until === "" ? null : conditionOf("until", until);
   }
 
   /** The fields that `read` looks at. */
   get paths(): FieldPath[] {
-    return [...this.#where, this.when, this.until].filter((it) => it !== null).map(({ path }) => path);
+    return [...this.where, this.when, this.until].filter((it) => it !== null).map(({ path }) => path);
   }
 
   /** Whether a value that met the `when` of an earlier revision meets this one. */
@@ -53,7 +53,7 @@ export class Criteria {
   read({ payload, retain }: Pick<StoredMessage, "payload" | "retain">, fields: Fields): Reading | null {
     const { when, until } = this;
     if (retain && payload.length === 0) return null;
-    for (const condition of this.#where) if (meets(fields(condition.path), condition) !== true) return null;
+    for (const condition of this.where) if (meets(fields(condition.path), condition) !== true) return null;
     if (when === null) return NO_READING;
     const value = fields(when.path);
     const isMet = judged(value, when);

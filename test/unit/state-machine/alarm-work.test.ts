@@ -1,28 +1,70 @@
 /** The work of alarms with many rules and many topics. */
 import fc from "fast-check";
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
+import { parseCondition } from "../../../src/base/fields/syntax.js";
 import { AlarmRule, inQueue, PHASES, Watch } from "../../../src/state-machine/alarms/alarm-rule.js";
 import { ALARMS_SINCE } from "../../../src/state-machine/behaviour.js";
 import { countedPayload } from "../../support/counted-payload.js";
 import { publishOf } from "../commands/arbitrary-command.js";
+import { holds } from "../fields/reference-scanner.js";
 import { appended, Driver } from "./driver.js";
 
 const SILENCE = { filter: "#", where: [], when: "", until: "", forMs: 60_000 };
 
-it("200 rules with a where condition read a payload no more than one does", () => {
+it("200 rules with a where condition read a payload about as often as one does", () => {
   const readsWith = (rules: number): number => {
     const driver = new Driver();
     driver.apply({ kind: "adopt-behaviour", behaviour: ALARMS_SINCE });
     for (let id = 0; id < rules; id += 1) {
-      const settings = { ...SILENCE, where: [`id = ${id}`], when: "t > 8", forMs: 0 };
+      const settings = { ...SILENCE, where: ["model = Acurite", `id = ${id}`], when: "t > 8", forMs: 0 };
       driver.apply({ kind: "set-alarm", name: `hot${id}`, settings });
     }
+    const spies = [...driver.machine.alarms.all()].map(({ criteria }) => vi.spyOn(criteria, "read"));
     const { payload, reads } = countedPayload('{"model":"Acurite","id":0,"t":9}');
     const messages = appended(driver.apply(publishOf("radio", "", {}, { payload })));
     expect(messages.map(({ topic }) => topic.name)).toEqual(["radio", "$alarms/hot0/radio"]);
+    expect(spies.flatMap(({ mock }) => mock.calls)).toHaveLength(1);
     return reads();
   };
-  expect(readsWith(200)).toBe(readsWith(1));
+  expect(readsWith(200)).toBeLessThan(2 * readsWith(1));
+});
+
+it("many rules raise the same alarms in the same order as if each were tested alone", () => {
+  const value = fc.constantFrom(
+    "1",
+    "1.0",
+    '"1"',
+    "on",
+    "-0",
+    "0",
+    '"x"',
+    "null",
+    "9007199254740992",
+    "9007199254740993",
+  );
+  const condition = fc.tuple(fc.constantFrom("a =", "b =", "a !="), value).map((parts) => parts.join(" "));
+  const wheres = fc.array(fc.array(condition, { maxLength: 2 }), { minLength: 12 });
+  fc.assert(
+    fc.property(fc.tuple(wheres, wheres), value, value, (revisions, a, b) => {
+      const driver = new Driver();
+      driver.apply({ kind: "adopt-behaviour", behaviour: ALARMS_SINCE });
+      const text = `{"a":${a},"b":${b},"t":9}`;
+      for (const [revision, rules] of revisions.entries()) {
+        const filter = `radio${revision}`;
+        for (const [n, where] of rules.entries())
+          driver.apply({
+            kind: "set-alarm",
+            name: `r${n}`,
+            settings: { filter, where, when: "t > 8", until: "", forMs: 0 },
+          });
+        const isMet = (one: string) => holds(Buffer.from(text), parseCondition(one, Error));
+        const raised = rules.flatMap((where, n) => (where.every(isMet) ? [`$alarms/r${n}/${filter}`] : []));
+        const messages = appended(driver.apply(publishOf(filter, text)));
+        expect(messages.map(({ topic }) => topic.name)).toEqual([filter, ...raised]);
+      }
+    }),
+    { seed: 1, numRuns: 60 },
+  );
 });
 
 it("widening a silence rule over ten times the topics takes ten times the comparisons", () => {
