@@ -5,6 +5,7 @@ import { nameOf, settingsOf, thresholdsOf } from "../../../clients/dashboard/src
 import { suggestionsOf } from "../../../clients/dashboard/src/board/suggestions.js";
 import { partsOf } from "../../../clients/dashboard/src/pins.js";
 import { numericFieldsOf, WHOLE } from "../../../common/fields.js";
+import { FieldScanner } from "../../../src/base/fields/scanner.js";
 import { isConsumerName } from "../../../src/base/topic-names/topic-name.js";
 import { Criteria } from "../../../src/state-machine/alarms/criteria.js";
 
@@ -34,7 +35,9 @@ it.each(["7", '{"a":{"b":[7]}}', '{"<a> = \\"b\\"":7}', '{"(value)":7}', '{"é.1
     const form: Record<string, string> = { field: field === WHOLE ? "" : field, value: " 9", until: "11" };
     const { when, until } = settingsOf("below", (name) => form[name] ?? "");
     const criteria = new Criteria({ filter: "a/+", where: [], when: when!, until: until!, forMs: 0 });
-    expect(criteria.read({ payload: Buffer.from(text), retain: false })?.verdict).toBe("holds");
+    const payload = Buffer.from(text);
+    const fields = new FieldScanner(criteria.paths).scan(payload);
+    expect(criteria.read({ payload, retain: false }, fields)?.verdict).toBe("holds");
     expect(levelsOf(`a/b#${field}`, when!, until!)).toEqual([9, 11]);
   },
 );

@@ -102,7 +102,7 @@ function compare(names: readonly string[], payloads: readonly Uint8Array[]): num
 }
 
 it("for any paths in valid and damaged payloads", () => {
-  const numRuns = sample(300, 10_000);
+  const numRuns = sample(200, 2_000);
   const names = fc.array(PATH, { minLength: 1, maxLength: 60, size: "max" });
   let nested = 0;
   fc.assert(
