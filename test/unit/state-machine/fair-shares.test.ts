@@ -84,7 +84,8 @@ it("counts wills, delayed messages, presences and announcements to the user that
     by("ana", presenceOf("here", 1)),
   );
   expect(driver.machine.holdings.of("ana")).toMatchObject({
-    topics: 4,
+    topics: 3,
+    systemTopics: 1,
     retained: 2,
     delayed: 1,
     sessions: 1,
@@ -95,7 +96,8 @@ it("counts wills, delayed messages, presences and announcements to the user that
     by("rui", publish("here", { retain: true })),
   );
   expect(driver.machine.holdings.of("ana")).toMatchObject({
-    topics: 4,
+    topics: 3,
+    systemTopics: 1,
     retained: 3,
     delayed: 0,
     sessions: 0,
