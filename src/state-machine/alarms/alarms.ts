@@ -16,6 +16,7 @@ import { AlarmRule, inQueue, Watch } from "./alarm-rule.js";
 import type { AlarmSettings, LastReading, Reading } from "./commands.js";
 import { raisedCost, ruleCost, unsentCost, WATCH_BYTES, watchCost } from "./costs.js";
 import { Criteria, isSameKind, keptValue, NO_READING } from "./criteria.js";
+import { RuleSelector } from "./rule-selector.js";
 import { GRACE_MS, Uptime } from "./uptime.js";
 
 /** A topic remembers its rules. Topics with the same rules share one of these. */
@@ -66,6 +67,10 @@ export class Alarms {
   readonly #unsent = new Map<string, records.Unsent>();
   /** The last deciding reading of each watch that has flapped in this envelope. Its further changes would cost time, and cancel out. */
   readonly #flapping = new Map<Watch, Reading>();
+  /** The first message after a change of the rules builds it. */
+  #selector: RuleSelector | null = null;
+  /** The last result of `keptValue`, so that the rules that keep the same value share one copy. */
+  #keptValue = "";
   #uptime = new Uptime();
   #turn = 0;
   readonly #changed = new Set<records.Stored>();
@@ -155,8 +160,12 @@ export class Alarms {
 
   /** A will is no sign of life. */
   offer(topic: AlarmedTopic, message: StoredMessage, isWill: boolean): void {
-    for (const rule of this.#rulesOf(topic)) {
-      const reading = isWill && rule.criteria.when === null ? null : rule.criteria.read(message);
+    const rules = this.#rulesOf(topic);
+    if (rules.length === 0) return;
+    this.#selector ??= new RuleSelector(this.all());
+    const fields = this.#selector.scanner.scan(message.payload);
+    for (const rule of this.#selector.candidates(rules, fields)) {
+      const reading = isWill && rule.criteria.when === null ? null : rule.criteria.read(message, fields);
       if (reading === null) continue;
       const watch = this.#watchOf(rule, topic.name);
       if (!this.#flapping.has(watch)) this.#take(watch, reading);
@@ -220,6 +229,18 @@ export class Alarms {
     if (this.size > 0) this.#touchUptime().beginGrace(GRACE_MS, atMs);
   }
 
+  /** How long a waiting watch has waited, without the time in which the cluster took no messages. */
+  waitedMs(watch: Watch): number {
+    return this.#uptime.nowMs - watch.heardMs;
+  }
+
+  /** Restarts the wait of a waiting watch. An alarm that follows still reports when the silence began. */
+  restartWait(watch: Watch): void {
+    const { sinceMs } = watch;
+    this.#begin(watch);
+    watch.sinceMs = sinceMs;
+  }
+
   /** Raises the alarms that are due, until so many topics have unsent messages. */
   raiseDue(unsentMax: number): void {
     for (const rule of this.#rules.values()) {
@@ -230,13 +251,18 @@ export class Alarms {
     }
   }
 
-  takeUnsent(): records.Unsent | undefined {
-    const [unsent] = this.#unsent.values();
-    if (unsent === undefined) return undefined;
-    this.#unsent.delete(unsent.topic);
-    for (const payload of unsent.payloads) this.memoryBytes -= unsentCost(payload);
-    this.#drop(unsent);
-    return unsent;
+  /** Removes and yields the oldest unsent messages, until their number has reached `messagesMax`. */
+  *takeUnsent(messagesMax: number): Iterable<records.Unsent> {
+    let messages = 0;
+    // One iterator serves all, because each new one would step over the deleted entries again.
+    for (const unsent of this.#unsent.values()) {
+      if (messages >= messagesMax) return;
+      messages += unsent.payloads.length;
+      this.#unsent.delete(unsent.topic);
+      for (const payload of unsent.payloads) this.memoryBytes -= unsentCost(payload);
+      this.#drop(unsent);
+      yield unsent;
+    }
   }
 
   /** Ends an envelope. */
@@ -324,7 +350,7 @@ export class Alarms {
     const key = rules.map(({ number }) => number).join();
     topic.alarmMatch = this.#matches.get(key) ?? { rules, isStale: false };
     this.#matches.set(key, topic.alarmMatch);
-    return rules;
+    return topic.alarmMatch.rules;
   }
 
   #watchOf(rule: AlarmRule, topic: string): Watch {
@@ -350,7 +376,7 @@ export class Alarms {
     const isTelling =
       verdict === "holds" || (isRaised ? verdict === "ends" : isUnreadable && watch.phase === "normal");
     if (isTelling || isUnreadable !== watch.isUnreadable) {
-      if (isTelling) watch.value = keptValue(value);
+      if (isTelling) watch.value = this.#keep(value);
       rule.markUnreadable(watch, isUnreadable);
       this.touch(watch);
     }
@@ -358,6 +384,11 @@ export class Alarms {
     if (isSilence || (verdict === "holds" && watch.phase === "normal")) this.#begin(watch, past);
     else if (watch.phase !== "normal" && (verdict === "ends" || (verdict === "between" && !isRaised)))
       this.#move(watch, "normal");
+  }
+
+  #keep(value: string): string {
+    if (value !== this.#keptValue) this.#keptValue = keptValue(value);
+    return this.#keptValue;
   }
 
   #begin(watch: Watch, past?: LastReading): void {
@@ -452,6 +483,7 @@ export class Alarms {
     this.memoryBytes += sign * ruleCost(rule.name, rule.settings);
     for (const match of this.#matches.values()) Object.assign(match, { rules: [], isStale: true });
     this.#matches.clear();
+    this.#selector = null;
     this.#isUptimeChanged = true;
   }
 
@@ -486,4 +518,4 @@ function write(out: RecordBatch, item: records.Stored): void {
   out.put(recordKey("w", item.number));
 }
 
-export type AlarmsView = Pick<Alarms, "size" | "get" | "all" | "troubleMs">;
+export type AlarmsView = Pick<Alarms, "size" | "get" | "all" | "troubleMs" | "waitedMs">;
