@@ -2,18 +2,16 @@
  * Everything behind the protocols of an edge: the serving half (serving.ts) on a mirror of the state, which a member feeds.
  * Real edges, workers and the simulator all run this.
  */
-import { COPIES } from "../../cluster/disk-pressure.js";
-import { type ErrorCode, JangadaError, PAUSED } from "../base/errors.js";
+import { JangadaError, PAUSED } from "../base/errors.js";
 import type { Cancel } from "../base/runtime/clock.js";
 import type { Random } from "../base/runtime/random.js";
+import type { DiskStatus } from "../replica/admission/check.js";
 import type { NodeStatus } from "../replica/broker.js";
 import { GROUP } from "../replica/data-directory.js";
 import { Mirror } from "../replica/feed/mirror.js";
 import { MirrorStore } from "../replica/feed/mirror-store.js";
 import type { MemberStatus } from "../replica/feed/protocol.js";
 import { noMember, Uplink, type UplinkOptions } from "../replica/feed/uplink.js";
-import type { Command } from "../state-machine/command.js";
-import { freesRoom, needsRoom } from "../state-machine/disk-space.js";
 import type { MachineOptions } from "../state-machine/machine.js";
 import type { Half } from "./core.js";
 import { sleep } from "./lifecycle.js";
@@ -157,7 +155,8 @@ export class EdgeCore implements Half {
       datesEntries: () => false,
       barrier: () => this.#barrier(),
       isAlone: () => this.ports.isWorker && this.#status?.cluster.members.length === 1,
-      refusal: (command, pendingBytes) => this.#refusal(command, pendingBytes),
+      isAdmitted: () => this.#incarnation !== 0,
+      disk: () => this.#diskStatus(),
       diskRoom: () => this.#status?.diskRoom,
       memories: () => new Map(this.#status?.memories),
       // An edge's clients come through a balancer, and must not be sent to the members behind it.
@@ -170,15 +169,9 @@ export class EdgeCore implements Half {
     return this.uplink.ask("barrier", {}, BARRIER_BEATS * this.ports.limits.feed.beatMs);
   }
 
-  #refusal(command: Command, pendingBytes: number): ErrorCode | null {
-    if (this.#incarnation === 0) return "not_ready";
-    if (this.#status === null) return null;
-    const { refuses, spareBytes } = this.#status;
-    if (refuses === "nothing")
-      return COPIES * pendingBytes > spareBytes && needsRoom(command) ? "disk_full" : null;
-    const isRefused =
-      this.ports.lifecycle.isPaused || (refuses === "all" ? !freesRoom(command) : needsRoom(command));
-    return isRefused ? "disk_full" : null;
+  #diskStatus(): DiskStatus {
+    const { refuses = "nothing", spareBytes = Number.POSITIVE_INFINITY } = this.#status ?? {};
+    return { refuses, spareBytes, isPaused: this.ports.lifecycle.isPaused };
   }
 
   #nodeStatus(): NodeStatus {

@@ -5,7 +5,7 @@ import { Feeds } from "../replica/feed/feeds.js";
 import type { MemberStatus } from "../replica/feed/protocol.js";
 import type { GroupControl } from "../replica/group-control.js";
 import type { Replica } from "../replica/replica.js";
-import { roomRefusal } from "../replica/storage.js";
+import { diskStatusOf } from "../replica/storage.js";
 import type { MemberPorts } from "./ports.js";
 import type { Serving } from "./serving.js";
 
@@ -17,19 +17,12 @@ interface Parts {
   readonly otherNode: () => string | null;
 }
 
-/** Two commands that stand for their kinds: one adds no data, and one does. */
-const HARMLESS = { kind: "tick" } as const;
-const GROWING = { kind: "create-topic", topic: "", retention: {}, ifMissing: true } as const;
-
 export function createFeeding(
   { config: { nodeId }, storage: { log, store, space }, clock, logger, limits }: MemberPorts,
   { raft, replica, cluster, serving, otherNode }: Parts,
 ): { readonly feeds: Feeds; readonly edges: EdgeList } {
   const { diskPressure } = raft;
-  const refuses = (): MemberStatus["refuses"] => {
-    if (roomRefusal(space, diskPressure, GROWING, 0) === null) return "nothing";
-    return roomRefusal(space, diskPressure, HARMLESS, 0) === null ? "growth" : "all";
-  };
+  const refuses = (): MemberStatus["refuses"] => diskStatusOf(space, diskPressure).refuses;
   const feeds = new Feeds({
     nodeId,
     replica,

@@ -3,10 +3,9 @@
  * no subscribers and no clients. Nothing is decided here.
  */
 import { ClusterError } from "../../cluster/base/errors.js";
-import { COPIES } from "../../cluster/disk-pressure.js";
 import { RaftNode } from "../../cluster/node.js";
-import type { ErrorCode } from "../base/errors.js";
 import { dated } from "../commands/date.js";
+import type { DiskStatus } from "../replica/admission/check.js";
 import { settleCopy } from "../replica/copied-directory.js";
 import { GROUP } from "../replica/data-directory.js";
 import type { DiskRoom } from "../replica/disk-shares.js";
@@ -15,9 +14,9 @@ import type { EdgeList } from "../replica/feed/edge-list.js";
 import type { Feeds } from "../replica/feed/feeds.js";
 import { GroupControl } from "../replica/group-control.js";
 import { Replica } from "../replica/replica.js";
-import { roomRefusal, spaceOf } from "../replica/storage.js";
+import { diskStatusOf, spaceOf } from "../replica/storage.js";
 import { TRANSACTIONS_SINCE } from "../state-machine/behaviour.js";
-import type { Command, GenesisCommand } from "../state-machine/command.js";
+import type { GenesisCommand } from "../state-machine/command.js";
 import { createFeeding } from "./feeding.js";
 import { sleep } from "./lifecycle.js";
 import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
@@ -138,7 +137,8 @@ export class Member {
       datesEntries: () => raft.isReadyLeader,
       barrier: () => raft.barrier(),
       isAlone: () => raft.peers().length === 0,
-      refusal: (command, pendingBytes) => this.#roomRefusal(command, pendingBytes),
+      isAdmitted: () => true,
+      disk: () => this.#diskStatus(),
       diskRoom: () => this.#diskRoom(),
       memories: () => raft.diskPressure.memories,
       liveness: { otherNode: () => this.upkeep.liveness.otherNode() },
@@ -146,9 +146,8 @@ export class Member {
     };
   }
 
-  #roomRefusal(command: Command, pendingBytes: number): ErrorCode | null {
-    const owedBytes = pendingBytes + this.replica.unstoredBytes / COPIES;
-    return roomRefusal(this.#ports.storage.space, this.raft.diskPressure, command, owedBytes);
+  #diskStatus(): DiskStatus {
+    return diskStatusOf(this.#ports.storage.space, this.raft.diskPressure, this.replica.unstoredBytes);
   }
 
   #diskRoom(): DiskRoom {
@@ -189,7 +188,7 @@ export class Member {
     const { logger } = this.#ports;
     return new DueRoom({
       machine: () => this.replica.machine,
-      refuses: (command, bytes) => this.#roomRefusal(command, bytes) !== null,
+      disk: () => this.#diskStatus(),
       isLeader: () => this.raft.isLeader,
       nowMs: () => this.serving.clock.nowMs(),
       logger,

@@ -3,9 +3,11 @@
  * and hands proposals on, and knows nothing of Raft, the log or the disk. Nothing is decided here.
  */
 
-import type { ErrorCode } from "../base/errors.js";
 import { memoryLimitOf } from "../base/limits/limits.js";
 import { LogClock } from "../commands/log-clock.js";
+import { Admission } from "../replica/admission/admission.js";
+import type { DiskStatus } from "../replica/admission/check.js";
+import { Ledger } from "../replica/admission/ledger.js";
 import { SessionEvents } from "../replica/client-events.js";
 import { ContactWatch, type ContactWatchOptions } from "../replica/contact-watch.js";
 import { DiskShares, type DiskSharesOptions } from "../replica/disk-shares.js";
@@ -20,8 +22,8 @@ import { ConsumerService } from "../services/consumers/consumer-service.js";
 import { Presences } from "../services/presences.js";
 import { Requests } from "../services/requests/requests.js";
 import { CORRECTIONS_SINCE, DEADLINES_SINCE } from "../state-machine/behaviour.js";
-import type { Command } from "../state-machine/command.js";
 import { isEdge, isSameOwner, nodeOf } from "../state-machine/effects.js";
+import type { Machine } from "../state-machine/machine.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";
 
@@ -36,8 +38,9 @@ export interface Upstream
   readonly datesEntries: () => boolean;
   readonly replica: LocalBrokerOptions["replica"] & { readonly needsSnapshot: boolean };
   readonly store: LocalBrokerOptions["store"] & TopicBrokersOptions["store"];
-  /** The code with which a command is refused for lack of room, or `null`. `pendingBytes` are submitted and not yet applied. */
-  readonly refusal: (command: Command, pendingBytes: number) => ErrorCode | null;
+  /** False while the cluster does not know this edge, and would ignore its batches. */
+  readonly isAdmitted: () => boolean;
+  readonly disk: () => DiskStatus;
   readonly diskRoom: DiskSharesOptions["room"];
   readonly memories: MemoryWatchOptions["peers"];
 }
@@ -56,6 +59,7 @@ export interface Serving {
   readonly broker: LocalBroker;
   readonly brokers: TopicBrokers;
   readonly submitter: Submitter;
+  readonly admission: Admission;
   readonly memory: MemoryWatch;
   readonly diskShares: DiskShares;
   readonly consumers: ConsumerService;
@@ -70,7 +74,7 @@ export interface Serving {
 }
 
 export function createServing(ports: ServingPorts, upstream: Upstream): Serving {
-  const { config, limits, logger, metrics, lifecycle } = ports;
+  const { config, limits, logger, metrics } = ports;
   const { replica, store } = upstream;
   const clock = createLogClock(ports, upstream);
   const sessions = new SessionEvents(config.nodeId, () => ports.incarnation);
@@ -83,31 +87,22 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     onError: (error) => logger.error({ err: error }, "a subscriber failed"),
     limits: limits.fanout,
   });
-  const submitter: Submitter = new Submitter({
+  const ledger = new Ledger();
+  const control = createAdmission(ports, upstream, ledger);
+  const submitter = new Submitter({
     origin: config.nodeId,
     incarnation: () => ports.incarnation,
     propose: upstream.propose,
     leads: upstream.leads,
     isAlone: upstream.isAlone,
     hasDeadlines: () => replica.machine.behaviour >= DEADLINES_SINCE,
-    refusal: (command) => lifecycle.refusal(command) ?? upstream.refusal(command, submitter.pendingBytes),
+    admission: control.admission,
+    ledger,
     clock,
     publishSeconds: metrics.publishSeconds,
     limits: limits.submit,
   });
-  const memory = new MemoryWatch({
-    nodeId: nodeOf(config.nodeId),
-    limitBytes: memoryLimitOf(ports.memory),
-    machine: () => replica.machine,
-    peers: upstream.memories,
-    logger,
-  });
-  const diskShares = new DiskShares({
-    machine: () => replica.machine,
-    room: upstream.diskRoom,
-    waitingBytes: (user) => submitter.waitingBytes(user),
-  });
-  const parts = { brokers, submitter, memory, diskShares, clock };
+  const parts = { ...control, brokers, submitter, clock };
   const broker = createBroker(ports, upstream, { ...parts, sessions });
   const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
   const presences = new Presences({ broker, clock, logger, autoCreate: config.autoCreate });
@@ -138,7 +133,7 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
   };
 }
 
-type Parts = Pick<Serving, "brokers" | "submitter" | "memory" | "diskShares" | "clock"> & {
+type Parts = Pick<Serving, "brokers" | "submitter" | "admission" | "memory" | "clock"> & {
   readonly sessions: SessionEvents;
 };
 
@@ -163,8 +158,37 @@ function createLogClock(
   });
 }
 
+function createAdmission(
+  ports: ServingPorts,
+  upstream: Upstream,
+  ledger: Ledger,
+): Pick<Serving, "admission" | "memory" | "diskShares"> {
+  const { config, limits, logger, lifecycle, stalls } = ports;
+  const machine = (): Machine => upstream.replica.machine;
+  const memory = new MemoryWatch({
+    nodeId: nodeOf(config.nodeId),
+    limitBytes: memoryLimitOf(ports.memory),
+    machine,
+    peers: upstream.memories,
+    logger,
+  });
+  const diskShares = new DiskShares({ machine, room: upstream.diskRoom });
+  const admission = new Admission({
+    machine,
+    ledger,
+    memory,
+    diskShares,
+    disk: upstream.disk,
+    unavailability: (command) => lifecycle.refusal(command) ?? (upstream.isAdmitted() ? null : "not_ready"),
+    unreadMs: () => stalls.unreadMs(),
+    topicsMax: config.topicsMax,
+    queueLimits: limits.submit,
+  });
+  return { admission, memory, diskShares };
+}
+
 function createBroker(
-  { config, limits, lifecycle, stalls, clock: wallClock }: ServingPorts,
+  { limits, lifecycle, stalls, clock: wallClock }: ServingPorts,
   { group, replica, store, liveness, status }: Upstream,
   { clock, ...parts }: Parts,
 ): LocalBroker {
@@ -187,7 +211,6 @@ function createBroker(
     nowMs: () => clock.nowMs(),
     wallMs: () => wallClock.nowMs(),
     historyBytesMax: limits.historyBytesMax,
-    topicsMax: config.topicsMax,
   });
 }
 

@@ -6,9 +6,10 @@
 import type { Logger } from "../base/runtime/logger.js";
 import { withoutRoom } from "../commands/date.js";
 import { ADMISSION_SINCE } from "../state-machine/behaviour.js";
-import type { Command } from "../state-machine/command.js";
 import type { Machine } from "../state-machine/machine.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../state-machine/needs.js";
+import type { DiskStatus } from "./admission/check.js";
+import { diskTakesGrowth } from "./admission/disk-checks.js";
 
 export interface DueRoomOptions {
   /** A getter because a snapshot replaces the machine. */
@@ -16,16 +17,12 @@ export interface DueRoomOptions {
     Machine,
     "behaviour" | "appliedIndex" | "delays" | "sessions" | "nextDueMs" | "schedules"
   >;
-  /** Whether the command would be refused for lack of room, behind commands of so many bytes. */
-  readonly refuses: (command: Command, pendingBytes: number) => boolean;
+  readonly disk: () => DiskStatus;
   readonly isLeader: () => boolean;
   /** The log's time. */
   readonly nowMs: () => number;
   readonly logger: Logger;
 }
-
-/** Stands for the commands that add data. */
-const GROWING: Command = { kind: "create-topic", topic: "", retention: {}, ifMissing: true };
 
 export class DueRoom {
   readonly #options: DueRoomOptions;
@@ -61,13 +58,13 @@ export class DueRoom {
   }
 
   #hasRoomFor(entries: number): boolean {
-    const { machine, refuses } = this.#options;
+    const { machine, disk } = this.#options;
     const { behaviour, delays, sessions } = machine();
     // No command asks for the room of these when their time comes.
     const owedBytes = delays.bytes + sessions.willBytes;
     // A command's bytes count at least twice, for the log and the store. Here the two are the delays and the wills of an entry.
     const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, owedBytes / 2);
-    return behaviour < ADMISSION_SINCE || !refuses(GROWING, pendingBytes);
+    return behaviour < ADMISSION_SINCE || diskTakesGrowth(disk(), pendingBytes);
   }
 
   #tell(isWaiting: boolean): void {

@@ -1,23 +1,21 @@
 /**
  * Port: a member's stores and the room on its disk. `createStorage` makes the real ones, in sizes that suit the disk. The
- * other functions tell replication, the submitter and operators of the room.
+ * other functions tell replication, admission control and operators of the room.
  */
 
-import { COPIES, type DiskPressure, type Space } from "../../cluster/disk-pressure.js";
+import type { DiskPressure, Space } from "../../cluster/disk-pressure.js";
 import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
 import type { LogStore } from "../../cluster/log/log-store.js";
 import { SegmentLog, type SegmentLogOptions } from "../../cluster/log/segment-log.js";
 import type { SnapshotStore } from "../../cluster/log/snapshot-store.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { systemScheduler } from "../../common/scheduler.js";
-import type { ErrorCode } from "../base/errors.js";
 import type { MemoryBounds } from "../base/limits/limits.js";
 import { limits } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { threadProgram } from "../base/runtime/package.js";
 import type { Command } from "../state-machine/command.js";
-import { needsRoom } from "../state-machine/disk-space.js";
 import { choresInLine } from "../store/chores.js";
 import { ChoresThread } from "../store/chores-thread.js";
 import { diskSpace } from "../store/file-system.js";
@@ -26,6 +24,7 @@ import { PACK_SIZES } from "../store/retention/packer.js";
 import { SegmentStore } from "../store/segment-store.js";
 import { LmdbStateStore } from "../store/state/lmdb-state-store.js";
 import type { StateStore } from "../store/state/state-store.js";
+import type { DiskStatus } from "./admission/check.js";
 import type { DiskNotice } from "./broker.js";
 import type { DataDirectory } from "./data-directory.js";
 import type { DiskRoom } from "./disk-shares.js";
@@ -197,17 +196,20 @@ export function spaceOf(
   };
 }
 
-/** The code with which a command is refused for lack of room, or `null`. `pendingBytes` are submitted and not yet applied. */
-export function roomRefusal(
+/** Two commands that stand for their kinds: one adds no data, and one does. */
+const HARMLESS: Command = { kind: "tick" };
+const GROWING: Command = { kind: "create-topic", topic: "", retention: {}, ifMissing: true };
+
+/** The disk as admission control sees it. `unstoredBytes` are kept free for the next checkpoint. */
+export function diskStatusOf(
   space: Pick<StorageSpace, "refuses" | "bytesAbove">,
-  room: Pick<DiskPressure, "isPaused" | "isGroupFull">,
-  command: Command,
-  pendingBytes: number,
-): ErrorCode | null {
-  if (room.isPaused || space.refuses(command)) return "disk_full";
-  if (room.isGroupFull) return needsRoom(command) ? "disk_full" : null;
-  const mayNotFit = COPIES * pendingBytes > space.bytesAbove("pause");
-  return mayNotFit && needsRoom(command) ? "disk_full" : null;
+  { isPaused, isGroupFull }: Pick<DiskPressure, "isPaused" | "isGroupFull">,
+  unstoredBytes = 0,
+): DiskStatus {
+  const spareBytes = space.bytesAbove("pause") - unstoredBytes;
+  if (isPaused || space.refuses(HARMLESS)) return { refuses: "all", isPaused, spareBytes };
+  const isFull = isGroupFull || spareBytes < 0 || space.refuses(GROWING);
+  return { refuses: isFull ? "growth" : "nothing", isPaused, spareBytes };
 }
 
 /** `null` while there is room, and no topic has lost messages within its own retention. */

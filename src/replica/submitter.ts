@@ -14,18 +14,12 @@ import { outlived, overdue } from "../commands/date.js";
 import { EnvelopeEncoder } from "../commands/encode.js";
 import type { Command, Deadline } from "../state-machine/command.js";
 import { type Applied, type CommandResult, LATE } from "../state-machine/effects.js";
-import { QueueShares } from "./queue-shares.js";
+import type { Admission } from "./admission/admission.js";
+import type { Ledger, Reservation } from "./admission/ledger.js";
+import { THRESHOLDS } from "./admission/thresholds.js";
 
 /** Called once with the command's result. */
 export type Done = (result: CommandResult) => void;
-
-/** What a command takes of the queue, besides its own bytes. */
-export interface Charge {
-  /** `null` if the cluster has only one user, who may fill the queue. */
-  readonly user: string | null;
-  /** See `Needs.causedBytes`. */
-  readonly causedBytes: number;
-}
 
 export interface SubmitterOptions {
   /** This node's id. */
@@ -40,8 +34,8 @@ export interface SubmitterOptions {
   readonly isAlone?: () => boolean;
   /** Whether all members can read a deadline. */
   readonly hasDeadlines?: () => boolean;
-  /** A code when a command must be refused now (not ready, disk full, stopping), else `null`. */
-  readonly refusal: (command: Command) => ErrorCode | null;
+  readonly admission: Pick<Admission, "reserveInternal">;
+  readonly ledger: Ledger;
   /** `nowMs` gives the log's time, with which envelopes are stamped. */
   readonly clock: Clock;
   readonly publishSeconds: Timing;
@@ -62,16 +56,17 @@ interface Batch {
   payload: Uint8Array;
   /** Emptied when the callers are told that the outcome is not known; the batch goes on without them. */
   waiting: readonly Done[];
-  readonly commands: number;
+  /** One for each command, in the order of the callers. */
+  readonly reservations: readonly Reservation[];
   readonly bytes: number;
-  readonly causedBytes: number;
-  readonly releaseShares: () => void;
   readonly begunMs: number;
   /** See `Deadline`. */
   readonly follows: boolean;
   /** When Raft first accepted the batch. */
   proposedMs: number;
 }
+
+type Callers = Pick<Batch, "waiting" | "reservations">;
 
 /** How long a refused proposal waits before it is tried again. */
 const RETRY_MS = 20;
@@ -90,40 +85,23 @@ const RESEND_FACTOR = 2;
 const PROBE_MS = 1_000;
 /** Probes are numbered from here, which no batch reaches. */
 const PROBE_SEQUENCE = 2 ** 52;
-/**
- * Publishers are paused when more bytes wait than were applied in this time, so that on a slow link the queue does not outlast its
- * deadlines. The least such queue still keeps the link busy.
- */
-const QUEUE_MS = 2_000;
-const QUEUE_BYTES_MIN = 2 * 1024 * 1024;
 /** The least time between two batches in flight, unless the first is full. Closer ones cost more processor time than they save. */
 const SPACING_MS_MIN = 1;
 /** The deadline is this part of the callers' patience, so that it has passed by every node's clock when they are answered. */
 const DEADLINE_SHARE = 0.9;
 /** Half of what the patches of one envelope may copy, because the stored messages may grow before the batch is applied. */
 const CAUSED_BYTES_PER_BATCH = 4 * 1024 * 1024;
-/** One large command may take its user beyond the limits of the queue. Users within their shares get in up to this multiple. */
-const SHARED_QUEUE_FACTOR = 2;
-const NO_CHARGE: Charge = { user: null, causedBytes: 0 };
-
-const QUEUE_FULL: CommandResult = Object.freeze({ kind: "failed", code: "overloaded" });
-const SHARE_USED: CommandResult = Object.freeze({
-  kind: "failed",
-  code: "overloaded",
-  detail:
-    "this user has its fair share of the writes that wait for their commit, where a patch counts as much as the message that it changes; send fewer at once",
-});
+const { startRatio, queueMs, queueBytesMin } = THRESHOLDS.backpressure;
 
 export class Submitter {
   readonly #options: SubmitterOptions;
   readonly #encoder = new EnvelopeEncoder();
   #waiting: Done[] = [];
+  #reservations: Reservation[] = [];
   #begunMs = 0;
   #follows = false;
   #openBytes = 0;
   #openCausedBytes = 0;
-  #pendingCausedBytes = 0;
-  readonly #shares = new QueueShares();
   /** Closed and not yet taken by Raft, oldest first. */
   #closed: Batch[] = [];
   /** Taken by Raft and not yet applied, oldest first. */
@@ -131,8 +109,6 @@ export class Submitter {
   /** 0 before the first command. */
   #incarnation = 0;
   #sequence = 0;
-  #pendingBytes = 0;
-  #pendingCommands = 0;
   #cancelFlush: Cancel | null = null;
   /** Ends at its first run with nothing pending, so that batches in a row share one timer. */
   #cancelWatch: Cancel | null = null;
@@ -146,7 +122,7 @@ export class Submitter {
   #lastProbe = PROBE_SEQUENCE;
   /** The first probe since `#movedMs`. Earlier ones were sent ahead of the batches that are in flight now. */
   #firstProbe = 0;
-  /** The bytes that were applied lately, as of `#appliedMs`. They fade within about `QUEUE_MS`. */
+  /** The bytes that were applied lately, as of `#appliedMs`. They fade within about `queueMs`. */
   #appliedBytes = 0;
   #appliedMs = 0;
   /** The last batches in flight, which Raft refused when they were proposed again. No later batch may go ahead of them. */
@@ -157,31 +133,29 @@ export class Submitter {
     this.#options = options;
   }
 
-  /** See `Broker.submit`. The command's bytes are copied before this returns. */
-  submit(command: Command, done: Done, charge: Charge = NO_CHARGE): void {
-    const { limits } = this.#options;
-    const { user } = charge;
-    // The machine refuses a command that would copy more, and its charge alone would close the queue to all users.
-    const causedBytes = Math.min(charge.causedBytes, limits.submitBytesMax / 2);
-    const code = this.#options.refusal(command);
-    const refusal: CommandResult | null =
-      code === null ? this.#overload(user, causedBytes) : { kind: "failed", code };
-    if (refusal !== null) {
-      done(refusal);
+  /**
+   * See `Broker.submit`. A command without a reservation is the node's own, and is admitted here. The command's
+   * bytes are copied before this returns.
+   */
+  submit(command: Command, done: Done, reserved?: Reservation): void {
+    const { limits, admission, ledger } = this.#options;
+    const reservation = reserved ?? admission.reserveInternal(command);
+    if (reservation.kind === "failed") {
+      done(reservation);
       return;
     }
+    const { causedBytes } = reservation;
     if (this.#openCausedBytes > 0 && this.#openCausedBytes + causedBytes > CAUSED_BYTES_PER_BATCH)
       this.#close();
     if (this.#waiting.length === 0) this.#begin();
     const before = this.#encoder.bytes;
     const after = this.#encoder.add(command);
     this.#waiting.push(done);
-    this.#openBytes += after - before;
-    this.#pendingBytes += after - before;
-    this.#pendingCommands += 1;
+    this.#reservations.push(reservation);
+    reservation.bytes = after - before;
+    ledger.add(reservation);
+    this.#openBytes += reservation.bytes;
     this.#openCausedBytes += causedBytes;
-    this.#pendingCausedBytes += causedBytes;
-    if (user !== null) this.#shares.take(user, after - before + causedBytes);
     if (after >= limits.proposalBytesTarget) {
       this.#close();
       this.#flush();
@@ -196,31 +170,26 @@ export class Submitter {
     return clock.monotonicMs() - last.proposedMs >= this.#spacingMs;
   }
 
-  /** The queue is more than half full, or too long for the link: protocol servers stop reading from publishers. */
+  /** The commands in flight are too many for the queue, the memory or the link. See `Broker.saturated`. */
   get saturated(): boolean {
-    const { submitBytesMax, submitCommandsMax } = this.#options.limits;
+    const { ledger, limits } = this.#options;
     return (
-      this.#pendingBytes > submitBytesMax / 2 ||
-      this.#pendingCommands > submitCommandsMax / 2 ||
+      ledger.bytes > startRatio * limits.submitBytesMax ||
+      ledger.commands > startRatio * limits.submitCommandsMax ||
+      ledger.isMemorySaturated ||
       (this.#closed.length > 0 && this.#isSlow())
     );
-  }
-
-  /** See `Broker.isFloodedByOther`. */
-  isFloodedByOther(user: string): boolean {
-    const bytes = this.#pendingBytes + this.#pendingCausedBytes;
-    return this.#shares.isFloodedByOther(user, { bytes, commands: this.#pendingCommands });
   }
 
   #isSlow(): boolean {
     const { clock, limits } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (this.#pendingBytes > Math.max(QUEUE_BYTES_MIN, this.#appliedLately(nowMs))) return true;
+    if (this.#options.ledger.bytes > Math.max(queueBytesMin, this.#appliedLately(nowMs))) return true;
     return nowMs - (this.#inFlight[0]?.begunMs ?? nowMs) > limits.submitPatienceMs / 2;
   }
 
   #appliedLately(nowMs: number): number {
-    return this.#appliedBytes * Math.exp((this.#appliedMs - nowMs) / QUEUE_MS);
+    return this.#appliedBytes * Math.exp((this.#appliedMs - nowMs) / queueMs);
   }
 
   /** See `Broker.onceDrained`. */
@@ -230,16 +199,7 @@ export class Submitter {
 
   /** Commands taken and not yet answered. */
   get pendingCommands(): number {
-    return this.#pendingCommands;
-  }
-
-  get pendingBytes(): number {
-    return this.#pendingBytes;
-  }
-
-  /** Of the user's pending commands, with what they cause. For `null`, only what all commands cause. */
-  waitingBytes(user: string | null): number {
-    return user === null ? this.#pendingCausedBytes : this.#shares.bytesOf(user);
+    return this.#options.ledger.commands;
   }
 
   /** An envelope was applied. If it is one of this submitter's, its callers are answered, in order. */
@@ -256,11 +216,8 @@ export class Submitter {
     this.#appliedBytes = this.#appliedLately(nowMs) + batch.bytes;
     this.#appliedMs = nowMs;
     publishSeconds.observe((nowMs - batch.begunMs) / 1000);
-    for (let i = 0; i < batch.waiting.length; i += 1) {
-      const result = applied.results[i];
-      if (result !== undefined) batch.waiting[i]?.(result);
-    }
-    for (const done of followers) done(LATE);
+    this.#answer(batch, (index) => applied.results[index]);
+    for (const follower of followers) this.#answer(follower, () => LATE);
     const latencyMs = nowMs - batch.proposedMs;
     this.#resendMs = Math.min(Math.max(RESEND_MS, RESEND_FACTOR * latencyMs), RESEND_MS_MAX);
     this.#spacingMs =
@@ -284,15 +241,14 @@ export class Submitter {
   }
 
   /** The callers of the batches that a late one takes with it. Once they are answered, the next batch follows none of these. */
-  #takeFollowers(): readonly Done[] {
+  #takeFollowers(): readonly Callers[] {
     if (this.#waiting.length > 0) this.#close();
-    const callers: (readonly Done[])[] = [];
+    const callers: Callers[] = [];
     for (const batch of [...this.#inFlight, ...this.#closed]) {
       if (!batch.follows) break;
-      callers.push(batch.waiting);
-      batch.waiting = [];
+      callers.push(takeCallers(batch));
     }
-    return callers.flat();
+    return callers;
   }
 
   /** The time without a leader says nothing about the link to this one. */
@@ -322,19 +278,15 @@ export class Submitter {
     this.#cancelFlush?.();
     this.#cancelFlush = null;
     this.#stopWatch();
-    const batches = [...this.#inFlight, ...this.#closed];
+    const open: Callers = { waiting: this.#waiting, reservations: this.#reservations };
+    const batches = [...this.#inFlight, ...this.#closed, open];
     this.#inFlight = [];
     this.#unsent = [];
     this.#closed = [];
-    const waiting = [...batches.flatMap((batch) => batch.waiting), ...this.#waiting];
-    this.#waiting = [];
-    this.#openBytes = 0;
-    this.#pendingBytes = 0;
-    this.#pendingCommands = 0;
-    this.#openCausedBytes = 0;
-    this.#pendingCausedBytes = 0;
-    this.#shares.clear();
-    for (const done of waiting) done({ kind: "failed", code, detail: ERROR_CODES[code] });
+    this.#clearOpen();
+    for (const batch of batches) this.#dequeue(batch);
+    for (const batch of batches)
+      this.#answer(takeCallers(batch), () => ({ kind: "failed", code, detail: ERROR_CODES[code] }));
     this.#tellDrained();
   }
 
@@ -345,16 +297,17 @@ export class Submitter {
     this.abandon("outcome_unknown");
   }
 
-  #overload(user: string | null, causedBytes: number): CommandResult | null {
-    const { submitBytesMax: bytes, submitCommandsMax: commands } = this.#options.limits;
-    // Without users to tell apart, waiting patches hold up only further patches.
-    const usedBytes =
-      this.#pendingBytes + (user === null && causedBytes === 0 ? 0 : this.#pendingCausedBytes);
-    const fullness = Math.max(usedBytes / bytes, this.#pendingCommands / commands);
-    if (user === null) return fullness < 1 ? null : QUEUE_FULL;
-    const used = { bytes: usedBytes, commands: this.#pendingCommands };
-    if (!this.#shares.hasRoom(user, used, { bytes, commands })) return SHARE_USED;
-    return fullness < SHARED_QUEUE_FACTOR ? null : QUEUE_FULL;
+  #answer({ waiting, reservations }: Callers, resultAt: (index: number) => CommandResult | undefined): void {
+    if (waiting.length === 0) return;
+    for (const reservation of reservations) this.#options.ledger.releaseGrowth(reservation);
+    for (let index = 0; index < waiting.length; index += 1) {
+      const result = resultAt(index);
+      if (result !== undefined) waiting[index]?.(result);
+    }
+  }
+
+  #dequeue({ reservations }: Callers): void {
+    for (const reservation of reservations) this.#options.ledger.dequeue(reservation);
   }
 
   #tellDrained(): void {
@@ -420,18 +373,21 @@ export class Submitter {
       sequence: this.#sequence,
       payload,
       waiting: this.#waiting,
-      commands: this.#waiting.length,
+      reservations: this.#reservations,
       bytes: this.#openBytes,
-      causedBytes: this.#openCausedBytes,
-      releaseShares: this.#shares.closeBatch(),
       begunMs: this.#begunMs,
       follows: this.#follows,
       proposedMs: 0,
     });
+    this.#clearOpen();
+    this.#watch();
+  }
+
+  #clearOpen(): void {
     this.#waiting = [];
+    this.#reservations = [];
     this.#openBytes = 0;
     this.#openCausedBytes = 0;
-    this.#watch();
   }
 
   /** Removes the oldest batch in flight, which must have this sequence. */
@@ -443,10 +399,7 @@ export class Submitter {
         `batch ${sequence} was applied out of turn (${batch?.sequence ?? "none"} was next)`,
       );
     if (this.#unsent[0] === batch) this.#unsent.shift();
-    this.#pendingBytes -= batch.bytes;
-    this.#pendingCommands -= batch.commands;
-    this.#pendingCausedBytes -= batch.causedBytes;
-    batch.releaseShares();
+    this.#dequeue(batch);
     this.#movedMs = this.#options.clock.monotonicMs();
     return batch;
   }
@@ -466,13 +419,14 @@ export class Submitter {
     if (this.#cancelWatch !== null) return;
     const { clock, limits } = this.#options;
     this.#cancelWatch = clock.every(RESEND_MS / 2, () => {
-      if (this.#pendingCommands === 0) this.#stopWatch();
+      if (this.pendingCommands === 0) this.#stopWatch();
       const nowMs = clock.monotonicMs();
       // The open batch is closed so that its callers, too, can be answered below.
       if (this.#waiting.length > 0 && nowMs - this.#begunMs > limits.submitPatienceMs) this.#close();
       for (const batch of [...this.#inFlight, ...this.#closed]) {
         if (nowMs - batch.begunMs > limits.submitPatienceMs) this.#answerUnknown(batch);
       }
+      this.#tellDrained();
       if (this.#inFlight.length === 0 || this.#options.leads()) return;
       if (nowMs - this.#movedMs >= this.#resendMs) {
         this.#resendMs = Math.min(this.#resendMs * 2, RESEND_MS_MAX);
@@ -492,11 +446,9 @@ export class Submitter {
   }
 
   #answerUnknown(batch: Batch): void {
-    const { waiting } = batch;
     // After a downtime the log's time may lag, and so may not have reached the deadline.
-    if (waiting.length > 0) batch.payload = overdue(batch.payload);
-    batch.waiting = [];
-    for (const done of waiting) done({ kind: "failed", code: "outcome_unknown" });
+    if (batch.waiting.length > 0) batch.payload = overdue(batch.payload);
+    this.#answer(takeCallers(batch), () => ({ kind: "failed", code: "outcome_unknown" }));
   }
 
   #retryLater(): void {
@@ -506,4 +458,11 @@ export class Submitter {
       this.#flush();
     });
   }
+}
+
+/** Removes the callers from a batch, so that they get only one result. */
+function takeCallers(batch: Callers): Callers {
+  const { waiting, reservations } = batch;
+  batch.waiting = [];
+  return { waiting, reservations };
 }

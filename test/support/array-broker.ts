@@ -13,6 +13,7 @@ import type { Command } from "../../src/state-machine/command.js";
 import type { Effect } from "../../src/state-machine/effects.js";
 import type { Machine } from "../../src/state-machine/machine.js";
 import { type FanoutLimits, TopicBrokers } from "../../src/topics/registry.js";
+import { admissionOf } from "./admission.js";
 import type { ArrayMessageStore } from "./array-message-store.js";
 import { fixedTerms } from "./postponement.js";
 
@@ -81,7 +82,7 @@ export abstract class ArrayBroker extends LocalBroker {
       nowMs: () => this.nowMs(),
       wallMs: () => 0,
       historyBytesMax: 1_000_000,
-      topicsMax: Number.POSITIVE_INFINITY,
+      ...admissionOf(() => machine),
     });
     this.machine = machine;
     this.store = store;

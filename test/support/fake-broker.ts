@@ -16,6 +16,7 @@ import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
 import type { Command, PublishCommand } from "../../src/state-machine/command.js";
 import type { CommandResult } from "../../src/state-machine/effects.js";
 import { Machine } from "../../src/state-machine/machine.js";
+import { admissionOf } from "./admission.js";
 import { ArrayBroker, adoptBehaviour, type SessionEffect } from "./array-broker.js";
 import { ArrayMessageStore } from "./array-message-store.js";
 import { keepChanges, recordsOf } from "./kept-records.js";
@@ -45,7 +46,7 @@ export class FakeBroker extends ArrayBroker {
       incarnation: () => 1,
       propose: (payload) => this.#propose(payload),
       leads: () => true,
-      refusal: () => this.refusal,
+      ...admissionOf(() => this.machine, { unavailability: () => this.refusal }),
       clock: { ...clock, nowMs: () => this.timeMs },
       publishSeconds: { observe: () => undefined },
       limits,

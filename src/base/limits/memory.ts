@@ -76,10 +76,6 @@ const HELD_SHARE = 0.95;
  * The session of a connection comes last: it is replicated, and one member's crowd must not keep clients out of the others.
  */
 export const ALLOWANCES = Object.freeze({ lasting: 1, passing: 1.1, connection: 1.2, session: 1.25 });
-/** Clients get this part of the limit however large the state is. */
-export const CLIENTS_SHARE_MIN = ALLOWANCES.connection - ALLOWANCES.passing;
-/** A further part of the limit for commands that are not applied yet. */
-export const IN_FLIGHT_SHARE = 0.05;
 
 /** The measured heap of a node's own clients. */
 const CLIENT_COSTS = Object.freeze({

@@ -2,10 +2,9 @@
 import { describe, expect, it } from "vitest";
 import type { Login } from "../../../src/base/access/model.js";
 import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/base/limits/limits.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { Reservation } from "../../../src/replica/admission/ledger.js";
 import { DiskShares } from "../../../src/replica/disk-shares.js";
 import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.js";
-import { MemoryWatch } from "../../../src/replica/memory-watch.js";
 import { Replica } from "../../../src/replica/replica.js";
 import type { Done } from "../../../src/replica/submitter.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
@@ -13,6 +12,7 @@ import { type Command, immediateWrite } from "../../../src/state-machine/command
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { WrittenBytes } from "../../../src/state-machine/written-bytes.js";
+import { admissionOf } from "../../support/admission.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
@@ -30,35 +30,26 @@ function node(behaviour = NEWEST_BEHAVIOUR, more: Partial<LocalBrokerOptions> = 
   const driver = started({}, behaviour);
   driver.apply(RULES);
   const { machine } = driver;
-  const memory = new MemoryWatch({
-    nodeId: "1",
-    limitBytes,
-    machine: () => machine,
-    peers: () => new Map(),
-    logger: silentLogger,
-  });
   const room = { spareBytes: 1e12, sharedBytes: 30 * MIB, processes: 1, waitingBytes: 0 };
-  const diskShares = new DiskShares({
-    machine: () => machine,
-    room: () => room,
-    waitingBytes: () => room.waitingBytes,
-  });
+  const diskShares = new DiskShares({ machine: () => machine, room: () => room });
+  const { admission, ledger } = admissionOf(() => machine, { limitBytes, diskShares });
   const broker = new LocalBroker({
-    diskShares,
+    admission,
     replica: { machine },
     submitter: { submit: (command, done) => done(driver.result(command)) },
-    memory,
     nowMs: () => driver.timeMs,
     wallMs: () => driver.timeMs,
-    topicsMax: 1e6,
     ...more,
   } as LocalBrokerOptions);
   function submit(command: Command, login?: Login): string {
     const results: CommandResult[] = [];
+    const waiting = Object.assign(new Reservation(login?.user ?? null), { bytes: room.waitingBytes });
+    ledger.add(waiting);
     broker.submit(command, (result) => results.push(result), login);
+    ledger.dequeue(waiting);
     return results.map((result) => (result.kind === "failed" ? result.code : result.kind)).join();
   }
-  return { driver, machine, submit, room };
+  return { driver, machine, submit, room, ledger };
 }
 
 const tinyDelays = (count: number, round: number): Command =>
@@ -69,9 +60,16 @@ describe("a user with 250 grants", () => {
     const limitBytes = memoryLimitOf({ heapBytes: 256 * MIB, totalBytes: 512 * MIB });
     const inFlight: (() => void)[] = [];
     const submitter = {
-      submit: (command: Command, done: Done) => void inFlight.push(() => done(driver.result(command))),
+      submit(command: Command, done: Done, reservation: Reservation): void {
+        ledger.add(reservation);
+        inFlight.push(() => {
+          ledger.dequeue(reservation);
+          ledger.releaseGrowth(reservation);
+          done(driver.result(command));
+        });
+      },
     };
-    const { driver, machine, submit } = node(
+    const { driver, machine, submit, ledger } = node(
       NEWEST_BEHAVIOUR,
       { submitter } as Partial<LocalBrokerOptions>,
       limitBytes,

@@ -3,12 +3,10 @@
 import { describe, expect, it } from "vitest";
 import { systemScheduler } from "../../../common/scheduler.js";
 import { chargedBytesOf } from "../../../src/base/limits/limits.js";
-import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { MemoryWatch } from "../../../src/replica/memory-watch.js";
-import { PoolWatch } from "../../../src/replica/pool-watch.js";
 import { NeededMessages } from "../../../src/services/retention/needed-messages.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
+import { admissionOf, type TestAdmission } from "../../support/admission.js";
 import { delayOf } from "../state-machine/delay-script.js";
 import type { Driver } from "../state-machine/driver.js";
 import { publish } from "../state-machine/fleet-commands.js";
@@ -32,29 +30,23 @@ function watched(options: MachineOptions = {}, users = ["greedy", "ana"]) {
   const driver = withUsers(options, users);
   driver.apply(publish("wills", { retain: true }), ...users.map((user) => session(user, -1)));
   const machine = () => driver.machine;
-  const memory = new MemoryWatch({
-    nodeId: "1",
-    limitBytes: LIMIT,
-    machine,
-    peers: () => new Map(),
-    logger: silentLogger,
-  });
-  return { driver, memory, pools: new PoolWatch(machine, 1e6) };
+  const small = admissionOf(machine, { limitBytes: LIMIT });
+  return { driver, small, memory: small.memory, pools: admissionOf(machine) };
+}
+
+function isAdmitted({ admit }: TestAdmission, command: Command): boolean {
+  return admit(command, loginOf("greedy")).kind === "reserved";
 }
 
 /** Submits until the first refusal. */
-function fill(driver: Driver, watch: MemoryWatch | PoolWatch, user: string, make: Make) {
+function fill(driver: Driver, { admission }: TestAdmission, user: string, make: Make) {
   const outcome = { taken: 0, refusal: "" };
   while (outcome.refusal === "" && outcome.taken < 5_000) {
     const command = by(user, make(user, outcome.taken));
-    watch.admit(
-      command,
-      (result) => {
-        if (result.kind === "failed") outcome.refusal = `${result.code}: ${result.detail}`;
-        else outcome.taken += 1;
-      },
-      user,
-    )?.(driver.result(command));
+    const reservation = admission.reserve(command, loginOf(user));
+    const result = reservation.kind === "failed" ? reservation : driver.result(command);
+    if (result.kind === "failed") outcome.refusal = `${result.code}: ${result.detail}`;
+    else outcome.taken += 1;
   }
   return outcome;
 }
@@ -71,31 +63,31 @@ describe("the memory", () => {
     ["presences", "topics", (user, n) => presenceOf(`${user}/${n}`, n)],
     ["keys", "idempotency keys", (user, n) => publish(user, {}, `${n}`)],
   ])("keeps room for others beside one user's %s, unless that is the only user", (_, named, make) => {
-    const { driver, memory } = watched();
-    expect(fill(driver, memory, "greedy", make).refusal).toMatch(
+    const { driver, small, memory } = watched();
+    expect(fill(driver, small, "greedy", make).refusal).toMatch(
       new RegExp(`^memory_full.*fair share.*its ${named}`),
     );
     expect(chargedBytesOf(driver.machine.size)).toBeGreaterThan(0.89 * LIMIT);
     expect(memory.advisedUses()[0]?.advice).toMatch(new RegExp(`^${named}.*"greedy"`));
-    expect(fill(driver, memory, "ana", topic).taken).toBeGreaterThan(8);
+    expect(fill(driver, small, "ana", topic).taken).toBeGreaterThan(8);
 
     const alone = watched({}, ["greedy"]);
-    expect(fill(alone.driver, alone.memory, "greedy", make).refusal).toContain(`is full; ${named}`);
+    expect(fill(alone.driver, alone.small, "greedy", make).refusal).toContain(`is full; ${named}`);
     expect(chargedBytesOf(alone.driver.machine.size)).toBeGreaterThanOrEqual(LIMIT);
   });
 
   it("lets a user at its share renew a delay, send a key and connect", () => {
-    const { driver, memory } = watched();
-    fill(driver, memory, "greedy", delayed);
+    const { driver, small } = watched();
+    fill(driver, small, "greedy", delayed);
     const renewal = delayOf("greedy", "0", {}, { payload: new Uint8Array(1_100) });
     for (const command of [renewal, publish("wills", {}, "key"), session("greedy", -1)])
-      expect(memory.admit(command, () => undefined, "greedy")).not.toBeNull();
+      expect(isAdmitted(small, command)).toBe(true);
   });
 
   it("is not filled by one burst", () => {
-    const { driver, memory } = watched();
+    const { driver, small, memory } = watched();
     const burst = Array.from({ length: 1_000 }, (_, n) => by("greedy", topic("greedy", n)));
-    driver.apply(...burst.filter((command) => memory.admit(command, () => undefined, "greedy") !== null));
+    driver.apply(...burst.filter((command) => isAdmitted(small, command)));
     expect([memory.hasRoomFor("greedy"), memory.hasRoomFor("ana")]).toEqual([false, true]);
   });
 
@@ -103,30 +95,22 @@ describe("the memory", () => {
     const driver = withUsers({}, ["greedy", "ana"]);
     const report = { limitBytes: LIMIT, stateBytes: 0, clientBytes: 0, appliedIndex: 0 };
     const peers = () => new Map(["2", "3"].map((id) => [id, report]));
-    const options = {
-      nodeId: "1",
-      limitBytes: LIMIT,
-      machine: () => driver.machine,
-      peers,
-      logger: silentLogger,
-    };
+    const member = (): TestAdmission => admissionOf(() => driver.machine, { limitBytes: LIMIT, peers });
     for (const share of [0.4, 0.1, 0.1, 0.1]) {
       const large = { retain: true, payload: new Uint8Array(Math.floor((share * LIMIT) / 2)) };
       const commands = ["a", "b", "c"].map((name) =>
         by("greedy", publish(`greedy/${share}/${name}/${driver.machine.head}`, large)),
       );
-      driver.apply(
-        ...commands.filter((it) => new MemoryWatch(options).admit(it, () => undefined, "greedy") !== null),
-      );
+      driver.apply(...commands.filter((it) => isAdmitted(member(), it)));
     }
     expect(chargedBytesOf(driver.machine.size)).toBeGreaterThan(LIMIT / 2);
-    expect(new MemoryWatch(options).hasRoomFor("ana")).toBe(true);
+    expect(member().memory.hasRoomFor("ana")).toBe(true);
   });
 
   it("refuses one command that is larger than all of it", () => {
-    const { driver, memory } = watched({}, ["greedy"]);
+    const { driver, small } = watched({}, ["greedy"]);
     const shares = Array.from({ length: 2_000 }, (_, n) => ({ filter: "a", share: `g${n}` }));
-    expect(fill(driver, memory, "greedy", () => subscribe(1, 1, ...shares))).toEqual({
+    expect(fill(driver, small, "greedy", () => subscribe(1, 1, ...shares))).toEqual({
       taken: 0,
       refusal: expect.stringContaining("more than is left"),
     });
@@ -158,7 +142,7 @@ it("a user at its shares resumes a session with a will, and stores a slightly lo
   const connect = (id: string) => open(id, { login: loginOf("greedy"), will: willOf("new") });
   const store = (bytes: number) => publish("greedy/0", { retain: true, payload: new Uint8Array(bytes) });
   const commands = [connect("greedy-1"), store(1_010), connect("another"), store(2_000)];
-  expect(commands.map((command) => pools.hasRoom(command, "greedy"))).toEqual([true, true, false, false]);
+  expect(commands.map((command) => isAdmitted(pools, command))).toEqual([true, true, false, false]);
 });
 
 describe("held messages", () => {

@@ -9,6 +9,7 @@ import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { TopicBrokers } from "../../../src/topics/registry.js";
+import { admissionOf } from "../../support/admission.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -64,7 +65,7 @@ class Home {
       nowMs: () => driver.timeMs,
       wallMs: () => driver.timeMs + this.wallOffsetMs,
       historyBytesMax: 1e6,
-      topicsMax: 1e6,
+      ...admissionOf(() => driver.machine),
     });
   }
 

@@ -5,15 +5,16 @@ import {
   ALLOWANCES,
   canHold,
   chargedBytesOf,
-  IN_FLIGHT_SHARE,
   memoryFor,
   memoryLimitOf,
 } from "../../../src/base/limits/limits.js";
 import { oldSpaceBytes } from "../../../src/base/runtime/given-memory.js";
 import { memoryFinding } from "../../../src/cli/doctor/examinations.js";
-import { MemoryWatch } from "../../../src/replica/memory-watch.js";
+import type { Reservation } from "../../../src/replica/admission/ledger.js";
+import { THRESHOLDS } from "../../../src/replica/admission/thresholds.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { admissionOf } from "../../support/admission.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 import { Driver } from "../state-machine/driver.js";
 import { name, open, publish, subscribe, willOf } from "../state-machine/fleet-commands.js";
@@ -34,26 +35,21 @@ function watched() {
   const lines: string[] = [];
   const log = (_: object, text: string): void => void lines.push(text);
   const logger = { debug: log, info: log, warn: log, error: log, fatal: log };
-  const watch = new MemoryWatch({
-    nodeId: "1",
-    limitBytes: LIMIT,
-    machine: () => driver.machine,
-    peers: () => peers,
-    logger,
-  });
+  const {
+    memory: watch,
+    admit,
+    ledger,
+  } = admissionOf(() => driver.machine, { limitBytes: LIMIT, peers: () => peers, logger });
   /** The refusal's code, or "taken" for a command that stays in flight. */
   const answerTo = (command: Command): string => {
-    let answer = "taken";
-    watch.admit(command, (result) => {
-      if (result.kind === "failed") answer = result.code;
-    });
-    return answer;
+    const result = admit(command);
+    return result.kind === "failed" ? result.code : "taken";
   };
   const fillTo = (share: number): void => {
     const bytes = Math.ceil(share * LIMIT) - chargedBytesOf(driver.machine.size);
     watch.clientBytes = () => bytes;
   };
-  return { driver, peers, lines, watch, answerTo, fillTo };
+  return { driver, peers, lines, watch, admit, ledger, answerTo, fillTo };
 }
 
 const passing = (n: number, more = {}): Command => ({ ...open(n), expirySeconds: 0, ...more }) as Command;
@@ -114,17 +110,14 @@ describe("a node", () => {
   });
 
   it.each([1, 3])("of %i members keeps in flight only its part of the room", (members) => {
-    const { driver, peers, watch, answerTo } = watched();
+    const { driver, peers, watch, admit, ledger, answerTo } = watched();
     for (let id = 2; id <= members; id += 1) peers.set(String(id), watch.report());
-    const first = watch.admit(
-      publish(name(1), { retain: true, payload: new Uint8Array(5_000) }),
-      () => undefined,
-    );
+    const first = admit(publish(name(1), { retain: true, payload: new Uint8Array(5_000) }));
     const taken: Command[] = [];
     for (let n = 2; answerTo(publish(name(n))) === "taken"; n += 1) taken.push(publish(name(n)));
     expect(answerTo(publish("more"))).toBe("overloaded");
     expect(answerTo(publish("plain"))).toBe("taken");
-    first?.({ kind: "done" });
+    ledger.releaseGrowth(first as Reservation);
     expect(answerTo(publish("more"))).toBe("taken");
     driver.apply(...taken);
     expect((members * chargedBytesOf(driver.machine.size)) / LIMIT).toBeCloseTo(1.03, 1);
@@ -142,18 +135,11 @@ describe("a node", () => {
   });
 
   it("stops publishers before it has to refuse them, until its commands are answered", () => {
-    const { watch, answerTo } = watched();
-    const answer = watch.admit(
-      publish("large", { retain: true, payload: new Uint8Array(0.3 * LIMIT) }),
-      () => undefined,
-    );
-    let drained = 0;
-    watch.onceDrained(() => {
-      drained += 1;
-    });
-    expect([watch.saturated, answerTo(publish("new")), drained]).toEqual([true, "taken", 0]);
-    answer?.({ kind: "done" });
-    expect([watch.saturated, drained]).toEqual([false, 1]);
+    const { admit, ledger, answerTo } = watched();
+    const large = admit(publish("large", { retain: true, payload: new Uint8Array(0.3 * LIMIT) }));
+    expect([ledger.isMemorySaturated, answerTo(publish("new"))]).toEqual([true, "taken"]);
+    ledger.releaseGrowth(large as Reservation);
+    expect(ledger.isMemorySaturated).toBe(false);
   });
 
   it("counts the lists of its readers, and refuses a long one without room", () => {
@@ -177,13 +163,13 @@ describe("a node", () => {
   });
 
   it("refuses for a fuller member and names it, but lets its own clients in", () => {
-    const { peers, watch, answerTo } = watched();
+    const { peers, watch, admit, answerTo } = watched();
     peers.set("2", { ...watch.report(), clientBytes: 1.2 * LIMIT });
-    const answers: unknown[] = [];
-    watch.admit(publish("new"), (result) => answers.push(result));
-    expect(answers).toEqual([
-      { kind: "failed", code: "memory_full", detail: expect.stringMatching(/^node 2: /) },
-    ]);
+    expect(admit(publish("new"))).toEqual({
+      kind: "failed",
+      code: "memory_full",
+      detail: expect.stringMatching(/^node 2: /),
+    });
     expect([answerTo(passing(1)), watch.takesClients]).toEqual(["taken", true]);
   });
 
@@ -200,7 +186,8 @@ describe("a process's memory", () => {
   it.each([32, 96, 259, 4_096])("of %i MiB of heap holds all that its limit lets in", (heapMib) => {
     for (const totalMib of [heapMib, 2 * heapMib, 100 * heapMib]) {
       const given = { heapBytes: heapMib * MIB, totalBytes: totalMib * MIB };
-      const memoryBytes = (Math.max(...Object.values(ALLOWANCES)) + IN_FLIGHT_SHARE) * memoryLimitOf(given);
+      const memoryBytes =
+        (Math.max(...Object.values(ALLOWANCES)) + THRESHOLDS.memory.inFlightRatio) * memoryLimitOf(given);
       expect(canHold(given, { memoryBytes, outsideBytes: 0, topicCount: 0 })).toBe(true);
     }
   });

@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { Submitter } from "../../../src/replica/submitter.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { admissionOf } from "../../support/admission.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 
@@ -41,7 +42,7 @@ describe("A proposer whose proposals get lost", () => {
         return hasLeader;
       },
       leads: () => isLeader,
-      refusal: () => null,
+      ...admissionOf(() => machine),
       clock,
       publishSeconds: { observe: () => undefined },
       limits: {

@@ -5,9 +5,13 @@ import { Scheduler } from "../../../common/scheduler.js";
 import type { ErrorCode } from "../../../src/base/errors.js";
 import type { Clock } from "../../../src/base/runtime/clock.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { Reservation } from "../../../src/replica/admission/ledger.js";
+import { checkQueue } from "../../../src/replica/admission/process-checks.js";
 import { Submitter, type SubmitterOptions } from "../../../src/replica/submitter.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { Needs } from "../../../src/state-machine/needs.js";
+import { admissionOf, type TestAdmission } from "../../support/admission.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 
 /** Tasks wait until the script lets them run. */
@@ -43,6 +47,7 @@ describe("Submitter", () => {
   let refusal: (command: Command) => ErrorCode | null;
   let answers: string[];
   let index: number;
+  let control: TestAdmission;
 
   beforeEach(() => {
     clock = new ScriptedClock();
@@ -55,6 +60,8 @@ describe("Submitter", () => {
   });
 
   function create(limits: Partial<SubmitterOptions["limits"]> = {}, isAlone = false): Submitter {
+    const queueLimits = { submitBytesMax: 10_000, submitCommandsMax: 1_000, ...limits };
+    control = admissionOf(() => machine, { queueLimits, unavailability: (command) => refusal(command) });
     return new Submitter({
       origin: "1",
       incarnation: () => 7,
@@ -64,16 +71,14 @@ describe("Submitter", () => {
       },
       leads: () => false,
       isAlone: () => isAlone,
-      refusal: (command) => refusal(command),
+      ...control,
       clock,
       publishSeconds: { observe: () => undefined },
       limits: {
         proposalBytesTarget: 1_000,
         proposalsInFlightMax: 2,
-        submitBytesMax: 10_000,
-        submitCommandsMax: 1_000,
         submitPatienceMs: 10_000,
-        ...limits,
+        ...queueLimits,
       },
     });
   }
@@ -84,6 +89,14 @@ describe("Submitter", () => {
         result.kind === "published" ? `${text}@${result.firstOffset}` : `${text}:${describeFailure(result)}`,
       );
     });
+  }
+
+  /** Submits a user's command that causes so many further bytes, if the queue admits it. */
+  function submitAs(submitter: Submitter, command: Command, user: string | null, causedBytes: number): void {
+    const reservation = new Reservation(user);
+    const needs = Object.assign(new Needs(), { causedBytes });
+    if (checkQueue({ command, login: undefined, user: user ?? "", needs, reservation }, control) === null)
+      submitter.submit(command, () => undefined, reservation);
   }
 
   function describeFailure(result: { kind: string; code?: string }): string {
@@ -123,7 +136,7 @@ describe("Submitter", () => {
     const submitter = create(limits);
     const isTaken = (user: string, copied: number): boolean => {
       const before = submitter.pendingCommands;
-      submitter.submit(publish("a"), () => undefined, { user, causedBytes: copied });
+      submitAs(submitter, publish("a"), user, copied);
       return submitter.pendingCommands > before;
     };
     const fill = (): number =>
@@ -131,26 +144,24 @@ describe("Submitter", () => {
     const taken = fill();
     expect(taken).toBeLessThan(200);
     expect(isTaken("ana", 0)).toBe(true);
-    expect(["ana", "greedy"].map((user) => submitter.isFloodedByOther(user))).toEqual([true, false]);
+    expect(["ana", "greedy"].map((user) => control.ledger.isFloodedByOther(user))).toEqual([true, false]);
     clock.run();
     while (proposed.length > 0) commit(submitter);
-    expect([submitter.pendingBytes, fill()]).toEqual([0, taken]);
+    expect([control.ledger.bytes, fill()]).toEqual([0, taken]);
   });
 
   test.each(["greedy", null])("a command of %s that would copy gigabytes holds up no plain one", (user) => {
     const submitter = create();
-    for (let count = 0; count < 3; count += 1)
-      submitter.submit(publish("a"), () => undefined, { user, causedBytes: 1e9 });
+    for (let count = 0; count < 3; count += 1) submitAs(submitter, publish("a"), user, 1e9);
     const before = submitter.pendingCommands;
-    submitter.submit(publish("b"), () => undefined, { user: user && "ana", causedBytes: 0 });
+    submitAs(submitter, publish("b"), user && "ana", 0);
     submitter.submit({ kind: "tick" }, () => undefined);
     expect([before, submitter.pendingCommands]).toEqual([2, 4]);
   });
 
   test("a batch ends before it copies more than the machine allows an envelope", () => {
     const submitter = create({ submitBytesMax: 1e9, proposalsInFlightMax: 4 });
-    for (const text of ["a", "b", "c"])
-      submitter.submit(publish(text), () => undefined, { user: null, causedBytes: 2e6 });
+    for (const text of ["a", "b", "c"]) submitAs(submitter, publish(text), null, 2e6);
     clock.run();
     expect(proposed.map(payloadsOf)).toEqual([["a", "b"], ["c"]]);
   });

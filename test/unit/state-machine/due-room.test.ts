@@ -133,7 +133,7 @@ describe("the leader's mark", () => {
     const log = (_: object, text: string): void => void lines.push(text);
     const room = new DueRoom({
       machine: () => driver.machine,
-      refuses: (_, pendingBytes) => 2 * pendingBytes > disk.freeBytes,
+      disk: () => ({ refuses: "nothing", isPaused: false, spareBytes: disk.freeBytes }),
       isLeader: () => true,
       nowMs: () => driver.timeMs,
       logger: { debug: log, info: log, warn: log, error: log, fatal: log },

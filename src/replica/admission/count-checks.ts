@@ -1,0 +1,76 @@
+/** The checks of counted limits, such as those of topics and sessions, and of each user's quota of them. */
+import type { ErrorCode } from "../../base/errors.js";
+import { fairRoom, GROWTH_SHARE, WORK_SHARE } from "../../base/limits/limits.js";
+import type { Failed } from "../../state-machine/effects.js";
+import type { Demand, Pool } from "../../state-machine/needs.js";
+import type { Candidate, Resources } from "./check.js";
+import type { Ledger } from "./ledger.js";
+
+const CLEAR = "delete some by retaining an empty payload";
+const CANCEL = "wait until some are due, or cancel some with `jangada delayed clear`";
+const END = "end some sessions with `jangada sessions rm`";
+
+const REFUSALS: Readonly<Record<Pool, readonly [code: ErrorCode, subject: string, remedy: string]>> = {
+  topics: ["too_many_topics", "topics", "delete topics or raise --max-topics"],
+  retained: ["retained_full", "retained messages", CLEAR],
+  retainedBytes: ["retained_full", "bytes of retained messages", CLEAR],
+  delayed: ["delayed_full", "delayed messages", CANCEL],
+  delayedBytes: ["delayed_full", "bytes of delayed messages", CANCEL],
+  sessions: ["too_many_sessions", "sessions", END],
+  subscriptions: ["too_many_subscriptions", "subscriptions", END],
+  willBytes: ["too_many_sessions", "bytes of wills", END],
+};
+
+/**
+ * Enforces `--max-topics`. The machine cannot: an operator may lower the limit, and a replay of the log must
+ * still give the acknowledged results.
+ */
+export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Resources): Failed | null {
+  const { topics, delays } = machine();
+  const { writes } = needs;
+  if (topics.size + topics.expectedCount + writes.length <= topicsMax) return null;
+  const creating = writes.filter(({ topic, autoCreate }) => autoCreate && topics.byName(topic) === undefined);
+  const count = topics.size + new Set(creating.map(({ topic }) => topic)).size;
+  // A delayed publish always gets its topic once it is due, so the topics of waiting ones count here.
+  const awaited = Math.min(delays.topics, topics.expectedCount);
+  const isExceeded = creating.some(({ topic, delay }) =>
+    delay === undefined ? count > topicsMax : count + awaited > topicsMax && !delays.hasTopic(topic),
+  );
+  return isExceeded ? { kind: "failed", code: "too_many_topics" } : null;
+}
+
+/** Checks the limits that all nodes share. The machine checks again; this keeps a flood out of the log. */
+export function checkStateLimits({ needs }: Candidate, { machine }: Resources): Failed | null {
+  return machine().refusalOf(needs);
+}
+
+/** Refuses a command that would take its user beyond its quota of a counted limit. */
+export function checkCountQuotas({ needs, reservation }: Candidate, resources: Resources): Failed | null {
+  const { user } = reservation;
+  if (user === null || needs.demands.length === 0) return null;
+  const { machine, ledger, topicsMax } = resources;
+  const holding = machine().holdings.of(user);
+  const demands = newDemands(needs.demands, ledger);
+  // A transaction may have many demands on one pool.
+  const sums: Partial<Record<Pool, number>> = {};
+  for (const demand of demands) {
+    const { pool, used, more, isWork } = demand;
+    const max = pool === "topics" ? Math.min(demand.max, topicsMax) : demand.max;
+    const sum = (sums[pool] ?? ledger.demandOf(user, pool)) + more;
+    sums[pool] = sum;
+    if (sum <= fairRoom({ max, used, held: holding[pool] }, isWork ? WORK_SHARE : GROWTH_SHARE)) continue;
+    const [code, subject, remedy] = REFUSALS[pool];
+    const detail = `this user has its fair share of the ${max} ${subject}, and the rest is for other users; ${remedy}`;
+    return { kind: "failed", code, detail };
+  }
+  reservation.demands = demands;
+  return null;
+}
+
+/** The demands that add something. Several writes or commands create their topic only once. */
+function newDemands(demands: readonly Demand[], ledger: Ledger): readonly Demand[] {
+  const adding = demands.filter(
+    ({ more, topic }) => more > 0 && (topic === undefined || !ledger.createsTopic(topic)),
+  );
+  return [...new Map(adding.map((demand) => [demand.topic ?? demand, demand])).values()];
+}

@@ -1,0 +1,56 @@
+/** The checks of disk space. A failed append to the log stops the node, so writes are refused before that. */
+import { COPIES } from "../../../cluster/disk-pressure.js";
+import { freesRoom, needsRoom } from "../../state-machine/disk-space.js";
+import { bodyBytes, type Failed } from "../../state-machine/effects.js";
+import type { Needs, Pool } from "../../state-machine/needs.js";
+import type { Candidate, DiskStatus, Resources } from "./check.js";
+import { THRESHOLDS } from "./thresholds.js";
+
+const FULL: Failed = Object.freeze({ kind: "failed", code: "disk_full" });
+const BUSY: Failed = Object.freeze({ kind: "failed", code: "overloaded" });
+const QUOTA_USED: Failed = Object.freeze({
+  ...FULL,
+  detail:
+    "the disk is nearly full, and the rest is for users that write less; delete topics, lower their retention, or give the nodes more disk",
+});
+
+/** Refuses a command whose messages and effects do not fit into the space that its user may still take. */
+export function checkDiskQuota(candidate: Candidate, { diskShares, ledger }: Resources): Failed | null {
+  const { command, needs, user, reservation } = candidate;
+  const { smallCommandBytes, connectMarginRatio } = THRESHOLDS.disk;
+  const isShared = reservation.user !== null;
+  if (!(isShared || needs.causedBytes > smallCommandBytes) || !needsRoom(command)) return null;
+  const bytes = storedBytesOf(needs);
+  const isStoring = needs.memory?.kind === "lasting" || needs.writes.some(({ isOwed }) => isOwed !== true);
+  const freeBytes = diskShares.roomOf(user, isStoring ? 1 : connectMarginRatio);
+  if (bytes > freeBytes) return isShared && (diskShares.room?.spareBytes ?? 0) > 0 ? QUOTA_USED : FULL;
+  const inFlightBytes = isShared ? (ledger.queueOf(user)?.bytes ?? 0) : ledger.causedBytes;
+  if (inFlightBytes <= smallCommandBytes) return null;
+  // The commands in flight are assumed to need as many copies as this one.
+  const copies = COPIES + (isShared ? reservedCopiesOf(needs) : 0);
+  return copies * (inFlightBytes + bytes) > COPIES * freeBytes ? BUSY : null;
+}
+
+/** Refuses a command for which the disk itself has no space. Deleting stays possible as long as it can. */
+export function checkDiskSpace({ command }: Candidate, { disk, ledger }: Resources): Failed | null {
+  const status = disk();
+  if (diskTakesGrowth(status, ledger.bytes)) return null;
+  const isRefused = status.isPaused || (status.refuses === "all" ? !freesRoom(command) : needsRoom(command));
+  return isRefused ? FULL : null;
+}
+
+/** Whether the disk takes more data behind commands of `pendingBytes`. */
+export function diskTakesGrowth({ refuses, spareBytes }: DiskStatus, pendingBytes: number): boolean {
+  return refuses === "nothing" && COPIES * pendingBytes <= spareBytes;
+}
+
+function storedBytesOf({ causedBytes, writes }: Needs): number {
+  let bytes = causedBytes;
+  for (const { messages } of writes) for (const message of messages) bytes += bodyBytes(message);
+  return bytes;
+}
+
+function reservedCopiesOf({ demands }: Needs): number {
+  const copies: Partial<Record<Pool, number>> = THRESHOLDS.disk.reservedCopies;
+  return demands.reduce((most, { pool, more }) => Math.max(most, more > 0 ? (copies[pool] ?? 0) : 0), 0);
+}

@@ -1,0 +1,140 @@
+/**
+ * The ledger of this process's commands in flight. The state does not show them yet, so every check adds them
+ * to what it finds there. Otherwise one burst would pass any limit.
+ */
+import { Holdings } from "../../state-machine/holdings.js";
+import type { Demand, Pool } from "../../state-machine/needs.js";
+import { THRESHOLDS } from "./thresholds.js";
+
+const NO_DEMANDS: readonly Demand[] = Object.freeze([]);
+
+/** What one admitted command holds. The checks fill it in, and the submitter enters it in the ledger. */
+export class Reservation {
+  readonly kind = "reserved";
+  /** `null` if no quota applies: the cluster has only one user, or the command is the node's own. */
+  readonly user: string | null;
+  /** The encoded size of the command. */
+  bytes = 0;
+  /** See `Needs.causedBytes`. */
+  causedBytes = 0;
+  /** An upper bound on the growth of the state. */
+  memoryBytes = 0;
+  /** The memory that all commands in flight could take when this one was admitted. */
+  memoryCapacityBytes = Number.POSITIVE_INFINITY;
+  demands: readonly Demand[] = NO_DEMANDS;
+
+  constructor(user: string | null) {
+    this.user = user;
+  }
+}
+
+/** A user's part of the queue. The bytes include those that its commands cause. */
+interface QueueUse {
+  bytes: number;
+  commands: number;
+}
+
+/** A reservation passes through `add`, then through `releaseGrowth` and `dequeue` in either order. */
+export class Ledger {
+  #commands = 0;
+  #bytes = 0;
+  #causedBytes = 0;
+  #memoryBytes = 0;
+  /** The reserved memory at which backpressure ends; `null` while memory causes none. */
+  #resumeAtBytes: number | null = null;
+  readonly #queueByUser = new Map<string, QueueUse>();
+  /** The user that held most of the queue when a command was last added. */
+  #heaviestUser = "";
+  readonly #demands = new Holdings();
+  readonly #newTopics = new Set<string>();
+
+  get commands(): number {
+    return this.#commands;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get causedBytes(): number {
+    return this.#causedBytes;
+  }
+
+  get memoryBytes(): number {
+    return this.#memoryBytes;
+  }
+
+  /** Whether the reserved memory calls for backpressure. */
+  get isMemorySaturated(): boolean {
+    return this.#resumeAtBytes !== null;
+  }
+
+  queueOf(user: string): Readonly<QueueUse> | undefined {
+    return this.#queueByUser.get(user);
+  }
+
+  demandOf(user: string, pool: Pool): number {
+    return this.#demands.of(user)[pool];
+  }
+
+  createsTopic(name: string): boolean {
+    return this.#newTopics.has(name);
+  }
+
+  /** See `Broker.isFloodedByOther`. */
+  isFloodedByOther(user: string): boolean {
+    const total = weightOf({ bytes: this.#bytes + this.#causedBytes, commands: this.#commands });
+    const heaviest = weightOf(this.queueOf(this.#heaviestUser));
+    return user !== this.#heaviestUser && heaviest > THRESHOLDS.queue.floodRatio * total;
+  }
+
+  add(reservation: Reservation): void {
+    const { user, memoryCapacityBytes } = reservation;
+    const { startRatio, memoryEndRatio } = THRESHOLDS.backpressure;
+    this.#countQueue(reservation, 1);
+    this.#countGrowth(reservation, 1);
+    if (this.#memoryBytes > startRatio * memoryCapacityBytes)
+      this.#resumeAtBytes ??= memoryEndRatio * memoryCapacityBytes;
+    if (user === null || user === this.#heaviestUser) return;
+    if (weightOf(this.queueOf(user)) > weightOf(this.queueOf(this.#heaviestUser))) this.#heaviestUser = user;
+  }
+
+  /** Releases memory and counted limits when the caller gets its result, which may be a timeout. */
+  releaseGrowth(reservation: Reservation): void {
+    this.#countGrowth(reservation, -1);
+    if (this.#resumeAtBytes !== null && this.#memoryBytes <= this.#resumeAtBytes) this.#resumeAtBytes = null;
+  }
+
+  /** Releases the place in the queue. A command that has timed out keeps it until its batch is applied. */
+  dequeue(reservation: Reservation): void {
+    this.#countQueue(reservation, -1);
+  }
+
+  #countQueue({ user, bytes, causedBytes }: Reservation, sign: 1 | -1): void {
+    this.#commands += sign;
+    this.#bytes += sign * bytes;
+    this.#causedBytes += sign * causedBytes;
+    if (user === null) return;
+    const use = this.#queueByUser.get(user) ?? { bytes: 0, commands: 0 };
+    if (use.commands === 0) this.#queueByUser.set(user, use);
+    use.bytes += sign * (bytes + causedBytes);
+    use.commands += sign;
+    if (use.commands === 0) this.#queueByUser.delete(user);
+  }
+
+  #countGrowth({ user, memoryBytes, demands }: Reservation, sign: 1 | -1): void {
+    this.#memoryBytes += sign * memoryBytes;
+    if (user === null || demands.length === 0) return;
+    const reserved = this.#demands.count(user, sign);
+    for (const { pool, more, topic } of demands) {
+      reserved[pool] += sign * more;
+      if (topic === undefined) continue;
+      if (sign === 1) this.#newTopics.add(topic);
+      else this.#newTopics.delete(topic);
+    }
+  }
+}
+
+function weightOf(use: Readonly<QueueUse> | undefined): number {
+  return use === undefined ? 0 : use.bytes + THRESHOLDS.queue.commandBytes * use.commands;
+}

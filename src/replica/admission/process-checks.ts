@@ -1,0 +1,56 @@
+/** The checks of whether this process can get a command into the log now. */
+import { fairRoom, GROWTH_SHARE, limits } from "../../base/limits/limits.js";
+import type { Failed } from "../../state-machine/effects.js";
+import { PUBLISH, rulesOf } from "../../state-machine/features.js";
+import type { Candidate, Resources } from "./check.js";
+import { THRESHOLDS } from "./thresholds.js";
+
+const STALLED: Failed = Object.freeze({
+  kind: "failed",
+  code: "not_ready",
+  detail:
+    "this node has just stood still for so long that the request may be out of date, so it was not applied; send it again",
+});
+const QUEUE_FULL: Failed = Object.freeze({ kind: "failed", code: "overloaded" });
+const QUEUE_QUOTA_USED: Failed = Object.freeze({
+  ...QUEUE_FULL,
+  detail:
+    "this user has its fair share of the writes that wait for their commit, where a patch counts as much as the message that it changes; send fewer at once",
+});
+
+/** Refuses a command that an older member could not read. */
+export function checkClusterVersion({ command, login }: Candidate, { machine }: Resources): Failed | null {
+  return machine().supports(command, login) ? null : { kind: "failed", code: "upgrade_pending" };
+}
+
+/** Refuses a request that may have passed its deadline in a socket while the process was stalled. */
+export function checkStall({ command, login }: Candidate, { unreadMs }: Resources): Failed | null {
+  const isExempt =
+    command.kind === "publish" ? PUBLISH.outlivesStall?.(command) : rulesOf(command).outlivesStall?.(command);
+  if (isExempt || (login === undefined && command.kind !== "open-session")) return null;
+  return unreadMs() > limits.submitPatienceMs ? STALLED : null;
+}
+
+export function checkAvailability({ command }: Candidate, { unavailability }: Resources): Failed | null {
+  const code = unavailability(command);
+  return code === null ? null : { kind: "failed", code };
+}
+
+/** Bounds the commands that wait for their commit. A full queue refuses the user that fills it. */
+export function checkQueue({ needs, reservation }: Candidate, resources: Resources): Failed | null {
+  const { ledger } = resources;
+  const { submitBytesMax, submitCommandsMax } = resources.queueLimits;
+  const { user } = reservation;
+  reservation.causedBytes = Math.min(needs.causedBytes, THRESHOLDS.queue.causedRatioMax * submitBytesMax);
+  // Without users to tell apart, waiting patches hold up only further patches.
+  const usedBytes = ledger.bytes + (user === null && needs.causedBytes === 0 ? 0 : ledger.causedBytes);
+  const fullness = Math.max(usedBytes / submitBytesMax, ledger.commands / submitCommandsMax);
+  if (user === null) return fullness < 1 ? null : QUEUE_FULL;
+  const held = ledger.queueOf(user);
+  if (held !== undefined) {
+    const bytes = { max: submitBytesMax, used: usedBytes, held: held.bytes };
+    const commands = { max: submitCommandsMax, used: ledger.commands, held: held.commands };
+    if (fairRoom(bytes, GROWTH_SHARE) <= 0 || fairRoom(commands, GROWTH_SHARE) <= 0) return QUEUE_QUOTA_USED;
+  }
+  return fullness < THRESHOLDS.queue.sharedFactor ? null : QUEUE_FULL;
+}

@@ -1,0 +1,43 @@
+/** Admission control over a real machine. Every resource is ample unless a test says otherwise. */
+import { limits } from "../../src/base/limits/limits.js";
+import { silentLogger } from "../../src/base/runtime/logger.js";
+import { Admission } from "../../src/replica/admission/admission.js";
+import type { Resources } from "../../src/replica/admission/check.js";
+import { Ledger } from "../../src/replica/admission/ledger.js";
+import { DiskShares } from "../../src/replica/disk-shares.js";
+import { MemoryWatch, type MemoryWatchOptions } from "../../src/replica/memory-watch.js";
+
+export interface TestAdmission extends Resources {
+  readonly admission: Admission;
+  /** Reserves, and keeps an admitted command in flight as the submitter would. */
+  readonly admit: Admission["reserve"];
+}
+
+export function admissionOf(
+  machine: Resources["machine"],
+  options: Partial<Resources & MemoryWatchOptions> = {},
+): TestAdmission {
+  const memory = { nodeId: "1", limitBytes: 1e15, peers: () => new Map(), logger: silentLogger };
+  const resources: Resources = {
+    machine,
+    ledger: new Ledger(),
+    memory: new MemoryWatch({ ...memory, ...options, machine }),
+    diskShares: new DiskShares({ machine, room: () => undefined }),
+    disk: () => ({ refuses: "nothing", isPaused: false, spareBytes: 1e15 }),
+    unavailability: () => null,
+    unreadMs: () => 0,
+    topicsMax: 1e6,
+    queueLimits: limits,
+    ...options,
+  };
+  const admission = new Admission(resources);
+  return {
+    ...resources,
+    admission,
+    admit(command, login) {
+      const result = admission.reserve(command, login);
+      if (result.kind === "reserved") resources.ledger.add(result);
+      return result;
+    },
+  };
+}

@@ -1,0 +1,95 @@
+/** The order of the admission checks, and the life of a reservation in the ledger. */
+import { expect, it } from "vitest";
+import { limits } from "../../../src/base/limits/limits.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type { DiskStatus } from "../../../src/replica/admission/check.js";
+import type { Reservation } from "../../../src/replica/admission/ledger.js";
+import { DiskShares } from "../../../src/replica/disk-shares.js";
+import { Submitter } from "../../../src/replica/submitter.js";
+import type { Command } from "../../../src/state-machine/command.js";
+import type { Failed } from "../../../src/state-machine/effects.js";
+import { admissionOf } from "../../support/admission.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { publish } from "../state-machine/fleet-commands.js";
+import { loginOf, withUsers } from "../state-machine/user-script.js";
+
+const FULL: DiskStatus = { refuses: "growth", isPaused: false, spareBytes: 1e9 };
+
+function codeOf(result: Reservation | Failed): string {
+  return result.kind === "failed" ? result.code : result.kind;
+}
+
+it("reports the first of several shortages, and exempts the node's own commands from the limits for clients", () => {
+  const { machine } = withUsers();
+  const room = { spareBytes: -1, sharedBytes: 0, processes: 1 };
+  const shortages: [string, string, Parameters<typeof admissionOf>[1]][] = [
+    ["too_many_topics", "no_leader", { topicsMax: 0 }],
+    ["not_ready", "no_leader", { unreadMs: () => 60_000 }],
+    ["disk_full", "no_leader", { diskShares: new DiskShares({ machine: () => machine, room: () => room }) }],
+    ["memory_full", "no_leader", { limitBytes: 1 }],
+    ["no_leader", "no_leader", { unavailability: () => "no_leader" }],
+    ["disk_full", "disk_full", { disk: () => FULL }],
+    ["overloaded", "overloaded", { queueLimits: { submitBytesMax: 0, submitCommandsMax: 0 } }],
+    ["reserved", "reserved", {}],
+  ];
+  for (const [index, [forClient, forNode]] of shortages.entries()) {
+    const options = Object.assign({}, ...shortages.slice(index).map(([, , shortage]) => shortage));
+    const { admission } = admissionOf(() => machine, options);
+    expect(codeOf(admission.reserve(publish("new"), loginOf("ana")))).toBe(forClient);
+    expect(codeOf(admission.reserveInternal(publish("new")))).toBe(forNode);
+  }
+});
+
+it.each<[Partial<DiskStatus>, string[]]>([
+  [{ refuses: "nothing" }, ["publish", "tick", "delete-topic"]],
+  [{ refuses: "nothing", spareBytes: -1 }, ["tick", "delete-topic"]],
+  [{ refuses: "growth" }, ["tick", "delete-topic"]],
+  [{ refuses: "all" }, ["delete-topic"]],
+  [{ refuses: "all", isPaused: true }, []],
+])("a disk with %j admits %j", (status, kinds) => {
+  const { machine } = withUsers();
+  const { admit } = admissionOf(() => machine, { disk: () => ({ ...FULL, ...status }) });
+  const commands: Command[] = [publish("a"), { kind: "tick" }, { kind: "delete-topic", topic: "a" }];
+  expect(commands.filter((each) => admit(each).kind === "reserved").map(({ kind }) => kind)).toEqual(kinds);
+});
+
+it.each(["apply", "restore", "abandon", "timeout apply", "timeout restore", "timeout abandon"])(
+  "releases a reservation once, and ends the backpressure, after: %s",
+  (steps) => {
+    const { machine } = withUsers();
+    const clock = new ManualClock();
+    const { admission, ledger } = admissionOf(() => machine, { limitBytes: 2 ** 20 });
+    const proposed: Uint8Array[] = [];
+    const submitter = new Submitter({
+      origin: "9",
+      incarnation: () => 1,
+      propose: (payload) => proposed.push(payload) > 0,
+      leads: () => true,
+      publishSeconds: { observe: () => undefined },
+      admission,
+      ledger,
+      clock,
+      limits,
+    });
+    const events: string[] = [];
+    const command = publish("large", { retain: true, payload: new Uint8Array(300_000) });
+    const reservation = admission.reserve(command, loginOf("ana")) as Reservation;
+    submitter.submit(command, () => events.push("result"), reservation);
+    submitter.onceDrained(() => events.push("drained"));
+    expect([submitter.saturated, ledger.demandOf("ana", "topics")]).toEqual([true, 1]);
+    for (const step of steps.split(" ")) {
+      if (step === "timeout") clock.advance(2 * limits.submitPatienceMs);
+      else if (step === "apply") submitter.applied(machine.apply(decodeEnvelope(proposed[0]!), 99));
+      else if (step === "restore") submitter.restored(1, 1);
+      else submitter.abandon("shutting_down");
+      expect(events).toEqual(["result", "drained"]);
+      expect([ledger.memoryBytes, ledger.demandOf("ana", "topics")]).toEqual([0, 0]);
+      expect(ledger.commands).toBe(step === "timeout" ? 1 : 0);
+    }
+    expect([ledger.bytes, ledger.queueOf("ana"), ledger.createsTopic("large")]).toEqual([
+      0,
+      undefined,
+      false,
+    ]);
+  },
+);
