@@ -1,7 +1,7 @@
 /** Wires what a member, an edge and a worker have in common: ports, TLS, logins, MQTT and HTTP. Nothing is decided here. */
 
 import { assertInvariant, PAUSED } from "../base/errors.js";
-import { limits, waitingRequestsWithin } from "../base/limits/limits.js";
+import { connectionBufferBytesMax, limits, waitingRequestsWithin } from "../base/limits/limits.js";
 import { type Clock, keepAlive, systemClock } from "../base/runtime/clock.js";
 import { containerBytes, givenMemory } from "../base/runtime/given-memory.js";
 import type { Logger } from "../base/runtime/logger.js";
@@ -15,6 +15,7 @@ import { systemThreadMeter } from "../base/runtime/thread-times.js";
 import type { ServeConfig } from "../config/config.js";
 import { isLoopback } from "../config/hosts.js";
 import { readClusterSecret } from "../config/secret-file.js";
+import { BufferBudget } from "../protocols/buffer-budget.js";
 import { checkDestination, systemAddresses } from "../protocols/dial/addresses.js";
 import type { NodeFacts, NodeServices } from "../protocols/http/context.js";
 import { HttpListener } from "../protocols/http/server/listener.js";
@@ -39,7 +40,7 @@ import { Lifecycle } from "./lifecycle.js";
 import { type MonitoredSources, startMonitoring } from "./monitoring.js";
 import type { FrontParts } from "./ports.js";
 import type { Serving } from "./serving.js";
-import { ownBounds } from "./workers/sizing.js";
+import { ownBounds, ownMemory } from "./workers/sizing.js";
 
 const OPEN_TO_ALL =
   "no login is required: every client that reaches this address may publish, subscribe and delete topics";
@@ -282,9 +283,11 @@ export class Front {
     });
     const gate = createGate(parts, broker, logins, calendar);
     this.warnOfLogins(broker.state.access, gate.hasLoginService);
+    const buffers = bufferBudget(parts);
     const { stop, ...monitoring } = startMonitoring(parts, serving, sources, {
       servers,
       sockets,
+      buffers,
       tls,
       usage: gate.usage,
       loginService: this.loginService,
@@ -308,6 +311,7 @@ export class Front {
       clock: systemClock,
       clientEvents,
       sockets,
+      buffers,
       clusterSecret: this.#clusterSecret,
     };
   }
@@ -392,6 +396,24 @@ function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
     );
   }
   return new SocketBudget(socketsMax);
+}
+
+function bufferBudget({ config, metrics }: FrontParts): BufferBudget {
+  const budget = new BufferBudget(
+    systemClock,
+    connectionBufferBytesMax(ownMemory(config), config.payloadBytesMax),
+  );
+  metrics.gauge(
+    "buffers_used_bytes",
+    "Unsent output and unhandled input of MQTT connections and event streams",
+    () => budget.bytes,
+  );
+  metrics.gauge(
+    "buffers_limit_bytes",
+    "Size of these buffers at which connections are closed",
+    () => budget.bytesMax,
+  );
+  return budget;
 }
 
 /** A start or a stop may wait only for timers of `Clock`, and the process would then exit silently. */

@@ -3,6 +3,7 @@
 import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../base/limits/limits.js";
 import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
 import { givenMemory } from "../base/runtime/given-memory.js";
+import type { BufferBudget } from "../protocols/buffer-budget.js";
 import type { MemberFacts, Monitoring, NodeServices } from "../protocols/http/context.js";
 import type { TlsService } from "../protocols/listen/tls-service.js";
 import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
@@ -44,6 +45,7 @@ interface Front {
     readonly signOfProxy?: string | undefined;
   })[];
   readonly sockets: SocketBudget;
+  readonly buffers: BufferBudget;
   readonly usage: Usage;
   readonly tls: TlsService | null;
   readonly loginService: Pick<LoginService, "trouble"> | null;
@@ -222,6 +224,7 @@ function* ownProblems(
     nodeCeiling("MQTT clients", mqtt?.clientCount ?? 0, connectionsMax),
     nodeCeiling("HTTP connections", http?.connectionsOpen ?? 0, connectionsMax),
     nodeCeiling("sockets", front.sockets.open, front.sockets.socketsMax),
+    nodeCeiling("bytes of connection buffers", front.buffers.bytes, front.buffers.bytesMax),
     nodeCeiling("commands waiting for commit", serving.submitter.pendingCommands, limits.submitCommandsMax),
   ]);
   yield* userProblems(nodeId, front.usage.limited());

@@ -48,7 +48,7 @@ export class RetainedQueue {
 
   /**
    * The next retained messages that `filters` still match, up to `messagesMax` topics or one page of bytes. The result
-   * may be empty although the queue is not.
+   * may be empty although the queue is not. A large message comes alone, so that streams can share its encoding.
    */
   next(messagesMax: number, filters: FilterSet): readonly StoredMessage[] {
     const messages: StoredMessage[] = [];
@@ -57,9 +57,12 @@ export class RetainedQueue {
       const matched = this.#waiting[0];
       const topic = matched?.topics[this.#at];
       if (matched === undefined || topic === undefined) break;
-      this.#step(matched);
       const message = filters.matches(topic) ? this.#lookUp(topic) : undefined;
+      const isLarge = (message?.payload.length ?? 0) >= limits.sharedPayloadBytesMin;
+      if (isLarge && messages.length > 0) break;
+      this.#step(matched);
       if (message === undefined || this.#comesInItsPlace(message, matched)) continue;
+      if (isLarge) return [message];
       messages.push(message);
       bytes += bodyBytes(message);
     }

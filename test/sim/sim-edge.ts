@@ -6,6 +6,7 @@ import type { Clock } from "../../src/base/runtime/clock.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../src/base/runtime/metrics.js";
 import type { Random } from "../../src/base/runtime/random.js";
+import { BufferBudget } from "../../src/protocols/buffer-budget.js";
 import { createMqttServer, type MqttServer } from "../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
 import type { Broker } from "../../src/replica/broker.js";
@@ -68,6 +69,7 @@ export function createSimEdge({
     payloadBytesMax: 1 << 20,
     connectionsMax: 1_000,
     autoCreate: true,
+    buffers: new BufferBudget({ monotonicMs: () => 0 }, Number.POSITIVE_INFINITY),
     sockets: new SocketBudget(1_000),
     sessionExpirySecondsMax: SESSION_NEVER_EXPIRES,
     keepAliveSecondsMax: 65_535,

@@ -6,6 +6,7 @@
 import { systemClock } from "../../src/base/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/base/runtime/logger.js";
 import { createMetrics } from "../../src/base/runtime/metrics.js";
+import { BufferBudget } from "../../src/protocols/buffer-budget.js";
 import type { MemberServices, Monitoring } from "../../src/protocols/http/context.js";
 import {
   createHttpServer,
@@ -138,6 +139,7 @@ export async function startHttpHost(
     payloadBytesMax: 1024 * 1024,
     connectionsMax: 20_000,
     autoCreate: true,
+    buffers: new BufferBudget({ monotonicMs: () => 0 }, Number.POSITIVE_INFINITY),
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     corsOrigins: [],
     // Tests call it what they like.

@@ -368,6 +368,8 @@ const readingLimits = {
   flushDelayMsMax: 50,
   /** Bytes that may wait in one subscriber's socket before it counts as slow and reads from the store instead. */
   subscriberBufferBytesMax: 256 * KIB,
+  /** From this size on, subscribers share one copy of a payload even if their filters differ. */
+  sharedPayloadBytesMin: 64 * KIB,
   /** One page of a catching-up subscriber. */
   catchUpPageBytesMax: 256 * KIB,
   catchUpPageMessagesMax: 2_000,

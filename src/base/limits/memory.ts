@@ -61,6 +61,14 @@ export function memoryBounds(totalBytes: number) {
   };
 }
 
+/**
+ * The limit of `BufferBudget`: an eighth of the memory. One message must always fit, and an event stream may encode
+ * a byte of its payload as seven.
+ */
+export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadBytesMax: number): number {
+  return Math.max(Math.floor(totalBytes / 8), 8 * payloadBytesMax);
+}
+
 /** A busy node without state, with its caches and queues full: in the heap, and as a process. */
 const BASE_HEAP_BYTES = 64 * MIB;
 const BASE_TOTAL_BYTES = 128 * MIB;

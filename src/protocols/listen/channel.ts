@@ -8,6 +8,13 @@ export interface Channel {
   readonly certificate: ClientCertificate | null;
 }
 
+/** A stream that gathers input before it passes it on, as a WebSocket does with each message. */
+export interface GatheringStream {
+  readonly gatheredBytes: number;
+  /** Called after each chunk from the network, with its length. */
+  onGathered: (chunkBytes: number) => void;
+}
+
 export const PLAIN: Channel = { isEncrypted: false, certificate: null };
 
 export function channelOf(socket: Socket, takesCertificate = true): Channel {

@@ -103,6 +103,7 @@ export class Client
     this.access = access;
     this.context = context;
     this.connection = connection;
+    connection.bufferAccount.user = access.login.user;
     this.connect = connect;
     this.level = connect.level;
     const { number, epoch, isKept } = session;

@@ -10,8 +10,10 @@ import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
+import { BUFFERS_FULL, BufferAccount, type BufferBudget } from "../buffer-budget.js";
 import { connectionLost, type Departure, STOPPING } from "../connection-log.js";
-import type { Channel } from "../listen/channel.js";
+import type { Channel, GatheringStream } from "../listen/channel.js";
+import { SendQueue } from "../send-queue.js";
 import { type FrameHandler, Framer } from "./packets/framer.js";
 import type { Reason } from "./packets/reason-codes.js";
 import { meaningOf, PacketRefused, type Refusal, type RefusalCode } from "./packets/refusal.js";
@@ -80,11 +82,12 @@ export interface ConnectionContext {
   readonly metrics: Pick<ProtocolMetrics, "refused">;
   readonly traffic: Traffic;
   readonly flusher: ReplyFlusher;
+  readonly buffers: BufferBudget;
 }
 
 export interface ConnectionOptions {
   readonly context: ConnectionContext;
-  readonly stream: Duplex;
+  readonly stream: Duplex & Partial<GatheringStream>;
   /** The client's `host:port`. */
   readonly address: string;
   readonly channel: Channel;
@@ -96,8 +99,10 @@ export interface ConnectionOptions {
 export class Connection {
   readonly address: string;
   readonly channel: Channel;
+  readonly bufferAccount: BufferAccount = new BufferAccount(this);
   readonly #context: ConnectionContext;
-  readonly #stream: Duplex;
+  readonly #stream: ConnectionOptions["stream"];
+  readonly #output: SendQueue;
   readonly #framer: Framer;
   readonly #onGone: (connection: Connection) => void;
   #handler: PacketHandler;
@@ -113,6 +118,8 @@ export class Connection {
   #isFlushAsked = false;
   /** Answers written since the stream was last empty. */
   #replyBytes = 0;
+  /** The input that is counted in the buffer budget. */
+  #inputBytes = 0;
 
   constructor({ context, stream, address, channel, createHandler, onGone }: ConnectionOptions) {
     this.#context = context;
@@ -120,10 +127,18 @@ export class Connection {
     this.channel = channel;
     this.#stream = stream;
     this.#onGone = onGone;
+    this.#output = new SendQueue({
+      stream,
+      budget: context.buffers,
+      account: this.bufferAccount,
+      isEncrypted: channel.isEncrypted,
+      onDrain: () => this.#drained(),
+    });
     this.#handler = createHandler(this, stream);
     this.#framer = new Framer(this.#handler);
     stream.on("data", (chunk: Buffer) => this.#read(chunk));
-    stream.on("drain", () => this.#drained());
+    this.#output.open();
+    if (stream.onGathered !== undefined) stream.onGathered = (chunkBytes) => this.#countInput(chunkBytes);
     // A reset is an ordinary end; "close" follows. Thousands of ends in one turn would keep a leader from its heartbeats.
     const end = (): void => context.clock.scheduler.run(() => this.#endInput(), "departures");
     stream.on("error", end).on("end", end).on("close", end);
@@ -141,7 +156,7 @@ export class Connection {
 
   /** Bytes that wait to be written. Infinity for a destroyed stream, so that delivery stops while buffered packets are still handled. */
   get backlogBytes(): number {
-    return this.#stream.destroyed ? Number.POSITIVE_INFINITY : this.#stream.writableLength;
+    return this.#stream.destroyed ? Number.POSITIVE_INFINITY : this.#output.backlogBytes;
   }
 
   setHandler(handler: PacketHandler): void {
@@ -157,11 +172,29 @@ export class Connection {
   }
 
   /** Writes deliveries after the pending replies. The caller must check `backlogBytes` first. */
-  send(bytes: Buffer): void {
+  send(bytes: Uint8Array): void {
     if (!this.#isOpen) return;
     this.#writeReplies();
     this.#context.traffic.bytesOut += bytes.length;
-    this.#stream.write(bytes);
+    this.#output.write(bytes);
+  }
+
+  /** Counts a packet or a payload that waits elsewhere for this connection, until `release`. */
+  retain(bytes: Uint8Array): void {
+    this.#context.buffers.retain(this.bufferAccount, bytes);
+    this.#context.buffers.enforce();
+  }
+
+  release(bytes: Uint8Array): void {
+    this.#context.buffers.release(this.bufferAccount, bytes);
+  }
+
+  /** See `BufferOwner`. The handler learns of it in the next tick, because it may be running now. */
+  evict(): void {
+    process.nextTick(() => this.refuse(BUFFERS_FULL.code, BUFFERS_FULL.detail));
+    this.#framer.stop();
+    this.#output.close();
+    this.#stream.destroy();
   }
 
   /** Schedules one `flush` for the next tick. */
@@ -223,7 +256,7 @@ export class Connection {
     if (lastPacket !== null) this.#addReply(lastPacket);
     this.#writeReplies();
     this.#isOpen = false;
-    this.#stream.end();
+    this.#output.whenFlushed(() => this.#stream.end());
     this.#pauses = 0;
     this.#stream.resume();
     const cancel = this.#context.clock.after(limits.closeLingerMs, () => this.#stream.destroy());
@@ -279,6 +312,7 @@ export class Connection {
   #leave(): void {
     if (this.#isGone || !this.#isClosing || !this.#stream.closed) return;
     this.#isGone = true;
+    this.#output.close();
     this.#onGone(this);
   }
 
@@ -308,7 +342,18 @@ export class Connection {
     }
     this.#isReading = false;
     this.#writeReplies();
+    this.#countInput(chunk?.length ?? 0);
     notePiece("MQTT packets", startMs);
+  }
+
+  #countInput(chunkBytes: number): void {
+    const { buffers } = this.#context;
+    const bytes = this.#framer.bufferedBytes + (this.#stream.gatheredBytes ?? 0);
+    if (bytes === 0 && this.#inputBytes === 0) return;
+    buffers.add(this.bufferAccount, bytes - this.#inputBytes);
+    this.#inputBytes = bytes;
+    buffers.transferred(this.bufferAccount, chunkBytes);
+    buffers.enforce();
   }
 
   #addReply(bytes: Buffer): void {
@@ -324,7 +369,7 @@ export class Connection {
     this.#replies = null;
     if (this.#stream.destroyed) return;
     this.#context.traffic.bytesOut += bytes.length;
-    if (!this.#stream.write(bytes)) this.#replyBytes += bytes.length;
+    if (!this.#output.write(bytes)) this.#replyBytes += bytes.length;
     if (this.#replyBytes > limits.replyBytesMax) this.pause(Pause.Replies);
   }
 

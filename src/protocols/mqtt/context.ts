@@ -10,6 +10,7 @@ import type { NodeLinks } from "../../services/overview/inquiry.js";
 import type { Meters } from "../../services/overview/meters.js";
 import type { Presences } from "../../services/presences.js";
 import type { Gate } from "../../services/security/gate.js";
+import type { BufferBudget } from "../buffer-budget.js";
 import type { ConnectionLog } from "../connection-log.js";
 import type { TransportOptions } from "../listen/ports.js";
 import type { SocketBudget } from "../socket-budget.js";
@@ -42,6 +43,8 @@ export interface MqttServerOptions extends TransportOptions {
   readonly autoCreate: boolean;
   /** Sockets of all protocol servers. */
   readonly sockets: SocketBudget;
+  /** Buffers of all protocol servers. */
+  readonly buffers: BufferBudget;
   /** The longest that a session outlives its connection. */
   readonly sessionExpirySecondsMax: number;
   /** 65,535 means no limit: a client may then also switch its keep-alive off. */

@@ -47,7 +47,9 @@ export class Pacer {
 
   /** Copies the body. Throws as the packet's handler does. */
   take(first: number, body: Buffer, skipped: number): void {
-    this.#waiting.push({ first, body: Buffer.from(body), skipped });
+    const copy = Buffer.from(body);
+    this.#waiting.push({ first, body: copy, skipped });
+    this.#client.connection.retain(copy);
     this.#bytes += body.length + OVERHEAD_BYTES;
     if (!this.isWaiting) this.#drain();
     if (this.#bytes > limits.pacedBytesMax) this.#client.connection.pause(Pause.Rate);
@@ -92,6 +94,7 @@ export class Pacer {
     const packet = this.#waiting.shift();
     if (packet === undefined) return;
     const { first, body, skipped } = packet;
+    this.#client.connection.release(body);
     this.#bytes -= body.length + OVERHEAD_BYTES;
     if (packetType(first) === PacketType.Disconnect) this.#client.disconnect(body, 0, body.length);
     else this.#client.publisher.publish(first, body, 0, body.length, skipped, isOverRate);

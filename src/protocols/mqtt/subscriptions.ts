@@ -156,9 +156,11 @@ export class Subscriptions {
       return;
     }
     const body = Buffer.from(bytes.subarray(start, end));
+    connection.retain(body);
     connection.pause(Pause.Room);
     this.#cancelWait = context.pendingFilters.wait(() => {
       this.#cancelWait = null;
+      connection.release(body);
       // Reading resumes only after this turn, and not if `handle` pauses the connection again.
       client.unpause(Pause.Room);
       connection.finishPacket(() => handle(client, body, 0, body.length));

@@ -12,6 +12,8 @@ const NODE_REMEDIES = {
   "MQTT clients": "Move clients to other nodes, or raise `--max-connections`.",
   "HTTP connections": "Move clients to other nodes, or raise `--max-connections`.",
   sockets: "Raise the limit of open files (`LimitNOFILE`, `ulimit -n`), and restart the node.",
+  "bytes of connection buffers":
+    "Look for slow clients, move clients to other nodes, or give the node more memory.",
   "commands waiting for commit": "Publish in batches, spread publishers over the nodes, and check the disks.",
 };
 

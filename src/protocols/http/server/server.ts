@@ -6,6 +6,7 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import { isLoopback } from "../../../config/hosts.js";
+import type { BufferBudget } from "../../buffer-budget.js";
 import type { ProtocolServer } from "../../protocol-server.js";
 import { Audit } from "../access/audit.js";
 import { Guard } from "../access/guard.js";
@@ -31,6 +32,8 @@ export type { ServeMqtt } from "./websocket.js";
 export interface HttpServerOptions extends Omit<HttpListenerOptions, "logger" | "waiting">, NodeServices {
   readonly httpHosts: readonly string[];
   readonly clusterSecret?: HttpContext["clusterSecret"];
+  /** Buffers of all protocol servers. */
+  readonly buffers: BufferBudget;
   /** Receives each opened WebSocket. */
   readonly serveMqtt: ServeMqtt;
 }
@@ -81,7 +84,7 @@ export class HttpServer implements ProtocolServer {
     };
     this.#listener = listener;
     this.#proxies = new ProxyWatch(this.#context);
-    this.#streams = new EventStreams(this.#context);
+    this.#streams = new EventStreams(this.#context, options.buffers);
     this.#pulls = new OpenPulls(this.#context);
     this.#webSockets = new WebSockets(this.#context, listener.connections, options.serveMqtt);
   }

@@ -6,16 +6,21 @@ import { Duplex } from "node:stream";
 import { type RawData, WebSocket } from "ws";
 import type { ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
+import type { GatheringStream } from "../../listen/channel.js";
 
 /** RFC 6455, 7.4.1. */
 export const CloseCode = { Normal: 1000, GoingAway: 1001, UnsupportedData: 1003 } as const;
 
 /** Limit on an incomplete message before the server's first answer: a CONNECT plus framing. */
 const UNANSWERED_BYTES_MAX = 2 * limits.connectPacketBytesMax;
+/** The shortest and the longest header of a client's frame (RFC 6455, 5.2). */
+const FRAME_HEADER_BYTES = { min: 6, max: 14 } as const;
+/** The objects with which `ws` keeps one chunk. They matter if a client sends a byte at a time. */
+const CHUNK_OVERHEAD_BYTES = 256;
 
 export interface WebSocketStreamOptions {
   readonly webSocket: WebSocket;
-  /** The underlying socket, whose bytes are counted until the server's first answer. */
+  /** The underlying socket, whose incoming bytes are counted. */
   readonly socket: Duplex;
   /** The code for a clean close by the server. */
   readonly closeCode: () => number;
@@ -38,10 +43,15 @@ function refusalOf({ code }: NodeJS.ErrnoException): ErrorCode | null {
   return TOO_LARGE.has(code) ? "payload_too_large" : "invalid_request";
 }
 
-export class WebSocketStream extends Duplex {
+export class WebSocketStream extends Duplex implements GatheringStream {
+  onGathered: GatheringStream["onGathered"] = () => undefined;
   readonly #options: WebSocketStreamOptions;
   /** Bytes since the last complete message; counted until the server's first answer. */
   #unansweredBytes = 0;
+  /** An estimate of what `ws` holds of an incomplete message, which it does not report. */
+  #partialBytes = 0;
+  #partialChunks = 0;
+  #chunkBytes = 0;
   #isUnanswered = true;
   #isWanted = true;
   #hasEnded = false;
@@ -55,6 +65,16 @@ export class WebSocketStream extends Duplex {
     webSocket.on("close", () => this.#end());
     // Runs before the listener of `ws`, so that a message completed by this chunk resets the count.
     socket.prependListener("data", this.#count);
+    socket.on("data", (chunk: Buffer) => this.onGathered(chunk.length));
+    // Within a message a control frame stays counted, because a fragment keeps its whole chunk in memory.
+    const control = ({ length }: Buffer): void => {
+      if (this.#partialBytes === length + FRAME_HEADER_BYTES.min) this.#completed(length);
+    };
+    webSocket.on("ping", control).on("pong", control);
+  }
+
+  get gatheredBytes(): number {
+    return this.#partialBytes + CHUNK_OVERHEAD_BYTES * this.#partialChunks + this.readableLength;
   }
 
   override _read(): void {
@@ -106,12 +126,24 @@ export class WebSocketStream extends Duplex {
       this.#end();
       return;
     }
+    this.#completed(data.length);
     if (data.length > 0) this.#isWanted = this.push(data);
     this.#pauseOrResume();
   }
 
-  /** Pauses a client whose message grows too long before it is accepted. */
+  /** After a complete message, `ws` holds at most the rest of the present chunk. */
+  #completed(payloadBytes: number): void {
+    const restBytes = this.#partialBytes - payloadBytes - FRAME_HEADER_BYTES.max;
+    this.#partialBytes = Math.max(0, Math.min(restBytes, this.#chunkBytes));
+    this.#partialChunks = 0;
+  }
+
+  /** Counts a chunk, and pauses a client whose message grows too long before it is accepted. */
   readonly #count = (chunk: Buffer): void => {
+    this.#chunkBytes = chunk.length;
+    this.#partialBytes += chunk.length;
+    this.#partialChunks += 1;
+    if (!this.#isUnanswered) return;
     this.#unansweredBytes += chunk.length;
     if (this.#unansweredBytes > UNANSWERED_BYTES_MAX) this.#pauseOrResume();
   };
@@ -120,7 +152,6 @@ export class WebSocketStream extends Duplex {
     if (!this.#isUnanswered) return;
     this.#isUnanswered = false;
     this.#unansweredBytes = 0;
-    this.#options.socket.off("data", this.#count);
     this.#pauseOrResume();
   }
 

@@ -9,6 +9,7 @@ export interface Outlet {
   readonly wire: Writable;
   /** Whether the bytes need the framing of HTTP/1.1's chunks. */
   readonly isChunked: boolean;
+  readonly isEncrypted: boolean;
   readonly address: string;
   readonly protocol: "HTTP/1.0" | "HTTP/1.1" | "HTTP/2";
   /** Follows the end of the response: closes a connection that served only this stream. */
@@ -24,11 +25,13 @@ function addressOf({ remoteAddress, remotePort }: Pick<Socket, "remoteAddress" |
 class SocketOutlet implements Outlet {
   readonly wire: Socket;
   readonly isChunked: boolean;
+  readonly isEncrypted: boolean;
   readonly address: string;
 
   constructor(request: IncomingMessage, socket: Socket) {
     this.wire = socket;
     this.isChunked = request.httpVersionMinor > 0;
+    this.isEncrypted = "encrypted" in socket;
     this.address = addressOf(socket);
   }
 
@@ -48,6 +51,7 @@ class SocketOutlet implements Outlet {
 class Http2Outlet implements Outlet {
   readonly wire: Writable;
   readonly isChunked = false;
+  readonly isEncrypted = true;
   readonly address: string;
   readonly protocol = "HTTP/2";
   readonly #response: Http2Response;

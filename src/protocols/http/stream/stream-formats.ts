@@ -14,6 +14,7 @@ import { isEventName, marksOf } from "../message/marks.js";
 import { BLANK_LINE, deletedLine, endLine, gapJson, gapLine } from "../message/ndjson.js";
 import { BatchBuffer, chunkOfWritten, type SharedBytes } from "./chunked.js";
 import { withEndToCome } from "./cursor.js";
+import { LargeEvents } from "./large-events.js";
 
 const CR = 13;
 const LF = 10;
@@ -287,8 +288,20 @@ function encodingOf(
   style: StreamStyle,
 ): Encoding {
   const write = writerOf(style, broker);
+  const withIds = new LargeEvents<EncodedBatch>();
+  const withoutIds = new LargeEvents<EncodedBatch>();
   const encode = (messages: readonly StoredMessage[], setsId: boolean, end: End | null): EncodedBatch => {
     const nowMs = broker.nowMs();
+    return (setsId ? withIds : withoutIds).encoded(messages, nowMs, () =>
+      writeAll(messages, setsId, end, nowMs),
+    );
+  };
+  const writeAll = (
+    messages: readonly StoredMessage[],
+    setsId: boolean,
+    end: End | null,
+    nowMs: number,
+  ): EncodedBatch => {
     let written = 0;
     let staleAtMs: number | undefined;
     writer.reset();

@@ -14,8 +14,10 @@ import type { Backlog } from "../../../services/overview/lags.js";
 import type { Meter, Meters } from "../../../services/overview/meters.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topics/subscriber.js";
+import { BufferAccount, type BufferBudget } from "../../buffer-budget.js";
 import type { ClientView, ConnectedClient } from "../../protocol-server.js";
 import type { RetainedQueue } from "../../retained-queue.js";
+import { SendQueue } from "../../send-queue.js";
 import { chunkOf, type SharedBytes } from "./chunked.js";
 import { withEndReached, withRetainedToCome } from "./cursor.js";
 import type { Outlet } from "./outlet.js";
@@ -46,10 +48,13 @@ export interface StreamOptions {
   readonly connectedAtMs: number;
   readonly metrics: ProtocolMetrics;
   readonly meters: Meters;
+  readonly buffers: BufferBudget;
   readonly scheduler: Scheduler;
   readonly eventId: (position: number) => string;
   /** Called when either side has ended the stream, possibly more than once. */
   readonly closed: (stream: EventStream) => void;
+  /** Called before the stream is closed because the buffer budget is exceeded. */
+  readonly evicted: () => void;
   readonly failed: (error: unknown) => void;
 }
 
@@ -59,6 +64,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   meter: Meter | null = null;
   readonly #options: StreamOptions;
   readonly #wire: Writable;
+  readonly #output: SendQueue;
   readonly #isChunked: boolean;
   #filters: FilterSet;
   #subscription: Subscription | null = null;
@@ -71,6 +77,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   /** The first end among the retained messages. The stream goes on until its cursor has reached it. */
   #retainedEnd: End | null = null;
   #isComplete = false;
+  #isEvicted = false;
 
   constructor(options: StreamOptions) {
     this.id = options.id;
@@ -79,13 +86,22 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#wire = options.outlet.wire;
     this.#isChunked = options.outlet.isChunked;
     this.writesLater = options.outlet.protocol === "HTTP/2";
+    const account = new BufferAccount(this);
+    account.user = options.login.user;
+    this.#output = new SendQueue({
+      stream: this.#wire,
+      budget: options.buffers,
+      account,
+      isEncrypted: options.outlet.isEncrypted,
+      onDrain: this.#drained,
+    });
   }
 
   /** Sends the head and the first bytes in one write, and follows the subscription from here on. */
   open(subscription: Subscription, headers: Readonly<Record<string, string>>): void {
     const { format, response } = this.#options;
     this.#subscription = subscription;
-    this.#wire.on("drain", this.#drained);
+    this.#output.open();
     response.once("close", () => this.#finish());
     this.#wire.cork();
     response.writeHead(200, headers);
@@ -110,7 +126,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   /** Whether it has sent all that this node has for it. */
   get isCaughtUp(): boolean {
-    return this.#isPlaced && this.#subscription?.behind === false && this.#wire.writableLength === 0;
+    return this.#isPlaced && this.#subscription?.behind === false && this.#output.backlogBytes === 0;
   }
 
   get filters(): FilterSet {
@@ -166,7 +182,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   heartbeat(): void {
     const { eventId, format } = this.#options;
     this.#silentFor += 1;
-    if (this.#silentFor < HEARTBEATS_PER_PERIOD || this.#wire.writableLength > 0) return;
+    if (this.#silentFor < HEARTBEATS_PER_PERIOD || this.#output.backlogBytes > 0) return;
     if (this.#over || !this.#isPlaced) return;
     if (this.#subscription !== null)
       this.#write(chunkOf(format.heartbeat(eventId(this.#subscription.cursor))));
@@ -178,7 +194,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#over = true;
     this.#subscription?.close();
     this.#write(chunkOf(lastEvent));
-    this.#options.response.end();
+    this.#output.whenFlushed(() => this.#options.response.end());
   }
 
   /** Ends a stream that has caught up, and tells the client where to go on. Its connection stays for the next request. */
@@ -191,13 +207,13 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   /** Ends a stream that has lost its right. A reader that keeps up keeps its connection, which a pool may reuse at once. */
   revoke(): void {
     if (this.#over) return;
-    if (this.#wire.writableLength > 0) this.destroy();
+    if (this.#output.backlogBytes > 0) this.destroy();
     else this.end();
   }
 
   /** Closes the connection, at once when the reader is not reading. */
   disconnect(): void {
-    if (this.#wire.writableLength > 0) this.destroy();
+    if (this.#output.backlogBytes > 0) this.destroy();
     else {
       this.end();
       this.#options.outlet.hangUp();
@@ -207,6 +223,15 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   destroy(): void {
     this.#options.outlet.abort();
     this.#finish();
+  }
+
+  /** See `BufferOwner`. The subscription ends in the next tick, because it may be delivering now. */
+  evict(): void {
+    this.#isEvicted = true;
+    this.#over = true;
+    this.#options.evicted();
+    this.#output.close();
+    process.nextTick(() => this.destroy());
   }
 
   get edge(): "sse" {
@@ -247,8 +272,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   #write(bytes: SharedBytes): void {
-    if (bytes.bare.length === 0 || this.#wire.destroyed) return;
-    this.#wire.write(this.#isChunked ? bytes.framed : bytes.bare);
+    if (bytes.bare.length === 0 || this.#isEvicted) return;
+    this.#output.write(this.#isChunked ? bytes.framed : bytes.bare);
     this.#silentFor = 0;
   }
 
@@ -258,7 +283,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   };
 
   #hasRoom(): boolean {
-    return this.#wire.writableLength < limits.subscriberBufferBytesMax;
+    return !this.#isEvicted && this.#output.backlogBytes < limits.subscriberBufferBytesMax;
   }
 
   /** Sends retained messages as fast as the client reads, then the start id. Live messages wait behind the cursor. */
@@ -282,7 +307,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   #finish(): void {
     this.#over = true;
-    this.#wire.off("drain", this.#drained);
+    this.#output.close();
     this.#options.retained.clear();
     this.#subscription?.close();
     this.#subscription = null;

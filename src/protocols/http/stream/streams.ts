@@ -5,6 +5,7 @@ import { limits } from "../../../base/limits/limits.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
 import { streamPrefixOf } from "../../../services/overview/clients/node-clients.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
+import { BUFFERS_FULL, type BufferBudget } from "../../buffer-budget.js";
 import {
   ConnectionLog,
   connectionLost,
@@ -54,6 +55,7 @@ export function streamHeaders(format: StreamFormat, { by }: Login): Readonly<Rec
 
 export class EventStreams {
   readonly #context: HttpContext;
+  readonly #buffers: BufferBudget;
   readonly #open = new Map<string, EventStream>();
   readonly #log: ConnectionLog;
   /** Streams whose departure is logged. They stay open until their last bytes are sent. */
@@ -63,7 +65,8 @@ export class EventStreams {
   readonly #idPrefix: string;
   #nextId = 1;
 
-  constructor(context: HttpContext) {
+  constructor(context: HttpContext, buffers: BufferBudget) {
+    this.#buffers = buffers;
     this.#context = context;
     this.#presenceWatch = new PresenceWatch(context.clock);
     this.#idPrefix = streamPrefixOf(context.broker.status().nodeId);
@@ -126,6 +129,11 @@ export class EventStreams {
           stream,
           response.writableEnded ? TOPIC_DELETED : connectionLost(outlet.wire.errored, DISCONNECTED),
         );
+      },
+      buffers: this.#buffers,
+      evicted: () => {
+        metrics.refused(BUFFERS_FULL.code);
+        this.#ending(stream, BUFFERS_FULL);
       },
       failed: (error) => {
         logger.error({ client: id, err: error }, "a stream failed and was closed");

@@ -50,7 +50,10 @@ export interface Outlet {
   /** Bytes written and not yet taken by the operating system. */
   readonly backlogBytes: number;
   readonly channel?: { readonly isEncrypted: boolean };
-  send(bytes: Buffer): void;
+  send(bytes: Uint8Array): void;
+  /** Counts a payload that waits for this client in the buffer budget, until `release`. */
+  retain(payload: Uint8Array): void;
+  release(payload: Uint8Array): void;
 }
 
 /** The epoch tells the connections of one session apart. */

@@ -21,6 +21,7 @@ const PUBREL_BYTES = 4;
 
 /** Packets are gathered up to here before they are written. */
 const GATHERED_BYTES_MAX = 65_536;
+const NO_BYTES = new Uint8Array(0);
 
 /** The copies of a message share its payload until they are written. */
 export interface Packet {
@@ -37,6 +38,8 @@ interface Queued {
   readonly packetId: number;
   /** The number of the report that has to be committed first. */
   readonly report: number;
+  /** The packet has had to wait, so its payload counts in the buffer budget. */
+  isCounted: boolean;
 }
 
 export interface OutboxOwner extends Pump {
@@ -124,9 +127,12 @@ export class Outbox {
   /** A PUBLISH whose exchange is in the table, or with `packetId` 0 one of QoS 0. */
   add(packet: Packet, packetId: number, again: boolean): void {
     if (again && packetId !== 0) markDuplicate(packet.head);
-    this.#queued.push({ packet, packetId, report: this.#awaitedReport });
+    const queued: Queued = { packet, packetId, report: this.#awaitedReport, isCounted: false };
+    this.#queued.push(queued);
     this.#queuedBytes += packet.length;
     this.#sendQueued();
+    queued.isCounted = this.#queued.length > 0;
+    if (queued.isCounted) this.#options.outlet.retain(packet.payload);
   }
 
   /** Packets that are added from now on wait until the report of this number is committed. */
@@ -204,6 +210,7 @@ export class Outbox {
       if (this.#mustWait(packetId, report)) return;
       this.#queued.shift();
       this.#queuedBytes -= packet.length;
+      if (first.isCounted) this.#options.outlet.release(packet.payload);
       // The wait for a commit may have lasted a whole election.
       if (packet.expiresAtMs !== 0 && packet.expiresAtMs <= this.#options.context.broker.nowMs()) {
         if (packetId !== 0) this.#delivery.expired(packetId);
@@ -213,10 +220,17 @@ export class Outbox {
         this.table.sent(packetId, packet.length);
         this.#ensureCongestion().sent(packetId);
       }
-      this.#gathered.push(packet.head, packet.payload);
-      this.#gatheredBytes += packet.length;
-      if (this.#gatheredBytes >= GATHERED_BYTES_MAX) this.#writeGathered();
+      this.#gather(packet);
     }
+  }
+
+  /** A large payload is written by itself and not copied, so that all its subscribers share one buffer. */
+  #gather({ head, payload, length }: Packet): void {
+    const isShared = payload.length >= limits.sharedPayloadBytesMin;
+    this.#gathered.push(head, isShared ? NO_BYTES : payload);
+    this.#gatheredBytes += length;
+    if (isShared || this.#gatheredBytes >= GATHERED_BYTES_MAX) this.#writeGathered();
+    if (isShared) this.#write(payload, 0);
   }
 
   /** Opens exchanges from the `first` on, of messages before `end`; returns the first that is not opened. */
@@ -266,8 +280,8 @@ export class Outbox {
     this.#options.outlet.send(bytes);
   }
 
-  #write(bytes: Buffer, packets: number): void {
-    if (packets === 0 || this.#isClosed) return;
+  #write(bytes: Uint8Array, packets: number): void {
+    if (bytes.length === 0 || this.#isClosed) return;
     const { outlet, context, meter } = this.#options;
     outlet.send(bytes);
     this.#stream.look(outlet.backlogBytes);

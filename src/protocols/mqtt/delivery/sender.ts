@@ -1,5 +1,6 @@
 /** Decides about each message that a source has for the client: whether it goes, when, how often, and under which packet identifiers. */
 import type { Rights } from "../../../base/access/rights.js";
+import { limits } from "../../../base/limits/limits.js";
 import type { OpenExchange } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
@@ -26,6 +27,9 @@ export interface Offer {
   /** "noncanonical": a node that resumes the session might send it at another place. "later": another source has to go first. */
   readonly order: "canonical" | "noncanonical" | "later";
 }
+
+/** Encoding this many messages for one client costs less than copying a large payload. */
+const FEW_MESSAGES = 16;
 
 export class Sender {
   readonly outbox: Outbox;
@@ -69,6 +73,7 @@ export class Sender {
     const { outbox } = this;
     if (progress?.isNewAbove(batch.after) === false || !outbox.takesSharedBytes) return 0;
     if (!this.#mayRead(batch.filters)) return 0;
+    if (isMostlyLarge(batch.messages)) return 0;
     const encoded = batch.encodedBy(outbox.encoder);
     if (encoded.hasCopies || encoded.packetBytesMax > this.#options.packetBytesMax) return 0;
     if (progress !== null) {
@@ -160,6 +165,17 @@ export class Sender {
       (message.expiresAtMs === 0 || !isExpired(message, this.#options.context.broker.nowMs()))
     );
   }
+}
+
+/**
+ * Whether a batch is better sent message by message. Encoding it would copy a large payload for each set of
+ * filters, and the devices of a fleet usually have a filter of their own beside the common one.
+ */
+function isMostlyLarge(messages: readonly StoredMessage[]): boolean {
+  return (
+    messages.length <= FEW_MESSAGES &&
+    messages.some(({ payload }) => payload.length >= limits.sharedPayloadBytesMin)
+  );
 }
 
 /** The part of a match that a persisted exchange was begun for. */

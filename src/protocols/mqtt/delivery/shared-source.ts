@@ -174,7 +174,7 @@ export class SharedSource {
     if (!this.#sender.offer({ progress, position, message, match, isRetained: false, again, order }))
       return false;
     share.waiting.shift();
-    share.fetched = null;
+    this.#setFetched(share, null);
     this.#count -= 1;
     return true;
   }
@@ -216,8 +216,16 @@ export class SharedSource {
     share.window.takenBack(countAboveQos0(share.waiting) - countAboveQos0(waiting));
     share.waiting = waiting;
     if (waiting.length > 0) return;
-    share.fetched = null;
+    this.#setFetched(share, null);
     this.#queue = this.#queue.filter((it) => it !== share);
+  }
+
+  /** A message that was read from the disk counts in the buffer budget while it waits. */
+  #setFetched(share: Share, fetched: Share["fetched"]): void {
+    const { outlet } = this.#options;
+    if (share.fetched?.message) outlet.release(share.fetched.message.payload);
+    share.fetched = fetched;
+    if (fetched?.message) outlet.retain(fetched.message.payload);
   }
 
   #enqueue(share: Share, ownTurns: number): void {
@@ -260,7 +268,7 @@ export class SharedSource {
     this.#isFetching = true;
     void found.then((message) => {
       this.#isFetching = false;
-      if (share.waiting[0]?.position === position) share.fetched = { position, message };
+      if (share.waiting[0]?.position === position) this.#setFetched(share, { position, message });
       this.#delivery.pump();
     }, this.#options.onFailed);
     return undefined;

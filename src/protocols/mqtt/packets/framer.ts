@@ -90,6 +90,11 @@ export class Framer {
     return Math.max(0, this.#gatheredTotal - this.#gatheredBytes);
   }
 
+  /** The memory of the incomplete packet, and of the input that a hold kept back. */
+  get bufferedBytes(): number {
+    return (this.#gathered?.length ?? 0) + (this.#rest?.buffer.byteLength ?? 0);
+  }
+
   get isHeld(): boolean {
     return this.#isHeld;
   }
@@ -165,7 +170,8 @@ export class Framer {
     if (needed <= before) return;
     let gathered = this.#gathered;
     if (gathered === null || gathered.length < needed) {
-      const larger = Buffer.allocUnsafe(Math.max(needed, GATHER_BYTES, 2 * before));
+      const doubled = Math.min(2 * before, this.#gatheredKept);
+      const larger = Buffer.allocUnsafe(Math.max(needed, GATHER_BYTES, doubled));
       gathered?.copy(larger, 0, 0, before);
       gathered = larger;
       this.#gathered = larger;

@@ -3,6 +3,7 @@
 import { systemClock } from "../../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../../src/base/runtime/logger.js";
 import type { ProtocolMetrics, Total } from "../../../../src/base/runtime/metrics.js";
+import { BufferBudget } from "../../../../src/protocols/buffer-budget.js";
 import {
   createMqttServer,
   type MqttServer,
@@ -83,6 +84,7 @@ export async function startMqtt(
     payloadBytesMax: 1024 * 1024,
     connectionsMax: 1_000,
     autoCreate: true,
+    buffers: new BufferBudget({ monotonicMs: () => 0 }, Number.POSITIVE_INFINITY),
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     sessionExpirySecondsMax: SESSION_NEVER_EXPIRES,
     keepAliveSecondsMax: 65_535,

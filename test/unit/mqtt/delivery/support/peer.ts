@@ -45,7 +45,11 @@ export class Wire {
     });
   }
 
-  send(bytes: Buffer): void {
+  retain(): void {}
+
+  release(): void {}
+
+  send(bytes: Uint8Array): void {
     this.writes += 1;
     // A copy: the parser cuts its packets out of what it is given, and others get the same bytes.
     this.#parser.parse(Buffer.from(bytes));
