@@ -132,7 +132,7 @@ export interface BrokerSettings {
    * info.
    */
   readonly logLevel?: "debug" | "info" | "warn" | "error" | "fatal" | "silent" | undefined;
-  /** The largest payload that a message may have. Default: 1MiB. */
+  /** The largest payload that a message may have. Default: 2MiB. */
   readonly maxPayloadBytes?: number | string | undefined;
   /**
    * The most connections that the node accepts; MQTT and HTTP each get this many, and with workers they do so at

@@ -386,7 +386,7 @@ export const limits = Object.freeze({
   ...readingLimits,
 
   /** One payload (`--max-payload-bytes`): it is held in memory from the socket to the slowest live subscriber. */
-  payloadBytesMax: 1 * MIB,
+  payloadBytesMax: 2 * MIB,
   contentTypeBytesMax: 256,
 
   /** Messages in one NDJSON publish: they are committed as one entry. */

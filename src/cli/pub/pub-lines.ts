@@ -32,9 +32,9 @@ export interface LineKind {
   readonly output: (answer: object) => string;
 }
 
-/** A quarter of a node's limit, so that memory and answers stay small. */
+/** A fraction of a node's limits, so that memory and answers stay small. */
 const BATCH_LINES_MAX = limits.batchMessagesMax / 4;
-const BATCH_BYTES_MAX = limits.payloadBytesMax;
+const BATCH_BYTES_MAX = limits.batchBytesMax / 8;
 /** A pipe that pauses gets its lines published after so long. */
 const BATCH_IDLE_MS = 20;
 
