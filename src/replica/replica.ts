@@ -12,7 +12,7 @@ import { asJob, beginPiece, notePiece } from "../../common/job-notes.js";
 import { assertInvariant, FatalError } from "../base/errors.js";
 import { canHold, type GivenMemory, limits } from "../base/limits/limits.js";
 import { decodeEnvelope } from "../commands/decode.js";
-import type { Applied, Effect } from "../state-machine/effects.js";
+import type { Applied, Effect, StoredMessage } from "../state-machine/effects.js";
 import { tooLittleMemory } from "../state-machine/footprint.js";
 import {
   Machine,
@@ -22,7 +22,7 @@ import {
 } from "../state-machine/machine.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { StateStore, StateView } from "../store/state/state-store.js";
-import { addedBytes } from "./added-bytes.js";
+import { addedBytes, RECORD_BYTES } from "./added-bytes.js";
 import { AccessEvents, type Remnant, remnantOf, type Watched } from "./client-events.js";
 import { ErasureDebt, type Owed, type StoredDebt } from "./erasure-debt.js";
 import { readStateFile, STATE_FILE, stateFileBytes, writeStateFile } from "./state-file.js";
@@ -68,6 +68,8 @@ const SLICES_TO_DOUBLE = 32;
 const STEP_SHARE = 1 / 16;
 /** Entries wait for the disk while this part of a segment is not written. */
 const UNWRITTEN_SHARE = 1 / 2;
+/** They also wait for this many messages, each of which is an object in the heap however small it is. */
+const UNWRITTEN_MESSAGES = { perSegmentByte: 1 / 512, min: 32_768 } as const;
 /** Far above `checkpointAt`, so that only a node that replays or catches up, and has no housekeeping yet, waits for a checkpoint. */
 const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
 /** About the room below which a disk is full. */
@@ -90,6 +92,8 @@ export class Replica implements StateMachine {
   #replayBytes = 0;
   /** See `addedBytes`; since the last rest. */
   #stepBytes = 0;
+  /** An upper bound on the messages that the store has not written yet. */
+  #unwrittenMessages = 0;
   /** The `replayBytes` of the checkpoint that is being written. */
   #committingBytes = 0;
   /** The last state file that this replica wrote, over the memory of that state; at least 1. */
@@ -179,8 +183,7 @@ export class Replica implements StateMachine {
     const { messageStore, slices, onBroken, segmentBytes = limits.messageSegmentBytes } = this.#options;
     let rest: Promise<unknown> | undefined;
     if (this.#replayBytes >= REPLAY_BYTES_MAX) rest = this.checkpoint();
-    else if ((messageStore.unwrittenBytes ?? 0) > UNWRITTEN_SHARE * segmentBytes)
-      rest = this.#inTurn(() => messageStore.sync());
+    else if (this.#isStoreBehind(segmentBytes)) rest = this.#inTurn(() => messageStore.sync());
     else if (this.#stepBytes > STEP_SHARE * segmentBytes) rest = slices?.pause();
     if (rest === undefined) return null;
     this.#stepBytes = 0;
@@ -336,6 +339,23 @@ export class Replica implements StateMachine {
     await this.#options.stateStore.close();
   }
 
+  #isStoreBehind(segmentBytes: number): boolean {
+    const { unwrittenBytes = 0 } = this.#options.messageStore;
+    const { perSegmentByte, min } = UNWRITTEN_MESSAGES;
+    return (
+      unwrittenBytes > UNWRITTEN_SHARE * segmentBytes ||
+      Math.min(this.#unwrittenMessages, unwrittenBytes / RECORD_BYTES) >
+        Math.max(min, perSegmentByte * segmentBytes)
+    );
+  }
+
+  #append(messages: readonly StoredMessage[]): void {
+    const { messageStore } = this.#options;
+    const earlier = Math.min(this.#unwrittenMessages, (messageStore.unwrittenBytes ?? 0) / RECORD_BYTES);
+    this.#unwrittenMessages = earlier + messages.length;
+    messageStore.append(messages);
+  }
+
   #apply(entries: readonly CommittedEntry[]): void {
     const machine = this.#machine;
     this.#options.onEntries?.(entries);
@@ -417,7 +437,7 @@ export class Replica implements StateMachine {
 
   #perform(effect: Effect): void {
     const { messageStore, onEffect } = this.#options;
-    if (effect.kind === "append") messageStore.append(effect.messages);
+    if (effect.kind === "append") this.#append(effect.messages);
     if (effect.kind === "topic-deleted" || effect.kind === "topic-ended")
       messageStore.forget(effect.topic.id);
     if (effect.kind === "topic-created") this.#debt.created(effect.topic);
