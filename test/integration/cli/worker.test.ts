@@ -273,7 +273,7 @@ describe("--respond", () => {
     expect(await stateOf("asked")).toMatchObject({ done: 3, retried: 0 });
   });
 
-  it.each([2_000_000, 100_000_000])(
+  it.each([3_000_000, 100_000_000])(
     "tells the caller of an output of %i bytes that cannot be sent",
     async (bytes) => {
       const name = `long${bytes}`;

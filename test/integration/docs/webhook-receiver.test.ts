@@ -44,7 +44,7 @@ it("refuses another secret's signature and a huge body, and goes on after its wo
     `if (payload.length === 3) throw new Error("no");`,
   );
   expect(await sendForged()).toMatchObject({ reason: expect.stringContaining("401") });
-  expect(await send(Buffer.alloc(8 * 2 ** 20 + 1))).not.toEqual({ kind: "done" });
+  expect(await send(Buffer.alloc(16 * 2 ** 20 + 1))).not.toEqual({ kind: "done" });
   expect(await send(Buffer.from("bad"))).toMatchObject({ reason: expect.stringContaining("500") });
   expect(await send(Buffer.from("good"))).toEqual({ kind: "done" });
 });

@@ -79,7 +79,7 @@ it("brings all messages with their QoS, bytes and properties, and none twice", {
 
 it("keeps the node's own message unless asked, and names those that the node refuses", async ({ skip }) => {
   const { site, node, flags, old } = await openMosquitto(mosquittoOr(skip));
-  const large = Buffer.alloc(1024 * 1024 + 1);
+  const large = Buffer.alloc(2 * 1024 * 1024 + 1);
   await old.publishAsync("large/0", large, { retain: true });
   for (const [topic, payload] of [
     ["large/1", large],

@@ -1,0 +1,54 @@
+/** The messages that a replay holds in memory before the store has written them. */
+import { expect, it, onTestFinished, vi } from "vitest";
+import { Replica } from "../../../src/replica/replica.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Command } from "../../../src/state-machine/command.js";
+import { SegmentStore } from "../../../src/store/segment-store.js";
+import { MemoryStateStore } from "../../support/memory-state-store.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { everyOf } from "../state-machine/delay-script.js";
+
+it("waits for the store when a schedule has published many empty messages", async () => {
+  const segmentBytes = 16 * 2 ** 20;
+  const messageStore = new SegmentStore({
+    dir: "/d",
+    disk: new SimulatedDisk(),
+    segmentBytes,
+    recentBytesMax: 0,
+  });
+  const ignore = (): void => undefined;
+  const listeners = { onEffect: ignore, onApplied: ignore, onBroken: ignore };
+  const replica = new Replica({
+    stateStore: new MemoryStateStore(),
+    messageStore,
+    segmentBytes,
+    ...listeners,
+  });
+  await replica.open();
+  onTestFinished(() => replica.close());
+  const sync = vi.spyOn(messageStore, "sync");
+  const apply = (...commands: Command[]): void => {
+    const index = replica.appliedIndex + 1;
+    const data = encodeEnvelope({ ...envelopeOf(...commands), sequence: index, timeMs: 1_000 * index });
+    replica.apply([{ index, term: 1, data }]);
+  };
+  const schedule = everyOf("t", "key", 1_000, { payload: new Uint8Array(0) });
+  const messages = Array(5_000).fill(schedule.messages[0]);
+  apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, { ...schedule, messages });
+
+  for (let round = 0; round < 22; round += 1) {
+    const occurrences = [...replica.machine.delayed()].map(({ number, dueMs }) => ({
+      number,
+      dueMs,
+      nextMs: 0,
+    }));
+    apply({ kind: "recur", occurrences });
+    // Like the Ready loop, this yields only when the replica asks for it.
+    const rest = replica.rest();
+    if (rest !== null) await rest;
+  }
+  expect([replica.machine.head, sync.mock.calls.length]).toEqual([110_000, 3]);
+  // The next checkpoint is due by this figure.
+  expect(replica.replayBytes).toBeGreaterThan(2e6);
+});
