@@ -291,7 +291,7 @@ export class Front {
       tls,
       usage: gate.usage,
       loginService: this.loginService,
-      facts: () => this.#facts(services.isDiskFull()),
+      facts: () => this.#facts(serving.fullSignal.isFull),
     });
     this.#closers.push(stop, () => logins.close());
     return {

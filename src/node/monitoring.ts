@@ -21,6 +21,7 @@ import {
   ceilingProblems,
   certificateProblem,
   cutOffProblem,
+  diskQuotaProblem,
   loginServiceProblems,
   memoryProblems,
   proxyProblem,
@@ -217,6 +218,7 @@ function* ownProblems(
   // Without a leader, the overview has that problem already.
   if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
   for (const service of services) yield* service.problems?.({ lost }) ?? [];
+  if (serving.fullSignal.usersAtQuota > 0) yield diskQuotaProblem(nodeId);
   // The members tell each other of their own memory.
   if (roleOf(links) !== "member") yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
   yield* ceilingProblems(config.nodeId, [

@@ -7,6 +7,7 @@ import { memoryLimitOf } from "../base/limits/limits.js";
 import { LogClock } from "../commands/log-clock.js";
 import { Admission } from "../replica/admission/admission.js";
 import type { DiskStatus } from "../replica/admission/check.js";
+import { FullSignal, type FullSignalOptions } from "../replica/admission/full-signal.js";
 import { Ledger } from "../replica/admission/ledger.js";
 import { SessionEvents } from "../replica/client-events.js";
 import { ContactWatch, type ContactWatchOptions } from "../replica/contact-watch.js";
@@ -60,6 +61,7 @@ export interface Serving {
   readonly brokers: TopicBrokers;
   readonly submitter: Submitter;
   readonly admission: Admission;
+  readonly fullSignal: FullSignal;
   readonly memory: MemoryWatch;
   readonly diskShares: DiskShares;
   readonly consumers: ConsumerService;
@@ -88,8 +90,10 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     limits: limits.fanout,
   });
   const ledger = new Ledger();
-  const control = createAdmission(ports, upstream, ledger);
-  const submitter = new Submitter({
+  const control = createAdmission(ports, upstream, ledger, (command) =>
+    submitter.submit(command, () => undefined),
+  );
+  const submitter: Submitter = new Submitter({
     origin: config.nodeId,
     incarnation: () => ports.incarnation,
     propose: upstream.propose,
@@ -127,6 +131,7 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
       () => presences.stop(),
       () => requests.abandon("the node is stopping"),
       () => submitter.abandon("shutting_down"),
+      () => control.fullSignal.stop(),
       () => brokers.stop(),
       () => ports.stalls.stop(),
     ],
@@ -162,8 +167,9 @@ function createAdmission(
   ports: ServingPorts,
   upstream: Upstream,
   ledger: Ledger,
-): Pick<Serving, "admission" | "memory" | "diskShares"> {
-  const { config, limits, logger, lifecycle, stalls } = ports;
+  submit: FullSignalOptions["submit"],
+): Pick<Serving, "fullSignal" | "admission" | "memory" | "diskShares"> {
+  const { config, limits, logger, lifecycle, stalls, clock } = ports;
   const machine = (): Machine => upstream.replica.machine;
   const memory = new MemoryWatch({
     nodeId: nodeOf(config.nodeId),
@@ -173,7 +179,9 @@ function createAdmission(
     logger,
   });
   const diskShares = new DiskShares({ machine, room: upstream.diskRoom });
+  const fullSignal = new FullSignal({ machine, diskShares, disk: upstream.disk, clock, logger, submit });
   const admission = new Admission({
+    fullSignal,
     machine,
     ledger,
     memory,
@@ -184,7 +192,7 @@ function createAdmission(
     topicsMax: config.topicsMax,
     queueLimits: limits.submit,
   });
-  return { admission, memory, diskShares };
+  return { admission, fullSignal, memory, diskShares };
 }
 
 function createBroker(

@@ -9,6 +9,7 @@ import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import { FEATURES } from "../state-machine/features.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
+import type { FullSignal } from "./admission/full-signal.js";
 import type { DiskWatch } from "./disk-watch.js";
 import type { MemoryWatch } from "./memory-watch.js";
 import type { Replica } from "./replica.js";
@@ -17,6 +18,7 @@ import type { Submitter } from "./submitter.js";
 export interface GaugeSources {
   readonly raft: RaftNode;
   readonly disk: DiskWatch;
+  readonly fullSignal: FullSignal;
   readonly memory: MemoryWatch;
   readonly log: Pick<LogStore, "bytes">;
   readonly replica: Replica;
@@ -66,7 +68,7 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
 /** The gauges that an edge has too. */
 export function registerServingGauges(
   metrics: Metrics,
-  sources: Pick<GaugeSources, "memory" | "brokers" | "submitter" | "clients" | "clock"> & {
+  sources: Pick<GaugeSources, "fullSignal" | "memory" | "brokers" | "submitter" | "clients" | "clock"> & {
     readonly replica: Pick<Replica, "machine">;
   },
 ): void {
@@ -88,6 +90,11 @@ export function registerServingGauges(
   metrics.gauge("behaviour", "The behaviour that the cluster follows now", () => replica.machine.behaviour);
   for (const feature of FEATURES) feature.metrics?.(metrics, () => replica.machine);
   registerMemoryGauges(metrics, sources.memory);
+  metrics.gauge(
+    "users_at_disk_quota",
+    "Users whose writes are refused for their disk quota",
+    () => sources.fullSignal.usersAtQuota,
+  );
   metrics.gauge("topic_brokers", "Topic brokers at work", () => brokers.stats().brokers);
   metrics.gauge("subscriptions", "Running subscriptions", () => brokers.stats().subscriptions);
   metrics.gauge(
@@ -131,7 +138,7 @@ function registerCatchUpGauges(metrics: Metrics, raft: RaftNode): void {
   );
 }
 
-function registerDiskGauges(metrics: Metrics, { disk, raft }: GaugeSources): void {
+function registerDiskGauges(metrics: Metrics, { disk, raft, fullSignal }: GaugeSources): void {
   metrics.gauge(
     "disk_free_bytes",
     "Free bytes on the data directory's disk",
@@ -144,7 +151,7 @@ function registerDiskGauges(metrics: Metrics, { disk, raft }: GaugeSources): voi
   );
   metrics.gauge("disk_reserve_bytes", "Bytes set aside for a disk that runs out", () => disk.reserveBytes);
   metrics.gauge("disk_full", "1 while this node refuses publishes because of its disk", () =>
-    Number(disk.full || raft.diskPressure.isPaused),
+    Number(disk.full || raft.diskPressure.isPaused || fullSignal.usersAtQuota > 0),
   );
   metrics.gauge("disk_paused", "1 while this member is behind for lack of room", () =>
     Number(raft.diskPressure.isPaused),

@@ -26,6 +26,7 @@ export function admissionOf(
     disk: () => ({ refuses: "nothing", isPaused: false, spareBytes: 1e15 }),
     unavailability: () => null,
     unreadMs: () => 0,
+    fullSignal: { refused: () => undefined },
     topicsMax: 1e6,
     queueLimits: limits,
     ...options,

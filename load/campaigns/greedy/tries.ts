@@ -35,6 +35,7 @@ export const OUT_OF_REACH: readonly string[] = [
     "admit-edge",
     "end-topics",
     "measure-budgets",
+    "restart-silences",
   ],
   ...["change-access", "create-topic", "update-topic", "delete-topic", "set-retention", "remove-retention"],
   ...["put-consumer", "delete-consumer", "steer-job", "announce-clients", "displace-session"],

@@ -40,7 +40,11 @@ export class Admission {
 
   /** Checks a client's command. The reservation must go to the submitter before the next command is checked. */
   reserve(command: Command, login?: Login): Reservation | Failed {
-    return this.#run(CHECKS, this.#candidate(command, login));
+    const candidate = this.#candidate(command, login);
+    const result = this.#run(CHECKS, candidate);
+    if (result.kind === "failed" && result.code === "disk_full")
+      this.#resources.fullSignal.refused(candidate);
+    return result;
   }
 
   /** Checks a command with which the node maintains the cluster, such as a tick. It counts to no user. */

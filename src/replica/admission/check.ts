@@ -31,6 +31,7 @@ export interface Resources {
   readonly unavailability: (command: Command) => ErrorCode | null;
   /** See `StallSensor.unreadMs`. */
   readonly unreadMs: () => number;
+  readonly fullSignal: { refused(candidate: Candidate): void };
   readonly topicsMax: number;
   readonly queueLimits: { readonly submitBytesMax: number; readonly submitCommandsMax: number };
 }

@@ -44,7 +44,7 @@ export function diskTakesGrowth({ refuses, spareBytes }: DiskStatus, pendingByte
   return refuses === "nothing" && COPIES * pendingBytes <= spareBytes;
 }
 
-function storedBytesOf({ causedBytes, writes }: Needs): number {
+export function storedBytesOf({ causedBytes, writes }: Needs): number {
   let bytes = causedBytes;
   for (const { messages } of writes) for (const message of messages) bytes += bodyBytes(message);
   return bytes;

@@ -42,6 +42,19 @@ export const THRESHOLDS = {
     reservedCopies: { retainedBytes: 2, delayedBytes: 3, willBytes: 3 },
   },
 
+  fullSignal: {
+    /** How often the signal is reviewed while it is on. */
+    periodMs: 250,
+    /** It stays on for this long after a refusal, so that a user at the edge of its quota does not flood the log. */
+    holdMsMin: 5_000,
+    /** It ends this long after the last refusal in any case. Devices back off for up to two minutes. */
+    holdMsMax: 300_000,
+    /** The longest time between two restarts of silences. */
+    restartPeriodMsMax: 60_000,
+    /** With more refused users than this, all users count as refused. */
+    usersMax: 1_000,
+  },
+
   /** The commands that wait for their commit. */
   queue: {
     /** Users within their quotas are admitted up to this multiple of the limits, which another may exceed. */

@@ -14,7 +14,7 @@ const SUMMED =
   /^(?:jangada_(?:commands_pending|requests_waiting|topic_brokers|subscriptions|queued_|connections|user_)|process_(?:\w+_memory|heap)_bytes|nodejs_(?:heap|external|active))/;
 /** Each process has its own limit for these, so the worst one tells how near the trouble is. */
 const HIGHEST =
-  /^(?:jangada_(?:lag_messages|buffers_used_bytes|memory_used_bytes|memory_full)|process_open_fds|nodejs_eventloop)/;
+  /^(?:jangada_(?:lag_messages|users_at_disk_quota|buffers_used_bytes|memory_used_bytes|memory_full)|process_open_fds|nodejs_eventloop)/;
 /** Each process names its highest users, and so does the node. */
 const BY_USER = /^jangada_user_/;
 const USERS_MAX = 100;

@@ -117,6 +117,17 @@ export function* returnProblems({ nodeId, leaderId, members }: NodeStatus): Iter
   }
 }
 
+/** It names no user, because readers of the overview need not be administrators. */
+export function diskQuotaProblem(node: string): Problem {
+  return problem("disk_full", true, {
+    node,
+    subject: "quota",
+    cause: `A user has filled its quota of the disk, so node ${node} refuses its writes. The node's log names the user.`,
+    remedy:
+      "Delete large topics (`jangada topics ls --sort bytes`), lower their retention, or enlarge the disk.",
+  });
+}
+
 export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Problem> {
   for (const [node, { state, freeBytes, totalBytes }] of disks) {
     const used = 1 - freeBytes / totalBytes;

@@ -6,6 +6,7 @@
  *     remove   name
  *     mute     name forMs
  *     forget   name topic
+ *     restart  count [user]...
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
@@ -15,6 +16,7 @@ import {
   type ForgetTopicCommand,
   type MuteAlarmCommand,
   type RemoveAlarmCommand,
+  type RestartSilencesCommand,
   type SetAlarmCommand,
   VERDICTS,
   type WatchTopicsCommand,
@@ -105,4 +107,10 @@ export const FORGET_TOPIC_CODEC: CommandCodec<ForgetTopicCommand> = {
     writer.text(topic);
   },
   read: (reader) => ({ kind: "forget-topic", name: reader.text(), topic: reader.text() }),
+};
+
+export const RESTART_SILENCES_CODEC: CommandCodec<RestartSilencesCommand> = {
+  code: [FIRST_BYTE, 6],
+  write: (writer, { users }) => writer.texts(users),
+  read: (reader) => ({ kind: "restart-silences", users: reader.texts() }),
 };

@@ -74,12 +74,22 @@ export interface ForgetTopicCommand {
   readonly topic: string;
 }
 
+export const RESTARTED_SILENCES_SINCE = 9;
+
+/** Restarts the waits of silence rules, because a process refuses writes for lack of disk space. */
+export interface RestartSilencesCommand {
+  readonly kind: "restart-silences";
+  /** It applies to the topics that these users created, or to all topics if the list is empty. */
+  readonly users: readonly string[];
+}
+
 export type AlarmCommand =
   | SetAlarmCommand
   | WatchTopicsCommand
   | RemoveAlarmCommand
   | MuteAlarmCommand
-  | ForgetTopicCommand;
+  | ForgetTopicCommand
+  | RestartSilencesCommand;
 
 /** These decide results, so they change only with a behaviour. */
 export const ALARM_LIMITS = { rulesMax: 1_000, wheresMax: 8, msMax: 3_660 * 24 * 3_600_000 } as const;

@@ -370,6 +370,7 @@ const alarmCommand: fc.Arbitrary<Command> = fc.oneof(
   fc.record({ kind: fc.constant("remove-alarm"), name: text }),
   fc.record({ kind: fc.constant("mute-alarm"), name: text, forMs: safeNumber }),
   fc.record({ kind: fc.constant("forget-topic"), name: text, topic: text }),
+  fc.record({ kind: fc.constant("restart-silences"), users: fc.array(text, few) }),
 );
 
 const heldJob = fc.record({ tag: text, consumer: safeNumber, job: safeNumber, lease: safeNumber });

@@ -174,6 +174,7 @@ export class Greedy {
       isLast: false,
     }),
     "forget-topic": null,
+    "restart-silences": null,
     "mute-alarm": null,
     "remove-alarm": null,
     "adopt-behaviour": null,

@@ -1,6 +1,7 @@
 /** Alarms. */
 
 import { ALARMS_SINCE } from "../../behaviour.js";
+import { DONE, UPGRADE_PENDING } from "../../effects.js";
 import { type Feature, type GrowthRules, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { AlarmRule } from "../alarm-rule.js";
 import type { AlarmsView } from "../alarms.js";
@@ -8,11 +9,18 @@ import {
   FORGET_TOPIC_CODEC,
   MUTE_ALARM_CODEC,
   REMOVE_ALARM_CODEC,
+  RESTART_SILENCES_CODEC,
   SET_ALARM_CODEC,
   WATCH_TOPICS_CODEC,
 } from "../codec.js";
-import type { AlarmCommand, AlarmSettings, SetAlarmCommand } from "../commands.js";
+import {
+  type AlarmCommand,
+  type AlarmSettings,
+  RESTARTED_SILENCES_SINCE,
+  type SetAlarmCommand,
+} from "../commands.js";
 import { ruleCost } from "../costs.js";
+import { silencesOf } from "../silences.js";
 import {
   applyForget,
   applyMute,
@@ -56,6 +64,16 @@ export const ALARMS = {
     "remove-alarm": { ...MANAGED, codec: REMOVE_ALARM_CODEC, apply: withRule(applyRemove) },
     "mute-alarm": { ...MANAGED, codec: MUTE_ALARM_CODEC, apply: withRule(applyMute) },
     "forget-topic": { ...MANAGED, codec: FORGET_TOPIC_CODEC, apply: withRule(applyForget) },
+    "restart-silences": {
+      ...MANAGED,
+      since: () => RESTARTED_SILENCES_SINCE,
+      codec: RESTART_SILENCES_CODEC,
+      apply({ alarms, behaviour }, { users }) {
+        if (behaviour < RESTARTED_SILENCES_SINCE) return UPGRADE_PENDING;
+        for (const watch of silencesOf(alarms, users)) alarms.restartWait(watch);
+        return DONE;
+      },
+    },
   },
   stored: ["alarms"],
   loader: ({ alarms }, loading) => ({

@@ -1,0 +1,115 @@
+/**
+ * The one signal that this process refuses writes for lack of disk space, whether the disk is full or a user's
+ * quota of it. The log, the overview, the metrics and the silence alarms all follow it.
+ */
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import {
+  RESTARTED_SILENCES_SINCE,
+  type RestartSilencesCommand,
+} from "../../state-machine/alarms/commands.js";
+import { RESTART_AFTER_RATIO, silenceRules, silencesOf } from "../../state-machine/alarms/silences.js";
+import type { Candidate, Resources } from "./check.js";
+import { storedBytesOf } from "./disk-checks.js";
+import { THRESHOLDS } from "./thresholds.js";
+
+const { periodMs, holdMsMin, holdMsMax, restartPeriodMsMax, usersMax } = THRESHOLDS.fullSignal;
+
+export interface FullSignalOptions extends Pick<Resources, "machine" | "disk" | "diskShares"> {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly submit: (command: RestartSilencesCommand) => void;
+}
+
+/** The latest refusal of one user. */
+interface Refusal {
+  atMs: number;
+  bytes: number;
+  /** It has been refused for its quota, while the disk still took the writes of others. */
+  isQuota: boolean;
+  /** The user, and those who created the topics that it wrote to. Alarms know a topic only by its creator. */
+  readonly owners: Set<string>;
+}
+
+export class FullSignal {
+  readonly #options: FullSignalOptions;
+  readonly #refusals = new Map<string, Refusal>();
+  #nextRestartMs = 0;
+  #cancelTimer: Cancel | null = null;
+
+  constructor(options: FullSignalOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the writes of some or all users are refused. */
+  get isFull(): boolean {
+    return this.#options.disk().refuses !== "nothing" || this.usersAtQuota > 0;
+  }
+
+  get usersAtQuota(): number {
+    return [...this.#refusals.values()].filter(({ isQuota }) => isQuota).length;
+  }
+
+  /** Notes that a client's command got `disk_full`. */
+  refused({ user, needs, reservation }: Candidate): void {
+    const { clock, disk, logger, machine } = this.#options;
+    const known = this.#refusals.get(user);
+    if (known === undefined && this.#refusals.size > usersMax) return;
+    const refusal = known ?? { atMs: 0, bytes: 0, isQuota: false, owners: new Set<string>() };
+    this.#refusals.set(user, refusal);
+    refusal.atMs = clock.monotonicMs();
+    refusal.bytes = storedBytesOf(needs);
+    this.#addOwner(refusal, user);
+    for (const { topic } of needs.writes)
+      this.#addOwner(refusal, machine().topics.byName(topic)?.user ?? user);
+    if (!refusal.isQuota && reservation.user !== null && disk().refuses === "nothing") {
+      refusal.isQuota = true;
+      logger.error({ code: "disk_full", user }, "a user has filled its disk quota: its writes are refused");
+    }
+    this.#cancelTimer ??= clock.every(periodMs, () => this.#review());
+  }
+
+  stop(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = null;
+  }
+
+  #addOwner({ owners }: Refusal, owner: string): void {
+    if (owners.has(owner) || owners.size > usersMax) return;
+    owners.add(owner);
+    this.#nextRestartMs = 0;
+  }
+
+  #review(): void {
+    const { clock, logger } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const ended = [...this.#refusals].filter(([user, refusal]) => this.#hasEnded(user, refusal, nowMs));
+    // A last restart gives the devices time for their next message.
+    if (ended.length > 0 || nowMs >= this.#nextRestartMs) this.#restartSilences(nowMs);
+    for (const [user, { isQuota }] of ended) {
+      this.#refusals.delete(user);
+      if (isQuota) logger.info({ user }, "a user's writes are no longer being refused for its disk quota");
+    }
+    if (this.#refusals.size === 0) this.stop();
+  }
+
+  /** A refusal ends when the write would fit, or when the user has stopped trying. */
+  #hasEnded(user: string, { atMs, bytes }: Refusal, nowMs: number): boolean {
+    const { disk, diskShares } = this.#options;
+    if (nowMs - atMs < holdMsMin) return false;
+    return nowMs - atMs >= holdMsMax || (disk().refuses === "nothing" && diskShares.roomOf(user) >= bytes);
+  }
+
+  /** A device whose messages are refused is not silent, and only this process knows of the refusals. */
+  #restartSilences(nowMs: number): void {
+    const { alarms, behaviour } = this.#options.machine();
+    if (behaviour < RESTARTED_SILENCES_SINCE) return;
+    const periodsMs = silenceRules(alarms).map(({ settings }) => RESTART_AFTER_RATIO * settings.forMs);
+    if (periodsMs.length === 0) return;
+    this.#nextRestartMs = nowMs + Math.min(restartPeriodMsMax, ...periodsMs);
+    const owners = new Set([...this.#refusals.values()].flatMap((refusal) => [...refusal.owners]));
+    const users = owners.size > usersMax ? [] : [...owners];
+    if (silencesOf(alarms, users).next().done !== true)
+      this.#options.submit({ kind: "restart-silences", users });
+  }
+}
