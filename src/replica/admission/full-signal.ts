@@ -13,7 +13,8 @@ import type { Candidate, Resources } from "./check.js";
 import { storedBytesOf } from "./disk-checks.js";
 import { THRESHOLDS } from "./thresholds.js";
 
-const { periodMs, holdMsMin, holdMsMax, restartPeriodMsMax, usersMax } = THRESHOLDS.fullSignal;
+const { periodMs, holdMsMin, holdMsMax, restartPeriodMsMax, usersMax, topicsPerPeriodMax } =
+  THRESHOLDS.fullSignal;
 
 export interface FullSignalOptions extends Pick<Resources, "machine" | "disk" | "diskShares"> {
   readonly clock: Clock;
@@ -27,13 +28,15 @@ interface Refusal {
   bytes: number;
   /** It has been refused for its quota, while the disk still took the writes of others. */
   isQuota: boolean;
-  /** The user, and those who created the topics that it wrote to. Alarms know a topic only by its creator. */
+  /** The user, and the creators of the watched topics that it wrote to. Alarms know no publishers. */
   readonly owners: Set<string>;
 }
 
 export class FullSignal {
   readonly #options: FullSignalOptions;
   readonly #refusals = new Map<string, Refusal>();
+  /** The topics of the writes that were refused since the last review. */
+  readonly #topics = new Map<string, Refusal>();
   #nextRestartMs = 0;
   #cancelTimer: Cancel | null = null;
 
@@ -52,7 +55,7 @@ export class FullSignal {
 
   /** Notes that a client's command got `disk_full`. */
   refused({ user, needs, reservation }: Candidate): void {
-    const { clock, disk, logger, machine } = this.#options;
+    const { clock, disk, logger } = this.#options;
     const known = this.#refusals.get(user);
     if (known === undefined && this.#refusals.size > usersMax) return;
     const refusal = known ?? { atMs: 0, bytes: 0, isQuota: false, owners: new Set<string>() };
@@ -61,7 +64,7 @@ export class FullSignal {
     refusal.bytes = storedBytesOf(needs);
     this.#addOwner(refusal, user);
     for (const { topic } of needs.writes)
-      this.#addOwner(refusal, machine().topics.byName(topic)?.user ?? user);
+      if (this.#topics.size < topicsPerPeriodMax) this.#topics.set(topic, refusal);
     if (!refusal.isQuota && reservation.user !== null && disk().refuses === "nothing") {
       refusal.isQuota = true;
       logger.error({ code: "disk_full", user }, "a user has filled its disk quota: its writes are refused");
@@ -80,7 +83,18 @@ export class FullSignal {
     this.#nextRestartMs = 0;
   }
 
+  #addTopicOwners(): void {
+    for (const { watches } of silenceRules(this.#options.machine().alarms)) {
+      for (const [topic, refusal] of this.#topics) {
+        const watch = watches.get(topic);
+        if (watch !== undefined) this.#addOwner(refusal, watch.user);
+      }
+    }
+    this.#topics.clear();
+  }
+
   #review(): void {
+    this.#addTopicOwners();
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
     const ended = [...this.#refusals].filter(([user, refusal]) => this.#hasEnded(user, refusal, nowMs));

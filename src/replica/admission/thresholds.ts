@@ -53,6 +53,8 @@ export const THRESHOLDS = {
     restartPeriodMsMax: 60_000,
     /** With more refused users than this, all users count as refused. */
     usersMax: 1_000,
+    /** The refused topics whose creators are looked up at one review. */
+    topicsPerPeriodMax: 256,
   },
 
   /** The commands that wait for their commit. */

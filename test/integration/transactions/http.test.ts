@@ -176,7 +176,7 @@ describe("a transaction", () => {
 describe("bad input names its cause and changes nothing", () => {
   const good = { topic: "bad", payload: "1" };
   const second = (more: object) => () => transact({ publish: [good, { ...good, ...more }] });
-  const half = "x".repeat(600_000);
+  const half = "x".repeat(1_100_000);
   beforeAll(async () => void (await Promise.all([put("text", "ON"), patch("large", { a: half })])));
 
   it.each<[number, string, () => ReturnType<typeof ask>]>([
@@ -191,7 +191,7 @@ describe("bad input names its cause and changes nothing", () => {
     [400, "cannot be delayed", () => patch("bad&delay=1", {})],
     [415, "list of operations", () => patch("bad", [{ op: "add" }])],
     [409, "retained message is not JSON", () => patch("text", {})],
-    [413, "would have 1200015 bytes", () => patch("large", { b: half })],
+    [413, "would have 2200015 bytes", () => patch("large", { b: half })],
     [
       400,
       "if[0]: this is not a version",
@@ -215,7 +215,7 @@ describe("bad input names its cause and changes nothing", () => {
     [413, "publish[1]: a payload is at most", second({ payload: half + half })],
     [413, "at most 1000", () => transact({ publish: many(1_001, () => good) })],
     [413, "at most 1000", () => transact({ publish: many(20_000, () => good) })],
-    [413, "at most 8388608 bytes", () => transact({ publish: many(14, () => ({ ...good, payload: half })) })],
+    [413, "at most 8388608 bytes", () => transact({ publish: many(8, () => ({ ...good, payload: half })) })],
     [507, "limit of topics", () => transact({ publish: many(200, (n) => ({ ...good, topic: `new/${n}` })) })],
   ])("%i %s", async (status, cause, send) => {
     const before = await api.do("GET /messages?topic=%23&last=1");
