@@ -28,6 +28,7 @@ export interface Growth {
 /** The counted limits that all users share. Each is also a sum of a `Holding`. */
 export type Pool =
   | "topics"
+  | "systemTopics"
   | "retained"
   | "retainedBytes"
   | "delayed"

@@ -55,10 +55,12 @@ export class Admission {
 
   /** Whether there is capacity for an optional topic, such as the one that announces a client. */
   allowsTopic(topic: string, login: Login | undefined): boolean {
-    const { machine, memory, topicsMax } = this.#resources;
-    if (machine().topics.size >= topicsMax || !memory.hasRoomFor(login?.user ?? "")) return false;
+    const { memory } = this.#resources;
+    if (!memory.hasRoomFor(login?.user ?? "")) return false;
     const candidate = this.#candidate({ kind: "create-topic", topic, retention: {}, ifMissing: true }, login);
-    return checkCountQuotas(candidate, this.#resources) === null;
+    return (
+      (checkTopicLimit(candidate, this.#resources) ?? checkCountQuotas(candidate, this.#resources)) === null
+    );
   }
 
   /** See `Broker.isFloodedByOther`. */

@@ -3,6 +3,7 @@ import type { ErrorCode } from "../../base/errors.js";
 import { fairRoom, GROWTH_SHARE, WORK_SHARE } from "../../base/limits/limits.js";
 import type { Failed } from "../../state-machine/effects.js";
 import type { Demand, Pool } from "../../state-machine/needs.js";
+import { topicPoolOf } from "../../state-machine/topics/topic-pool.js";
 import type { Candidate, Resources } from "./check.js";
 import type { Ledger } from "./ledger.js";
 
@@ -12,6 +13,7 @@ const END = "end some sessions with `jangada sessions rm`";
 
 const REFUSALS: Readonly<Record<Pool, readonly [code: ErrorCode, subject: string, remedy: string]>> = {
   topics: ["too_many_topics", "topics", "delete topics or raise --max-topics"],
+  systemTopics: ["too_many_topics", "topics under $clients/ and $pins/", "delete some or raise --max-topics"],
   retained: ["retained_full", "retained messages", CLEAR],
   retainedBytes: ["retained_full", "bytes of retained messages", CLEAR],
   delayed: ["delayed_full", "delayed messages", CANCEL],
@@ -30,12 +32,15 @@ export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Re
   const { writes } = needs;
   if (topics.size + topics.expectedCount + writes.length <= topicsMax) return null;
   const creating = writes.filter(({ topic, autoCreate }) => autoCreate && topics.byName(topic) === undefined);
-  const count = topics.size + new Set(creating.map(({ topic }) => topic)).size;
+  const added = new Set(creating.map(({ topic }) => topic)).size;
   // A delayed publish always gets its topic once it is due, so the topics of waiting ones count here.
   const awaited = Math.min(delays.topics, topics.expectedCount);
-  const isExceeded = creating.some(({ topic, delay }) =>
-    delay === undefined ? count > topicsMax : count + awaited > topicsMax && !delays.hasTopic(topic),
-  );
+  const isExceeded = creating.some(({ topic, delay }) => {
+    const pool = topicPoolOf(topic);
+    if (pool === null) return false;
+    const count = topics.countIn(pool) + added;
+    return delay === undefined ? count > topicsMax : count + awaited > topicsMax && !delays.hasTopic(topic);
+  });
   return isExceeded ? { kind: "failed", code: "too_many_topics" } : null;
 }
 
@@ -55,7 +60,7 @@ export function checkCountQuotas({ needs, reservation }: Candidate, resources: R
   const sums: Partial<Record<Pool, number>> = {};
   for (const demand of demands) {
     const { pool, used, more, isWork } = demand;
-    const max = pool === "topics" ? Math.min(demand.max, topicsMax) : demand.max;
+    const max = pool === "topics" || pool === "systemTopics" ? Math.min(demand.max, topicsMax) : demand.max;
     const sum = (sums[pool] ?? ledger.demandOf(user, pool)) + more;
     sums[pool] = sum;
     if (sum <= fairRoom({ max, used, held: holding[pool] }, isWork ? WORK_SHARE : GROWTH_SHARE)) continue;

@@ -5,6 +5,7 @@ import { COSTS, keyCost, newTopicCost } from "../../footprint.js";
 import { JITTER_BYTES, type Needs, type TopicWrite } from "../../needs.js";
 import type { State } from "../../state.js";
 import type { CreateTopicCommand, OutgoingMessage, PublishCommand } from "../commands.js";
+import { topicPoolOf } from "../topic-pool.js";
 import type { Topic } from "../topics.js";
 
 export const PUBLISH_GROWTH: GrowthRules<PublishCommand> = {
@@ -89,7 +90,10 @@ export function checkShares(
 export function demandTopic({ topics, alarms, topicsMax: max }: State, topic: string, needs: Needs): void {
   if (!topics.isNew(topic)) return;
   needs.grow("lasting", alarms.costOfName(topic));
-  needs.demands.push({ pool: "topics", more: 1, used: topics.size + topics.expectedCount, max, topic });
+  const pool = topicPoolOf(topic);
+  if (pool === null) return;
+  const used = topics.countIn(pool) + (pool === "topics" ? topics.expectedCount : 0);
+  needs.demands.push({ pool, more: 1, used, max, topic });
 }
 
 function demandRetained(

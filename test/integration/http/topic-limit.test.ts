@@ -1,0 +1,15 @@
+/** The cluster's own topics leave `--max-topics` to devices. */
+import { expect, it, onTestFinished } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { eventually } from "../../support/eventually.js";
+import { startTestNode } from "../../support/test-node.js";
+
+it("raised alarms do not lock out new topics", async () => {
+  const node = await startTestNode({ topicsMax: 10 });
+  onTestFinished(() => node.close());
+  const client = new Jangada(node.url);
+  await eventually(() => client.alarms.set("hot", { filter: "d/+", when: "> 8" }));
+  for (let n = 0; n < 10; n += 1) await client.publish(`d/${n}`, "9");
+  expect(await (await fetch(`${node.url}/alarms/hot`)).json()).toMatchObject({ raised: 10 });
+  await expect(client.publish("d/10", "9")).rejects.toMatchObject({ code: "too_many_topics" });
+});
