@@ -142,7 +142,8 @@ it("a user at its shares resumes a session with a will, and stores a slightly lo
   const connect = (id: string) => open(id, { login: loginOf("greedy"), will: willOf("new") });
   const store = (bytes: number) => publish("greedy/0", { retain: true, payload: new Uint8Array(bytes) });
   const commands = [connect("greedy-1"), store(1_010), connect("another"), store(2_000)];
-  expect(commands.map((command) => isAdmitted(pools, command))).toEqual([true, true, false, false]);
+  const kinds = commands.map((command) => pools.admission.reserve(command, loginOf("greedy")).kind);
+  expect(kinds).toEqual(["reserved", "reserved", "failed", "failed"]);
 });
 
 describe("held messages", () => {

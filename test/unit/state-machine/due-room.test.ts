@@ -1,5 +1,6 @@
 /** What becomes due while the disks have no room for it, and the leader's mark that says so. */
 import { describe, expect, it } from "vitest";
+import { COPIES } from "../../../cluster/disk-pressure.js";
 import { withoutRoom } from "../../../src/commands/date.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { DueRoom } from "../../../src/replica/due-room.js";
@@ -133,7 +134,7 @@ describe("the leader's mark", () => {
     const log = (_: object, text: string): void => void lines.push(text);
     const room = new DueRoom({
       machine: () => driver.machine,
-      disk: () => ({ refuses: "nothing", isPaused: false, spareBytes: disk.freeBytes }),
+      disk: () => ({ refuses: "nothing", isPaused: false, spareBytes: (COPIES * disk.freeBytes) / 2 }),
       isLeader: () => true,
       nowMs: () => driver.timeMs,
       logger: { debug: log, info: log, warn: log, error: log, fatal: log },
