@@ -90,25 +90,6 @@ export function refuseUpgrade(
   socket.end(problemBytes({ ...problem, headers }), () => socket.destroy());
 }
 
-/**
- * While a pong is unsent, only the latest ping is answered (RFC 6455, 5.5.3). By itself `ws` would buffer pongs
- * without bound for a client that does not read.
- */
-function answerPings(webSocket: WebSocket): void {
-  let isSending = false;
-  let latest: Buffer | null = null;
-  const sendLatest = (): void => {
-    const data = latest;
-    latest = null;
-    isSending = data !== null;
-    if (data !== null) webSocket.pong(data, false, sendLatest);
-  };
-  webSocket.on("ping", (data) => {
-    latest = data;
-    if (!isSending) sendLatest();
-  });
-}
-
 export class WebSockets {
   readonly #context: HttpContext;
   readonly #connections: Connections;
@@ -122,7 +103,6 @@ export class WebSockets {
     this.#serve = serve;
     this.#server = new WebSocketServer({
       noServer: true,
-      autoPong: false,
       // A message must fit a whole packet with the largest payload.
       maxPayload: Math.max(
         limits.webSocketMessageBytesMax,
@@ -169,7 +149,6 @@ export class WebSockets {
     const { cors, isStopping, metrics } = this.#context;
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
       socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS);
-      answerPings(webSocket);
       const stream = new WebSocketStream({
         webSocket,
         socket,
