@@ -1,7 +1,7 @@
 /**
- * Limits the buffers of all MQTT connections, WebSockets and event streams of a process together: unsent output,
- * and input that is incomplete or waits. Beyond the limit, connections are closed. Making them wait instead would
- * let a few stalled clients stop all others.
+ * Limits the buffers of all MQTT connections, WebSockets and event streams of a process together: unsent
+ * output, and input that is incomplete or waits. Beyond the limit, connections are closed. Making them wait
+ * instead would let a few stalled clients stop all others.
  */
 import type { Clock } from "../base/runtime/clock.js";
 
@@ -122,7 +122,9 @@ export class BufferBudget {
     this.#forget(account);
   }
 
-  /** Closes connections if the limit is exceeded, perhaps the caller's. To be called after buffers have grown. */
+  /**
+   * Closes connections if the limit is exceeded, perhaps the caller's. To be called after buffers have grown.
+   */
   enforce(): void {
     if (this.#bytes <= this.bytesMax) return;
     const targetBytes = TARGET_RATIO * this.bytesMax;
@@ -136,8 +138,8 @@ export class BufferBudget {
   }
 
   /**
-   * Stalled connections go first, then those of the user that holds most, then those that began to buffer last.
-   * Transfers under way can therefore finish, even if the closed clients return at once.
+   * Stalled connections go first, then those of the user that holds most, then those that began to buffer
+   * last. Transfers under way can therefore finish, even if the closed clients return at once.
    */
   #evictionOrder(): readonly BufferAccount[] {
     // Closing a connection that holds far less than the average would free nothing.
@@ -146,7 +148,8 @@ export class BufferBudget {
     const ranked: (Candidate & { readonly olderBytes: number })[] = [];
     for (const candidate of this.#candidates()) {
       const { account, bytes } = candidate;
-      // Only the user's older connections count, so that a nearly complete upload does not count against itself.
+      // Only the user's older connections count, so that a nearly complete upload does not count against
+      // itself.
       const olderBytes = bytesByUser.get(account.user) ?? 0;
       bytesByUser.set(account.user, olderBytes + bytes);
       if (bytes >= leastBytes) ranked.push({ ...candidate, olderBytes });

@@ -47,8 +47,9 @@ export class RetainedQueue {
   }
 
   /**
-   * The next retained messages that `filters` still match, up to `messagesMax` topics or one page of bytes. The result
-   * may be empty although the queue is not. A large message comes alone, so that streams can share its encoding.
+   * The next retained messages that `filters` still match, up to `messagesMax` topics or one page of bytes.
+   * The result may be empty although the queue is not. A large message comes alone, so that streams can share
+   * its encoding.
    */
   next(messagesMax: number, filters: FilterSet): readonly StoredMessage[] {
     const messages: StoredMessage[] = [];

@@ -1,6 +1,7 @@
 /**
- * The unsent output of one connection, counted in the `BufferBudget`. Large buffers go to the stream in pieces,
- * because TLS copies all that it is given, while the bytes that wait here are shared with other connections.
+ * The unsent output of one connection, counted in the `BufferBudget`. Large buffers go to the stream in
+ * pieces, because TLS copies all that it is given, while the bytes that wait here are shared with other
+ * connections.
  */
 import type { Writable } from "node:stream";
 import type { BufferAccount, BufferBudget } from "./buffer-budget.js";

@@ -5,7 +5,7 @@ import type { Command } from "../state-machine/command.js";
 import type { CommandResult, Effect } from "../state-machine/effects.js";
 import type { Queries } from "../state-machine/features.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
-import type { MemoryWatch } from "./memory-watch.js";
+import type { MemoryWatch } from "./admission/memory-watch.js";
 import type { MessageReader } from "./message-reader.js";
 import type { TopicReader } from "./topic-reader.js";
 

@@ -10,8 +10,8 @@ import { FEATURES } from "../state-machine/features.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { FullSignal } from "./admission/full-signal.js";
+import type { MemoryWatch } from "./admission/memory-watch.js";
 import type { DiskWatch } from "./disk-watch.js";
-import type { MemoryWatch } from "./memory-watch.js";
 import type { Replica } from "./replica.js";
 import type { Submitter } from "./submitter.js";
 

@@ -134,8 +134,8 @@ export class Submitter {
   }
 
   /**
-   * See `Broker.submit`. A command without a reservation is the node's own, and is admitted here. The command's
-   * bytes are copied before this returns.
+   * See `Broker.submit`. A command without a reservation is the node's own, and is admitted here. The
+   * command's bytes are copied before this returns.
    */
   submit(command: Command, done: Done, reserved?: Reservation): void {
     const { limits, admission, ledger } = this.#options;

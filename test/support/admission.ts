@@ -4,8 +4,8 @@ import { silentLogger } from "../../src/base/runtime/logger.js";
 import { Admission } from "../../src/replica/admission/admission.js";
 import type { Resources } from "../../src/replica/admission/check.js";
 import { Ledger } from "../../src/replica/admission/ledger.js";
+import { MemoryWatch, type MemoryWatchOptions } from "../../src/replica/admission/memory-watch.js";
 import { DiskShares } from "../../src/replica/disk-shares.js";
-import { MemoryWatch, type MemoryWatchOptions } from "../../src/replica/memory-watch.js";
 
 export interface TestAdmission extends Resources {
   readonly admission: Admission;

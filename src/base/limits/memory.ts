@@ -62,8 +62,8 @@ export function memoryBounds(totalBytes: number) {
 }
 
 /**
- * The limit of `BufferBudget`: an eighth of the memory. One message must always fit, and an event stream may encode
- * a byte of its payload as seven.
+ * The limit of `BufferBudget`: an eighth of the memory. One message must always fit, and an event stream may
+ * encode a byte of its payload as seven.
  */
 export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadBytesMax: number): number {
   return Math.max(Math.floor(totalBytes / 8), 8 * payloadBytesMax);

@@ -1,6 +1,7 @@
 /**
- * Admission control decides whether this process submits a command. Members differ in memory, disk and settings,
- * while the state machine must decide alike on all of them, so these checks run before a command is in the log.
+ * Admission control decides whether this process submits a command. Members differ in memory, disk and
+ * settings, while the state machine must decide alike on all of them, so these checks run before a command is
+ * in the log.
  */
 import type { Login } from "../../base/access/model.js";
 import type { Command } from "../../state-machine/command.js";
@@ -38,7 +39,9 @@ export class Admission {
     this.#resources = resources;
   }
 
-  /** Checks a client's command. The reservation must go to the submitter before the next command is checked. */
+  /**
+   * Checks a client's command. The reservation must go to the submitter before the next command is checked.
+   */
   reserve(command: Command, login?: Login): Reservation | Failed {
     const candidate = this.#candidate(command, login);
     const result = this.#run(CHECKS, candidate);

@@ -5,9 +5,8 @@ import type { Command } from "../../state-machine/command.js";
 import type { Failed } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { Needs } from "../../state-machine/needs.js";
-import type { DiskShares } from "../disk-shares.js";
-import type { MemoryWatch } from "../memory-watch.js";
 import type { Ledger, Reservation } from "./ledger.js";
+import type { MemoryWatch } from "./memory-watch.js";
 
 /** A member's disk, or for an edge that of its member. */
 export interface DiskStatus {
@@ -19,13 +18,19 @@ export interface DiskStatus {
   readonly spareBytes: number;
 }
 
+/** The disk space that is left in all and for each user. `DiskShares` computes it. */
+interface DiskQuotas {
+  readonly room: { readonly spareBytes: number } | undefined;
+  roomOf(user: string, marginRatio?: number): number;
+}
+
 /** The measurements and limits of this process. */
 export interface Resources {
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Machine;
   readonly ledger: Ledger;
   readonly memory: MemoryWatch;
-  readonly diskShares: DiskShares;
+  readonly diskShares: DiskQuotas;
   readonly disk: () => DiskStatus;
   /** Why the process cannot submit the command now, such as a missing leader; otherwise `null`. */
   readonly unavailability: (command: Command) => ErrorCode | null;

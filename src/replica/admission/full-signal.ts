@@ -1,6 +1,6 @@
 /**
- * The one signal that this process refuses writes for lack of disk space, whether the disk is full or a user's
- * quota of it. The log, the overview, the metrics and the silence alarms all follow it.
+ * The one signal that this process refuses writes for lack of disk space, whether the disk is full or a
+ * user's quota of it. The log, the overview, the metrics and the silence alarms all follow it.
  */
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";

@@ -19,8 +19,8 @@ export class Reservation {
   causedBytes = 0;
   /** An upper bound on the growth of the state. */
   memoryBytes = 0;
-  /** The memory that all commands in flight could take when this one was admitted. */
-  memoryCapacityBytes = Number.POSITIVE_INFINITY;
+  /** The memory that all commands in flight could take when this one was admitted, if it takes any. */
+  memoryCapacityBytes: number | null = null;
   demands: readonly Demand[] = NO_DEMANDS;
 
   constructor(user: string | null) {
@@ -93,7 +93,7 @@ export class Ledger {
     const { startRatio, memoryEndRatio } = THRESHOLDS.backpressure;
     this.#countQueue(reservation, 1);
     this.#countGrowth(reservation, 1);
-    if (this.#memoryBytes > startRatio * memoryCapacityBytes)
+    if (memoryCapacityBytes !== null && this.#memoryBytes > startRatio * memoryCapacityBytes)
       this.#resumeAtBytes ??= memoryEndRatio * memoryCapacityBytes;
     if (user === null || user === this.#heaviestUser) return;
     if (weightOf(this.queueOf(user)) > weightOf(this.queueOf(this.#heaviestUser))) this.#heaviestUser = user;

@@ -1,8 +1,8 @@
 /** The checks of memory. Every member holds the whole state, so the fullest member decides. */
 import { formatBytes } from "../../config/units.js";
 import type { Failed } from "../../state-machine/effects.js";
-import { usedRatioOf } from "../memory-watch.js";
 import type { Candidate, Resources } from "./check.js";
+import { usedRatioOf } from "./memory-watch.js";
 import { THRESHOLDS } from "./thresholds.js";
 
 const { allowances, largeCommandBytes, inFlightRatio, quotaInFlightRatio, quotaBurstRatio } =
@@ -24,7 +24,8 @@ export function checkStateMemory(
   const { kind, bytes, leavesNothing } = needs.memory;
   if (leavesNothing === true && memory.hasFewClients) return null;
 
-  // One member's many clients must not stop shared subscriptions and idempotent publishes in the whole cluster.
+  // One member's many clients must not stop shared subscriptions and idempotent publishes in the whole
+  // cluster.
   const uses = memory.uses(kind === "passing" ? allowances.session - allowances.passing : 0);
   const fullest = uses.reduce((one, other) => (usedRatioOf(other) > usedRatioOf(one) ? other : one));
   const isFull = usedRatioOf(fullest) >= allowances[kind];

@@ -45,7 +45,10 @@ export const THRESHOLDS = {
   fullSignal: {
     /** How often the signal is reviewed while it is on. */
     periodMs: 250,
-    /** It stays on for this long after a refusal, so that a user at the edge of its quota does not flood the log. */
+    /**
+     * It stays on for this long after a refusal, so that a user at the edge of its quota does not flood the
+     * log.
+     */
     holdMsMin: 5_000,
     /** It ends this long after the last refusal in any case. Devices back off for up to two minutes. */
     holdMsMax: 300_000,

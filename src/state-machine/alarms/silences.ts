@@ -2,7 +2,9 @@
 import type { AlarmRule, Watch } from "./alarm-rule.js";
 import type { AlarmsView } from "./alarms.js";
 
-/** A wait is restarted only after this fraction of it has passed. This decides results, so it cannot change. */
+/**
+ * A wait is restarted only after this fraction of it has passed. This decides results, so it cannot change.
+ */
 export const RESTART_AFTER_RATIO = 0.1;
 
 export function silenceRules(alarms: AlarmsView): readonly AlarmRule[] {

@@ -1,4 +1,6 @@
-/** Lets event streams share the encoding of a large message, even if it is retained or their filters differ. */
+/**
+ * Lets event streams share the encoding of a large message, even if it is retained or their filters differ.
+ */
 import { limits } from "../../../base/limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { SharedBytes } from "./chunked.js";

@@ -1,6 +1,6 @@
 /** Names the kind of thing that takes most memory, and the way to free it. */
-import { formatBytes } from "../config/units.js";
-import type { Holding, MemoryParts } from "../state-machine/holdings.js";
+import { formatBytes } from "../../config/units.js";
+import type { Holding, MemoryParts } from "../../state-machine/holdings.js";
 
 const KINDS = [
   ["topicMemory", "topics", "delete some with `jangada topics delete --prefix PREFIX`"],

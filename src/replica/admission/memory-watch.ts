@@ -3,8 +3,8 @@
  * Admission control refuses commands by these figures, and the protocol servers refuse clients.
  */
 
-import type { MemberMemory } from "../../cluster/disk-pressure.js";
-import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../base/errors.js";
+import type { MemberMemory } from "../../../cluster/disk-pressure.js";
+import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
 import {
   ALLOWANCES,
   chargedBytesOf,
@@ -14,11 +14,11 @@ import {
   GROWTH_SHARE,
   type MemoryUse,
   WORK_SHARE,
-} from "../base/limits/limits.js";
-import type { Logger } from "../base/runtime/logger.js";
-import type { Machine } from "../state-machine/machine.js";
-import { THRESHOLDS } from "./admission/thresholds.js";
+} from "../../base/limits/limits.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import type { Machine } from "../../state-machine/machine.js";
 import { memoryAdvice } from "./memory-advice.js";
+import { THRESHOLDS } from "./thresholds.js";
 
 export interface MemoryWatchOptions {
   readonly nodeId: string;
