@@ -368,6 +368,8 @@ const readingLimits = {
   flushDelayMsMax: 50,
   /** Bytes that may wait in one subscriber's socket before it counts as slow and reads from the store instead. */
   subscriberBufferBytesMax: 256 * KIB,
+  /** From this size on, subscribers share one copy of a payload even if their filters differ. */
+  sharedPayloadBytesMin: 64 * KIB,
   /** One page of a catching-up subscriber. */
   catchUpPageBytesMax: 256 * KIB,
   catchUpPageMessagesMax: 2_000,
@@ -384,7 +386,7 @@ export const limits = Object.freeze({
   ...readingLimits,
 
   /** One payload (`--max-payload-bytes`): it is held in memory from the socket to the slowest live subscriber. */
-  payloadBytesMax: 1 * MIB,
+  payloadBytesMax: 2 * MIB,
   contentTypeBytesMax: 256,
 
   /** Messages in one NDJSON publish: they are committed as one entry. */

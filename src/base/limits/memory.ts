@@ -61,6 +61,14 @@ export function memoryBounds(totalBytes: number) {
   };
 }
 
+/**
+ * The limit of `BufferBudget`: an eighth of the memory. One message must always fit, and an event stream may
+ * encode a byte of its payload as seven.
+ */
+export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadBytesMax: number): number {
+  return Math.max(Math.floor(totalBytes / 8), 8 * payloadBytesMax);
+}
+
 /** A busy node without state, with its caches and queues full: in the heap, and as a process. */
 const BASE_HEAP_BYTES = 64 * MIB;
 const BASE_TOTAL_BYTES = 128 * MIB;
@@ -76,10 +84,6 @@ const HELD_SHARE = 0.95;
  * The session of a connection comes last: it is replicated, and one member's crowd must not keep clients out of the others.
  */
 export const ALLOWANCES = Object.freeze({ lasting: 1, passing: 1.1, connection: 1.2, session: 1.25 });
-/** Clients get this part of the limit however large the state is. */
-export const CLIENTS_SHARE_MIN = ALLOWANCES.connection - ALLOWANCES.passing;
-/** A further part of the limit for commands that are not applied yet. */
-export const IN_FLIGHT_SHARE = 0.05;
 
 /** The measured heap of a node's own clients. */
 const CLIENT_COSTS = Object.freeze({
