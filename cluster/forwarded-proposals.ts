@@ -5,7 +5,7 @@ import type { NodeId } from "./base/types.js";
 import type { RaftCore } from "./raft-core.js";
 
 export interface ForwardedProposalsOptions {
-  readonly core: Pick<RaftCore, "isLeader" | "isReadyLeader" | "append">;
+  readonly core: Pick<RaftCore, "isLeader" | "canAppend" | "append">;
   /** See `StateMachine.canRead`. */
   readonly canRead: (payload: Uint8Array) => boolean;
   readonly warnings: Pick<RateLimitedLog, "warn">;
@@ -49,7 +49,7 @@ export class ForwardedProposals {
     const payloads = this.#received;
     if (payloads.length === 0) return;
     // A new leader is usually ready long before a follower would send its batches again.
-    if (core.isLeader && !core.isReadyLeader) return;
+    if (core.isLeader && !core.canAppend) return;
     this.#received = [];
     this.#receivedBytes = 0;
     for (let at = 0; at < payloads.length; at += APPEND_ENTRIES_MAX) {

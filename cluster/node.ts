@@ -73,7 +73,7 @@ export interface RaftNodeOptions {
   readonly onWarning: (facts: object, text: string) => void;
   /** The loop ended because of an error, or this node does not belong any more: it must stop. Called at most once. */
   readonly onFailed: (error: Error) => void;
-  /** The leader changed; "" when there is none. */
+  /** The leader changed or was elected again; "" when there is none. */
   readonly onLeader?: (leaderId: NodeId | "") => void;
   /** One durable append took this long. */
   readonly onAppended?: (seconds: number) => void;
@@ -125,6 +125,7 @@ export class RaftNode {
   #isStopping = false;
   #hasFailed = false;
   #ticks: ReturnType<typeof startTicks> | null = null;
+  #followedTerm = 0;
   #leaderId: NodeId | "" = "";
 
   constructor(options: RaftNodeOptions) {
@@ -160,7 +161,7 @@ export class RaftNode {
       this.calls,
       ticker,
       () => this.#membership.current.voters,
-      options.dating?.now,
+      this.#core,
       electionMs,
     );
     this.behaviours = new Behaviours(id, this.calls, options.behaviour, this.#membership);
@@ -485,8 +486,9 @@ export class RaftNode {
   }
 
   #tellLeader(): void {
-    const { leaderId } = this.#core;
-    if (leaderId === this.#leaderId) return;
+    const { leaderId, followedTerm } = this.#core;
+    if (leaderId === this.#leaderId && followedTerm === this.#followedTerm) return;
+    this.#followedTerm = followedTerm;
     this.#leaderId = leaderId;
     this.#options.onLeader?.(leaderId);
   }

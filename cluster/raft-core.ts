@@ -27,7 +27,7 @@
  */
 
 import { assertInvariant } from "../common/errors.js";
-import type { LogTime } from "../common/log-time.js";
+import type { LogTime, TermTime } from "../common/log-time.js";
 import {
   type ConfState,
   EMPTY_HARD_STATE,
@@ -76,7 +76,7 @@ import type { Transport } from "./transport/transport.js";
 /** The leader writes its time into each batch that it appends, because the batch may have waited for long at its origin. */
 export interface Dating {
   /** `null` while this node does not know the log's time. */
-  now(): LogTime | null;
+  now(): TermTime | null;
   dated(payload: Uint8Array, time: LogTime): Uint8Array;
 }
 
@@ -140,6 +140,7 @@ export class RaftCore {
   #logSender: LogSender | null = null;
   #ownRemoval: OwnRemoval | null = null;
   #loadedHardState = EMPTY_HARD_STATE;
+  #followedTerm = 0;
   #wasOpened = false;
   #isStopped = false;
   #pending: EngineReady | null = null;
@@ -185,6 +186,22 @@ export class RaftCore {
     return raftLog.applied === this.lastIndex || raftLog.term(raftLog.applied + 1)[0] === term;
   }
 
+  /** Whether this node is a ready leader and knows the time with which to date new entries. */
+  get canAppend(): boolean {
+    return this.isReadyLeader && (this.#options.dating === undefined || this.logTime() !== null);
+  }
+
+  /** The latest term in which this process has seen another node lead; 0 for none. */
+  get followedTerm(): number {
+    return this.#followedTerm;
+  }
+
+  /** The log's time, or `null` unless this node has it from the latest leader, who may have reset it. */
+  logTime(): LogTime | null {
+    const time = this.#options.dating?.now() ?? null;
+    return time !== null && time.term >= this.#followedTerm ? time : null;
+  }
+
   /** This leader commits nothing, because its log holds its own removal (engine rule 3). */
   get mustHandOver(): boolean {
     return this.isLeader && this.#ownRemoval?.isPending() === true;
@@ -218,7 +235,7 @@ export class RaftCore {
   /** Appends one entry per payload. False when this node is no ready leader, is handing over, lacks the time, or has too many uncommitted bytes. */
   append(payloads: readonly Uint8Array[]): boolean {
     const { dating } = this.#options;
-    const time = dating?.now();
+    const time = dating && this.logTime();
     if (time === null || !this.isReadyLeader) return false;
     const batches = dating && time ? payloads.map((payload) => dating.dated(payload, time)) : payloads;
     return this.#input(() => this.#appendEntries(batches.map((data) => new pb.Entry({ data })))) ?? false;
@@ -409,6 +426,7 @@ export class RaftCore {
     let result: Result | null = null;
     try {
       result = task(this.#engine);
+      if (!this.isLeader && this.leaderId !== "") this.#followedTerm = this.#engine.raft.term;
     } catch (error) {
       this.#options.onBroken(error);
     }

@@ -1,16 +1,25 @@
-/** Asks the voters for their wall clocks, and for the log's time if they have it. */
+/** Asks the voters for their wall clocks, and the leader for the log's time. */
 
-import type { LogTime, TimeBounds } from "../common/log-time.js";
+import type { LeaderTime, TimeBounds } from "../common/log-time.js";
 import type { NodeId, Ticker } from "./base/types.js";
 import type { Calls } from "./calls.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
+import type { RaftCore } from "./raft-core.js";
 
 const METHOD = "wall-clock";
 const TIMEOUT_MS_MIN = 1_000;
 /** A wall clock that gains or loses more within one poll has been set. */
 const DRIFT_MS_MAX = 1_000;
 
+type Core = Pick<RaftCore, "leaderId" | "followedTerm" | "logTime">;
+
 export interface ClockPoll extends TimeBounds {
+  /** The longest round trip. The bounds may be too early by this much. */
+  readonly ageMs: number;
+  /** See `RaftCore.followedTerm`. */
+  readonly term: number;
+  /** The log's time that a majority has not passed; `null` unless a majority has reported that time. */
+  readonly runningMs: number | null;
   /** The asking node is the only voter. */
   readonly isAlone: boolean;
   /** A voter runs a release that does not tell the log's time. */
@@ -20,6 +29,9 @@ export interface ClockPoll extends TimeBounds {
 interface Answer {
   /** The voter's wall clock minus the local monotonic clock. */
   readonly offsetMs: number;
+  /** The log's time at the voter minus the local monotonic clock, if the voter has it. */
+  readonly logOffsetMs: number | null;
+  readonly ageMs: number;
   readonly isOlder: boolean;
 }
 
@@ -28,6 +40,7 @@ export class WallClocks {
   readonly #calls: Calls;
   readonly #own: Pick<Ticker, "nowMs" | "monotonicMs">;
   readonly #voters: () => readonly NodeId[];
+  readonly #core: Core;
   readonly #timeoutMs: number;
 
   constructor(
@@ -35,21 +48,25 @@ export class WallClocks {
     calls: Calls,
     own: Pick<Ticker, "nowMs" | "monotonicMs">,
     voters: () => readonly NodeId[],
-    logTime: () => LogTime | null = () => null,
+    core: Core,
     electionMs = 0,
   ) {
     this.#timeoutMs = Math.max(TIMEOUT_MS_MIN, electionMs);
     this.#id = id;
     this.#calls = calls;
     this.#own = own;
+    this.#core = core;
     this.#voters = voters;
-    calls.handle(METHOD, async () => ({ params: { wallMs: own.nowMs(), timeMs: null, ...logTime() } }));
+    calls.handle(METHOD, async () => ({ params: { wallMs: own.nowMs(), timeMs: null, ...core.logTime() } }));
   }
 
-  /** `null` when no majority answers in time. `onLogTime` is called with each answer that has one, and waits for no silent voter. */
-  async poll(onLogTime: (time: LogTime) => void): Promise<ClockPoll | null> {
+  /** Returns `null` when no majority responds in time. `onLeaderTime` does not wait for the other voters. */
+  async poll(onLeaderTime: (time: LeaderTime) => void): Promise<ClockPoll | null> {
     const asked = this.#voters();
-    const all = await Promise.all(asked.map((voter) => this.#ask(voter, onLogTime)));
+    const { leaderId } = this.#core;
+    // This node may not have applied the entry that made the leader a voter.
+    if (leaderId !== "" && !asked.includes(leaderId)) void this.#ask(leaderId, onLeaderTime);
+    const all = await Promise.all(asked.map((voter) => this.#ask(voter, onLeaderTime)));
     const nowMs = this.#own.monotonicMs();
     // If this node's clock was set meanwhile, its reading could make a majority with a clock that was never wrong at the same time.
     const isSet = ({ offsetMs }: Answer): boolean =>
@@ -61,24 +78,40 @@ export class WallClocks {
       answers.map(({ offsetMs }) => nowMs + offsetMs),
       asked.length,
     );
-    const isAlone = asked.every((voter) => voter === this.#id);
-    return bounds && { ...bounds, isAlone, hasOlderVoter: answers.some(({ isOlder }) => isOlder) };
+    if (bounds === null) return null;
+    const logTimesMs = answers.flatMap(({ logOffsetMs }) =>
+      logOffsetMs === null ? [] : nowMs + logOffsetMs,
+    );
+    return {
+      ...bounds,
+      ageMs: Math.max(...answers.map(({ ageMs }) => ageMs)),
+      term: this.#core.followedTerm,
+      runningMs: boundsOf(logTimesMs, asked.length)?.latestMs ?? null,
+      isAlone: asked.every((voter) => voter === this.#id),
+      hasOlderVoter: answers.some(({ isOlder }) => isOlder),
+    };
   }
 
-  async #ask(voter: NodeId, onLogTime: (time: LogTime) => void): Promise<Answer | null> {
+  async #ask(voter: NodeId, onLeaderTime: (time: LeaderTime) => void): Promise<Answer | null> {
     const own = this.#own;
     const askedMs = own.monotonicMs();
-    if (voter === this.#id) return { offsetMs: own.nowMs() - askedMs, isOlder: false };
+    if (voter === this.#id)
+      return { offsetMs: own.nowMs() - askedMs, logOffsetMs: null, ageMs: 0, isOlder: false };
+    const term = this.#core.followedTerm;
     const answer = await this.#calls
       .call(voter, METHOD, {}, { timeoutMs: this.#timeoutMs })
       .catch(() => null);
     const atMs = own.monotonicMs();
+    const ageMs = atMs - askedMs;
     // A node that was frozen may read an old answer before its timer runs.
-    if (answer === null || atMs - askedMs > this.#timeoutMs) return null;
+    if (answer === null || ageMs > this.#timeoutMs) return null;
     const { wallMs, timeMs, lagMs, offsetMs } = fieldsOf(answer.params);
-    if (isCount(timeMs) && isCount(lagMs))
-      onLogTime({ timeMs, lagMs, ...(typeof offsetMs === "number" && { offsetMs }) });
-    return isCount(wallMs) ? { offsetMs: wallMs - atMs, isOlder: timeMs === undefined } : null;
+    const isLeader = voter === this.#core.leaderId && term === this.#core.followedTerm;
+    if (isLeader && isCount(timeMs) && isCount(lagMs))
+      onLeaderTime({ timeMs, lagMs, term, ageMs, ...(typeof offsetMs === "number" && { offsetMs }) });
+    if (!isCount(wallMs)) return null;
+    const logOffsetMs = isCount(timeMs) ? timeMs - atMs : null;
+    return { offsetMs: wallMs - atMs, logOffsetMs, ageMs, isOlder: timeMs === undefined };
   }
 }
 

@@ -4,14 +4,12 @@ import { ADMISSION_SINCE } from "../state-machine/behaviour.js";
 import * as format from "./format.js";
 
 /**
- * The envelope with this time. A later time of its own stays, unless it could step over a lag or a correction. A change is made in a copy, because the
- * bytes may be in the log already.
+ * Returns the envelope with the leader's time in place of its origin's. A change is made in a copy, because
+ * the bytes may be in the log already.
  */
-export function dated(payload: Uint8Array, { timeMs, lagMs, offsetMs = 0 }: LogTime): Uint8Array {
+export function dated(payload: Uint8Array, { timeMs, lagMs }: LogTime): Uint8Array {
   const given = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
-  const ownMs = given.readBigUInt64LE(format.TIME_AT);
-  // A node that is ahead may have kept its time while the others restarted with wrong clocks.
-  const isOff = ownMs < timeMs || (offsetMs !== 0 && ownMs > timeMs);
+  const isOff = Number(given.readBigUInt64LE(format.TIME_AT)) !== timeMs;
   const hasDeadline = (given.readUInt8(format.FLAGS_AT) & format.HAS_DEADLINE) !== 0;
   const lags = hasDeadline && lagMs > 0;
   if (!isOff && !lags) return payload;

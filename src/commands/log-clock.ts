@@ -1,17 +1,28 @@
 /**
- * The log's time on this node: the latest that it has heard of, plus the monotonic time since. The leader dates each entry with it, so
- * that no single wall clock moves an expiry. It slews towards the voters' wall clocks (replica/timekeeper.ts). Once the group has a
- * calendar (state-machine/stream/calendar.ts), a difference of more than two seconds corrects the dates instead.
- *
- * A step forward cuts every running duration short. The time therefore steps over the cluster's downtime before the first entry is
- * dated. A lag that remains is written into the entries, and the state machine stretches new durations by what slewing will take.
+ * The log's time, in which all durations are measured.
+ * 1. It advances with the leader's monotonic clock. The leader writes it into every entry.
+ * 2. Followers and edges copy it from the leader. Their copies never move a leader's time.
+ * 3. A new leader continues from its copy, if it has that from the previous leader.
+ * 4. Otherwise, and after a suspension, it dates nothing until it has polled the voters' wall clocks.
+ *    It then jumps over the downtime that a majority confirms. There is no other jump, and no slewing.
+ * 5. Downtime that is possible but unconfirmed is the lag. Entries carry it, and later jumps leave it out.
+ * 6. The date is the log's time plus an offset, which the leader corrects to match a majority's wall clocks.
+ * 7. A correction changes no duration, unless it reveals downtime that the clocks missed at a start. That
+ *    counts against the durations that began before the stop (state-machine/stream/missed-downtime.ts).
  */
 
-import type { LogTime, TimeBounds } from "../../common/log-time.js";
+import type { ClockPoll } from "../../cluster/wall-clocks.js";
+import type { LeaderTime, LogTime, TermTime, TimeBounds } from "../../common/log-time.js";
 import type { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
-import { SLEW } from "../state-machine/command.js";
+import { MAJORITY_TIME_SINCE } from "../state-machine/behaviour.js";
 import { PUT_RIGHT_SHARE } from "../state-machine/stream/calendar.js";
+import type { CorrectDatesCommand, CountDowntimeCommand } from "../state-machine/stream/commands.js";
+
+interface AppliedState extends LogTime {
+  readonly behaviour: number;
+  readonly delays: { readonly nextNumber: number };
+}
 
 export interface LogClockOptions {
   /** The node's system clock. */
@@ -19,51 +30,61 @@ export interface LogClockOptions {
   /** Milliseconds since the machine was started, suspensions included; may be coarse. */
   readonly uptimeMs: () => number;
   /** As of the last entry that was applied here; the time is 0 before the first. */
-  readonly applied: () => LogTime;
+  readonly applied: () => AppliedState;
   readonly leads: () => boolean;
   /** Whether the group has adopted the behaviour in which dates are corrected. */
-  readonly hasCalendar?: () => boolean;
+  readonly hasCalendar: () => boolean;
   /** See `Calendar.setBackMs`. */
-  readonly setBackMs?: () => number;
+  readonly setBackMs: () => number;
   /** The wall clock was set by so much: forward is positive. */
   readonly onJump: (jumpMs: number) => void;
 }
 
 /** What a member tells its edges. */
-export interface ClockReport extends LogTime, TimeBounds {}
+export interface ClockReport extends LogTime, TimeBounds {
+  /** A monotonic time of the edge before which the report was not made. Release 1.0.0 does not send it. */
+  readonly notBeforeMs?: number;
+}
+
+/** The stop of the cluster after which this leader has resumed the time. */
+interface Stop extends Omit<CountDowntimeCommand, "kind" | "lengthMs"> {
+  /** The largest offset of the date that the time before the stop explains. */
+  readonly offsetMs: number;
+  readonly resumedMs: number;
+}
 
 /** Clocks that differ by less than this agree. */
 const SLACK_MS = 1_000;
-/** Slewing makes up a difference of this size within a minute. */
-const SLEWED_ERROR_MS_MAX = 2_000;
-/** How often the clocks are compared. */
+/** A smaller difference is an error of measurement. */
+const PRECISION_MS = 40;
+/** How often this node's own clocks are compared with each other. */
 const LOOK_MS = 1_000;
-/** A lag from a start is slewed away up to this size, which takes 100 minutes. A larger one would falsify timestamps for days. */
-const SLEWED_LAG_MS_MAX = 300_000;
+/** A correction counts as missed downtime if it is this large and comes this soon after a start. */
+const MISSED_DOWNTIME = { msMin: 60_000, withinMs: 3_600_000 } as const;
 /** The start of 2025: an earlier time comes from a clock that was never set. */
 const PLAUSIBLE_MS = 1_735_689_600_000;
 
 export class LogClock implements Clock {
+  /** Called when `needsPoll` is set. It must not read this clock. */
+  onNeedsPoll: (() => void) | null = null;
   readonly #options: LogClockOptions;
   /** The log's time at `#monotonicMs`; 0 while nothing is applied. */
   #timeMs = 0;
   #monotonicMs: number;
-  #rate = 1;
-  #isSet = false;
-  /** The bounds of the true time, minus the monotonic clock. They outlast a lost majority. */
-  #offsets: TimeBounds | null = null;
+  /** See `TermTime`; `null` until the clock is set. */
+  #term: number | null = null;
+  #needsPoll = true;
+  /** How long this machine claims to have been suspended since its time was last confirmed. */
+  #suspendedMs = 0;
+  /** The time of the last applied entry, and the monotonic time at which it was applied. */
+  #entryMs = 0;
+  #entrySeenMs = 0;
+  /** The offset of the date plus the lag, a sum that a correction does not change; `null` without a lag. */
+  #offsetMaxMs: number | null = null;
+  /** The bounds of the true date, minus the monotonic clock. They outlast a lost majority. */
+  #wallOffsets: TimeBounds | null = null;
   #isAlone = false;
-  /** How much of the cluster's downtime may be missing from the log's time. */
-  #uncertaintyMs = 0;
-  /** How far a correction has set the time back since another node last told it. It becomes uncertainty if this node leads first. */
-  #unconfirmedMs = 0;
-  /** The clocks have disagreed with each other or with the log since the start, so the downtime is not known yet. */
-  #mayStep = true;
-  /** The date of the last entry, and the part of its lag that this clock is known to share. */
-  #appliedMs = 0;
-  #appliedLagMs = 0;
-  #appliedOffsetMs = 0;
-  #jumps = 0;
+  #stop: Stop | null = null;
   #lookedWallMs: number;
   #lookedUptimeMs: number;
   #lookedMonotonicMs: number;
@@ -106,12 +127,12 @@ export class LogClock implements Clock {
 
   /** False after a start, while this node knows only the time of an old entry. */
   get isSet(): boolean {
-    return this.#isSet;
+    return this.#term !== null;
   }
 
-  /** How often this node's wall clock was set or its time fell back. Each calls for a poll. */
-  get jumps(): number {
-    return this.#jumps;
+  /** True from a start, an election or a jump of this node's clocks until a poll has confirmed the time. */
+  get needsPoll(): boolean {
+    return this.#needsPoll;
   }
 
   /** How far this node's wall clock is ahead of the date, milliseconds. */
@@ -119,20 +140,13 @@ export class LogClock implements Clock {
     return this.#options.clock.nowMs() - this.nowMs() - this.#offsetMs;
   }
 
-  /** The date of a new entry; `null` until the clock is set. */
-  logTime(): LogTime | null {
-    if (!this.#isSet) return null;
-    const [timeMs, offsetMs] = [this.nowMs(), this.#offsetMs];
-    return { timeMs, lagMs: Math.floor(this.#unsettledMs()), ...(offsetMs !== 0 && { offsetMs }) };
-  }
-
-  /** The offset with which the dates would agree with the voters' clocks, and by how much it differs; `null` if none is needed. */
-  correction(): { readonly offsetMs: number; readonly stepMs: number } | null {
-    const dateMs = this.nowMs() + this.#offsetMs;
-    const stepMs = this.#isSet ? this.#errorMs() : 0;
-    // A clock that was never set knows less than the log.
-    const isUnset = dateMs + stepMs < PLAUSIBLE_MS && dateMs >= PLAUSIBLE_MS;
-    return stepMs === 0 || isUnset ? null : { offsetMs: this.#offsetMs + stepMs, stepMs };
+  /** The time of a new entry; `null` while a start or a suspension leaves it unknown. */
+  logTime(): TermTime | null {
+    const timeMs = this.nowMs();
+    // A duration that began between a suspension and the next periodic check would be cut short.
+    if (this.#wallGainMs() > SLACK_MS) this.#look();
+    if (this.#term === null || this.#suspendedMs > 0) return null;
+    return { timeMs, lagMs: this.#lagMs, offsetMs: this.#offsetMs, term: this.#term };
   }
 
   /**
@@ -141,66 +155,83 @@ export class LogClock implements Clock {
    */
   calendarMs(): number {
     const ownMs = this.#options.clock.nowMs();
-    if (this.#isAlone || !this.#isSet) return ownMs;
+    if (this.#isAlone || !this.isSet) return ownMs;
     const dateMs = this.nowMs() + this.#offsetMs;
     const { earliestMs, latestMs } = this.#dates();
     const agreedMs = Math.min(Math.max(dateMs, earliestMs), latestMs);
     return Math.abs(ownMs - agreedMs) <= SLACK_MS ? ownMs : Math.floor(agreedMs);
   }
 
-  /** Takes the time of a node whose clock is set. */
-  heard({ timeMs, lagMs, offsetMs = 0 }: LogTime): void {
-    // One of the two has missed a correction, and may have kept a time from which the cluster has fallen back.
-    if (offsetMs !== this.#offsetMs) return;
-    this.#advance(timeMs);
-    if (this.#isSet) {
-      // A node that has not learnt of the lag yet would make the time step over it.
-      // It may still have that of an earlier downtime, which matters to the leader, whose time goes into the log.
-      const hasLearnt = lagMs > 0 && !this.#options.leads();
-      if (!hasLearnt && this.#unsettledMs() > lagMs + SLACK_MS) return;
-      this.#timeMs = Math.max(this.#timeMs, timeMs);
-      this.#unconfirmedMs = 0;
-      return;
-    }
-    this.#timeMs = Math.max(this.#options.applied().timeMs, timeMs);
-    this.#uncertaintyMs = Math.min(lagMs, SLEWED_LAG_MS_MAX);
-    this.#isSet = true;
-  }
-
-  /** Sets the clock when no running node has the time, because the whole cluster was down. Returns the step in milliseconds. */
-  resume({ earliestMs }: TimeBounds): number {
-    // The lag from before the stop is no downtime, and the durations that run were stretched only for slewing it away.
-    const { lagMs } = this.#options.applied();
+  /** Moves this node's copy as little as is needed to match the leader's time. Returns whether it was off. */
+  heard({ timeMs, ageMs, term, lagMs, offsetMs = 0 }: LeaderTime): boolean {
     this.#advance();
-    this.#isSet = true;
-    this.#uncertaintyMs = SLEWED_LAG_MS_MAX;
-    const timeMs = earliestMs - this.#offsetMs - (lagMs > SLEWED_LAG_MS_MAX ? 0 : lagMs);
-    // Clocks that were behind have been put right during the stop. How much of the step is downtime cannot be told.
-    const backMs = this.#options.setBackMs?.() ?? 0;
-    // The step may fall short of it, since the dates may have been a little ahead before they were set back.
-    const isPutRight = backMs > 0 && timeMs - this.#timeMs >= PUT_RIGHT_SHARE * backMs - SLEWED_ERROR_MS_MAX;
-    return isPutRight ? 0 : this.#stepTo(timeMs);
+    const beforeMs = this.#timeMs;
+    // The leader has rounded its time down to a millisecond.
+    this.#confirm(Math.min(Math.max(beforeMs, timeMs), timeMs + ageMs + 1), term);
+    this.#offsetMaxMs = lagMs > 0 ? offsetMs + lagMs : null;
+    this.#stop = null;
+    return Math.abs(this.#timeMs - beforeMs) > PRECISION_MS;
   }
 
-  /** Takes what the voters' wall clocks say. Returns the step in milliseconds, if the leader learns of a long downtime only now. */
-  agreed(dates: TimeBounds, isAlone = false): number {
-    this.#advance(dates.earliestMs - this.#offsetMs);
-    this.#offsets = shifted(dates, -this.#monotonicMs);
-    this.#isAlone = isAlone;
-    if (!this.#isSet) return 0;
-    const { earliestMs, latestMs } = this.#bounds();
-    const behindMs = earliestMs - this.#timeMs;
-    const mayStep = (this.#mayStep || this.#timeMs < PLAUSIBLE_MS) && this.#options.leads();
-    const stepMs = mayStep && behindMs > SLEWED_LAG_MS_MAX + SLACK_MS ? this.#stepTo(earliestMs) : 0;
-    if (behindMs >= -SLACK_MS && latestMs - earliestMs <= SLEWED_LAG_MS_MAX) this.#mayStep = false;
-    const missingMs = latestMs + Math.max(0, this.#errorMs()) - this.#timeMs;
-    this.#uncertaintyMs = Math.max(0, Math.min(this.#uncertaintyMs, Math.floor(missingMs)));
-    return stepMs;
+  /** Takes a poll of the voters' wall clocks. Returns how far a leader's time has jumped. */
+  polled(poll: ClockPoll): number {
+    const hasTime = (this.logTime()?.term ?? -1) >= poll.term;
+    const beforeMs = this.#timeMs;
+    this.#wallOffsets = shifted(poll, -this.#monotonicMs);
+    this.#isAlone = poll.isAlone;
+    if (!this.#options.leads()) return 0;
+    if (!hasTime) this.resume(poll);
+    // A copy is behind by its time in transit, which must not add up over many elections.
+    else if (this.#needsPoll) this.#offsetMaxMs ??= poll.earliestMs - this.#timeMs;
+    this.#needsPoll = false;
+    const lagMs = Math.min(this.#lagMs, poll.latestMs - this.#timeMs - this.#offsetMs);
+    this.#offsetMaxMs = lagMs > PRECISION_MS ? this.#offsetMs + lagMs : null;
+    return beforeMs === 0 ? 0 : this.#timeMs - beforeMs;
   }
 
-  /** The new leader may have resumed the time after a downtime, so the next entry's lag counts as news. */
+  /** Sets a leader's time from the wall clocks. Clocks that have kept running can only shorten the jump. */
+  resume({ earliestMs, latestMs, runningMs = null, term = 0 }: TimeBounds & Partial<ClockPoll>): void {
+    this.#advance();
+    const { timeMs: stoppedMs, lagMs, delays } = this.#options.applied();
+    const offsetMs = this.#offsetMs + lagMs;
+    const leastMs = Math.min(this.#timeMs, stoppedMs + this.#monotonicMs - this.#entrySeenMs);
+    const keptMs = this.isSet ? this.#timeMs + this.#suspendedMs : runningMs;
+    const confirmedMs = Math.min(earliestMs - offsetMs, keptMs ?? Number.POSITIVE_INFINITY);
+    // If clocks that were set back have been corrected during the stop, the downtime cannot be measured.
+    const backMs = keptMs === null ? this.#options.setBackMs() : 0;
+    const isCorrected = backMs > 0 && confirmedMs - leastMs >= PUT_RIGHT_SHARE * backMs - 2 * SLACK_MS;
+    this.#confirm(Math.max(stoppedMs + 1, leastMs, isCorrected ? 0 : confirmedMs), term);
+    this.#offsetMaxMs = latestMs - this.#timeMs;
+    const wasDown = keptMs === null && stoppedMs >= PLAUSIBLE_MS - offsetMs && backMs === 0;
+    this.#stop = wasDown
+      ? { stoppedMs, nextDelay: delays.nextNumber, offsetMs, resumedMs: this.#timeMs }
+      : null;
+  }
+
+  /** Returns the command that makes the date match a poll that has just ended; `null` if none is needed. */
+  correction({ earliestMs, latestMs, ageMs }: ClockPoll): CorrectDatesCommand | null {
+    if (!this.#options.leads() || !this.#options.hasCalendar()) return null;
+    const dateMs = this.nowMs() + this.#offsetMs;
+    const isBehind = earliestMs - dateMs > (this.#lagMs > 0 ? PRECISION_MS : SLACK_MS);
+    // A clock that was never set knows less than the log.
+    const isUnset = latestMs < PLAUSIBLE_MS && dateMs >= PLAUSIBLE_MS;
+    const isAhead = dateMs - latestMs > SLACK_MS + ageMs && !isUnset;
+    if (!isBehind && !isAhead) return null;
+    const offsetMs = this.#offsetMs + Math.round((isBehind ? earliestMs : latestMs) - dateMs);
+    return { kind: "correct-dates", offsetMs };
+  }
+
+  /** Returns the downtime that a correction reveals, as when NTP sets a clock after a boot. */
+  missedDowntime({ offsetMs }: CorrectDatesCommand): CountDowntimeCommand | null {
+    if (this.#stop === null || this.#options.applied().behaviour < MAJORITY_TIME_SINCE) return null;
+    const { stoppedMs, nextDelay, resumedMs } = this.#stop;
+    const lengthMs = offsetMs - this.#stop.offsetMs;
+    const counts = lengthMs >= MISSED_DOWNTIME.msMin && this.#timeMs - resumedMs <= MISSED_DOWNTIME.withinMs;
+    return counts ? { kind: "count-downtime", stoppedMs, lengthMs, nextDelay } : null;
+  }
+
   leaderChanged(): void {
-    this.#appliedLagMs = 0;
+    this.#requestPoll();
   }
 
   report(): ClockReport | null {
@@ -208,139 +239,71 @@ export class LogClock implements Clock {
     return time && { ...time, ...this.#dates() };
   }
 
-  /** An edge takes its member's report, which may have been on its way for long. */
+  /** Takes the report of an edge's member. An edge never leads, so the term does not matter. */
   follow(report: ClockReport): void {
-    this.heard(report);
-    if ((report.offsetMs ?? 0) === this.#offsetMs) this.agreed(shifted(report, this.#timeMs - report.timeMs));
+    const { notBeforeMs } = report;
+    const ageMs = notBeforeMs === undefined ? SLACK_MS : Math.max(0, this.monotonicMs() - notBeforeMs);
+    this.heard({ ...report, ageMs, term: 0 });
+    this.#wallOffsets = shifted(report, this.#timeMs - report.timeMs - this.#monotonicMs);
   }
 
   get #offsetMs(): number {
     return this.#options.applied().offsetMs ?? 0;
   }
 
-  #stepTo(timeMs: number): number {
-    const beforeMs = this.#timeMs;
-    this.#timeMs = Math.max(beforeMs, timeMs);
-    return beforeMs === 0 ? 0 : this.#timeMs - beforeMs;
+  get #lagMs(): number {
+    return this.#offsetMaxMs === null ? 0 : Math.max(0, Math.floor(this.#offsetMaxMs - this.#offsetMs));
   }
 
-  /** The true date as of the last `#advance`. Until a majority has answered, the log's own is the best guess. */
+  /** The bounds of the true date. Until a majority has responded, the log's own date is the best guess. */
   #dates(): TimeBounds {
-    if (this.#offsets !== null) return shifted(this.#offsets, this.#monotonicMs);
-    return shifted({ earliestMs: 0, latestMs: this.#uncertaintyMs }, this.#timeMs + this.#offsetMs);
+    if (this.#wallOffsets !== null) return shifted(this.#wallOffsets, this.#monotonicMs);
+    return shifted({ earliestMs: 0, latestMs: this.#lagMs }, this.#timeMs + this.#offsetMs);
   }
 
-  /** How far the true date is ahead of the log's, if that is left to a correction; else 0. */
-  #errorMs(): number {
-    if (this.#options.hasCalendar?.() !== true) return 0;
-    const { earliestMs, latestMs } = shifted(this.#dates(), -this.#timeMs - this.#offsetMs);
-    const errorMs = Math.round(Math.min(Math.max(0, earliestMs), latestMs));
-    return Math.abs(errorMs) > SLEWED_ERROR_MS_MAX ? errorMs : 0;
-  }
-
-  /** What the log's time should be. It neither slews nor steps towards a date that a correction will bring. */
-  #bounds(): TimeBounds {
-    return shifted(this.#dates(), -this.#offsetMs - this.#errorMs());
-  }
-
-  /** How much the log's time may have to gain. A lag that was once noticed is slewed away to its end. */
-  #lagMs(): number {
-    const { earliestMs, latestMs } = this.#bounds();
-    const knownMs = Math.max(this.#uncertaintyMs, this.#options.applied().lagMs);
-    const behindMs = earliestMs - this.#timeMs;
-    if (knownMs === 0 && behindMs <= SLACK_MS) return 0;
-    return Math.max(0, behindMs, Math.min(knownMs, latestMs - this.#timeMs));
-  }
-
-  /**
-   * The lag that others are told. A downtime that is left to a correction counts until that is applied: a former leader may have stepped
-   * over it, and its time would cut the running durations short.
-   */
-  #unsettledMs(): number {
-    return Math.max(this.#lagMs(), Math.min(this.#uncertaintyMs, this.#errorMs()));
-  }
-
-  /** `heardMs` is a time that the caller is about to take. */
-  #advance(heardMs = 0): void {
-    const { clock, applied } = this.#options;
-    const monotonicMs = clock.monotonicMs();
-    const passedMs = monotonicMs - this.#monotonicMs;
-    this.#monotonicMs = monotonicMs;
-    if (this.#timeMs > 0) this.#timeMs += passedMs;
-    if (this.#rate !== 1) this.#slew(passedMs);
-    const { timeMs: appliedMs, lagMs, offsetMs = 0 } = applied();
-    // A much later time may include a suspension of this machine, which a later look would add again.
-    const isBehind = Math.max(appliedMs, heardMs) - this.#timeMs > SLACK_MS;
-    if (isBehind || monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look(monotonicMs);
-    this.#timeMs = Math.max(this.#timeMs, appliedMs);
-    // Wrong clocks hide a downtime of any length.
-    if (offsetMs !== this.#appliedOffsetMs) this.#unconfirmedMs += this.#fallBack(appliedMs);
-    this.#appliedOffsetMs = offsetMs;
-    if (this.#unconfirmedMs > 0 && this.#options.leads()) {
-      this.#admitLag(this.#unconfirmedMs);
-      this.#unconfirmedMs = 0;
-    }
-    if (appliedMs === this.#appliedMs) return;
-    this.#appliedMs = appliedMs;
-    const lostMs = Math.min(lagMs - this.#appliedLagMs, this.#timeMs - appliedMs);
-    this.#appliedLagMs = lagMs;
-    if (lostMs <= SLACK_MS) return;
-    const knownMs = this.#lagMs();
-    if (this.#fallBack(this.#timeMs - lostMs) > 0) this.#admitLag(knownMs + lostMs);
-  }
-
-  /**
-   * The cluster may have restarted without this node, and gone on from an earlier time. The next poll or report gives the exact one.
-   * Returns the step back in milliseconds.
-   */
-  #fallBack(timeMs: number): number {
-    const stepMs = this.#timeMs - timeMs;
-    if (!this.#isSet || stepMs <= 0 || this.#options.leads()) return 0;
+  #confirm(timeMs: number, term: number): void {
     this.#timeMs = timeMs;
-    this.#jumps += 1;
-    return stepMs;
+    this.#term = term;
+    this.#suspendedMs = 0;
+    this.#needsPoll = false;
   }
 
-  /** An entry that set the time back may only have been late. A leader with that time and no lag would step forward to another node's. */
-  #admitLag(lagMs: number): void {
-    this.#uncertaintyMs = Math.max(this.#uncertaintyMs, Math.min(lagMs, SLEWED_LAG_MS_MAX));
+  #requestPoll(): void {
+    this.#needsPoll = true;
+    this.onNeedsPoll?.();
   }
 
-  /** Never passes the voters' time. A frozen leader gains nothing meanwhile, because its successor may not have. */
-  #slew(passedMs: number): void {
-    const { earliestMs, latestMs } = this.#bounds();
-    if (this.#rate < 1) this.#timeMs -= Math.max(0, Math.min(SLEW * passedMs, this.#timeMs - latestMs));
-    else
-      this.#timeMs += Math.max(
-        0,
-        Math.min(SLEW * Math.min(passedMs, 2 * LOOK_MS), earliestMs - this.#timeMs),
-      );
+  #advance(): void {
+    const monotonicMs = this.monotonicMs();
+    const entryMs = this.#options.applied().timeMs;
+    if (this.#timeMs > 0) this.#timeMs += monotonicMs - this.#monotonicMs;
+    this.#timeMs = Math.max(this.#timeMs, entryMs);
+    this.#monotonicMs = monotonicMs;
+    if (entryMs !== this.#entryMs) this.#entrySeenMs = monotonicMs;
+    this.#entryMs = entryMs;
+    if (monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look();
   }
 
-  /** Adds the time of a suspension, reports a jump of the wall clock, and chooses the rate. */
-  #look(monotonicMs: number): void {
+  /** How much the wall clock has gained on the monotonic clock since the last `#look`. */
+  #wallGainMs(): number {
+    return this.#options.clock.nowMs() - this.#lookedWallMs - (this.#monotonicMs - this.#lookedMonotonicMs);
+  }
+
+  /** Detects a step of the wall clock, and a suspension, in which both the wall clock and the uptime gain. */
+  #look(): void {
     const { clock, uptimeMs, onJump } = this.#options;
-    const wallMs = clock.nowMs();
     const upMs = uptimeMs();
-    const passedMs = monotonicMs - this.#lookedMonotonicMs;
-    const sleptMs = upMs - this.#lookedUptimeMs - passedMs;
-    const suspendedMs = sleptMs > SLACK_MS ? sleptMs : 0;
-    const jumpMs = wallMs - this.#lookedWallMs - passedMs - suspendedMs;
-    this.#lookedMonotonicMs = monotonicMs;
-    this.#lookedWallMs = wallMs;
+    const wallGainMs = this.#wallGainMs();
+    const uptimeGainMs = upMs - this.#lookedUptimeMs - (this.#monotonicMs - this.#lookedMonotonicMs);
+    this.#lookedMonotonicMs = this.#monotonicMs;
+    this.#lookedWallMs = clock.nowMs();
     this.#lookedUptimeMs = upMs;
-    if (this.#timeMs > 0) this.#timeMs += suspendedMs;
-    this.#offsets &&= shifted(this.#offsets, suspendedMs);
-    this.#rate = this.#isSet ? this.#chooseRate() : 1;
-    if (Math.abs(jumpMs) <= SLACK_MS) return;
-    this.#jumps += 1;
-    onJump(Math.round(jumpMs));
-  }
-
-  /** The log's time is that of its fastest node, so all have to slow down, and the leader alone can speed it up. */
-  #chooseRate(): number {
-    if (this.#timeMs - this.#bounds().latestMs > SLACK_MS) return 1 - SLEW;
-    return this.#lagMs() > 0 && this.#options.leads() ? 1 + SLEW : 1;
+    if (Math.abs(wallGainMs) <= SLACK_MS) return;
+    const commonMs = Math.min(wallGainMs, uptimeGainMs);
+    const suspendedMs = commonMs > SLACK_MS ? commonMs : 0;
+    this.#suspendedMs += suspendedMs;
+    if (Math.abs(wallGainMs - suspendedMs) > SLACK_MS) onJump(Math.round(wallGainMs - suspendedMs));
+    this.#requestPoll();
   }
 }
 

@@ -10,6 +10,7 @@ import { SessionEvents } from "../replica/client-events.js";
 import { ContactWatch, type ContactWatchOptions } from "../replica/contact-watch.js";
 import { DiskShares, type DiskSharesOptions } from "../replica/disk-shares.js";
 import { EventIds } from "../replica/event-id.js";
+import { expiryView, watchExpiries } from "../replica/expiry-view.js";
 import { LocalBroker, type LocalBrokerOptions } from "../replica/local-broker.js";
 import { MemoryWatch, type MemoryWatchOptions } from "../replica/memory-watch.js";
 import type { ReplicaOptions } from "../replica/replica.js";
@@ -69,7 +70,8 @@ export interface Serving {
   readonly closingSteps: readonly (() => unknown)[];
 }
 
-export function createServing(ports: ServingPorts, upstream: Upstream): Serving {
+export function createServing(ports: ServingPorts, given: Upstream): Serving {
+  const upstream: Upstream = { ...given, store: expiryView(given.store, given.replica) };
   const { config, limits, logger, metrics, lifecycle } = ports;
   const { replica, store } = upstream;
   const clock = createLogClock(ports, upstream);
@@ -157,7 +159,7 @@ function createLogClock(
       metrics.wallClockJumps.inc();
       logger.warn(
         { jumpMs },
-        "this node's wall clock was set to another time; dates follow the clocks of a majority of the members, and no duration changes",
+        "this node's wall clock was set to another time; dates follow the clocks of a majority of the members",
       );
     },
   });
@@ -232,6 +234,7 @@ function listenerOf(
     presences.holdAgain();
     consumers.pulls.askAgain();
   };
+  const checkExpiries = watchExpiries(replica, () => brokers.dropKept());
   return {
     onForgotten,
     onEffect: (effect) => {
@@ -241,9 +244,13 @@ function listenerOf(
       else if (effect.kind !== "holds-released") consumers.happened(effect);
       else if (isSameOwner(effect.of, sessions.owner)) onForgotten();
     },
-    onApplied: (applied) => submitter.applied(applied),
+    onApplied: (applied) => {
+      checkExpiries();
+      submitter.applied(applied);
+    },
     watched: () => ({ owner: sessions.owner, topics: brokers.exactTopics() }),
     onRestored: (before) => {
+      checkExpiries();
       const { incarnation, sequence } = replica.machine.origins.lastOf(config.nodeId);
       submitter.restored(incarnation, sequence);
       brokers.restored(topicsBefore(before, replica.machine));

@@ -3,7 +3,7 @@
  * so that a starting cluster finds a recent time there, and a correction when the dates differ from those clocks.
  */
 
-import type { WallClocks } from "../../cluster/wall-clocks.js";
+import type { ClockPoll, WallClocks } from "../../cluster/wall-clocks.js";
 import type { Cancel } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { LogClock } from "../commands/log-clock.js";
@@ -26,18 +26,21 @@ const PERIOD_MS = 1_000;
 const ASK_MS = 10_000;
 /** The longest that the log's time may lag in an idle group. */
 const TICK_AFTER_MS = 60_000;
-/** A starting member asks until a voter has the time, with pauses that grow by this much. */
+/** A member polls until its time is confirmed, with pauses that grow by this much. */
 const SETTLE_POLL_MS = 20;
 /** Every start steps the time a little. */
 const LOGGED_STEP_MS_MIN = 1_000;
 const CORRECTED =
   "the dates were corrected to match the clocks of a majority of the members; running durations keep their length";
+const MISSED_DOWNTIME =
+  "the clocks were set forward soon after the start; the dates were corrected, and the first such step counts as downtime";
 
 export class Timekeeper {
   readonly #options: TimekeeperOptions;
   #askAtMs = Number.NEGATIVE_INFINITY;
-  /** The jumps of the wall clock before the last poll. */
-  #jumps = 0;
+  #cancelRetry: Cancel | null = null;
+  /** Calls of `start` that wait for the next poll. */
+  readonly #waiting: (() => void)[] = [];
   #isTicking = false;
   #correcting: Promise<void> | null = null;
   #cancel: Cancel | null = null;
@@ -52,18 +55,22 @@ export class Timekeeper {
    */
   async start(isWanted: () => boolean): Promise<void> {
     const { clock } = this.#options;
-    this.#cancel ??= clock.every(PERIOD_MS, () => this.#look());
-    for (let pauseMs = SETTLE_POLL_MS; !clock.isSet && isWanted(); pauseMs += SETTLE_POLL_MS) {
-      await new Promise<void>((resolve) => {
-        clock.after(Math.min(pauseMs, PERIOD_MS), resolve);
-        void this.#ask(resolve);
-      });
+    if (this.#cancel === null) {
+      this.#cancel = clock.every(PERIOD_MS, () => this.#look());
+      clock.onNeedsPoll = () => this.#askUntilConfirmed(0);
+      this.#askUntilConfirmed(SETTLE_POLL_MS);
+      void this.#ask();
     }
+    while (!clock.isSet && isWanted() && clock.onNeedsPoll !== null)
+      await new Promise<void>((resolve) => this.#waiting.push(resolve));
     await this.#correcting;
   }
 
   stop(): void {
     this.#cancel?.();
+    this.#cancelRetry?.();
+    this.#options.clock.onNeedsPoll = null;
+    this.#wake();
   }
 
   /** Called after each envelope or snapshot: the log's clock learns the time when it is read. */
@@ -75,31 +82,39 @@ export class Timekeeper {
     const { clock, isLeader, appliedMs } = this.#options;
     const nowMs = clock.nowMs();
     if (isLeader() && appliedMs() > 0 && nowMs - appliedMs() >= TICK_AFTER_MS) this.#tick();
-    // Only the leader's time runs fast. A member that fell behind it would date the expiry of messages too early.
     const lags = (clock.logTime()?.lagMs ?? 0) > 0;
-    const isWrong = isLeader() && clock.correction() !== null;
-    if (lags || isWrong || clock.monotonicMs() >= this.#askAtMs || clock.jumps > this.#jumps)
-      void this.#ask();
+    if (!clock.needsPoll && (lags || clock.monotonicMs() >= this.#askAtMs)) void this.#ask();
   }
 
-  async #ask(onSet?: () => void): Promise<void> {
+  #askUntilConfirmed(pauseMs: number): void {
+    const { clock } = this.#options;
+    this.#cancelRetry?.();
+    this.#cancelRetry = clock.after(pauseMs, () => {
+      this.#wake();
+      if (!clock.needsPoll) return;
+      this.#askUntilConfirmed(Math.min(pauseMs + SETTLE_POLL_MS, PERIOD_MS));
+      void this.#ask();
+    });
+  }
+
+  #wake(): void {
+    for (const resolve of this.#waiting.splice(0)) resolve();
+  }
+
+  async #ask(): Promise<void> {
     const { clock, poll, isLeader, logger } = this.#options;
-    this.#jumps = clock.jumps;
     const agreed = await poll((time) => {
-      clock.heard(time);
-      onSet?.();
+      // A follower whose monotonic clock runs at another rate than the leader's asks every second.
+      this.#askAtMs = clock.monotonicMs() + (clock.heard(time) ? 0 : ASK_MS);
+      this.#wake();
     });
     if (agreed === null) return;
-    // One node decides how long the cluster was down.
-    const resumedMs = !clock.isSet && isLeader() ? clock.resume(agreed) : 0;
-    const correctedMs = clock.agreed(agreed, agreed.isAlone);
-    if (!clock.isSet && agreed.hasOlderVoter) await this.#learnFromLog();
-    if (!clock.isSet) return;
-    this.#askAtMs = clock.monotonicMs() + ASK_MS;
-    this.#correcting ??= this.#correct();
-    onSet?.();
-    const stepMs = Math.round(resumedMs + correctedMs);
-    if (stepMs <= LOGGED_STEP_MS_MIN || !isLeader()) return;
+    const stepMs = Math.round(clock.polled(agreed));
+    if (isLeader()) this.#askAtMs = clock.monotonicMs() + ASK_MS;
+    this.#correcting ??= this.#correct(agreed);
+    if (!clock.isSet && agreed.hasOlderVoter) await this.#learnFromLog(agreed.term);
+    this.#wake();
+    if (stepMs <= LOGGED_STEP_MS_MIN) return;
     logger.info(
       { stepMs },
       "the cluster's time was corrected to match the clocks of a majority of its members",
@@ -108,27 +123,33 @@ export class Timekeeper {
   }
 
   /** `null` if there is nothing to do. */
-  #correct(): Promise<void> | null {
-    const { clock, isLeader, submit, logger } = this.#options;
-    const correction = isLeader() ? clock.correction() : null;
-    if (correction === null) return null;
-    const { offsetMs, stepMs } = correction;
-    return new Promise<CommandResult>((done) => submit({ kind: "correct-dates", offsetMs }, done)).then(
-      ({ kind }) => {
-        this.#correcting = null;
-        if (kind === "done") logger.info({ stepMs }, CORRECTED);
-      },
-    );
+  #correct(poll: ClockPoll): Promise<void> | null {
+    const { clock, submit, logger } = this.#options;
+    const command = clock.correction(poll);
+    if (command === null) return null;
+    const stepMs = command.offsetMs - (clock.logTime()?.offsetMs ?? 0);
+    const downtime = clock.missedDowntime(command);
+    if (downtime !== null) submit(downtime, () => undefined);
+    return new Promise<CommandResult>((done) => submit(command, done)).then(({ kind }) => {
+      this.#correcting = null;
+      this.#askAtMs = Number.NEGATIVE_INFINITY;
+      if (kind !== "done") return;
+      // The entry of the correction still carries the lag that it has removed.
+      submit({ kind: "tick" }, () => undefined);
+      if (Math.abs(stepMs) > LOGGED_STEP_MS_MIN)
+        logger.info({ stepMs }, downtime === null ? CORRECTED : MISSED_DOWNTIME);
+    });
   }
 
   /** A leader of an older release tells no time, but answers a late envelope with a tick. That lies before this node's second envelope. */
-  async #learnFromLog(): Promise<void> {
+  async #learnFromLog(term: number): Promise<void> {
     const { clock, submit } = this.#options;
     if (this.#isTicking) return;
     const ticks = (): Promise<boolean> =>
       new Promise((resolve) => submit({ kind: "tick" }, ({ kind }) => resolve(kind === "done")));
     this.#isTicking = true;
-    if ((await ticks()) && (await ticks())) clock.heard({ timeMs: clock.nowMs(), lagMs: 0 });
+    if ((await ticks()) && (await ticks()) && !clock.isSet)
+      clock.heard({ timeMs: clock.nowMs(), lagMs: 0, ageMs: 0, term });
     this.#isTicking = false;
   }
 

@@ -41,7 +41,7 @@ export type Command = { readonly actor?: Actor } & (
   | AlarmCommand
 );
 
-/** The fraction by which the log's time may run fast or slow to approach the wall clocks. */
+/** The fraction by which a leader of release 1.0.0 speeds up the log's time while that has a lag. */
 export const SLEW = 0.05;
 
 /** The commands of a late envelope are refused, because their senders may have given up and gone on elsewhere. */
@@ -64,7 +64,7 @@ export interface Envelope {
   readonly sequence: number;
   /** The log's time when the leader appended it; the machine never lets time move backwards. */
   readonly timeMs: number;
-  /** How much the log's time may have to gain on the true time, at the rate `SLEW`. Comes with a deadline. */
+  /** How much downtime may be missing from the date (commands/log-clock.ts). Comes with a deadline. */
   readonly lagMs?: number;
   /** Since behaviour 7. */
   readonly deadline?: Deadline;

@@ -7,7 +7,7 @@ import type { Login } from "../base/access/model.js";
 import { assertInvariant } from "../base/errors.js";
 import type { GivenMemory, StateSize } from "../base/limits/limits.js";
 import { applyCommand } from "./apply-command.js";
-import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE } from "./behaviour.js";
+import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE, MAJORITY_TIME_SINCE } from "./behaviour.js";
 import type { Command, Envelope } from "./command.js";
 import { type Applied, type CommandResult, EffectList, type Failed, LATE } from "./effects.js";
 import type { StoredPart } from "./feature.js";
@@ -155,6 +155,7 @@ export class Machine {
       state.timeMs = envelope.timeMs;
     }
     state.lagMs = envelope.lagMs ?? state.lagMs;
+    state.maySlew = state.behaviour < MAJORITY_TIME_SINCE;
     const isLate = followsLate || (deadline !== undefined && state.timeMs > deadline.atMs);
     if (isLate) state.origins.markLate(origin);
     state.nodes.heard(origin, incarnation);

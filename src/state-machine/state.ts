@@ -20,6 +20,7 @@ import type { SessionState } from "./sessions/session-state.js";
 import { Sessions } from "./sessions/sessions.js";
 import { SharedGroups } from "./shares/shared-groups.js";
 import { Calendar } from "./stream/calendar.js";
+import { MissedDowntime } from "./stream/missed-downtime.js";
 import { ForgottenNames } from "./topics/forgotten-names.js";
 import { IdempotencyTable } from "./topics/idempotency.js";
 import { PastTopics } from "./topics/past-topics.js";
@@ -74,6 +75,7 @@ export class State {
   readonly presences = new Presences((ms) => this.stretched(ms));
   readonly retention = new RetentionRules();
   readonly calendar = new Calendar();
+  readonly missedDowntime = new MissedDowntime();
   readonly alarms: Alarms = new Alarms(this);
   /** The version of the rules in force (behaviour.ts); it only grows. */
   behaviour = 1;
@@ -81,6 +83,8 @@ export class State {
   timeMs = 0;
   /** See `Envelope.lagMs`. */
   lagMs = 0;
+  /** Whether the present envelope may have been dated by a leader that slews, as release 1.0.0 does. */
+  maySlew = true;
   /** Position that the next message gets. */
   nextPosition = 1;
   /** "" before genesis. */
@@ -145,7 +149,7 @@ export class State {
 
   /** The fraction by which the log's time may be running fast. */
   get slew(): number {
-    return this.lagMs > 0 ? SLEW : 0;
+    return this.lagMs > 0 && this.maySlew ? SLEW : 0;
   }
 
   get memoryParts(): MemoryParts {
@@ -166,7 +170,7 @@ export class State {
 
   /** A duration that begins now, in the log's time. It must last its true length even if that time runs fast meanwhile. */
   stretched(durationMs: number): number {
-    if (this.lagMs === 0 || durationMs <= 0) return durationMs;
+    if (this.slew === 0 || durationMs <= 0) return durationMs;
     return durationMs + Math.min(this.lagMs, Math.ceil(SLEW * durationMs) + SPREAD_MS);
   }
 

@@ -55,6 +55,10 @@ export class KeptBatches {
   /** Drops all batches and accepts no more. */
   close(): void {
     this.#isClosed = true;
+    this.clear();
+  }
+
+  clear(): void {
     const ranges = this.#ranges;
     this.#ranges = NONE;
     for (const kept of ranges) kept.budget.remove(kept);

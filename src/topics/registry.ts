@@ -163,6 +163,11 @@ export class TopicBrokers {
     });
   }
 
+  /** Drops the cached batches, because the store now gives their messages differently. */
+  dropKept(): void {
+    for (const broker of this.#byKey.values()) broker.kept.clear();
+  }
+
   /** The names about which `restored` asks. */
   *exactTopics(): Iterable<string> {
     for (const { filters } of this.#byKey.values()) if (filters.exactTopic !== null) yield filters.exactTopic;

@@ -21,6 +21,7 @@ export class Group {
   onServes: (life: MemberLife) => void = () => undefined;
 
   constructor(setting: Setting, onLifeEnded: SimNodeOptions["onLifeEnded"]) {
+    setting.ledger.downtime = setting.history.time.downtime;
     this.#setting = setting;
     this.#chance = setting.world.chance.stream("group");
     this.#onLifeEnded = onLifeEnded;

@@ -6,6 +6,7 @@
 import { BRIDGE_PUBLISHERS } from "../../src/state-machine/consumers/consumer-view.js";
 import type { Published, StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import { readMessageProperties } from "../../src/state-machine/message-properties.js";
+import { Downtime } from "./time/downtime.js";
 import type { World } from "./world.js";
 
 export interface Fact {
@@ -92,7 +93,7 @@ export function payloadOf(id: string, bytes: number): Uint8Array {
   return Buffer.from(id.padEnd(bytes, "."), "latin1").subarray(0, bytes);
 }
 
-function isSame(a: Fact, b: Fact): boolean {
+function isSame(a: Fact, b: Fact, downtime: Downtime): boolean {
   return (
     a.id === b.id &&
     a.offset === b.offset &&
@@ -102,13 +103,15 @@ function isSame(a: Fact, b: Fact): boolean {
     a.qos === b.qos &&
     a.retain === b.retain &&
     a.bytes === b.bytes &&
-    a.expiresAtMs === b.expiresAtMs &&
+    downtime.expiriesOf(a).includes(b.expiresAtMs) &&
     a.publisher === b.publisher
   );
 }
 
 export class Ledger {
   readonly #world: World;
+  /** The downtime that the members have applied, by which readers see earlier expiries. */
+  downtime = new Downtime();
   /** By position, from 1. */
   readonly facts: Fact[] = [];
   readonly #byId = new Map<string, Fact>();
@@ -161,7 +164,7 @@ export class Ledger {
     const fact = factOf(message);
     const letter = this.at(fact.position);
     if (letter !== undefined && this.#isErased(message)) {
-      const isIt = isSame(letter, { ...fact, id: letter.id, bytes: letter.bytes });
+      const isIt = isSame(letter, { ...fact, id: letter.id, bytes: letter.bytes }, this.downtime);
       this.#world.check(
         isIt,
         () => `${who} has ${describe(fact)}, where ${describe(letter)} was seen before`,
@@ -176,7 +179,7 @@ export class Ledger {
     const known = this.at(fact.position);
     if (known !== undefined) {
       this.#world.check(
-        isSame(known, fact),
+        isSame(known, fact, this.downtime),
         () => `${who} has ${describe(fact)}, where ${describe(known)} was seen before`,
       );
       return;

@@ -8,10 +8,10 @@ import { LeaderNemesis } from "./leader-nemesis.js";
 import { MembershipNemesis } from "./membership-nemesis.js";
 import { isAlone, type Profile } from "./profile.js";
 import type { Setting } from "./setting.js";
-import { wrongClock } from "./sim-clock.js";
 import type { SimNetwork } from "./sim-network.js";
 import type { Loss, SimNode } from "./sim-node.js";
 import type { Strokes } from "./strokes.js";
+import { breakClock } from "./time/bad-clock.js";
 import type { World } from "./world.js";
 
 /** Within twice the election ticks some follower has lost patience. */
@@ -180,7 +180,7 @@ export class Nemesis {
 
   #setClock(node: SimNode): void {
     if (this.#profile.wrongClocks === "any" || this.#history.time.canSpare(node.id))
-      node.setClock(wrongClock(this.#luck));
+      breakClock(this.#world, this.#history.time, node, this.#luck);
   }
 
   #strikeMany(): void {

@@ -10,6 +10,7 @@ import { identityOf, isDeadLetter } from "./ledger.js";
 import type { OrderBook } from "./order/order-book.js";
 import { provesStart } from "./presence/presence-book.js";
 import { ShareBook } from "./share-book.js";
+import { Downtime } from "./time/downtime.js";
 import type { TimeBook } from "./time/time-book.js";
 import type { World } from "./world.js";
 
@@ -59,6 +60,7 @@ export class SessionBook {
   readonly shares: ShareBook;
   readonly access: AccessBook;
   readonly #world: World;
+  readonly #downtime = new Downtime();
   readonly #time: TimeBook;
   readonly #order: OrderBook;
   #timeMs = 0;
@@ -194,6 +196,7 @@ export class SessionBook {
   #command(command: Command, result: CommandResult | undefined, envelope: Envelope): void {
     const { origin, incarnation } = envelope;
     this.access.applied(command, result);
+    this.#countDowntime(command, result);
     if (provesStart(command, result)) this.#starts(origin, incarnation);
     switch (command.kind) {
       case "open-session":
@@ -317,6 +320,15 @@ export class SessionBook {
     return this.#sessions.find(
       ({ number, stay, owner }) => number === of.session && stay.epoch === of.epoch && owner !== null,
     );
+  }
+
+  #countDowntime(command: Command, result: CommandResult | undefined): void {
+    const shorten = this.#downtime.applied(command, result);
+    if (shorten === null) return;
+    for (const it of this.#sessions) {
+      it.endsAtMs &&= shorten(it.endsAtMs - 1_000 * it.expirySeconds, it.endsAtMs);
+      it.willAtMs &&= shorten(it.willAtMs - 1_000 * it.delaySeconds, it.willAtMs);
+    }
   }
 
   #disconnect(session: Session): void {

@@ -16,6 +16,8 @@ export function wrongClock(luck: Chance): number {
 }
 
 export class SimClock implements Clock {
+  /** How far the uptime has jumped ahead of the monotonic clock. */
+  uptimeOffsetMs = 0;
   /** A turn takes time, so that entries are applied within most checkpoints. */
   readonly scheduler: Scheduler = new Scheduler({
     monotonicMs: () => this.monotonicMs(),

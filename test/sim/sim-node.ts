@@ -45,6 +45,8 @@ export class SimNode {
   /** Crashes at this passing of this point. */
   armed: { readonly point: CrashPoint; passings: number } | null = null;
   wallOffsetMs = 0;
+  /** The clock of the latest start. */
+  clock: SimClock | null = null;
   /** It is not started again before this time. */
   downUntilMs = 0;
   /** Why it stopped for good; `null` while it belongs, as far as it knows. */
@@ -318,6 +320,7 @@ export class SimNode {
     const chance = this.#chance;
     const scope = new Scope();
     const clock = new SimClock(world, scope, () => this.wallOffsetMs);
+    this.clock = clock;
     const wait = (): Promise<void> => {
       const isSlow = !world.isCalm && chance.of(profile.diskSlowChance);
       if (isSlow) world.fault("slow disk call");

@@ -29,7 +29,7 @@ export function simServingPorts(
     limits: limitsOf(setting.profile),
     clock,
     stalls: new StallSensor(clock),
-    uptimeMs: () => clock.monotonicMs(),
+    uptimeMs: () => clock.monotonicMs() + clock.uptimeOffsetMs,
     memory: { heapBytes: PLENTY, totalBytes: 2 * PLENTY },
     logger: loggerOf(host),
     metrics: { publishSeconds: UNTIMED, deliverySeconds: UNTIMED, wallClockJumps: UNCOUNTED },

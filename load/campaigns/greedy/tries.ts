@@ -30,6 +30,7 @@ export const OUT_OF_REACH: readonly string[] = [
     "genesis",
     "tick",
     "correct-dates",
+    "count-downtime",
     "adopt-behaviour",
     "node-up",
     "admit-edge",

@@ -83,6 +83,8 @@ export class Feed {
   #sentIndex: number | null = null;
   /** The index of the state that is on its way, until the edge says that it has loaded it. */
   #stateIndex: number | null = null;
+  /** A lower bound of the edge's monotonic clock minus this node's; `null` if the edge does not send it. */
+  #edgeClockOffsetMs: number | null = null;
   #lastBeat = { atMs: Number.NEGATIVE_INFINITY, lag: 0 };
   #isWelcomed = false;
   #isCatchingUp = false;
@@ -139,13 +141,20 @@ export class Feed {
   }
 
   tellStatus(): void {
-    if (this.#isWelcomed) this.link.tell({ kind: "status", status: this.#source.status() });
+    if (!this.#isWelcomed) return;
+    const offsetMs = this.#edgeClockOffsetMs;
+    const bound = offsetMs !== null && { notBeforeMs: this.#source.clock.monotonicMs() + offsetMs };
+    const status = this.#source.status();
+    const stamped = status.clock ? { ...status, clock: { ...status.clock, ...bound } } : status;
+    this.link.tell({ kind: "status", status: stamped });
   }
 
   readonly #giveUp = (error: unknown): void =>
     this.link.close(`the member could not feed it: ${asError(error).message}`);
 
   #noticed(notice: Notice): void {
+    if ((notice.kind === "hello" || notice.kind === "beat") && typeof notice.sentMs === "number")
+      this.#edgeClockOffsetMs = notice.sentMs - this.#source.clock.monotonicMs();
     if (!isWellFormed(notice)) this.link.close("it sent a malformed frame");
     else if (notice.kind === "hello" && this.name === "") this.#greet(notice).catch(this.#giveUp);
     else if (notice.kind === "leaving" && this.#isWelcomed) this.#events.onLeaving(this);

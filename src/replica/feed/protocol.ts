@@ -43,6 +43,8 @@ export interface Hello {
   readonly index: number;
   readonly term: number;
   readonly facts: EdgeFacts;
+  /** The edge's monotonic clock, for `ClockReport.notBeforeMs`. Release 1.0.0 does not send it. */
+  readonly sentMs?: number;
 }
 
 /** These do not pass by themselves. */
@@ -72,7 +74,7 @@ export interface MemberStatus {
 
 export type Notice =
   | Hello
-  | { readonly kind: "beat"; readonly index: number; readonly facts: EdgeFacts }
+  | ({ readonly kind: "beat" } & Pick<Hello, "index" | "facts" | "sentMs">)
   /** The edge stops, and has no clients left. */
   | { readonly kind: "leaving" }
   | { readonly kind: "refusal"; readonly code: RefusalCode; readonly text: string }

@@ -241,6 +241,7 @@ export class Uplink {
       index,
       term: mirror.term,
       facts: facts(),
+      sentMs: clock.monotonicMs(),
     });
   }
 
@@ -283,9 +284,14 @@ export class Uplink {
   }
 
   #beat(link: Link): void {
-    const { mirror, facts, isWorker, members } = this.#options;
+    const { mirror, facts, isWorker, members, clock } = this.#options;
     const status = this.#status;
-    link.tell({ kind: "beat", index: mirror.machine.appliedIndex, facts: facts() });
+    link.tell({
+      kind: "beat",
+      index: mirror.machine.appliedIndex,
+      facts: facts(),
+      sentMs: clock.monotonicMs(),
+    });
     if (status === null || isWorker) return;
     const { isInDoubt = false, cluster } = status;
     this.#troubledBeats = isInDoubt || cluster.leaderId === "" ? this.#troubledBeats + 1 : 0;

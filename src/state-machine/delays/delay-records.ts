@@ -1,7 +1,7 @@
 /**
  * The records of delayed publishes, since behaviour 6.
  *
- *     d/<number>   dueMs topic key body [schedule]
+ *     d/<number>   dueMs topic key body [schedule [hasOccurred lastDateMs]]
  *     d/0          the next number; missing before the first delayed publish
  *     body         login clientId publisher autoCreate expiry count (flags contentType properties payload)...
  *
@@ -32,6 +32,7 @@ export interface DelayRecord {
   readonly schedule?: Schedule | undefined;
   /** See `Repeating`. */
   readonly hasOccurred?: boolean;
+  readonly lastDateMs?: number;
   /** A single publish that waits for a date. */
   readonly isDated?: boolean;
 }
@@ -42,6 +43,8 @@ const RECORD_VERSION_SCHEDULE = 3;
 const RECORD_VERSION_OCCURRED = 4;
 /** Version of a single publish that waits for a date, since behaviour 8. */
 const RECORD_VERSION_DATED = 8;
+/** Version of a schedule with the date of its last occurrence, since behaviour 9. */
+const RECORD_VERSION_LAST_DATE = 9;
 const QOS_MASK = 0x03;
 const RETAIN = 0x04;
 const scratch = new ByteWriter(16 * 1024);
@@ -131,23 +134,28 @@ function readMessage(reader: ByteReader, expiresAtMs: number): OutgoingMessage {
 }
 
 export function encodeDelay(writer: ByteWriter, record: DelayRecord): void {
-  const { dueMs, topic, key, body, schedule, hasOccurred } = record;
+  const { dueMs, topic, key, body, schedule, hasOccurred, lastDateMs = 0 } = record;
   if (schedule === undefined) writer.byte(record.isDated ? RECORD_VERSION_DATED : RECORD_VERSION);
+  else if (lastDateMs > 0) writer.byte(RECORD_VERSION_LAST_DATE);
   else writer.byte(hasOccurred ? RECORD_VERSION_OCCURRED : RECORD_VERSION_SCHEDULE);
   writer.varint(dueMs);
   writer.text(topic);
   writer.text(key);
   writer.blob(body);
   if (schedule !== undefined) writeSchedule(writer, schedule);
+  if (lastDateMs === 0) return;
+  writer.byte(hasOccurred ? 1 : 0);
+  writer.varint(lastDateMs);
 }
 
 /** The body is a view of `value`. */
 export function decodeDelay(value: Uint8Array): DelayRecord {
   const [version = 0] = value;
   const isDated = version === RECORD_VERSION_DATED;
+  const hasLastDate = version === RECORD_VERSION_LAST_DATE;
   const reader = openRecord(
     value,
-    version < RECORD_VERSION_DATED ? RECORD_VERSION_OCCURRED : RECORD_VERSION_DATED,
+    version < RECORD_VERSION_DATED ? RECORD_VERSION_OCCURRED : RECORD_VERSION_LAST_DATE,
   );
   const record = {
     dueMs: reader.varint(),
@@ -155,7 +163,8 @@ export function decodeDelay(value: Uint8Array): DelayRecord {
     key: reader.text(),
     body: reader.blob(),
     schedule: version >= RECORD_VERSION_SCHEDULE && !isDated ? readSchedule(reader) : undefined,
-    hasOccurred: version === RECORD_VERSION_OCCURRED,
+    hasOccurred: hasLastDate ? reader.flag() : version === RECORD_VERSION_OCCURRED,
+    lastDateMs: hasLastDate ? reader.varint() : 0,
     isDated,
   };
   if (record.dueMs === 0) throw reader.malformed("no due time");

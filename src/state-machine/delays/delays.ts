@@ -127,6 +127,8 @@ export class Repeating extends Waiting {
   readonly schedule: Schedule;
   /** Its start lies behind it, so `dueMs` follows an occurrence. */
   hasOccurred: boolean;
+  /** The date of the last occurrence of a schedule that follows the calendar, or 0. Since behaviour 9. */
+  lastDateMs: number;
   /** The next checkpoint will write its record. */
   isChanged = false;
 
@@ -134,6 +136,7 @@ export class Repeating extends Waiting {
     super(number, record, body);
     this.schedule = schedule;
     this.hasOccurred = record.hasOccurred ?? false;
+    this.lastDateMs = record.lastDateMs ?? 0;
   }
 }
 
@@ -187,6 +190,11 @@ export class Delays {
   /** The messages that wait and their stored bytes, as they count against the quota. */
   get messages(): number {
     return this.#messages;
+  }
+
+  /** The number that the next delayed publish will get. */
+  get nextNumber(): number {
+    return this.#nextNumber;
   }
 
   get bytes(): number {

@@ -5,6 +5,11 @@ import type { Schedule } from "./commands.js";
 const DELAY_MS_MAX = limits.delayDaysMax * 86_400_000;
 /** The shortest period of a schedule, so one that is not late has missed no second time. */
 const LATE_MS = 1_000;
+/**
+ * A last occurrence that lies further ahead than this is ignored. Otherwise one run under a clock that was a
+ * year ahead would silence the schedule for a year.
+ */
+const REMEMBERED_MS = 3 * 3_600_000;
 
 export function isLate(dueMs: number, nowMs: number): boolean {
   return nowMs - dueMs >= LATE_MS;
@@ -21,6 +26,16 @@ export function nextOnGrid(fromMs: number, everyMs: number, nowMs: number): numb
 /** The last of those times that is not after `nowMs`, which must not lie before `fromMs`. */
 export function lastOnGrid(fromMs: number, everyMs: number, nowMs: number): number {
   return nextOnGrid(fromMs, everyMs, nowMs) - everyMs;
+}
+
+/** Whether a schedule whose last occurrence was at `lastDateMs` has already been through this date. */
+export function isRepeat(dateMs: number, lastDateMs: number): boolean {
+  return dateMs <= lastDateMs && lastDateMs - dateMs < REMEMBERED_MS;
+}
+
+export function isSameRule(one: Schedule, other: Schedule): boolean {
+  if ("cron" in one) return "cron" in other && one.cron === other.cron && one.zone === other.zone;
+  return "everyMs" in other && one.everyMs === other.everyMs;
 }
 
 interface Timed {
@@ -43,18 +58,14 @@ export function continues(
   nowMs: number,
   dateMs = nowMs,
 ): boolean {
-  if (old.dueMs === UNTIMED) return false;
+  if (old.dueMs === UNTIMED || !isSameRule(old.schedule, schedule)) return false;
   const before = old.schedule;
-  const isSameStart = before.startMs === schedule.startMs;
+  if (before.startMs === schedule.startMs) return true;
   const isOwed = old.dueMs <= nowMs;
   if ("cron" in schedule) {
-    const isSameRule = "cron" in before && before.cron === schedule.cron && before.zone === schedule.zone;
-    if (!isSameRule || isSameStart) return isSameRule;
     // The first time was found before the command was committed, so the old schedule may have published it since.
     if (dueMs <= nowMs) return isOwed || old.hasOccurred;
     return isOwed && !isPostponed(schedule, dateMs);
   }
-  const { everyMs } = schedule;
-  if ("cron" in before || before.everyMs !== everyMs) return false;
-  return isSameStart || (isOwed && nextOnGrid(old.dueMs, everyMs, nowMs) === dueMs);
+  return isOwed && nextOnGrid(old.dueMs, schedule.everyMs, nowMs) === dueMs;
 }

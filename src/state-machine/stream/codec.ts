@@ -5,10 +5,17 @@
  *     tick
  *     adopt     behaviour
  *     correct   offset, as in calendar.ts
+ *     downtime  stoppedMs lengthMs nextDelay
  */
 import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { readOffset, writeOffset } from "./calendar.js";
-import type { AdoptBehaviourCommand, CorrectDatesCommand, GenesisCommand, TickCommand } from "./commands.js";
+import type {
+  AdoptBehaviourCommand,
+  CorrectDatesCommand,
+  CountDowntimeCommand,
+  GenesisCommand,
+  TickCommand,
+} from "./commands.js";
 
 /** Flags of a genesis: these fields follow. */
 const RENEWS = 0x08;
@@ -47,4 +54,19 @@ export const CORRECT_DATES_CODEC: CommandCodec<CorrectDatesCommand> = {
   code: [0x80, 1],
   write: (writer, { offsetMs }) => writeOffset(writer, offsetMs),
   read: (reader) => ({ kind: "correct-dates", offsetMs: readOffset(reader) }),
+};
+
+export const COUNT_DOWNTIME_CODEC: CommandCodec<CountDowntimeCommand> = {
+  code: [0x80, 2],
+  write(writer, { stoppedMs, lengthMs, nextDelay }) {
+    writer.varint(stoppedMs);
+    writer.varint(lengthMs);
+    writer.varint(nextDelay);
+  },
+  read: (reader) => ({
+    kind: "count-downtime",
+    stoppedMs: reader.varint(),
+    lengthMs: reader.varint(),
+    nextDelay: reader.varint(),
+  }),
 };

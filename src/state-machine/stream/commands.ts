@@ -28,4 +28,19 @@ export interface CorrectDatesCommand {
   readonly offsetMs: number;
 }
 
-export type StreamCommand = GenesisCommand | TickCommand | AdoptBehaviourCommand | CorrectDatesCommand;
+/** Counts downtime that the clocks did not show at the cluster's start, once for each stop. Since behaviour 9. */
+export interface CountDowntimeCommand {
+  readonly kind: "count-downtime";
+  /** The time of the last entry before the stop. All later entries have a later time. */
+  readonly stoppedMs: number;
+  readonly lengthMs: number;
+  /** Delayed publishes with a lower number were made before the stop. */
+  readonly nextDelay: number;
+}
+
+export type StreamCommand =
+  | GenesisCommand
+  | TickCommand
+  | AdoptBehaviourCommand
+  | CorrectDatesCommand
+  | CountDowntimeCommand;

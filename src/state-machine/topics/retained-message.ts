@@ -13,7 +13,7 @@ export class RetainedMessage implements StoredMessage {
   readonly timestampMs: number;
   readonly contentType: string;
   readonly qos: 0 | 1 | 2;
-  readonly expiresAtMs: number;
+  expiresAtMs: number;
   readonly properties: Uint8Array;
   readonly publisher: number;
   /** See holdings.ts. */

@@ -170,6 +170,18 @@ export class RetainedMessages {
     this.#changed.add(id);
   }
 
+  /** Gives each message that expires the expiry that `expiryOf` returns, which may be neither later nor 0. */
+  changeExpiries(expiryOf: (message: StoredMessage) => number): void {
+    for (const [topicId, message] of this.#byTopic) {
+      const expiresAtMs = message.expiresAtMs && expiryOf(message);
+      if (expiresAtMs === message.expiresAtMs) continue;
+      message.expiresAtMs = expiresAtMs;
+      this.#expiring.changed(expiringOf(message));
+      this.#changed.add(topicId);
+    }
+    this.#expiring.tidy(this.#allExpiring(), this.#byTopic.size);
+  }
+
   delete(topicId: number): void {
     const present = this.#drop(topicId);
     if (present === undefined) return;

@@ -127,7 +127,8 @@ async function read({ calls, timers, given }: Asker): Promise<void> {
 
 async function agree({ calls, timers }: Asker): Promise<void> {
   const own = { nowMs: () => 5_000 + timers.nowMs, monotonicMs: () => timers.nowMs };
-  const poll = await new WallClocks("2", calls, own, () => ["1", "2", "3"]).poll(({ timeMs, lagMs }) =>
+  const core = { leaderId: "1", followedTerm: 1, logTime: () => null };
+  const poll = await new WallClocks("2", calls, own, () => ["1", "2", "3"], core).poll(({ timeMs, lagMs }) =>
     must(isIndex(timeMs) && isIndex(lagMs), `the log is at ${timeMs}`),
   );
   const agreedMs = poll?.earliestMs ?? null;

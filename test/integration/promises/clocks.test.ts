@@ -1,6 +1,6 @@
 /** A real node whose wall clock is wrong at a start, or is set while it runs. */
 import { join } from "node:path";
-import { connectAsync } from "mqtt";
+import { connect, connectAsync } from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { askOnce, type Request } from "../../../load/lib/http-client.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
@@ -98,8 +98,8 @@ it("follows a clock that gains a week after the start, and keeps each duration a
   await boot(-WEEK);
   await publish("heat", "last week");
   await publish("monday", "x", `at=${Date.now() - DAY}`);
-  await publish("running", "x", "delay=1h");
   await boot(-WEEK);
+  await publish("running", "x", "delay=1h");
   await setClock(0);
   await expect.poll(() => payloads("monday").catch(() => [])).toEqual(["x"]);
 
@@ -115,6 +115,58 @@ it("follows a clock that gains a week after the start, and keeps each duration a
     expect(minutesTo(ends[at])).toBeLessThanOrEqual(minutes);
     expect(minutesTo(ends[at])).toBeGreaterThan(minutes - 3);
   }
+});
+
+it("counts the downtime when a node boots with its saved time and the clock is then set", async () => {
+  await boot(-8 * HOUR);
+  await leaveSession(86_400);
+  await ask("PUT", "/consumers/jobs", { filters: ["heat"] });
+  await publish("heat", "old command", "expires=120");
+  await publish("lock", "mine", "retain=true&expires=120");
+  await publish("later", "x", "delay=12h");
+  const request = askOnce(node!.http, "POST", "/topics/heat/requests?timeout=120", "old request").catch(
+    () => null,
+  );
+  await expect.poll(() => payloads("heat")).toEqual(["old command", "old request"]);
+  await boot(-8 * HOUR);
+  await request;
+  await publish("heat", "new command", "expires=120");
+  await publish("soon", "x", "delay=1h");
+  await setClock(0);
+
+  expect(await payloads("heat")).toEqual(["new command"]);
+  expect((await askOnce(node!.http, "GET", "/topics/lock/retained")).status).toBe(404);
+  expect((await ask("POST", "/consumers/jobs/pull", {})).messages).toMatchObject([
+    { payload: "new command" },
+  ]);
+  const ends = [await dueOf("later"), await dueOf("soon"), (await ask("GET", "/sessions/door")).endsAt];
+  expect(ends.map((ms) => Math.round(minutesTo(ms) / 60))).toEqual([4, 1, 16]);
+  const device = connect(`mqtt://127.0.0.1:${node!.mqtt.port}`, {
+    clientId: "door",
+    protocolVersion: 5,
+    clean: false,
+  });
+  const received: string[] = [];
+  device.on("message", (_topic, payload) => received.push(String(payload)));
+  try {
+    await expect.poll(() => received).toEqual(["new command"]);
+  } finally {
+    await device.endAsync(true);
+  }
+});
+
+it("runs the job of 03:00 once when the node then boots at 02:17 and its clock is set to 03:10", async () => {
+  const threeMs = Math.ceil(Date.now() / DAY) * DAY + 3 * HOUR;
+  const clockAt = (minutes: number): number => (minutesTo(threeMs) + minutes) * MINUTE;
+  await boot(clockAt(-5));
+  await publish("job", "x", "key=k&cron=0+3+*+*+*");
+  await setClock(clockAt(5));
+  await expect.poll(() => dueOf("job")).toBe(threeMs + DAY);
+  await boot(clockAt(-43));
+  await expect.poll(() => dueOf("job")).toBe(threeMs);
+  await setClock(clockAt(10));
+  await expect.poll(() => dueOf("job")).toBe(threeMs + DAY);
+  expect(await payloads("job")).toEqual(["x"]);
 });
 
 it("keeps each duration when a clock that was a month behind is put right during a stop", async () => {

@@ -94,7 +94,7 @@ it("a visit runs its time when a wrong clock hides the cluster's downtime until 
   await expectEnds(endsOfVisit, dueMs, 3_000);
 });
 
-it("a delay runs its time while the log's time catches up with corrected clocks, also across a restart", async () => {
+it("a delay runs its time after a correction of the clocks, also across a restart", async () => {
   await cluster.found();
   await cluster.pass(2_000);
   for (const node of cluster.nodes) node.wallOffsetMs = 120_000;
@@ -174,6 +174,68 @@ it.each([HOUR_MS, -HOUR_MS, 10_000, -10_000])(
     expect(cluster.edge.broker.dateMs() - EPOCH_MS - ms).toBeCloseTo(world.nowMs, -3);
   },
 );
+
+describe.each(["follower", "leader"] as const)("a visit runs its time although the %s's", (role) => {
+  it.each(["uptime", "uptime and wall clock"])("%s gained three days", async (what) => {
+    await cluster.found();
+    const node = cluster[role];
+    (await visit(cluster.edge, 25))();
+    const dueMs = cluster.world.nowMs + 25_000;
+    await cluster.pass(2_000);
+    node.clock!.uptimeOffsetMs = 72 * HOUR_MS;
+    if (what !== "uptime") node.wallOffsetMs = 72 * HOUR_MS;
+    await cluster.pass(2_000);
+    expect(await cluster.request(node.life!, retained("door", "open"))).toBe("published");
+    await expectEnds(endsOfVisit, dueMs, 500);
+  });
+});
+
+it.each([1.08, 0.92])(
+  "a visit runs its time although a follower's monotonic clock has the rate %d",
+  async (rate) => {
+    const { follower, world } = await cluster.found();
+    (await visit(cluster.edge, 60))();
+    const sinceMs = world.nowMs;
+    follower.clock!.monotonicMs = () => sinceMs + rate * (world.nowMs - sinceMs);
+    await cluster.pass(50_000);
+    await cluster.request(follower.life!, retained("door", "open"));
+    await expectEnds(endsOfVisit, sinceMs + 60_000, 500);
+    expect(Math.abs(follower.life!.broker.nowMs() - cluster.leader.life!.broker.nowMs())).toBeLessThan(200);
+  },
+);
+
+it.each(["follower", "leader", "cluster"] as const)("a suspension of the %s counts once", async (who) => {
+  const { world } = await cluster.found();
+  (await visit(cluster.edge, 60))();
+  const dueMs = world.nowMs + 60_000;
+  await cluster.pass(2_000);
+  for (const { life, clock } of who === "cluster" ? cluster.nodes : [cluster[who]]) {
+    const sinceMs = world.nowMs;
+    cluster.freeze(life!, 30_000);
+    clock!.monotonicMs = () => Math.max(sinceMs, world.nowMs - 30_000);
+    clock!.uptimeOffsetMs = 30_000;
+  }
+  await cluster.pass(40_000);
+  await expectEnds(endsOfVisit, dueMs, 500);
+});
+
+it("downtime that the clocks show only after the start counts once, at members and edges", async () => {
+  const { nodes } = await cluster.found();
+  await cluster.pass(2_000);
+  const expiresAtMs = cluster.edge.broker.nowMs() + 10 * HOUR_MS;
+  await cluster.request(cluster.edge, retained("offer", "today", expiresAtMs));
+  for (const node of nodes) node.crash("in a power cut");
+  await cluster.start(...nodes);
+  for (const node of nodes) node.wallOffsetMs = 8 * HOUR_MS;
+  await cluster.pass(5_000);
+  for (const { broker, replica } of [cluster.edge, ...nodes.map(({ life }) => life!)]) {
+    const kept = replica.machine.retainedOf("offer", 0)!;
+    const reading = broker.messages.at(kept.topic.id, kept.position);
+    await cluster.pass(100);
+    expect(kept.expiresAtMs).toBeCloseTo(expiresAtMs - 8 * HOUR_MS, -3);
+    expect((await reading)?.expiresAtMs).toBe(kept.expiresAtMs);
+  }
+});
 
 describe("a member that is elected before it has applied its log", () => {
   /** As for a slow checkpoint, after the next entry. */

@@ -60,8 +60,6 @@ export class AlarmBook {
   readonly #machine: Machine;
   /** While an alarm waits, an entry is due within a tenth of the wait. A stall or a step shows only if that comes a second late. */
   readonly #unnoticedMs: number;
-  readonly #gains: { readonly atMs: number; readonly ms: number }[] = [];
-  #lagMs = 0;
   readonly #last = new Map<string, Report>();
   /** By topic under `$alarms/`, each as its state and its value. */
   readonly #owed = new Map<string, string[]>();
@@ -96,9 +94,6 @@ export class AlarmBook {
     this.#proposedMs = atMs;
     this.outages.committed();
     this.#noteLostNodes();
-    const { lagMs } = this.#machine;
-    if (lagMs < this.#lagMs) this.#gains.push({ atMs: this.#world.nowMs, ms: this.#lagMs - lagMs });
-    this.#lagMs = lagMs;
     const ended = effects.flatMap((effect) => (effect.kind === "topic-ended" ? [effect.topic] : []));
     for (const [at, command] of commands.entries()) {
       if (command.kind !== "end-topics") this.#command(command, results[at]!);
@@ -257,21 +252,18 @@ export class AlarmBook {
     const deafMs = Math.round(this.outages.totalMs(foundMs, this.#unnoticedMs));
     const earlyMs = Math.round(beganMs + forMs + deafMs - nowMs);
     this.#check(
-      earlyMs <= this.#slackSince(beganMs),
+      earlyMs <= this.#slackMs,
       () => `${alarm} is raised ${earlyMs} ms early; the cluster could not hear for ${deafMs} ms`,
     );
     this.#check(
-      troubleMs + Math.min(forMs, GRACE_MS) - nowMs <= this.#slackSince(troubleMs),
+      troubleMs + Math.min(forMs, GRACE_MS) - nowMs <= this.#slackMs,
       () => `${alarm} is raised ${Math.round(nowMs - troubleMs)} ms after trouble, and waits ${forMs} ms`,
     );
   }
 
-  /** The log's time gains on true time when it makes up a lag, and may step at any time once a majority's clocks are wrong. */
-  #slackSince(sinceMs: number): number {
-    const gainedMs = this.#gains.reduce((sum, { atMs, ms }) => sum + (atMs >= sinceMs ? ms : 0), 0);
-    return (
-      PRECISION_MS + Math.min(this.#unnoticedMs, this.#time.isTrue ? gainedMs : Number.POSITIVE_INFINITY)
-    );
+  /** The log's time may jump at any time once a majority's clocks are wrong. */
+  get #slackMs(): number {
+    return PRECISION_MS + (this.#time.isTrue ? 0 : this.#unnoticedMs);
   }
 
   #check(isTrue: boolean, otherwise: () => string): void {

@@ -110,7 +110,11 @@ export class ConsumerModel {
 
   isOwed(work: Work): boolean {
     if (work.stored !== work.original && isFromDeleted(work.stored, this.#now.deletedNames)) return false;
-    return !work.isOptional && expiryOf(work) === 0 && !this.#now.deletedTopics.has(work.stored.topic.id);
+    return (
+      !work.isOptional &&
+      expiringOf(work).expiresAtMs === 0 &&
+      !this.#now.deletedTopics.has(work.stored.topic.id)
+    );
   }
 
   add(stored: StoredMessage, original: StoredMessage, isOptional: boolean): void {
@@ -162,7 +166,7 @@ export class ConsumerModel {
   forgetTopic(id: number): void {
     for (const work of this.unfinished.values()) {
       if (work.stored.topic.id !== id) continue;
-      const expiresAtMs = expiryOf(work);
+      const expiresAtMs = this.#now.time.downtime.expiriesOf(expiringOf(work)).at(-1)!;
       const hasExpired = expiresAtMs !== 0 && expiresAtMs <= this.#now.timeMs;
       this.#now.world.check(
         !this.#now.setsAside ||
@@ -420,6 +424,6 @@ export function dateIn({ properties }: StoredMessage): number {
 }
 
 /** Of the messages in dead letters, only requests keep their expiry. */
-function expiryOf({ stored, original }: Work): number {
-  return (readMessageProperties(original.properties).responseTopic === "" ? stored : original).expiresAtMs;
+function expiringOf({ stored, original }: Work): StoredMessage {
+  return readMessageProperties(original.properties).responseTopic === "" ? stored : original;
 }

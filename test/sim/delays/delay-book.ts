@@ -4,6 +4,7 @@
  * A schedule is published by the first command that names its present occurrence after that is due.
  * From behaviour 8 on, single ones that are a second late wait for such a command while there is a schedule. It publishes both kinds by
  * their last missed time, which the late ones carry, and skips an occurrence that is later than its expiry.
+ * From behaviour 9 on, a schedule of dates skips the three hours up to its last occurrence if they come again.
  * An entry for which the leader had no room publishes nothing.
  */
 
@@ -20,6 +21,7 @@ import type { Applied, CommandResult, StoredMessage } from "../../../src/state-m
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import type { AccessBook } from "../access-book.js";
 import { identityOf, isDeadLetter } from "../ledger.js";
+import { Downtime } from "../time/downtime.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
 
@@ -33,6 +35,9 @@ interface Waiting {
   readonly number: number;
   readonly occurrences: number;
   readonly isDated: boolean;
+  /** When the present wait began. */
+  readonly beganMs: number;
+  readonly lastDateMs: number;
 }
 
 /** The due time of a schedule whose next time is not known. */
@@ -49,6 +54,7 @@ interface Owed {
 export class DelayBook {
   readonly name = "the log";
   readonly #world: World;
+  readonly #downtime = new Downtime();
   readonly #time: TimeBook;
   readonly #access: AccessBook;
   readonly #messagesMax: number;
@@ -95,6 +101,7 @@ export class DelayBook {
     const due = lacksRoom || this.#holdsSingles() ? [] : this.#takeDue(this.#timeMs);
     for (const [at, command] of commands.entries()) {
       if (command.kind === "correct-dates" && results[at]?.kind === "done") this.#correct(command.offsetMs);
+      else if (command.kind === "count-downtime") this.#countDowntime(command, results[at]!);
       else if (command.kind === "recur") due.push(...(lacksRoom ? [] : this.#recur(command)));
       else this.#command(command, results[at]!);
     }
@@ -139,16 +146,25 @@ export class DelayBook {
     for (const [key, waiting] of this.#waiting) {
       const { schedule } = waiting.command;
       const everyMs = schedule !== undefined && "everyMs" in schedule ? schedule.everyMs : 0;
-      const sinceStartMs = waiting.dueMs + this.#offsetMs - (schedule?.startMs ?? 0);
-      const isDated =
-        schedule === undefined ? waiting.isDated : everyMs === 0 || sinceStartMs % everyMs === 0;
-      if (!isDated || waiting.dueMs === UNTIMED) continue;
+      if (!this.#isDated(waiting) || waiting.dueMs === UNTIMED) continue;
       let dueMs = waiting.dueMs - stepMs;
       if (schedule !== undefined && stepMs <= -60_000 && dueMs > this.#timeMs)
         dueMs = everyMs === 0 ? UNTIMED : this.#timeMs + 1 + ((dueMs - this.#timeMs - 1) % everyMs);
       this.#waiting.set(key, { ...waiting, dueMs });
     }
     this.#offsetMs = offsetMs;
+  }
+
+  #isDated({ command: { schedule }, isDated, dueMs }: Waiting): boolean {
+    if (schedule === undefined) return isDated;
+    return "cron" in schedule || (dueMs + this.#offsetMs - schedule.startMs) % schedule.everyMs === 0;
+  }
+
+  #countDowntime(command: Command, result: CommandResult): void {
+    const shorten = this.#downtime.applied(command, result);
+    if (shorten === null) return;
+    for (const [key, it] of this.#waiting)
+      if (!this.#isDated(it)) this.#waiting.set(key, { ...it, dueMs: shorten(it.beganMs, it.dueMs) });
   }
 
   #holdsSingles(): boolean {
@@ -206,8 +222,14 @@ export class DelayBook {
 
   #occur({ key, waiting, lastMs, followingMs }: Owed): string[] {
     if (this.#waiting.get(key) !== waiting) return [];
-    this.#waiting.set(key, { ...waiting, dueMs: followingMs, occurrences: waiting.occurrences + 1 });
+    const next = { ...waiting, dueMs: followingMs, beganMs: lastMs, occurrences: waiting.occurrences + 1 };
+    this.#waiting.set(key, next);
     if (waiting.dueMs === UNTIMED) return [];
+    if (this.#behaviour >= 9 && waiting.command.schedule?.startMs === 0 && this.#isDated(waiting)) {
+      const dateMs = lastMs + this.#offsetMs;
+      if (dateMs <= waiting.lastDateMs && dateMs > waiting.lastDateMs - 3 * 3_600_000) return [];
+      this.#waiting.set(key, { ...next, lastDateMs: dateMs });
+    }
     const lifeMs = 1_000 * (waiting.command.expirySeconds ?? Number.POSITIVE_INFINITY);
     const isExpired = this.#isLate(lastMs) && this.#timeMs - lastMs > lifeMs;
     if (this.#isLate(lastMs)) this.#world.counts[isExpired ? "expired occurrences" : "late occurrences"] += 1;
@@ -284,10 +306,12 @@ export class DelayBook {
     world.check(result.dueMs === dueMs, () => `delayed: ${key} is due at ${result.dueMs}, not at ${dueMs}`);
     if (firstMs !== undefined) return;
     if (command.idempotency !== null) this.#answered.set(command.idempotency.key, dueMs);
+    const old = this.#waiting.get(key);
+    const keepsRule = isDeepStrictEqual(old?.command.schedule, command.schedule);
     if (this.#waiting.delete(key)) world.counts["delays replaced"] += 1;
     else world.check(!isFull, () => `delayed: ${key} is taken beyond the quota`);
     if (same !== undefined) world.counts["schedules registered again"] += 1;
-    const { number = 0, occurrences = 0 } = same ?? {};
+    const { number = 0, occurrences = 0, beganMs = this.#timeMs } = same ?? {};
     const isDated = this.#behaviour >= 8 && command.delayMs === 0 && command.atMs > 0;
     this.#waiting.set(key, {
       command,
@@ -296,6 +320,8 @@ export class DelayBook {
       dueMs,
       number,
       occurrences,
+      beganMs,
+      lastDateMs: keepsRule ? (old?.lastDateMs ?? 0) : 0,
     });
   }
 }

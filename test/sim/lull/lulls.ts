@@ -13,6 +13,7 @@ import type { Mover } from "../order/mover.js";
 import { publishOf, type Writer } from "../order/writer.js";
 import type { Setting } from "../setting.js";
 import { wrongClock } from "../sim-clock.js";
+import { breakClock } from "../time/bad-clock.js";
 import { Guest } from "./guest.js";
 import { type Stage, strike } from "./mishaps.js";
 import { SLEEP_MS_MAX, Sleepers } from "./sleepers.js";
@@ -105,8 +106,11 @@ export class Lulls {
   #setClock({ id }: Life, luck: Chance): void {
     const { group, edges } = this.#stage;
     if (luck.of(0.5)) for (const node of group.nodes) if (node.wallOffsetMs !== 0) node.setClock(0);
-    const process = [...group.nodes, ...edges.all].find((it) => it.id === id);
-    if (this.#setting.history.time.canSpare(id)) process?.setClock(wrongClock(luck));
+    const { world, history } = this.#setting;
+    if (!history.time.canSpare(id)) return;
+    const member = group.nodes.find((it) => it.id === id);
+    if (member !== undefined) breakClock(world, history.time, member, luck);
+    else edges.all.find((it) => it.id === id)?.setClock(wrongClock(luck));
   }
 
   /** Publishers and new connections run into the fault. */

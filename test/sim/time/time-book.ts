@@ -3,13 +3,14 @@
  * log's time does not say so early: each duration lasts from the moment at which its command was proposed, at least. That is promised
  * as long as the clocks of a majority are right. Whatever the clocks do, the date is never ahead of what a majority's have shown.
  */
-import type { Envelope } from "../../../src/state-machine/command.js";
-import type { Applied } from "../../../src/state-machine/effects.js";
+import type { Command, Envelope } from "../../../src/state-machine/command.js";
+import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
 import type { CalendarView } from "../../../src/state-machine/stream/calendar.js";
 import { identityOf } from "../ledger.js";
 import type { Proposal } from "../order/proposals.js";
 import { EPOCH_MS } from "../sim-clock.js";
 import type { World } from "../world.js";
+import { Downtime } from "./downtime.js";
 
 /** Clocks that differ by less agree. */
 const SLACK_MS = 2_000;
@@ -21,13 +22,15 @@ const DOWNTIME_MS = 120_000;
 interface Duration {
   readonly what: string;
   /** By the log's time. */
-  readonly dueMs: number;
+  readonly beganMs: number;
+  dueMs: number;
   /** By true time. */
   readonly endsMs: number;
 }
 
 export class TimeBook {
   readonly calendar: CalendarView;
+  readonly downtime = new Downtime();
   readonly #world: World;
   readonly #voters: () => ReadonlySet<string>;
   /** How wrong each node's wall clock is. */
@@ -40,6 +43,7 @@ export class TimeBook {
   /** Of the present envelope; 0 before the first. */
   #timeMs = 0;
   #lagMs = 0;
+  #behaviour = 1;
   /** The date minus the log's time, for all times since the last correction or downtime. */
   offsetMs = 0;
   #steadySinceMs = 0;
@@ -94,10 +98,9 @@ export class TimeBook {
     const timeMs = Math.max(this.#timeMs, envelope.timeMs);
     if (timeMs - this.#timeMs >= DOWNTIME_MS) this.#steadySinceMs = timeMs;
     this.#timeMs = timeMs;
-    this.#lagMs = envelope.lagMs ?? this.#lagMs;
+    this.#lagMs = this.#behaviour >= 9 ? 0 : (envelope.lagMs ?? this.#lagMs);
     this.#proposal = proposal;
-    for (const [at, command] of envelope.commands.entries())
-      if (command.kind === "correct-dates" && results[at]?.kind === "done") this.#corrected(command.offsetMs);
+    for (const [at, command] of envelope.commands.entries()) this.#command(command, results[at]);
     for (const atMs of [this.#steadySinceMs, timeMs]) {
       const movedMs = this.calendar.dateOf(atMs) - atMs - this.offsetMs;
       world.check(movedMs === 0, () => `time: a date has moved by ${movedMs} ms without a cause`);
@@ -117,19 +120,27 @@ export class TimeBook {
     this.#running = this.#running.filter(({ dueMs }) => dueMs > timeMs);
   }
 
+  #command(command: Command, result: CommandResult | undefined): void {
+    if (result?.kind !== "done") return;
+    if (command.kind === "correct-dates") this.#corrected(command.offsetMs);
+    if (command.kind === "adopt-behaviour") this.#behaviour = Math.max(this.#behaviour, command.behaviour);
+    const shorten = this.downtime.applied(command, result);
+    if (shorten !== null) for (const it of this.#running) it.dueMs = shorten(it.beganMs, it.dueMs);
+  }
+
   #corrected(offsetMs: number): void {
     this.offsetMs = offsetMs;
     this.#steadySinceMs = this.#timeMs;
     this.#world.counts["corrections of the dates"] += 1;
   }
 
-  /** While the log's time has a lag to make up, it runs 5% fast, and a duration is longer by that and a second. */
+  /** Before behaviour 9, a duration that begins during a lag is longer by 5% and a second. */
   #stretched(ms: number): number {
     return ms <= 0 ? ms : ms + Math.min(this.#lagMs, Math.ceil(0.05 * ms) + 1_000);
   }
 
-  #watch(duration: Duration): void {
-    if (this.#proposal.isPromised) this.#running.push(duration);
+  #watch(duration: Omit<Duration, "beganMs">): void {
+    if (this.#proposal.isPromised) this.#running.push({ ...duration, beganMs: this.#timeMs });
   }
 
   #ends({ what, endsMs }: Duration): void {

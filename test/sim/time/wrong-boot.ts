@@ -1,6 +1,7 @@
 /**
  * The last act: all members boot with a wrong clock, which is then put right, with or without another boot. The dates have to follow
  * within a minute, a delay keeps its length, and what was published before has its date and its age.
+ * Some runs first boot with the time that was saved at the stop, as computers without a battery clock do.
  */
 
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
@@ -19,6 +20,7 @@ const PATIENCE_MS = 60_000;
 const SLACK_MS = 3_000;
 /** Longer than a leader takes to notice that its clock was set. */
 const DELAY_MS = 5_000;
+const DOWN_MS = 70_000;
 
 export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
   const { setting, group, edges } = stage;
@@ -43,10 +45,11 @@ export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
       ),
     );
   };
-  const boot = async (offsetMs: number): Promise<void> => {
+  const boot = async (offsetMs: number, downMs = 0): Promise<void> => {
     world.fault("boot with wrong clocks");
     for (const node of group.standing) node.crash("in an outage", "power cut of all nodes", true);
     setClocks(offsetMs);
+    await world.runUntil(world.nowMs + downMs);
     await datesFollow(offsetMs);
   };
   const commit = async (command: Command): Promise<void> => {
@@ -65,6 +68,34 @@ export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
   await until("the upgrade is complete", () => history.machine.behaviour === NEWEST_BEHAVIOUR);
   setClocks(0);
   await datesFollow(0);
+  const delay = (key: string, delayMs: number): Promise<void> => {
+    const timing = { key, delayMs, atMs: 0, expirySeconds: null, clientId: "" };
+    return commit({ ...publishOf("keep/a", `later-${key}`), ...timing, kind: "delay" });
+  };
+  const ends = async (key: string, dueMs: number): Promise<void> => {
+    await until("a delay ends", () => history.delays.occurrencesOf("keep/a", key) === undefined);
+    const earlyMs = Math.round(dueMs - world.nowMs);
+    world.check(earlyMs <= PRECISION_MS, () => `time: a delay ends ${earlyMs} ms early after a correction`);
+  };
+  if (history.time.isTrue && luck.of(0.3)) {
+    await delay("before", DOWN_MS);
+    const { lagMs, calendar, timeMs } = history.machine;
+    const term = (): number => Math.max(...group.serving().map(({ raft }) => raft.status().term));
+    const stoppedTerm = term();
+    for (const node of group.standing) node.downUntilMs = world.nowMs + DOWN_MS;
+    await boot(-DOWN_MS, DOWN_MS);
+    const dueMs = world.nowMs + DELAY_MS;
+    await delay("after", DELAY_MS);
+    setClocks(0);
+    await ends("after", dueMs);
+    // Only the first leader after the start knows of the stop.
+    const isPromised = lagMs === 0 && calendar.setBackMs(timeMs) === 0 && term() === stoppedTerm + 1;
+    world.check(
+      !isPromised || history.delays.occurrencesOf("keep/a", "before") === undefined,
+      () => "time: a delay waits on, although it ended during the downtime",
+    );
+    await datesFollow(0);
+  }
   await commit({ kind: "tick" });
   const { machine } = history;
   const [beforeMs, dateMs] = [machine.timeMs - 1, machine.calendar.dateOf(machine.timeMs - 1)];
@@ -72,13 +103,10 @@ export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
   await boot(wrongMs);
 
   const endsMs = world.nowMs + DELAY_MS;
-  const delay = { key: "boot", delayMs: DELAY_MS, atMs: 0, expirySeconds: null, clientId: "" };
-  await commit({ ...publishOf("keep/a", "later-boot"), ...delay, kind: "delay" });
+  await delay("boot", DELAY_MS);
   if (luck.of(0.5)) await boot(0);
   else setClocks(0);
-  await until("a delay ends", () => history.delays.occurrencesOf("keep/a", "boot") === undefined);
-  const earlyMs = Math.round(endsMs - world.nowMs);
-  world.check(earlyMs <= PRECISION_MS, () => `time: a delay ends ${earlyMs} ms early after a correction`);
+  await ends("boot", endsMs);
 
   await datesFollow(0);
   for (const { id, broker } of serving()) {

@@ -16,6 +16,7 @@ import {
   type Published,
   type StoredMessage,
 } from "../../../src/state-machine/effects.js";
+import { Downtime } from "../time/downtime.js";
 import type { World } from "../world.js";
 
 export const VALUES = "values/";
@@ -24,6 +25,7 @@ type Step = readonly [Command, CommandResult];
 
 export class TransactionBook {
   readonly #world: World;
+  readonly #downtime = new Downtime();
   readonly #retained = new Map<string, StoredMessage>();
   readonly #answers = new Map<string, Published>();
   /** Of the present envelope, not yet matched with a write. */
@@ -43,6 +45,7 @@ export class TransactionBook {
       .filter(({ topic }) => topic.name.startsWith(VALUES));
     const steps = envelope.commands.flatMap((command, at): Step[] => {
       const result = applied.results[at]!;
+      this.#downtime.applied(command, result);
       if (command.kind === "genesis") this.#tag ||= command.streamTag;
       if (command.kind === "delete-topic" && result.kind === "done") this.#retained.delete(command.topic);
       return command.kind === "transaction" ? this.#judge(command, result) : [[command, result]];
@@ -120,7 +123,8 @@ export class TransactionBook {
   #present(topic: string): StoredMessage | undefined {
     const message = this.#retained.get(topic);
     const isThere =
-      message?.payload.length && (message.expiresAtMs || Number.POSITIVE_INFINITY) > this.#timeMs;
+      message?.payload.length &&
+      (this.#downtime.expiriesOf(message).at(-1) || Number.POSITIVE_INFINITY) > this.#timeMs;
     return isThere ? message : undefined;
   }
 

@@ -7,7 +7,7 @@ let warned: string[];
 let proposals: ForwardedProposals;
 const core = {
   isLeader: true,
-  isReadyLeader: true,
+  canAppend: true,
   append(payloads: readonly Uint8Array[]): boolean {
     appended.push(payloads.map((payload) => Buffer.from(payload).toString()));
     return true;
@@ -16,7 +16,7 @@ const core = {
 
 beforeEach(() => {
   core.isLeader = true;
-  core.isReadyLeader = true;
+  core.canAppend = true;
   appended = [];
   warned = [];
   proposals = new ForwardedProposals({
@@ -45,11 +45,11 @@ test("what comes to a node that does not lead is left to be sent again", () => {
 });
 
 test("what comes to a new leader waits until that has applied the entries of former leaders", () => {
-  core.isReadyLeader = false;
+  core.canAppend = false;
   proposals.received("2", Buffer.from("a"));
   proposals.flush();
   expect(appended).toEqual([]);
-  core.isReadyLeader = true;
+  core.canAppend = true;
   proposals.flush();
   expect(appended).toEqual([["a"]]);
 });

@@ -11,16 +11,25 @@ let ticker: HandTicker;
 let peers: CallingPeers;
 let walls: Record<string, number>;
 let leader: WallClocks;
+let term: number;
 
 function join(id: string): WallClocks {
   const nowMs = (): number => (walls[id] ?? 0) + ticker.monotonicMs();
-  return new WallClocks(id, peers.join(id), { nowMs, monotonicMs: ticker.monotonicMs }, () => VOTERS);
+  const core = {
+    leaderId: "1",
+    get followedTerm(): number {
+      return term;
+    },
+    logTime: () => ({ timeMs: nowMs(), lagMs: 0 }),
+  };
+  return new WallClocks(id, peers.join(id), { nowMs, monotonicMs: ticker.monotonicMs }, () => VOTERS, core);
 }
 
 beforeEach(() => {
   ticker = new HandTicker();
   peers = new CallingPeers(ticker);
   walls = { "1": 1_000_000, "2": 1_000_010, "3": 9_000_000 };
+  term = 1;
   leader = join("1");
 });
 
@@ -78,4 +87,16 @@ test("alone it knows nothing", async () => {
       leader.poll(() => undefined),
     ),
   ).toBe(null);
+});
+
+test("a follower hears only the leader's time, and only in the term in which it asked", async () => {
+  join("3");
+  const follower = join("2");
+  const heard: number[] = [];
+  const poll = () => follower.poll(({ timeMs }) => heard.push(timeMs));
+  await outcomeOf(ticker, poll());
+  const outdated = poll();
+  term += 1;
+  await outcomeOf(ticker, outdated);
+  expect(heard).toEqual([expect.closeTo(1_000_000, -3)]);
 });

@@ -433,6 +433,15 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   },
   { arbitrary: fc.record({ kind: fc.constant("adopt-behaviour"), behaviour: safeNumber }), weight: 1 },
   { arbitrary: fc.record({ kind: fc.constant("correct-dates"), offsetMs: fc.maxSafeInteger() }), weight: 1 },
+  {
+    arbitrary: fc.record({
+      kind: fc.constant("count-downtime"),
+      stoppedMs: safeNumber,
+      lengthMs: safeNumber,
+      nextDelay: safeNumber,
+    }),
+    weight: 1,
+  },
   { arbitrary: fc.record({ kind: fc.constant("admit-edge"), name: text }), weight: 1 },
   {
     arbitrary: fc.record({

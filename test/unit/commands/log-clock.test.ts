@@ -1,21 +1,26 @@
 /** The clock that envelopes are stamped with: the monotonic clock from the log's time on, whatever a wall clock does. */
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
-import { boundsOf } from "../../../cluster/wall-clocks.js";
+import { boundsOf, type ClockPoll } from "../../../cluster/wall-clocks.js";
 import { LogClock } from "../../../src/commands/log-clock.js";
-import { SLEW } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const START_MS = 1_780_000_000_000;
 const HOUR_MS = 3_600_000;
 
-const exactly = (ms: number) => ({ earliestMs: ms, latestMs: ms });
+function pollOf(earliestMs: number, more: Partial<ClockPoll> = {}): ClockPoll {
+  const usual = { ageMs: 0, term: 1, runningMs: null, isAlone: false, hasOlderVoter: false };
+  return { earliestMs, latestMs: earliestMs, ...usual, ...more };
+}
+
+function newLog() {
+  return { timeMs: START_MS - 1, lagMs: 0, offsetMs: 0, behaviour: 9, delays: { nextNumber: 7 } };
+}
 
 describe("a log clock", () => {
   let own: ManualClock;
-  let suspendedMs: number;
-  let appliedMs: number;
-  let lagMs: number;
+  let uptimeGainMs: number;
+  let log: ReturnType<typeof newLog>;
   let leads: boolean;
   let jumps: number[];
   let clock: LogClock;
@@ -23,284 +28,185 @@ describe("a log clock", () => {
   const create = (setBackMs = 0): LogClock =>
     new LogClock({
       clock: own,
-      uptimeMs: () => own.monotonicMs() + suspendedMs,
-      applied: () => ({ timeMs: appliedMs, lagMs }),
+      uptimeMs: () => own.monotonicMs() + uptimeGainMs,
+      applied: () => log,
       leads: () => leads,
+      hasCalendar: () => true,
       setBackMs: () => setBackMs,
       onJump: (jumpMs) => jumps.push(jumpMs),
     });
-  /** Somebody asks every second, as its keeper does. */
-  const pass = (ms: number): void => {
-    for (let left = ms; left > 0; left -= 1_000) {
-      own.advance(Math.min(left, 1_000));
-      clock.nowMs();
-    }
-  };
-  /** Returns the step. */
-  const agree = (earliestMs: number, latestMs = earliestMs): number =>
-    (clock.isSet ? 0 : clock.resume({ earliestMs, latestMs })) + clock.agreed({ earliestMs, latestMs });
-  /** As a leader whose majority is right. */
-  const lead = (ms: number, offsetMs: number): void => {
-    for (let left = ms; left > 0; left -= 10_000) {
-      agree(START_MS + own.monotonicMs() + offsetMs);
-      pass(Math.min(left, 10_000));
-    }
+  const hear = (timeMs: number, ageMs = 0): boolean => clock.heard({ timeMs, lagMs: 0, ageMs, term: 1 });
+  const suspend = (ms: number): void => {
+    uptimeGainMs += ms;
+    own.jump(ms);
   };
 
   beforeEach(() => {
     own = new ManualClock(START_MS);
-    suspendedMs = 0;
-    appliedMs = START_MS;
-    lagMs = 0;
+    uptimeGainMs = 0;
+    log = newLog();
     leads = true;
     jumps = [];
     clock = create();
   });
 
-  it.each([1_500, 60_000])(
-    "counts no downtime when a clock that was behind is put right, and had been %i ms ahead before",
-    (aheadMs) => {
-      clock = create(HOUR_MS);
-      expect(clock.resume(exactly(START_MS + HOUR_MS - aheadMs))).toBe(0);
-    },
-  );
-
-  it("takes no later time from a former leader while a downtime waits for its correction", () => {
-    const applied = () => ({ timeMs: appliedMs, lagMs });
-    const parts = {
-      clock: own,
-      uptimeMs: () => own.monotonicMs(),
-      leads: () => true,
-      onJump: () => undefined,
-    };
-    clock = new LogClock({ ...parts, applied, hasCalendar: () => true });
-    agree(START_MS - 6_000, START_MS + 4_000);
-    agree(START_MS + 4_000);
-    clock.heard({ timeMs: START_MS + 2_500, lagMs: 0 });
-    // This one still has the smaller lag of an earlier downtime.
-    clock.heard({ timeMs: START_MS + 2_500, lagMs: 1_500 });
-    expect([clock.correction()?.stepMs, clock.logTime()]).toEqual([
-      4_000,
-      { timeMs: START_MS, lagMs: 4_000 },
-    ]);
-  });
-
   it("is the wall clock before there is a log", () => {
-    appliedMs = 0;
+    log.timeMs = 0;
     clock = create();
-    expect(clock.nowMs()).toBe(START_MS);
     own.jump(HOUR_MS);
     expect(clock.nowMs()).toBe(START_MS + HOUR_MS);
-    // The log began elsewhere meanwhile.
-    appliedMs = START_MS + 5;
+    log.timeMs = START_MS + 5;
     expect(clock.nowMs()).toBe(START_MS + 5);
   });
 
-  it.each([
-    ["forward", HOUR_MS],
-    ["back", -HOUR_MS],
-  ])("does not jump with a wall clock that is set %s, and says so once", (_way, jumpMs) => {
-    agree(START_MS);
-    pass(5_000);
-    own.jump(jumpMs);
-    pass(10_000);
-    expect(jumps).toEqual([jumpMs]);
-    expect(clock.nowMs()).toBe(START_MS + 15_000);
-    expect(clock.wallOffsetMs).toBeCloseTo(jumpMs, -3);
-  });
-
-  it("starts from the log's time, not from a wall clock that is wrong", () => {
+  it("starts from the last entry, not from its wall clock, and dates nothing yet", () => {
     own.jump(HOUR_MS);
     clock = create();
-    pass(2_000);
-    expect(clock.nowMs()).toBe(START_MS + 2_000);
-    expect(jumps).toEqual([]);
+    own.advance(2_000);
+    expect([clock.nowMs(), clock.logTime(), jumps]).toEqual([log.timeMs + 2_000, null, []]);
   });
 
-  it("goes on from what is applied, and never goes back", () => {
-    pass(2_000);
-    appliedMs = START_MS + 60_000;
-    expect(clock.nowMs()).toBe(START_MS + 60_000);
-    pass(500);
-    expect(clock.nowMs()).toBe(START_MS + 60_500);
-    appliedMs = START_MS;
-    expect(clock.nowMs()).toBe(START_MS + 60_500);
+  it.each([HOUR_MS, -HOUR_MS])(
+    "corrects only the date when a majority's clocks are set by %i ms",
+    (jumpMs) => {
+      clock.polled(pollOf(START_MS));
+      own.jump(jumpMs);
+      expect(clock.polled(pollOf(own.nowMs()))).toBe(0);
+      own.advance(15_000);
+      expect([clock.nowMs(), clock.wallOffsetMs, jumps]).toEqual([START_MS + 15_000, jumpMs, [jumpMs]]);
+      expect(clock.correction(pollOf(own.nowMs()))?.offsetMs).toBe(jumpMs);
+    },
+  );
+
+  it("does not set the date back for a slow poll", () => {
+    clock.polled(pollOf(START_MS));
+    expect(clock.correction(pollOf(START_MS - 1_500, { ageMs: 1_500 }))).toBeNull();
   });
 
-  describe("of a leader", () => {
-    it("makes up for the time that the whole group was down, once", () => {
-      own.jump(2 * HOUR_MS);
-      clock = create();
-      pass(1_000);
-      expect(agree(own.nowMs())).toBeCloseTo(2 * HOUR_MS, -3);
-      expect(clock.nowMs()).toBe(own.nowMs());
-      own.jump(HOUR_MS);
-      expect(agree(own.nowMs())).toBe(0);
-      expect(clock.nowMs()).toBe(own.nowMs() - HOUR_MS);
+  describe("after a stop of the cluster", () => {
+    it("jumps over the downtime once, without the lag of the last entry", () => {
+      log.lagMs = 5_000;
+      clock.polled(pollOf(START_MS + HOUR_MS));
+      expect(clock.polled(pollOf(START_MS + 2 * HOUR_MS))).toBe(0);
+      expect(clock.logTime()).toMatchObject({ timeMs: START_MS + HOUR_MS - 5_000, lagMs: 5_000 });
     });
 
-    it("may still do so when a bare majority was held back by one wrong clock", () => {
-      expect(agree(START_MS - HOUR_MS, START_MS + HOUR_MS)).toBe(0);
-      expect(agree(START_MS + HOUR_MS)).toBe(HOUR_MS);
+    it("reports unconfirmed downtime as a lag until the date is corrected", () => {
+      clock.polled(pollOf(START_MS - HOUR_MS, { latestMs: START_MS + 400 }));
+      clock.polled(pollOf(START_MS + 400));
+      expect(clock.logTime()).toMatchObject({ timeMs: START_MS, lagMs: 400 });
+      log.offsetMs = clock.correction(pollOf(START_MS + 400))!.offsetMs;
+      expect(clock.logTime()).toMatchObject({ timeMs: START_MS, lagMs: 0, offsetMs: 400 });
     });
 
-    it("may still do so after a long time of that: what it brings into the log itself proves nothing", () => {
-      for (let minute = 1; minute <= 10; minute += 1) {
-        lead(60_000, -HOUR_MS);
-        appliedMs = clock.nowMs();
-      }
-      expect(agree(START_MS + 2 * HOUR_MS)).toBeCloseTo(2 * HOUR_MS - 600_000 * (1 - SLEW), -4);
-    });
+    it.each([1_500, 60_000])(
+      "counts no downtime for a corrected clock that had been %i ms ahead, then behind",
+      (aheadMs) => {
+        clock = create(HOUR_MS);
+        clock.polled(pollOf(START_MS + HOUR_MS - aheadMs));
+        expect(clock.nowMs()).toBe(START_MS);
+        expect(clock.missedDowntime({ kind: "correct-dates", offsetMs: HOUR_MS })).toBeNull();
+      },
+    );
 
     it.each([
-      ["forward", HOUR_MS, SLEW],
-      ["back", -HOUR_MS, -SLEW],
-    ])("follows a majority that was set %s a twentieth faster or slower", (_way, offsetMs, slew) => {
-      lead(10_000, 0);
-      lead(1_000_000, offsetMs);
-      const passedMs = own.monotonicMs();
-      expect(clock.nowMs() - START_MS - passedMs).toBeCloseTo(1_000_000 * slew, -4);
-      lead(HOUR_MS / SLEW, offsetMs);
-      expect(Math.abs(clock.nowMs() - START_MS - own.monotonicMs() - offsetMs)).toBeLessThan(2_000);
-    });
-
-    it("hurries no more when it leads no more", () => {
-      lead(10_000, 0);
-      own.jump(HOUR_MS);
-      lead(100_000, HOUR_MS);
-      leads = false;
-      pass(2_000);
-      const beforeMs = clock.nowMs();
-      pass(10_000);
-      expect(clock.nowMs() - beforeMs).toBe(10_000);
-    });
-
-    it("sets a log right at once whose time is from before there was such a log", () => {
-      appliedMs = 40_000;
-      clock = create();
-      agree(40_000);
-      pass(1_000);
-      expect(agree(START_MS)).toBeCloseTo(START_MS - 41_000, -3);
-      expect(clock.nowMs()).toBe(START_MS);
-    });
+      { stepMs: HOUR_MS, afterMs: 30_000, behaviour: 9, runningMs: null, counts: true },
+      { stepMs: 30_000, afterMs: 30_000, behaviour: 9, runningMs: null, counts: false },
+      { stepMs: HOUR_MS, afterMs: 2 * HOUR_MS, behaviour: 9, runningMs: null, counts: false },
+      { stepMs: HOUR_MS, afterMs: 30_000, behaviour: 8, runningMs: null, counts: false },
+      { stepMs: HOUR_MS, afterMs: 30_000, behaviour: 9, runningMs: START_MS, counts: false },
+    ])(
+      "decides whether a correction is downtime: %j",
+      ({ stepMs, afterMs, behaviour, runningMs, counts }) => {
+        log.behaviour = behaviour;
+        clock.polled(pollOf(START_MS, { runningMs }));
+        own.advance(afterMs);
+        expect(clock.missedDowntime(clock.correction(pollOf(own.nowMs() + stepMs))!)).toEqual(
+          counts ? { kind: "count-downtime", stoppedMs: log.timeMs, lengthMs: stepMs, nextDelay: 7 } : null,
+        );
+      },
+    );
   });
 
-  describe("of a follower", () => {
-    /** Another node leads and brings the time into the log once a minute. */
-    const follow = (minutes: number): void => {
-      for (let left = minutes; left > 0; left -= 1) {
-        pass(60_000);
-        appliedMs = START_MS + own.monotonicMs();
-        clock.heard({ timeMs: appliedMs, lagMs: 0 });
-        agree(appliedMs);
-      }
-    };
+  it("does not jump past the time of a majority that has kept running", () => {
+    clock.polled(pollOf(START_MS + HOUR_MS, { runningMs: START_MS + 42_000 }));
+    expect(clock.nowMs()).toBe(START_MS + 42_000);
+  });
 
-    it("follows a majority that was set forward slowly when it comes to lead", () => {
-      follow(5);
-      own.jump(HOUR_MS);
-      expect(agree(own.nowMs())).toBe(0);
-      expect(clock.nowMs()).toBe(own.nowMs() - HOUR_MS);
-    });
+  it("does not lead with a time from before the previous leader", () => {
+    hear(START_MS + 60_000);
+    log.offsetMs = 60_000;
+    clock.polled(pollOf(START_MS + 60_000, { term: 2 }));
+    expect(clock.logTime()).toMatchObject({ timeMs: START_MS, term: 2 });
+  });
 
-    it("makes up for the time that the whole group was down when it comes to lead before anybody else did", () => {
-      // What it finds in its own log.
-      for (let entry = 1; entry <= 10; entry += 1) {
-        pass(1_000);
-        appliedMs += HOUR_MS;
-      }
-      own.jump(24 * HOUR_MS);
-      // The others start late.
-      pass(600_000);
-      appliedMs += 1_000_000;
-      expect(agree(own.nowMs())).toBeCloseTo(own.nowMs() - appliedMs, -3);
-      expect(clock.nowMs()).toBe(own.nowMs());
-    });
+  it("follows the leader both ways, but not for a slow response and not below the last entry", () => {
+    hear(START_MS + 9_000);
+    expect([hear(START_MS + 8_500, 600), clock.nowMs()]).toEqual([false, START_MS + 9_000]);
+    expect([hear(START_MS, 9), clock.nowMs()]).toEqual([true, START_MS + 10]);
+    hear(START_MS - HOUR_MS);
+    expect(clock.nowMs()).toBe(log.timeMs);
+  });
+
+  it("ignores a jump of the uptime", () => {
+    clock.polled(pollOf(START_MS));
+    uptimeGainMs = 72 * HOUR_MS;
+    own.advance(1_000);
+    expect([clock.logTime()?.timeMs, jumps]).toEqual([START_MS + 1_000, []]);
+  });
+
+  it.each([
+    [0, 0],
+    [8, 8],
+    [20, 8],
+  ])("leads after a suspension of 8 h: a majority has gained %i h, and it counts %i h", (gained, counted) => {
+    clock.polled(pollOf(START_MS));
+    suspend(8 * HOUR_MS);
+    expect(clock.logTime()).toBeNull();
+    clock.polled(pollOf(START_MS + gained * HOUR_MS));
+    expect([clock.logTime()?.timeMs, jumps]).toEqual([START_MS + counted * HOUR_MS, []]);
+  });
+
+  it.each(["an entry", "a report"])("counts a suspension once when %s tells of it first", (how) => {
+    leads = false;
+    suspend(8 * HOUR_MS);
+    if (how === "an entry") log.timeMs = own.nowMs();
+    else clock.follow({ timeMs: own.nowMs(), lagMs: 0, ...pollOf(own.nowMs()) });
+    clock.nowMs();
+    own.advance(2_000);
+    expect([clock.nowMs(), clock.calendarMs()]).toEqual([own.nowMs(), own.nowMs()]);
   });
 
   describe("gives the calendar's time", () => {
-    beforeEach(() => void agree(START_MS));
+    beforeEach(() => void clock.polled(pollOf(START_MS)));
 
     it.each([HOUR_MS, -HOUR_MS])(
       "by the others when its own clock is %i ms off, also with a voter silent",
       (offMs) => {
         own.jump(offMs);
         expect(clock.calendarMs()).toBe(START_MS);
-        clock.agreed(boundsOf([START_MS, own.nowMs()], 3)!);
+        clock.polled(pollOf(0, boundsOf([START_MS, own.nowMs()], 3)!));
         expect(clock.calendarMs()).toBe(START_MS);
       },
     );
 
     it("at once by a majority that was corrected", () => {
-      agree(START_MS + HOUR_MS);
+      clock.polled(pollOf(START_MS + HOUR_MS));
       expect([clock.calendarMs(), clock.nowMs()]).toEqual([START_MS + HOUR_MS, START_MS]);
     });
 
     it("by its own clock when it is alone", () => {
-      clock.agreed(exactly(START_MS), true);
+      clock.polled(pollOf(START_MS, { isAlone: true }));
       own.jump(HOUR_MS);
       expect(clock.calendarMs()).toBe(START_MS + HOUR_MS);
     });
 
     it("unmoved by a member's report that was long on its way", () => {
-      const report = clock.report()!;
-      pass(50_000);
+      const report = { ...clock.report()!, notBeforeMs: own.monotonicMs() };
+      own.advance(50_000);
       clock.follow(report);
       expect(clock.calendarMs()).toBe(START_MS + 50_000);
     });
-  });
-
-  it.each(["an entry", "a report"])("counts a suspension once when %s tells of it first", (how) => {
-    suspendedMs = 8 * HOUR_MS;
-    own.jump(suspendedMs);
-    if (how === "an entry") appliedMs = own.nowMs();
-    else clock.follow({ timeMs: own.nowMs(), lagMs: 0, ...exactly(own.nowMs()) });
-    clock.nowMs();
-    pass(2_000);
-    expect([clock.nowMs(), clock.calendarMs()]).toEqual([own.nowMs(), own.nowMs()]);
-  });
-
-  it("goes back to the time of a cluster that has restarted without it, but not for a slow entry", () => {
-    leads = false;
-    lagMs = 3_000;
-    appliedMs += 1;
-    clock.heard({ timeMs: appliedMs, lagMs });
-    pass(10_000);
-    appliedMs += 7_000;
-    expect(clock.nowMs()).toBe(appliedMs + 3_000);
-    clock.leaderChanged();
-    appliedMs += 1;
-    expect(clock.nowMs()).toBe(appliedMs);
-  });
-
-  it("tells of the time that it went back as a lag, so that a leader who takes its time does not step over it", () => {
-    leads = false;
-    lagMs = 1_800;
-    appliedMs += 1;
-    clock.heard({ timeMs: appliedMs, lagMs });
-    // One of the two clocks that answer is wrong, so they do not show that the log is behind.
-    clock.agreed({ earliestMs: appliedMs - 10_000, latestMs: appliedMs + lagMs });
-    pass(1_500);
-    const other = { timeMs: clock.nowMs(), lagMs };
-    // The last entry of the former leader is committed only now.
-    clock.leaderChanged();
-    appliedMs += 1;
-    const told = clock.logTime()!;
-    expect(told).toEqual({ timeMs: appliedMs, lagMs: 3_299 });
-    leads = true;
-    const starting = create();
-    starting.heard(told);
-    starting.heard(other);
-    expect(starting.nowMs()).toBe(appliedMs);
-  });
-
-  it("catches up after the machine was suspended, which is no jump", () => {
-    pass(3_000);
-    suspendedMs = 8 * HOUR_MS;
-    own.jump(8 * HOUR_MS);
-    pass(1_000);
-    expect(clock.nowMs()).toBe(START_MS + 4_000 + 8 * HOUR_MS);
-    expect(jumps).toEqual([]);
   });
 });
 
@@ -343,7 +249,9 @@ class Trio {
     return new LogClock({
       clock: own,
       uptimeMs: () => own.monotonicMs(),
-      applied: () => ({ timeMs: this.logMs, lagMs: 0 }),
+      applied: () => ({ ...newLog(), timeMs: this.logMs }),
+      hasCalendar: () => true,
+      setBackMs: () => 0,
       leads: () => this.leader === at,
       onJump: () => undefined,
     });
@@ -364,13 +272,13 @@ class Trio {
   }
 
   lead(at: number): void {
+    this.pass(1);
     this.leader = at;
     const agreed = boundsOf(
       this.owns.map((own) => own.nowMs()),
       3,
     );
-    if (!this.clocks[at]?.isSet) this.clocks[at]?.resume(agreed!);
-    this.clocks[at]?.agreed(agreed!);
+    this.clocks[at]?.polled(pollOf(0, agreed!));
     this.stamp(at);
   }
 
@@ -408,25 +316,9 @@ describe("the log's time of three nodes, one of which has a clock that jumps an 
         }
         // Every node leads once: what one of them had missed is made up for.
         for (const next of [0, 1, 2]) trio.lead(next);
-        expect(trio.realMs - trio.logMs).toBeLessThanOrEqual(1_000 + (trio.realMs - START_MS) * SLEW);
+        expect(trio.realMs - trio.logMs).toBe(0);
       }),
-      {
-        numRuns: 300,
-        // Nobody looks for so long that a twentieth more would be too much.
-        examples: [
-          [
-            0,
-            [
-              { kind: "set", offsetMs: -HOUR_MS },
-              { kind: "pass", ms: 1_000 },
-              { kind: "lead", at: 0 },
-              { kind: "pass", ms: 20_001 },
-              { kind: "pass", ms: 20_021 },
-              { kind: "stamp", at: 0 },
-            ],
-          ],
-        ],
-      },
+      { numRuns: 300, seed: 1 },
     );
   });
 });

@@ -16,6 +16,7 @@ let majorityMs: () => number | null;
 let voterMs: number | null;
 let hasOlderVoter: boolean;
 let olderLeaderMs: number;
+let spreadMs: number;
 let asked: number;
 let brought: { readonly kind: Command["kind"]; readonly atMs: number }[];
 let clock: LogClock;
@@ -29,12 +30,15 @@ beforeEach(() => {
   voterMs = null;
   hasOlderVoter = false;
   olderLeaderMs = 0;
+  spreadMs = 0;
   asked = 0;
   brought = [];
   clock = new LogClock({
     clock: own,
     uptimeMs: () => own.monotonicMs(),
-    applied: () => ({ timeMs: appliedMs, lagMs: 0 }),
+    applied: () => ({ timeMs: appliedMs, lagMs: 0, behaviour: 7, delays: { nextNumber: 1 } }),
+    hasCalendar: () => false,
+    setBackMs: () => 0,
     leads: () => isLeader,
     onJump: () => undefined,
   });
@@ -49,9 +53,19 @@ beforeEach(() => {
     isLeader: () => isLeader,
     poll: async (onLogTime) => {
       asked += 1;
-      if (voterMs !== null) onLogTime({ timeMs: voterMs, lagMs: 0 });
+      if (voterMs !== null) onLogTime({ timeMs: voterMs + own.monotonicMs(), lagMs: 0, ageMs: 0, term: 0 });
       const ms = majorityMs();
-      return ms === null ? null : { earliestMs: ms, latestMs: ms, isAlone: false, hasOlderVoter };
+      return ms === null
+        ? null
+        : {
+            earliestMs: ms,
+            latestMs: ms + spreadMs,
+            ageMs: 0,
+            term: 0,
+            runningMs: null,
+            isAlone: false,
+            hasOlderVoter,
+          };
     },
     logger: silentLogger,
   });
@@ -72,6 +86,7 @@ it("asks at once, every ten seconds, and when its wall clock is set, whether or 
   await pass(25);
   expect(asked).toBe(3);
   isLeader = false;
+  voterMs = START_MS;
   await pass(30);
   expect(asked).toBe(6);
   own.jump(HOUR_MS);
@@ -79,9 +94,9 @@ it("asks at once, every ten seconds, and when its wall clock is set, whether or 
   expect(asked).toBe(7);
 });
 
-it("asks every second while the log's time has a lag to make up", async () => {
+it("asks every second while the log's time has a lag", async () => {
+  spreadMs = HOUR_MS;
   await keeper.start(() => true);
-  own.jump(HOUR_MS);
   await pass(5);
   expect(asked).toBe(6);
 });
@@ -110,7 +125,7 @@ it("brings the time once a minute where nobody else does", async () => {
   expect(brought).toHaveLength(1);
 });
 
-it("a follower that starts waits for a voter that has the time, and does not take its wall clock's", async () => {
+it("a follower that starts waits for the leader's time, and does not take its wall clock's", async () => {
   isLeader = false;
   own.jump(HOUR_MS);
   const started = keeper.start(() => true);
@@ -119,7 +134,7 @@ it("a follower that starts waits for a voter that has the time, and does not tak
   voterMs = START_MS + 42_000;
   await pass(1);
   await started;
-  expect(clock.nowMs()).toBeCloseTo(voterMs, -4);
+  expect(clock.nowMs()).toBeCloseTo(voterMs + own.monotonicMs(), -4);
 });
 
 it("a follower among older releases takes the time from the log, which may lag behind the wall clocks", async () => {

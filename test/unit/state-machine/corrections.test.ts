@@ -2,10 +2,11 @@
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Command } from "../../../src/state-machine/command.js";
-import { encodeEnvelope } from "../commands/arbitrary-command.js";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 import { readGolden } from "../golden/read-golden.js";
 import { cronOf, delayOf, everyOf } from "./delay-script.js";
 import { appended, Driver, START_MS } from "./driver.js";
+import { close, open, TICK, willOf } from "./session-script.js";
 
 const [MINUTE, HOUR] = [60_000, 3_600_000];
 const correct = (offsetMs: number): Command => ({ kind: "correct-dates", offsetMs });
@@ -90,4 +91,117 @@ it("reads and writes the bytes of version 8", () => {
   const made = { command: encodeEnvelope(envelope), calendar: record("y"), dated: record("d/00000002") };
   expect(new Map(Object.entries(made).map(([name, bytes]) => [name, Buffer.from(bytes)]))).toEqual(golden);
   expect(decodeEnvelope(golden.get("command")!)).toEqual(envelope);
+});
+
+const ADOPT_9: Command = { kind: "adopt-behaviour", behaviour: 9 };
+const DOWNTIME: Command = { kind: "count-downtime", stoppedMs: START_MS, lengthMs: 4 * MINUTE, nextDelay: 7 };
+
+function restart(driver: Driver): void {
+  const hash = driver.machine.stateHash();
+  driver.checkpoint();
+  driver.restart();
+  expect(driver.machine.stateHash()).toBe(hash);
+}
+
+it("counts missed downtime once, against the delays from before the stop, from behaviour 9 on", () => {
+  const driver = waiting();
+  driver.timeMs += MINUTE;
+  expect(driver.result(DOWNTIME)).toMatchObject({ code: "upgrade_pending" });
+  driver.apply(ADOPT_9, delayOf("t", "new", { delayMs: 9 * MINUTE }), DOWNTIME, correct(4 * MINUTE));
+  restart(driver);
+  driver.apply(DOWNTIME);
+  expect(minutesLeft(driver)).toEqual({
+    new: 10,
+    delay: 6,
+    period: 6,
+    at: 6,
+    grid: 6,
+    cron: 6,
+    postponed: 56,
+  });
+});
+
+it("counts it against the sessions, wills and messages from before the stop", () => {
+  const driver = new Driver();
+  driver.apply(ADOPT_9);
+  const messages = ["old", "new"].flatMap((name, index) => {
+    driver.timeMs += index * MINUTE;
+    const will = { ...willOf("gone"), delaySeconds: 480 };
+    driver.apply(open(name, { expirySeconds: 600, will }), close(index + 1, 1, { withWill: true }));
+    return appended(
+      driver.apply(publishOf(name, "x", {}, { retain: true, expiresAtMs: driver.timeMs + HOUR })),
+    );
+  });
+  restart(driver);
+  driver.apply(DOWNTIME, TICK);
+  expect(driver.machine.nextDueMs()).toBe(START_MS + 4 * MINUTE);
+  restart(driver);
+  const { machine } = driver;
+  const minutes = machine.missedDowntime
+    .current(messages)
+    .map(({ topic: { name }, expiresAtMs }) =>
+      [
+        expiresAtMs,
+        machine.retainedOf(name, 0)!.expiresAtMs,
+        machine.sessions.byClientId(name)!.endsAtMs,
+      ].map((ms) => (ms - START_MS) / MINUTE),
+    );
+  expect(minutes).toEqual([
+    [56, 56, 6],
+    [61, 61, 11],
+  ]);
+});
+
+/** Proposes the only schedule's occurrence, and returns how many messages that publishes. */
+function occur(driver: Driver, nextMs: number): number {
+  const { number, dueMs } = [...driver.machine.delayed()][0]!;
+  return appended(driver.apply({ kind: "recur", occurrences: [{ number, dueMs, nextMs }] })).length;
+}
+
+it.each([
+  [8, 1],
+  [9, 0],
+])(
+  "at behaviour %i, a schedule that is set back and registered again repeats %i times",
+  (behaviour, repeats) => {
+    const driver = new Driver();
+    const job = cronOf("t", "job", "0 * * * *", START_MS);
+    driver.apply({ kind: "adopt-behaviour", behaviour }, job);
+    expect(occur(driver, START_MS + HOUR)).toBe(1);
+    driver.apply(correct(-43 * MINUTE), job);
+    restart(driver);
+    driver.timeMs += 43 * MINUTE;
+    expect(occur(driver, driver.timeMs + HOUR)).toBe(repeats);
+    driver.timeMs += HOUR;
+    expect(occur(driver, driver.timeMs + HOUR)).toBe(1);
+  },
+);
+
+it("does not silence a schedule that has run under a clock that was far ahead", () => {
+  const driver = new Driver();
+  driver.apply(ADOPT_9, cronOf("t", "job", "0 * * * *", START_MS));
+  occur(driver, START_MS + HOUR);
+  driver.apply(correct(-24 * HOUR));
+  occur(driver, START_MS + HOUR);
+  driver.timeMs += HOUR;
+  expect(occur(driver, driver.timeMs + HOUR)).toBe(1);
+});
+
+it("reads and writes the bytes of version 9", () => {
+  const golden = readGolden("corrections-v9.txt");
+  const driver = new Driver();
+  driver.apply(ADOPT_9, cronOf("t", "job", "0 * * * *", START_MS));
+  occur(driver, START_MS + HOUR);
+  driver.timeMs += 1;
+  driver.apply(DOWNTIME);
+  restart(driver);
+  const record = (key: string): Uint8Array => driver.records().find((it) => it.key === key)!.value;
+  const made = {
+    command: encodeEnvelope(envelopeOf(DOWNTIME)),
+    downtime: record("downtime"),
+    schedule: record("d/00000001"),
+  };
+  for (const [name, bytes] of Object.entries(made))
+    expect.soft(Buffer.from(bytes).toString("hex"), name).toBe(golden.get(name)?.toString("hex"));
+  expect(decodeEnvelope(made.command).commands).toEqual([DOWNTIME]);
 });

@@ -180,6 +180,7 @@ export class Greedy {
     "admit-edge": null,
     "cancel-delay": null,
     "correct-dates": null,
+    "count-downtime": null,
     "delete-consumer": null,
     "end-topics": null,
     fill: null,

@@ -61,14 +61,19 @@ it("two devices with one client id leave little behind, and not for long", () =>
 });
 
 it.each([
-  [300, 100_300],
-  [60_000, 106_000],
-])("with a lag of %i ms, 100 seconds last %i ms of the log's time", (lagMs, lastsMs) => {
-  step("a", TICK, { lagMs });
-  step("a", open("c", { expirySeconds: 100 }));
-  step("a", close(1, 1));
-  expect(driver.machine.nextDueMs()).toBe(driver.timeMs + lastsMs);
-});
+  [8, 300, 100_300],
+  [8, 60_000, 106_000],
+  [9, 60_000, 100_000],
+])(
+  "at behaviour %i with a lag of %i ms, 100 seconds last %i ms of the log's time",
+  (behaviour, lagMs, lastsMs) => {
+    driver = started({}, behaviour);
+    step("a", TICK, { lagMs });
+    step("a", open("c", { expirySeconds: 100 }));
+    step("a", close(1, 1));
+    expect(driver.machine.nextDueMs()).toBe(driver.timeMs + lastsMs);
+  },
+);
 
 it("a CONNECT that waited for a new leader takes over no connection of another node from that time", () => {
   const seenMs = driver.timeMs;

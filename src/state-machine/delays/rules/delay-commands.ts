@@ -18,7 +18,7 @@ import { refusalOfRoom } from "../../topics/rules/room.js";
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
 import { decodeBody, encodeBody, loginIn } from "../delay-records.js";
 import { Repeating, type Waiting } from "../delays.js";
-import { continues, isLate, nextOnGrid, UNTIMED } from "../schedule-times.js";
+import { continues, isLate, isSameRule, nextOnGrid, UNTIMED } from "../schedule-times.js";
 import { type ActedDelay, bodyOf, checkDelay, firstAnswerTo } from "./growth.js";
 
 /** Bounds the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
@@ -65,10 +65,8 @@ export function storeDelay(state: State, command: ActedDelay): Delayed {
   const { topic, key, messages, schedule } = command;
   const firstMs = dueMsOf(state, command);
   const old = state.delays.find(topic, key);
-  const isContinued =
-    schedule !== undefined &&
-    old instanceof Repeating &&
-    continues(old, { schedule, dueMs: firstMs }, state.timeMs, state.dateMs);
+  const keepsRule = schedule !== undefined && old instanceof Repeating && isSameRule(old.schedule, schedule);
+  const isContinued = keepsRule && continues(old, { schedule, dueMs: firstMs }, state.timeMs, state.dateMs);
   const dueMs = isContinued ? old.dueMs : firstMs;
   const record = {
     dueMs,
@@ -78,6 +76,7 @@ export function storeDelay(state: State, command: ActedDelay): Delayed {
     body: encodeBody(body),
     schedule,
     hasOccurred: isContinued && old.hasOccurred,
+    lastDateMs: keepsRule ? old.lastDateMs : 0,
   };
   state.delays.put(record, body, isContinued);
   return { kind: "delayed", topic, key, dueMs, count: messages.length, replayed: false };

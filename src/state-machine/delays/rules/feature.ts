@@ -12,7 +12,10 @@ import { DELAY_GROWTH, RECUR_GROWTH } from "./growth.js";
 import { applyRecur, behaviourOfRecur, holdsDelays, type SchedulesView, schedulesOf } from "./recur.js";
 
 interface DelayQueries {
-  readonly delays: Pick<Delays, "messages" | "bytes" | "reservedBytes" | "topics" | "hasTopic" | "tally">;
+  readonly delays: Pick<
+    Delays,
+    "messages" | "bytes" | "reservedBytes" | "topics" | "hasTopic" | "nextNumber" | "tally"
+  >;
   /** The delayed publishes that wait, of one topic or of all, in no particular order. Entries may be applied during the walk. */
   delayed(topic?: string | null): Iterable<DelayedView>;
   readonly schedules: SchedulesView;

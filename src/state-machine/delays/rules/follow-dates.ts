@@ -3,27 +3,28 @@ import type { State } from "../../state.js";
 import { Repeating, type Waiting } from "../delays.js";
 import { nextOnGrid, UNTIMED } from "../schedule-times.js";
 
-/** A clock that is set back by less repeats no occurrence. */
-const REPEATS_FROM_MS = 60_000;
+/** A schedule keeps its next date if the clocks are set back by less than this. */
+const RETIMED_FROM_MS = 60_000;
 
 /** The dates have just moved by `stepMs`: forward is positive. */
 export function followDates(state: State, stepMs: number): void {
   state.delays.retime((waiting) =>
-    isDated(state, waiting, stepMs) ? dueMsAfter(state, waiting, stepMs) : 0,
+    waitsForDate(state, waiting, stepMs) ? dueMsAfter(state, waiting, stepMs) : 0,
   );
 }
 
-/** A period counts as dated if its times lie on the grid of its start, as they do after `at`. */
-function isDated({ calendar }: State, waiting: Waiting, stepMs: number): boolean {
+/** Whether the publish is due at a date, and not after a duration. The dates have just moved by `stepMs`. */
+export function waitsForDate({ calendar }: State, waiting: Waiting, stepMs = 0): boolean {
   if (!(waiting instanceof Repeating)) return waiting.isDated;
   const { schedule, dueMs } = waiting;
   if ("cron" in schedule) return dueMs !== UNTIMED;
+  // The times of a period lie on the grid of its start if that was given as a date.
   return (dueMs + calendar.offsetMs - stepMs - schedule.startMs) % schedule.everyMs === 0;
 }
 
 function dueMsAfter({ timeMs, dateMs }: State, waiting: Waiting, stepMs: number): number {
   const dueMs = Math.max(UNTIMED + 1, waiting.dueMs - stepMs);
-  if (!(waiting instanceof Repeating) || stepMs > -REPEATS_FROM_MS || dueMs <= timeMs) return dueMs;
+  if (!(waiting instanceof Repeating) || stepMs > -RETIMED_FROM_MS || dueMs <= timeMs) return dueMs;
   // Its next time was found under the wrong clock, and could be a year away.
   const { schedule } = waiting;
   const { startMs } = schedule;

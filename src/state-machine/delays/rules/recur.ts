@@ -1,12 +1,13 @@
 /** Publishing the occurrences of schedules, which the leader proposes (schedules/schedule-keeper.ts). */
-import { LATE_OCCURRENCES_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
+import { LAST_OCCURRENCE_SINCE, LATE_OCCURRENCES_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { Occurrence, RecurCommand } from "../commands.js";
 import { decodeBody } from "../delay-records.js";
 import type { Repeating } from "../delays.js";
-import { isLate, lastOnGrid, nextOnGrid, UNTIMED } from "../schedule-times.js";
+import { isLate, isRepeat, lastOnGrid, nextOnGrid, UNTIMED } from "../schedule-times.js";
 import { publishDue, publishWaiting } from "./delay-commands.js";
+import { waitsForDate } from "./follow-dates.js";
 
 /** Once a command has published so much of single delays, it begins with no more. This bounds its pause. */
 const DELAYS_PER_COMMAND = { messages: 1_024, bytes: 1024 * 1024 } as const;
@@ -44,12 +45,26 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
     if (waiting.dueMs === UNTIMED) delays.moveOn(waiting, followingMs);
     // A command may name a schedule twice.
     if (waiting.dueMs > state.timeMs || exceedsBudget(state, waiting)) continue;
-    const isExpired = isOrdered && hasExpired(waiting, lastMs, state.timeMs);
-    delays.tally[isExpired ? "expired" : publishWaiting(state, waiting, effects, lastMs)] += waiting.count;
+    occur(state, waiting, lastMs, effects);
     delays.moveOn(waiting, followingMs);
   }
   publishDelays(Math.min(command.delaysThroughMs ?? 0, state.timeMs));
   return DONE;
+}
+
+/** Publishes one occurrence, unless it has expired or comes again because the clocks were set back. */
+function occur(state: State, waiting: Repeating, dueMs: number, effects: EffectList): void {
+  const { behaviour, calendar, delays } = state;
+  const { schedule } = waiting;
+  // A period without a start of its own lies on a grid of dates only by coincidence.
+  const isPlainPeriod = "everyMs" in schedule && schedule.startMs === schedule.everyMs;
+  if (behaviour >= LAST_OCCURRENCE_SINCE && !isPlainPeriod && waitsForDate(state, waiting)) {
+    const dateMs = Math.max(1, dueMs + calendar.offsetMs);
+    if (isRepeat(dateMs, waiting.lastDateMs)) return;
+    waiting.lastDateMs = dateMs;
+  }
+  const isExpired = behaviour >= LATE_OCCURRENCES_SINCE && hasExpired(waiting, dueMs, state.timeMs);
+  delays.tally[isExpired ? "expired" : publishWaiting(state, waiting, effects, dueMs)] += waiting.count;
 }
 
 function owed({ delays, timeMs }: State, { number, dueMs, nextMs, lastMs = dueMs }: Occurrence): Owed | null {

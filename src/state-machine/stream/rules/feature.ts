@@ -1,15 +1,29 @@
-/** The stream as a whole. Besides the calendar, its state is in the first record, which the machine itself writes and loads. */
+/** The stream as a whole. Besides the calendar and the missed downtime, its state is in the first record, which the machine itself writes and loads. */
 
-import { CORRECTIONS_SINCE, FIRST_BEHAVIOUR, TRANSACTIONS_SINCE } from "../../behaviour.js";
+import {
+  CORRECTIONS_SINCE,
+  FIRST_BEHAVIOUR,
+  MAJORITY_TIME_SINCE,
+  TRANSACTIONS_SINCE,
+} from "../../behaviour.js";
 import { DONE } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { CalendarView } from "../calendar.js";
-import { ADOPT_CODEC, CORRECT_DATES_CODEC, GENESIS_CODEC, TICK_CODEC } from "../codec.js";
+import {
+  ADOPT_CODEC,
+  CORRECT_DATES_CODEC,
+  COUNT_DOWNTIME_CODEC,
+  GENESIS_CODEC,
+  TICK_CODEC,
+} from "../codec.js";
 import type { StreamCommand } from "../commands.js";
+import type { MissedDowntime } from "../missed-downtime.js";
+import { applyCountDowntime } from "./count-downtime.js";
 import { applyAdopt, applyCorrectDates, applyGenesis } from "./stream-commands.js";
 
 interface StreamQueries {
   readonly calendar: CalendarView;
+  readonly missedDowntime: Pick<MissedDowntime, "current" | "lastStopMs">;
 }
 
 export const STREAM = {
@@ -47,9 +61,20 @@ export const STREAM = {
       outlivesDeadline: () => false,
       apply: applyCorrectDates,
     },
+    "count-downtime": {
+      since: () => MAJORITY_TIME_SINCE,
+      codec: COUNT_DOWNTIME_CODEC,
+      right: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyCountDowntime,
+    },
   },
-  stored: ["calendar"],
-  loader: ({ calendar }) => ({ take: (record) => calendar.take(record), finish: () => undefined }),
+  stored: ["calendar", "missedDowntime"],
+  loader: ({ calendar, missedDowntime }) => ({
+    take: (record) => calendar.take(record) || missedDowntime.take(record),
+    finish: () => undefined,
+  }),
   memoryBytes: () => 0,
-  queries: ({ calendar }): StreamQueries => ({ calendar }),
+  queries: ({ calendar, missedDowntime }): StreamQueries => ({ calendar, missedDowntime }),
 } satisfies Feature<StreamCommand, StreamQueries>;

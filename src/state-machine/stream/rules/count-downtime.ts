@@ -1,0 +1,45 @@
+/** Counts missed downtime against the expiries and delays that were running when the cluster stopped. */
+import { MAJORITY_TIME_SINCE } from "../../behaviour.js";
+import { Repeating, type Waiting } from "../../delays/delays.js";
+import { waitsForDate } from "../../delays/rules/follow-dates.js";
+import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
+import { CHANGED_SESSION } from "../../sessions/session-state.js";
+import type { State } from "../../state.js";
+import type { CountDowntimeCommand } from "../commands.js";
+import { shortened } from "../missed-downtime.js";
+
+/** What becomes due by this takes effect with the next entry. */
+export function applyCountDowntime(state: State, downtime: CountDowntimeCommand): CommandResult {
+  if (state.behaviour < MAJORITY_TIME_SINCE) return UPGRADE_PENDING;
+  const { stoppedMs } = downtime;
+  if (stoppedMs <= state.missedDowntime.lastStopMs || stoppedMs >= state.timeMs) return DONE;
+  state.missedDowntime.add(downtime);
+  state.retained.changeExpiries(({ timestampMs, expiresAtMs }) =>
+    timestampMs <= stoppedMs ? shortened(expiresAtMs, downtime) : expiresAtMs,
+  );
+  state.delays.retime((waiting) =>
+    beganBefore(waiting, downtime) && !waitsForDate(state, waiting) ? shortened(waiting.dueMs, downtime) : 0,
+  );
+  shortenSessions(state, downtime);
+  return DONE;
+}
+
+function beganBefore(waiting: Waiting, { stoppedMs, nextDelay }: CountDowntimeCommand): boolean {
+  if (waiting.number >= nextDelay) return false;
+  if (!(waiting instanceof Repeating && waiting.hasOccurred)) return true;
+  return "everyMs" in waiting.schedule && waiting.dueMs - waiting.schedule.everyMs <= stoppedMs;
+}
+
+function shortenSessions({ sessions }: State, downtime: CountDowntimeCommand): void {
+  const endOf = (endMs: number, seconds: number): number =>
+    endMs - 1_000 * seconds <= downtime.stoppedMs ? shortened(endMs, downtime) : endMs;
+  for (const session of sessions.all()) {
+    const endsAtMs = endOf(session.endsAtMs, session.expirySeconds);
+    const willAtMs = endOf(session.willAtMs, session.will?.delaySeconds ?? 0);
+    if (endsAtMs === session.endsAtMs && willAtMs === session.willAtMs) continue;
+    session.endsAtMs = endsAtMs;
+    session.willAtMs = willAtMs;
+    sessions.touch(session, CHANGED_SESSION);
+    sessions.schedule(session);
+  }
+}

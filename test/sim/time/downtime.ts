@@ -1,0 +1,28 @@
+/** The model of missed downtime: it counts once for each stop, against the durations that began before that stop. */
+import type { Command } from "../../../src/state-machine/command.js";
+import type { CommandResult } from "../../../src/state-machine/effects.js";
+
+/** Returns the new end of a duration. */
+type Shorten = (beganMs: number, endsMs: number) => number;
+
+export class Downtime {
+  readonly #byStop = new Map<number, Shorten>();
+
+  /** Returns what the command does to durations; `null` for nothing. */
+  applied(command: Command, result: CommandResult | undefined): Shorten | null {
+    if (command.kind !== "count-downtime" || result?.kind !== "done") return null;
+    const { stoppedMs, lengthMs } = command;
+    if ([...this.#byStop.keys()].some((ms) => ms >= stoppedMs)) return null;
+    const shorten: Shorten = (beganMs, endsMs) =>
+      beganMs > stoppedMs || endsMs <= stoppedMs ? endsMs : Math.max(stoppedMs + 1, endsMs - lengthMs);
+    this.#byStop.set(stoppedMs, shorten);
+    return shorten;
+  }
+
+  /** Returns each expiry that a message has had, from the stored one to the present one. */
+  expiriesOf({ timestampMs, expiresAtMs }: { timestampMs: number; expiresAtMs: number }): number[] {
+    const all = [expiresAtMs];
+    for (const shorten of this.#byStop.values()) all.push(shorten(timestampMs, all.at(-1)!));
+    return all;
+  }
+}
