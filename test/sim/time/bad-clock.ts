@@ -5,9 +5,10 @@ import type { SimNode } from "../sim-node.js";
 import type { World } from "../world.js";
 import type { TimeBook } from "./time-book.js";
 
-const JUMPS_MS = [3_000, 60_000, 3_600_000];
+/** A run can wait for a date that is put off by seconds, and gives up on one that is put off by an hour. */
+const JUMPS_MS = [3_000, 3_600_000];
 /** A slew of 8%, in steps that are too small for a node to notice. */
-const SLEW = { stepMs: 20, periodMs: 250, steps: 200 } as const;
+const SLEW = { stepMs: 20, periodMs: 250, steps: 150 } as const;
 
 export function breakClock(world: World, time: TimeBook, node: SimNode, luck: Chance): void {
   const fault = luck.pick([

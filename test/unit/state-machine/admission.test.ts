@@ -125,6 +125,8 @@ describe("a command stores no more than its check has said", () => {
     const others = fc.sample(
       anyCommand
         .filter(({ kind, actor }) => kind !== "adopt-behaviour" && actor === undefined)
+        // Like passing time, downtime makes delays due, which the next command would be blamed for.
+        .filter(({ kind }) => kind !== "count-downtime")
         // A time of 285,000 years passes no edge, and would not fit a record once the log's time is added.
         .filter((command) => !/"(?:delay|at|every|offset)Ms":-?9\d{15}/.test(JSON.stringify(command))),
       { seed, numRuns: 150 },
