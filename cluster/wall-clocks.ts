@@ -1,6 +1,6 @@
 /** Asks the voters for their wall clocks, and the leader for the log's time. */
 
-import type { LeaderTime, TimeBounds } from "../common/log-time.js";
+import type { ClockPoll, LeaderTime, TimeBounds } from "../common/log-time.js";
 import type { NodeId, Ticker } from "./base/types.js";
 import type { Calls } from "./calls.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
@@ -12,19 +12,6 @@ const TIMEOUT_MS_MIN = 1_000;
 const DRIFT_MS_MAX = 1_000;
 
 type Core = Pick<RaftCore, "leaderId" | "followedTerm" | "logTime">;
-
-export interface ClockPoll extends TimeBounds {
-  /** The longest round trip. The bounds may be too early by this much. */
-  readonly ageMs: number;
-  /** See `RaftCore.followedTerm`. */
-  readonly term: number;
-  /** The log's time that a majority has not passed; `null` unless a majority has reported that time. */
-  readonly runningMs: number | null;
-  /** The asking node is the only voter. */
-  readonly isAlone: boolean;
-  /** A voter runs a release that does not tell the log's time. */
-  readonly hasOlderVoter: boolean;
-}
 
 interface Answer {
   /** The voter's wall clock minus the local monotonic clock. */

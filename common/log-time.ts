@@ -24,3 +24,17 @@ export interface TimeBounds {
   readonly earliestMs: number;
   readonly latestMs: number;
 }
+
+/** The result of asking the voters for their clocks. */
+export interface ClockPoll extends TimeBounds {
+  /** The longest round trip. The bounds may be too early by this much. */
+  readonly ageMs: number;
+  /** See `RaftCore.followedTerm`. */
+  readonly term: number;
+  /** The log's time that a majority has not passed; `null` unless a majority has reported that time. */
+  readonly runningMs: number | null;
+  /** The asking node is the only voter. */
+  readonly isAlone: boolean;
+  /** A voter runs a release that does not tell the log's time. */
+  readonly hasOlderVoter: boolean;
+}

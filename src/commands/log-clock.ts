@@ -11,8 +11,7 @@
  *    counts against the durations that began before the stop (state-machine/stream/missed-downtime.ts).
  */
 
-import type { ClockPoll } from "../../cluster/wall-clocks.js";
-import type { LeaderTime, LogTime, TermTime, TimeBounds } from "../../common/log-time.js";
+import type { ClockPoll, LeaderTime, LogTime, TermTime, TimeBounds } from "../../common/log-time.js";
 import type { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import { MAJORITY_TIME_SINCE } from "../state-machine/behaviour.js";

@@ -3,7 +3,8 @@
  * so that a starting cluster finds a recent time there, and a correction when the dates differ from those clocks.
  */
 
-import type { ClockPoll, WallClocks } from "../../cluster/wall-clocks.js";
+import type { WallClocks } from "../../cluster/wall-clocks.js";
+import type { ClockPoll } from "../../common/log-time.js";
 import type { Cancel } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { LogClock } from "../commands/log-clock.js";

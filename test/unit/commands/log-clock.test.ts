@@ -1,7 +1,8 @@
 /** The clock that envelopes are stamped with: the monotonic clock from the log's time on, whatever a wall clock does. */
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
-import { boundsOf, type ClockPoll } from "../../../cluster/wall-clocks.js";
+import { boundsOf } from "../../../cluster/wall-clocks.js";
+import type { ClockPoll } from "../../../common/log-time.js";
 import { LogClock } from "../../../src/commands/log-clock.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
