@@ -129,10 +129,6 @@ export class EdgeCore implements Half {
     });
   }
 
-  get isDiskFull(): boolean {
-    return (this.#status?.refuses ?? "nothing") !== "nothing";
-  }
-
   async handOver(): Promise<void> {
     // An edge leads nothing.
   }

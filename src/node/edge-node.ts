@@ -116,7 +116,6 @@ function wireEdge(front: Front, core: EdgeCore, attachment: Attachment, options:
     serving,
     cluster: clusterOf(core),
     sources: edgeSources(core),
-    isDiskFull: () => core.isDiskFull,
     ofMember: passedOn,
     ...(isWorker && { passwords: passwordsOfNode(uplink) }),
     ...(options.asksNode && { verdicts: verdictsOfNode(uplink) }),

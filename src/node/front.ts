@@ -91,7 +91,6 @@ export interface StartOptions {
 export interface Backing extends Pick<NodeServices, "cluster" | "ofMember" | "member" | "edgeGate"> {
   readonly serving: Serving;
   readonly sources: MonitoredSources;
-  readonly isDiskFull: () => boolean;
   /** A worker has its node check them. */
   readonly passwords?: OwnAuthenticator["passwords"];
   readonly verdicts?: Verdicts;

@@ -146,7 +146,6 @@ function wireMember(front: Front, core: Core, storage: FileStorage, workers: Wor
     cluster: member.cluster,
     sources: { ...sources, memberFacts },
     edgeGate,
-    isDiskFull: () => storage.disk.full,
     ofMember: () => ofMember,
   });
   gate.onChange(() => edgeGate.lookAgain());

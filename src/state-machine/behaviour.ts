@@ -18,6 +18,9 @@
  *     8   a correction of the clocks changes dates and no duration; what becomes due waits for room; late occurrences keep their order;
  *         every held job gets its probe; the dead letters of a deleted topic are erased; a user's pins are a topic; alarms;
  *         one group of an issuer can be administrators; the records of idempotency keys are grouped by user
+ *     9   no duration is stretched for a lag; missed downtime shortens older durations; a schedule remembers its last occurrence;
+ *         system topics count separately; a full disk quota restarts silences; only a user's latest pins are stored;
+ *         a deletion erases the dead letters of ended topics
  */
 import { FatalError } from "../base/errors.js";
 
@@ -61,8 +64,7 @@ export const GROUPED_KEYS_SINCE = 8;
 export const MAJORITY_TIME_SINCE = 9;
 export const LAST_OCCURRENCE_SINCE = 9;
 export const ALARM_TOPICS_SINCE = 9;
-export const FAIR_EVICTION_SINCE = 9;
-export const LARGER_PAYLOADS_SINCE = 9;
+export const RESTARTED_SILENCES_SINCE = 9;
 
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(

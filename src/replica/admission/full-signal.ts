@@ -2,13 +2,12 @@
  * The one signal that this process refuses writes for lack of disk space, whether the disk is full or a
  * user's quota of it. The log, the overview, the metrics and the silence alarms all follow it.
  */
+
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import {
-  RESTARTED_SILENCES_SINCE,
-  type RestartSilencesCommand,
-} from "../../state-machine/alarms/commands.js";
+import type { RestartSilencesCommand } from "../../state-machine/alarms/commands.js";
 import { RESTART_AFTER_RATIO, silenceRules, silencesOf } from "../../state-machine/alarms/silences.js";
+import { RESTARTED_SILENCES_SINCE } from "../../state-machine/behaviour.js";
 import type { Candidate, Resources } from "./check.js";
 import { storedBytesOf } from "./disk-checks.js";
 import { THRESHOLDS } from "./thresholds.js";

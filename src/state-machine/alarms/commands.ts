@@ -74,8 +74,6 @@ export interface ForgetTopicCommand {
   readonly topic: string;
 }
 
-export const RESTARTED_SILENCES_SINCE = 9;
-
 /** Restarts the waits of silence rules, because a process refuses writes for lack of disk space. */
 export interface RestartSilencesCommand {
   readonly kind: "restart-silences";

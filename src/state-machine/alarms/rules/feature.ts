@@ -1,6 +1,6 @@
 /** Alarms. */
 
-import { ALARMS_SINCE } from "../../behaviour.js";
+import { ALARMS_SINCE, RESTARTED_SILENCES_SINCE } from "../../behaviour.js";
 import { DONE, UPGRADE_PENDING } from "../../effects.js";
 import { type Feature, type GrowthRules, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { AlarmRule } from "../alarm-rule.js";
@@ -13,12 +13,7 @@ import {
   SET_ALARM_CODEC,
   WATCH_TOPICS_CODEC,
 } from "../codec.js";
-import {
-  type AlarmCommand,
-  type AlarmSettings,
-  RESTARTED_SILENCES_SINCE,
-  type SetAlarmCommand,
-} from "../commands.js";
+import type { AlarmCommand, AlarmSettings, SetAlarmCommand } from "../commands.js";
 import { ruleCost } from "../costs.js";
 import { silencesOf } from "../silences.js";
 import {
