@@ -3,7 +3,7 @@ import { systemCode } from "../../common/errors.js";
 import { ConfigError } from "../base/errors.js";
 import { checkTogether, type PlaceOf } from "./cross-checks.js";
 import { isLoopback } from "./hosts.js";
-import type { ServeConfig, SettingKey } from "./serve-config.js";
+import { RETENTION_KEYS, type ServeConfig, type SettingKey } from "./serve-config.js";
 import { SETTINGS, settingKeys } from "./settings.js";
 import {
   type FileChoice,
@@ -73,10 +73,12 @@ export function configOf(
   });
 }
 
-/** Defaults that depend on other settings. */
+/** The values that follow from other settings. */
 function impliedBy(given: ServeConfig, placeOf: PlaceOf): Partial<ServeConfig> {
   const isAlone = given.initialCluster.length === 0 && given.joinUrl === null;
+  const explicitRetention = RETENTION_KEYS.filter((key) => placeOf(key) !== undefined);
   return {
+    ...(explicitRetention.length > 0 && { explicitRetention }),
     ...(placeOf("singleNode") === undefined ? { singleNode: isAlone } : {}),
     // The node cannot know the names by which other machines reach it.
     ...(placeOf("httpHosts") === undefined && !isLoopback(given.host) ? { httpHosts: ["*"] } : {}),

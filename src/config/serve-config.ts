@@ -7,7 +7,12 @@ export interface Founder {
   readonly peer: string;
 }
 
-/** Each field is one row of settings.ts. */
+/** The settings that a joining member takes from its cluster, unless it was given its own. */
+export const RETENTION_KEYS = ["retentionAgeMs", "retentionBytes", "sessionBacklogBytes"] as const;
+export type RetentionKey = (typeof RETENTION_KEYS)[number];
+export type RetentionSettings = Readonly<Record<RetentionKey, number>>;
+
+/** Each required field is one row of settings.ts. */
 export interface ServeConfig {
   /** A positive whole number in decimal digits. */
   readonly nodeId: string;
@@ -81,6 +86,8 @@ export interface ServeConfig {
   readonly topicsMax: number;
   readonly retentionAgeMs: number;
   readonly retentionBytes: number;
+  /** The retention settings that a flag, a variable or the file has set; missing if there are none. */
+  readonly explicitRetention?: readonly RetentionKey[];
   readonly logSegmentBytes: number;
   readonly messageSegmentBytes: number;
   readonly snapshotLogBytes: number;
@@ -93,5 +100,5 @@ export interface ServeConfig {
   readonly httpHosts: readonly string[];
 }
 
-/** A field of the configuration. */
-export type SettingKey = keyof ServeConfig;
+/** The field of a setting. */
+export type SettingKey = Exclude<keyof ServeConfig, "explicitRetention">;

@@ -5,12 +5,13 @@ import { asError } from "../../common/errors.js";
 import { FatalError } from "../base/errors.js";
 import { sendRequest, textOf } from "../base/runtime/http-request.js";
 import type { Logger } from "../base/runtime/logger.js";
-import type { JoinTicket, NewMember } from "../replica/cluster-control.js";
+import { type JoinTicket, type NewMember, retentionSettingsShape } from "../replica/cluster-control.js";
 import { JOIN_PROOF_HEADER, joinProof } from "../services/security/join-proof.js";
 
 const ticketShape = z.object({
   clusterId: z.string(),
   members: z.array(z.object({ id: z.string(), peer: z.string(), role: z.string() })),
+  retention: retentionSettingsShape.optional(),
 });
 const problemShape = z.object({ code: z.string(), detail: z.string().default("") });
 

@@ -49,7 +49,7 @@ export class Member {
     this.#dueRoom = this.#createDueRoom();
     this.peers = createPeerSide(ports, () => this.raft);
     this.raft = this.#createRaft();
-    this.cluster = new GroupControl(this.raft, ports.config.nodeId);
+    this.cluster = new GroupControl(this.raft, ports.config.nodeId, () => this.upkeep.settings.current());
     this.serving = serve(this.#upstream());
     const { submitter, clock, contact } = this.serving;
     const { raft, replica, cluster, serving } = this;

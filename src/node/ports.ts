@@ -64,10 +64,16 @@ export interface ServingPorts {
 export interface MemberPorts extends PeerPorts {
   readonly config: PeerPorts["config"] &
     Partial<Pick<ServeConfig, "clusterVersionMax">> &
-    Pick<ServeConfig, "autoCreate" | "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes">;
+    Pick<
+      ServeConfig,
+      "autoCreate" | "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes" | "explicitRetention"
+    >;
   readonly limits: MemberLimits;
   readonly directory: PeerPorts["directory"] &
-    Pick<DataDirectory, "isCopy" | "keepHasRun" | "keepSettled" | "retentionNote" | "keepRetentionNote">;
+    Pick<
+      DataDirectory,
+      "isCopy" | "keepHasRun" | "keepSettled" | "retentionNote" | "keepRetentionNote" | "inheritedRetention"
+    >;
   readonly storage: Storage;
   /** The newest behaviour that this build offers to the group. */
   readonly behaviour: number;

@@ -22,6 +22,7 @@ import { Timekeeper } from "../replica/timekeeper.js";
 import { TopicKeeper } from "../replica/topic-keeper.js";
 import { SelfRepair } from "../services/repair/self-repair.js";
 import { Eraser } from "../services/retention/eraser.js";
+import { MemberSettings } from "../services/retention/member-settings.js";
 import { createRetention, type RetentionService } from "../services/retention/service.js";
 import { nextOccurrence } from "../services/schedules/cron.js";
 import { CronTimes } from "../services/schedules/cron-times.js";
@@ -49,6 +50,7 @@ export interface Upkeep {
   readonly timekeeper: Timekeeper;
   readonly liveness: NodeLiveness;
   readonly retention: RetentionService;
+  readonly settings: MemberSettings;
   readonly eraser: Eraser;
   readonly repair: SelfRepair;
   readonly schedules: ScheduleKeeper;
@@ -99,7 +101,8 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   });
   const common = { ...group, nodeId: config.nodeId, storage, logger, onFailed: ports.lifecycle.fail };
   const repair = new SelfRepair({ ...common, clock: ports.clock, scrub: limits.scrub ?? usualLimits.scrub });
-  const retention = createRetention({ ...ports, ...common });
+  const settings = new MemberSettings({ ...ports, ...common });
+  const retention = createRetention({ ...ports, ...common, settings: () => settings.current() });
   const eraser = new Eraser({
     ...common,
     housekeeping: retention.housekeeping,
@@ -116,12 +119,13 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     diskRoomOf: (user) => group.diskShares.roomOf(user),
   });
   const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
-  const services: readonly Service[] = [retention, behaviours, topics, schedules, repair, eraser];
+  const services: readonly Service[] = [settings, retention, behaviours, topics, schedules, repair, eraser];
   return {
     catchUp,
     timekeeper,
     liveness,
     retention,
+    settings,
     eraser,
     repair,
     schedules,

@@ -1,4 +1,6 @@
 /** Port: the group as operators see it. Any node takes a request and forwards it to the leader. */
+import * as z from "zod";
+import type { RetentionSettings } from "../config/serve-config.js";
 import type { NodeStatus } from "./broker.js";
 
 /** A node that asks to join. */
@@ -13,11 +15,20 @@ export interface NewMember {
   readonly wantsVote: boolean;
 }
 
+/** `RetentionSettings` as members send and store them. */
+export const retentionSettingsShape = z.object({
+  retentionAgeMs: z.number(),
+  retentionBytes: z.number(),
+  sessionBacklogBytes: z.number(),
+});
+
 /** The facts that a new member needs before its first frame. */
 export interface JoinTicket {
   readonly clusterId: string;
   /** All members, the new one included; `peer` is `host:port`. */
   readonly members: readonly { readonly id: string; readonly peer: string; readonly role: string }[];
+  /** The settings of the member that was asked. Release 1.0.0 and older ones do not send them. */
+  readonly retention?: RetentionSettings | undefined;
 }
 
 /** Every call rejects with `JangadaError` `no_leader` when there is none within its time, besides the codes named. */

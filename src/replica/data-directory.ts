@@ -56,7 +56,10 @@ export interface DataDirectory {
   readonly incarnation: number;
   /** A Raft log was begun here. */
   readonly hasLog: boolean;
+  /** As it was at the start. */
   readonly ticket: JoinTicket | null;
+  /** The retention settings in the ticket, also if the node has joined since its start. */
+  inheritedRetention?(): JoinTicket["retention"];
   /** Identifies a restored state that is still to found its cluster; otherwise "". */
   readonly restoredFrom: string;
   /** The directory is a copy and may lack writes that this node acknowledged. Stays set across starts until `keepSettled`. */
@@ -126,6 +129,7 @@ export async function openDataDirectory(
     incarnation: identity.incarnation,
     hasLog,
     ticket: identity.ticket,
+    inheritedRetention: () => identity.ticket?.retention,
     restoredFrom: identity.hasRun
       ? ""
       : await readFile(join(groupDir, NAMES.restored), "utf8").catch(() => ""),

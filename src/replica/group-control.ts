@@ -8,8 +8,11 @@ import type { ClusterControl, JoinTicket, NewMember } from "./cluster-control.js
 export class GroupControl implements ClusterControl {
   readonly #raft: RaftNode;
   readonly #nodeId: string;
+  readonly #retention: (() => JoinTicket["retention"]) | undefined;
 
-  constructor(raft: RaftNode, nodeId: string) {
+  /** `retention` gives the settings that a joining member inherits. */
+  constructor(raft: RaftNode, nodeId: string, retention?: () => JoinTicket["retention"]) {
+    this.#retention = retention;
     this.#raft = raft;
     this.#nodeId = nodeId;
   }
@@ -52,6 +55,7 @@ export class GroupControl implements ClusterControl {
     await this.readBarrier();
     const { members } = this.localStatus();
     return {
+      retention: this.#retention?.(),
       clusterId: this.#raft.status().roster.clusterId,
       members: members.map(({ id: member, peer: address, role }) => ({
         id: member,

@@ -2,7 +2,7 @@
 import { crc32 } from "node:zlib";
 import { fieldsOf, isCount } from "../../cluster/log/snapshot-meta.js";
 import { FatalError } from "../base/errors.js";
-import type { JoinTicket } from "./cluster-control.js";
+import { type JoinTicket, retentionSettingsShape } from "./cluster-control.js";
 
 /** 2: tag, incarnation and ticket. */
 export const IDENTITY_VERSION = 2;
@@ -83,8 +83,9 @@ function jsonOf(path: string, text: string): unknown {
 }
 
 function ticketOf(path: string, value: unknown): JoinTicket {
-  const { clusterId, members } = fieldsOf(value);
-  if (typeof clusterId !== "string" || !Array.isArray(members)) throw damaged(path);
+  const { clusterId, members, retention } = fieldsOf(value);
+  const settings = retentionSettingsShape.optional().safeParse(retention);
+  if (typeof clusterId !== "string" || !Array.isArray(members) || !settings.success) throw damaged(path);
   return {
     clusterId,
     members: members.map((member) => {
@@ -92,6 +93,7 @@ function ticketOf(path: string, value: unknown): JoinTicket {
       if (typeof id !== "string" || typeof peer !== "string" || typeof role !== "string") throw damaged(path);
       return { id, peer, role };
     }),
+    ...(settings.data && { retention: settings.data }),
   };
 }
 

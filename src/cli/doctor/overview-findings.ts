@@ -6,7 +6,7 @@ import { escaped } from "../../../common/format.js";
 import { call } from "../remote/api.js";
 import { type Finding, warning } from "./examinations.js";
 
-const KINDS: ReadonlySet<string> = new Set(["removed_early", "rule_cut_short"]);
+const KINDS: ReadonlySet<string> = new Set(["removed_early", "rule_cut_short", "settings_differ"]);
 
 /** Finds nothing if the node does not give this user an overview. */
 export async function overviewFindings(base: URL): Promise<readonly Finding[]> {

@@ -5,6 +5,7 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import type { ServeConfig } from "../../config/config.js";
+import type { RetentionSettings } from "../../config/serve-config.js";
 import type { Replica } from "../../replica/replica.js";
 import type { Storage } from "../../replica/storage.js";
 import type { Submitter } from "../../replica/submitter.js";
@@ -20,7 +21,9 @@ import { RuleKeeper } from "./rule-keeper.js";
 export interface RetentionParts
   extends Pick<PostponementOptions, "directory">,
     Pick<HousekeepingOptions, "onFailed"> {
-  readonly config: Pick<ServeConfig, "nodeId" | "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes">;
+  readonly config: Pick<ServeConfig, "nodeId">;
+  /** A getter, because a joining member learns its settings after this service is created. */
+  readonly settings: () => RetentionSettings;
   readonly limits: Pick<HousekeepingOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs">;
   readonly storage: Storage;
   readonly raft: RaftNode;
@@ -43,7 +46,7 @@ const SHRINK_BACKLOG =
   "Remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`), or raise `--session-backlog-bytes`.";
 
 export function createRetention(parts: RetentionParts): RetentionService {
-  const { nodeId, sessionBacklogBytes: max } = parts.config;
+  const { nodeId } = parts.config;
   const postponement = createPostponement(parts);
   const rules = createRuleKeeper(parts, postponement);
   const housekeeping = createHousekeeping(parts, rules, postponement);
@@ -63,7 +66,12 @@ export function createRetention(parts: RetentionParts): RetentionService {
       if (postponed !== null) yield postponedProblem(nodeId, postponed);
       yield* removalProblems(nodeId, { latest, lost, nowMs: parts.clock.nowMs() });
       yield* ceilingProblems(nodeId, [
-        { subject: "bytes held for sessions", used: held.sessions, max, remedy: SHRINK_BACKLOG },
+        {
+          subject: "bytes held for sessions",
+          used: held.sessions,
+          max: parts.settings().sessionBacklogBytes,
+          remedy: SHRINK_BACKLOG,
+        },
       ]);
     },
     overview(mayRead) {
@@ -78,7 +86,7 @@ export function createRetention(parts: RetentionParts): RetentionService {
 }
 
 function createPostponement({
-  config,
+  settings,
   directory,
   storage: { store, space },
   logger,
@@ -89,9 +97,15 @@ function createPostponement({
 }: RetentionParts): Postponement {
   return new Postponement({
     settings: {
-      ageMs: config.retentionAgeMs,
-      bytes: config.retentionBytes,
-      heldBytes: config.sessionBacklogBytes,
+      get ageMs() {
+        return settings().retentionAgeMs;
+      },
+      get bytes() {
+        return settings().retentionBytes;
+      },
+      get heldBytes() {
+        return settings().sessionBacklogBytes;
+      },
     },
     directory,
     machine: () => replica.machine,
@@ -108,7 +122,7 @@ function createPostponement({
 }
 
 function createRuleKeeper(
-  { config, storage, raft, replica, submitter, clock }: RetentionParts,
+  { config, settings, storage, raft, replica, submitter, clock }: RetentionParts,
   postponement: Postponement,
 ): RuleKeeper {
   return new RuleKeeper({
@@ -117,7 +131,14 @@ function createRuleKeeper(
     clock,
     terms: () => postponement.terms(),
     postponed: postponedByMembers(config.nodeId, raft, postponement),
-    defaults: { ageMs: config.retentionAgeMs, bytes: config.retentionBytes },
+    defaults: {
+      get ageMs() {
+        return settings().retentionAgeMs;
+      },
+      get bytes() {
+        return settings().retentionBytes;
+      },
+    },
     disks: () => raft.diskPressure.disks(),
     isLeader: () => raft.isLeader,
     submit: (command) => submitter.submit(command, () => undefined),

@@ -1,6 +1,8 @@
 /** /cluster: status, membership and leadership. Any node answers, and forwards changes to the leader. */
+
 import * as z from "zod";
 import { splitPeer } from "../../../config/peer-address.js";
+import { retentionSettingsShape } from "../../../replica/cluster-control.js";
 import { consistency } from "../consistency.js";
 import { timestamp } from "../message/envelope.js";
 import { count, type Route, route, UNLIMITED } from "./route.js";
@@ -136,6 +138,9 @@ export const clusterRoutes: readonly Route[] = [
         .object({
           clusterId: z.string(),
           members: z.array(z.object({ id: memberId, peer: peerAddress, role: z.string() })),
+          retention: retentionSettingsShape
+            .optional()
+            .describe("The settings that the new node uses unless it has its own."),
         })
         .meta({ id: "JoinTicket" }),
     },

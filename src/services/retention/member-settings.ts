@@ -1,0 +1,97 @@
+import type { RaftNode } from "../../../cluster/node.js";
+import { formatBytes, formatSpan } from "../../../common/format.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import {
+  RETENTION_KEYS,
+  type RetentionKey,
+  type RetentionSettings,
+  type ServeConfig,
+} from "../../config/serve-config.js";
+import { SETTINGS } from "../../config/settings.js";
+import { askingMembers } from "../../replica/ask-members.js";
+import { retentionSettingsShape } from "../../replica/cluster-control.js";
+import type { DataDirectory } from "../../replica/data-directory.js";
+import type { Problem } from "../overview/report.js";
+import type { Service } from "../service.js";
+
+export interface MemberSettingsOptions {
+  readonly nodeId: string;
+  readonly config: Pick<ServeConfig, RetentionKey | "explicitRetention">;
+  readonly directory: Pick<DataDirectory, "inheritedRetention">;
+  readonly raft: Pick<RaftNode, "calls" | "peers">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const COMPARISON_PERIOD_MS = 30_000;
+const REMEDY =
+  "Give all members the same retention settings, or set a rule with `jangada retention set`, which applies on all of them.";
+
+export class MemberSettings implements Service {
+  readonly #options: MemberSettingsOptions;
+  readonly #askMembers;
+  /** For each setting in which the members differ: its flag, and a sentence with each member's value. */
+  #differences = new Map<string, string>();
+  #cancel: Cancel = () => undefined;
+
+  constructor(options: MemberSettingsOptions) {
+    this.#options = options;
+    this.#askMembers = askingMembers(options, "retention-settings", retentionSettingsShape, async () =>
+      this.current(),
+    );
+  }
+
+  /** The settings in effect. They change only when the node joins its cluster, before it has any messages. */
+  current(): RetentionSettings {
+    const { config, directory } = this.#options;
+    const value = (key: RetentionKey): number =>
+      (config.explicitRetention?.includes(key) ? config : (directory.inheritedRetention?.() ?? config))[key];
+    return {
+      retentionAgeMs: value("retentionAgeMs"),
+      retentionBytes: value("retentionBytes"),
+      sessionBacklogBytes: value("sessionBacklogBytes"),
+    };
+  }
+
+  start(): void {
+    const { config, clock, logger } = this.#options;
+    const current = this.current();
+    if (RETENTION_KEYS.some((key) => current[key] !== config[key]))
+      logger.info(current, "this node uses the retention settings that its cluster had when it joined");
+    this.#cancel = clock.every(COMPARISON_PERIOD_MS, () => void this.#compare());
+    void this.#compare();
+  }
+
+  stop(): void {
+    this.#cancel();
+  }
+
+  /** Every member sees the same differences, so only the one that serves the overview reports them. */
+  overview(): { readonly problems: Problem[] } {
+    const common = { kind: "settings_differ", severity: "warning", node: null, remedy: REMEDY } as const;
+    return {
+      problems: Array.from(this.#differences, ([subject, cause]) => ({
+        ...common,
+        subject,
+        cause,
+        topics: [],
+      })),
+    };
+  }
+
+  async #compare(): Promise<void> {
+    const { members } = await this.#askMembers({});
+    const differences = new Map<string, string>();
+    for (const key of RETENTION_KEYS) {
+      if (new Set(members.map((member) => member[key])).size <= 1) continue;
+      const flag = `--${SETTINGS[key].name}`;
+      const format = key === "retentionAgeMs" ? formatSpan : formatBytes;
+      const values = members.map((member) => `${format(member[key])} on node ${member.node}`).join(", ");
+      const cause = `The members keep different histories, because ${flag} is ${values}.`;
+      if (!this.#differences.has(flag)) this.#options.logger.warn({ setting: flag }, `${cause} ${REMEDY}`);
+      differences.set(flag, cause);
+    }
+    this.#differences = differences;
+  }
+}

@@ -1,0 +1,33 @@
+import { expect, it } from "vitest";
+import { publishMessage } from "../../support/http-calls.js";
+import { run } from "../cli/in-process.js";
+import { overviewAt } from "../retention/support.js";
+import { GrownCluster } from "./grown-cluster.js";
+
+const DAY_MS = 86_400_000;
+
+it("a joining member takes the cluster's retention, and one with its own is reported", async () => {
+  const cluster = new GrownCluster();
+  const first = await cluster.start(1, "--retention-age=30d");
+  await publishMessage(first.url, "quiet", "21.5");
+  const retentionAt = async ({ url }: { url: string }) => (await fetch(`${url}/topic?topic=quiet`)).text();
+  const differences = async () =>
+    (await overviewAt(cluster.node(2).url)).problems.filter(({ kind }) => kind === "settings_differ");
+
+  for (const _ of ["the join", "a restart"]) {
+    expect(await retentionAt(await cluster.start(2, "--learner"))).toContain(`:${30 * DAY_MS}`);
+    expect(await differences()).toEqual([]);
+  }
+
+  // An explicit value counts even if it is the default.
+  const second = await cluster.start(2, "--learner", "--retention-age=24h");
+  expect(await retentionAt(second)).toContain(`:${DAY_MS}`);
+  await expect
+    .poll(differences)
+    .toMatchObject([
+      { subject: "--retention-age", cause: expect.stringMatching(/30.* on node 1, .* on node 2/) },
+    ]);
+  expect(cluster.warnings).toContainEqual(expect.stringContaining("different histories"));
+  const { stdout } = await run(["doctor", "--url", second.url]);
+  expect(String(stdout)).toContain("The members keep different histories");
+});
