@@ -52,7 +52,7 @@ export class ErasureDebt {
     this.#hasLetters ||= name.startsWith(DEAD_PREFIX);
   }
 
-  deleted({ name }: TopicRef, head: number): void {
+  deleted({ name }: Pick<TopicRef, "name">, head: number): void {
     const { timeMs, behaviour } = this.#machine;
     this.#sinceMs = Math.min(this.#sinceMs, timeMs);
     this.#laterSinceMs = Math.min(this.#laterSinceMs, timeMs);

@@ -442,6 +442,7 @@ export class Replica implements StateMachine {
       messageStore.forget(effect.topic.id);
     if (effect.kind === "topic-created") this.#debt.created(effect.topic);
     if (effect.kind === "topic-deleted") this.#debt.deleted(effect.topic, messageStore.lastPosition);
+    if (effect.kind === "name-deleted") this.#debt.deleted(effect, messageStore.lastPosition);
     onEffect(effect);
   }
 

@@ -120,6 +120,8 @@ export type Effect =
   | { readonly kind: "append"; readonly messages: readonly StoredMessage[] }
   | { readonly kind: "topic-created"; readonly topic: TopicRef }
   | { readonly kind: "topic-deleted"; readonly topic: TopicRef }
+  /** A deletion named no existing topic. Dead letters from an ended topic of that name must still be erased. */
+  | { readonly kind: "name-deleted"; readonly name: string }
   /** An empty topic ended. Its name may return, so its subscribers stay. */
   | { readonly kind: "topic-ended"; readonly topic: TopicRef }
   /** The owning node must close the connection that has this `epoch`. */

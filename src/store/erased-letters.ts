@@ -1,13 +1,16 @@
 /** What is left of a dead letter once its message's topic is deleted. */
 
-import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
+import { ANY_SUFFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import { EXPIRY, ORIGIN } from "../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../state-machine/effects.js";
 import { buildMessageProperties, readMessageProperties } from "../state-machine/message-properties.js";
 
 const ERASED = "its topic was deleted, so its payload is erased";
 
-/** The names of deleted topics, each with the newest position at its deletion. A later topic of that name keeps its letters. */
+/**
+ * The names of deleted topics, each with the newest position at its deletion. A later topic of that name keeps its
+ * letters. A name that ends in `ANY_SUFFIX` stands for all topics with that prefix.
+ */
 export type DeletedNames = ReadonlyMap<string, number>;
 
 /**
@@ -19,7 +22,7 @@ export function unlessErased(letter: StoredMessage, deleted: DeletedNames): Stor
   const all = readMessageProperties(letter.properties).userProperties;
   for (let at = all.length - ORIGIN.length; at >= 0; at -= ORIGIN.length) {
     const [topic = "", id = ""] = all.slice(at, at + 2).map(([, value]) => value);
-    if (Number.parseInt(id, 10) <= (deleted.get(topic) ?? 0)) {
+    if (Number.parseInt(id, 10) <= deletedThrough(topic, deleted)) {
       const properties = buildMessageProperties({
         ...readMessageProperties(new Uint8Array()),
         userProperties: [[EXPIRY, "1"], ...all.slice(-ORIGIN.length, -1), ["jangada-reason", ERASED]],
@@ -29,4 +32,12 @@ export function unlessErased(letter: StoredMessage, deleted: DeletedNames): Stor
     if (!topic.startsWith(DEAD_PREFIX)) break;
   }
   return letter;
+}
+
+/** The newest position at which the topic was deleted, by its name or by a prefix; 0 if it never was. */
+function deletedThrough(topic: string, deleted: DeletedNames): number {
+  let through = deleted.get(topic) ?? 0;
+  for (let length = 1; length <= topic.length; length += 1)
+    through = Math.max(through, deleted.get(topic.slice(0, length) + ANY_SUFFIX) ?? 0);
+  return through;
 }

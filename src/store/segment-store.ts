@@ -374,8 +374,12 @@ export class SegmentStore implements MessageStore {
     return this.#rewriteRound((reclaimer) => reclaimer.rewrite(policy));
   }
 
-  erase(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep> {
-    return this.#rewriteRound((reclaimer) => reclaimer.erase(erasure, policy));
+  async erase(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep> {
+    const step = await this.#rewriteRound((reclaimer) => reclaimer.erase(erasure, policy));
+    // The copies in memory still have the payloads that the files have lost.
+    if (erasure.deleted.size > 0)
+      this.#opened?.recent.evict(Math.min(step.erasedThrough, this.#opened.writer.writtenThrough), 0);
+    return step;
   }
 
   async #rewriteRound<T>(run: (reclaimer: Reclaimer) => Promise<T>): Promise<T> {

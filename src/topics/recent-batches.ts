@@ -1,5 +1,6 @@
 /** Batches kept in memory, so that a subscriber that is slightly behind costs neither a read of the store nor an encoding. */
 
+import { isCacheable } from "../base/topic-names/topic-name.js";
 import { bodyBytes } from "../state-machine/effects.js";
 import type { DeliveryBatch } from "./subscriber.js";
 
@@ -22,9 +23,9 @@ export class KeptBatches {
     return this.#ranges[this.#indexAfter(cursor)]?.batch.after ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Keeps a batch, unless a part of its range is kept already. */
+  /** Keeps a batch, unless a part of its range is kept already or it has a dead letter. */
   add(batch: DeliveryBatch, trimmedThrough: number, budget: RecentBatches): void {
-    if (this.#isClosed) return;
+    if (this.#isClosed || !batch.messages.every(({ topic }) => isCacheable(topic))) return;
     const index = this.#indexAfter(batch.after);
     const before = this.#ranges[index - 1]?.batch;
     const next = this.#ranges[index]?.batch;

@@ -106,7 +106,18 @@ export function withoutReplySecret(text: string): string {
   return text.replace(/((?:\$|%24)reply(?:\/|%2F))[\w-]+/gi, "$1...");
 }
 
+/** Follows a prefix in a deletion. It cannot occur in the name of a topic. */
+export const ANY_SUFFIX = "#";
+
 export const DEAD_PREFIX = "$dead/";
+
+/**
+ * Whether a cache may keep this topic's messages. A dead letter is the only message that can change: it loses its
+ * payload when its source topic is deleted. Only a member's store checks that, so every read must go there.
+ */
+export function isCacheable({ name }: { readonly name: string }): boolean {
+  return !name.startsWith(DEAD_PREFIX);
+}
 
 export function isConsumerName(name: string): boolean {
   return /^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/.test(name);

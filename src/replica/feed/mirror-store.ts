@@ -3,6 +3,7 @@
 import type { CallParams } from "../../../cluster/transport/transport.js";
 import { FairQueue } from "../../../common/fair-queue.js";
 import { assertInvariant } from "../../base/errors.js";
+import { isCacheable } from "../../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type {
@@ -81,6 +82,7 @@ export class MirrorStore {
     const { topics, after } = query;
     if (after + 1 >= recent.firstPosition) {
       const page = reader.read(query);
+      if (page?.messages.some(({ topic }) => !isCacheable(topic))) return null;
       // Floors may come ahead of the newer messages that they made room for. The member's answer waits for those.
       const isAllTrimmed = page?.messages.length === 0 && page.trimmedThrough > 0;
       return isAllTrimmed && page.next === recent.lastPosition ? null : page;

@@ -68,6 +68,10 @@ export interface UpdateTopicCommand {
 
 export interface DeleteTopicCommand {
   readonly kind: "delete-topic";
+  /**
+   * If no such topic exists, the command fails, but still erases the dead letters that came from an ended topic of
+   * this name. A prefix followed by `ANY_SUFFIX` does that for all names with the prefix.
+   */
   readonly topic: string;
 }
 

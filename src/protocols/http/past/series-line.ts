@@ -1,14 +1,16 @@
 /** Reads one line of a series from the broker, and says what its reader should know of the messages that gave no point. */
+
 import type { ServerResponse } from "node:http";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { FieldPath } from "../../../base/fields/syntax.js";
 import { limits } from "../../../base/limits/limits.js";
+import { isCacheable } from "../../../base/topic-names/topic-name.js";
 import type { Broker, TopicView } from "../../../replica/broker.js";
 import { type Line, LineReader, type LineSource } from "../../../store/series/line.js";
 import { hintOf, shown, unreadText } from "../../../store/series/notices.js";
 import type { Point } from "../../../store/series/points.js";
 import { ownTimeOf, type Selection, type Tally } from "../../../store/series/readings.js";
-import type { RunCache } from "../../../store/series/run-cache.js";
+import { RunCache } from "../../../store/series/run-cache.js";
 import { type Past, startOfPast, timeMsOf } from "../../past-rules.js";
 import type { HttpContext } from "../context.js";
 import { type End, throughOf } from "./before.js";
@@ -113,7 +115,8 @@ export async function readLine(
     scheduler: systemScheduler,
     owner: { user },
   };
-  const found = await new LineReader(lineSource, plan, around, context.seriesCache).read();
+  const cache = isCacheable(topic) ? context.seriesCache : new RunCache(0);
+  const found = await new LineReader(lineSource, plan, around, cache).read();
   let keptSince: number | undefined;
   if (broker.messages.trimmedThrough(filters, 0, 0) > 0) {
     const [oldest] = (await inTurn(() => broker.messages.history(topic, 0, 1, source.head, true))).messages;

@@ -5,6 +5,7 @@ import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Login } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
+import { ANY_SUFFIX } from "../../../base/topic-names/topic-name.js";
 import type { Broker, TopicView } from "../../../replica/broker.js";
 import { assertMet } from "../access/requirement.js";
 import { type HttpContext, submitted } from "../context.js";
@@ -54,6 +55,13 @@ export const deleteTopicsRoute: Route = route({
   errors: WRITE_ERRORS,
   async handle({ query: { prefix, preview }, request }, context) {
     const { audit, broker, cluster, gate, guard } = context;
+    const removeAll = (names: readonly string[]): Promise<unknown> =>
+      guard.admit(request, (login) => {
+        assertMet(gate, login, "admin");
+        return Promise.all(names.map((name) => remove(context, name, login)));
+      });
+    // Topics that have ended are not in the list, but their payloads may still be in dead letters.
+    if (!preview) await removeAll([prefix + ANY_SUFFIX]);
     await cluster.readBarrier();
     const topics = await topicsWith(broker, prefix);
     const all = `${topics.length} topics with the prefix ${JSON.stringify(prefix)}`;
@@ -61,11 +69,7 @@ export const deleteTopicsRoute: Route = route({
     for (let done = 0; !preview && done < topics.length; done += DELETED_PER_STEP) {
       if (done > 0) await wait(STEP_PAUSE_MS);
       try {
-        await guard.admit(request, (login) => {
-          assertMet(gate, login, "admin");
-          const step = topics.slice(done, done + DELETED_PER_STEP);
-          return Promise.all(step.map((topic) => remove(context, topic, login)));
-        });
+        await removeAll(topics.slice(done, done + DELETED_PER_STEP).map(({ name }) => name));
       } catch (error) {
         if (!(error instanceof JangadaError)) throw error;
         const outcome = `deleted at least ${done} of ${all}`;
@@ -92,7 +96,7 @@ async function topicsWith(broker: Broker, prefix: string): Promise<readonly Topi
   }
 }
 
-async function remove(context: HttpContext, { name }: TopicView, login: Login): Promise<void> {
+async function remove(context: HttpContext, name: string, login: Login): Promise<void> {
   try {
     await submitted(context, { kind: "delete-topic", topic: name }, login);
   } catch (error) {

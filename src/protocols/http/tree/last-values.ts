@@ -1,8 +1,10 @@
 /** The last value of a topic, as a short preview: its newest kept message, or else its retained one. */
+
 import { isUtf8 } from "node:buffer";
 import * as z from "zod";
 import { RASTER_FORMATS, rasterOf } from "../../../../common/raster.js";
 import { JangadaError } from "../../../base/errors.js";
+import { isCacheable } from "../../../base/topic-names/topic-name.js";
 import type { Broker, TopicView } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
@@ -88,7 +90,7 @@ export class LastValues {
     if (message === undefined) return null;
     const preview = await this.#previewOf(topic, message);
     if (this.#kept.size >= KEPT_MAX) this.#kept.clear();
-    this.#kept.set(newestPosition, { preview, expiresAtMs: message.expiresAtMs });
+    if (isCacheable(topic)) this.#kept.set(newestPosition, { preview, expiresAtMs: message.expiresAtMs });
     return preview;
   }
 

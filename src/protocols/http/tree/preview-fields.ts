@@ -4,6 +4,7 @@ import * as z from "zod";
 import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
 import { fieldsOf } from "../../../../common/fields.js";
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { isCacheable } from "../../../base/topic-names/topic-name.js";
 import type { TopicView } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { asBuffer } from "../message/envelope.js";
@@ -79,7 +80,7 @@ export class PreviewFields {
       .slice(0, FIELDS_MAX)
       .map((path) => ({ path, value: shortened(fields.get(path) ?? ""), changes: changing.has(path) }));
     if (seen === undefined && this.#seen.size >= TOPICS_MAX) this.#seen.clear();
-    this.#seen.set(topic.id, { position, text, shown });
+    if (isCacheable(topic)) this.#seen.set(topic.id, { position, text, shown });
     return shown;
   }
 

@@ -4,6 +4,7 @@ import { bridgeOf, isTopicName } from "../../../base/topic-names/topic-name.js";
 import {
   ALARM_TOPICS_SINCE,
   BRIDGE_STATES_SINCE,
+  ENDED_TOPIC_ERASURE_SINCE,
   ENDING_TOPICS_SINCE,
   FORGOTTEN_NAMES_SINCE,
 } from "../../behaviour.js";
@@ -105,7 +106,11 @@ export function applyUpdate(state: State, command: UpdateTopicCommand): CommandR
 
 export function applyDelete(state: State, command: DeleteTopicCommand, effects: EffectList): CommandResult {
   const topic = state.topics.byName(command.topic);
-  if (topic === undefined) return { kind: "failed", code: "topic_not_found" };
+  if (topic === undefined) {
+    if (state.behaviour >= ENDED_TOPIC_ERASURE_SINCE)
+      effects.atEnd({ kind: "name-deleted", name: command.topic });
+    return { kind: "failed", code: "topic_not_found" };
+  }
   if (!forgetDeadLetters(state.consumers, topic.name, state.head)) return DONE;
   state.retained.delete(topic.id);
   state.idempotency.forgetTopic(topic.id);

@@ -1,0 +1,65 @@
+/** A dead letter's payload is served by no route, process or cache once its source topic is deleted. */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, it, vi } from "vitest";
+import { Submitter } from "../../../src/replica/submitter.js";
+import { autoClose } from "../../support/cleanup.js";
+import { publishMessage, sendJson } from "../../support/http-calls.js";
+import { startTestNode } from "../../support/test-node.js";
+import { run } from "../cli/in-process.js";
+import { payloadsOf } from "./support.js";
+
+const SECRET = "987654321";
+const READS = [
+  "/topic/messages?topic=$dead/mail",
+  "/stream?topic=$dead/mail&from=earliest&until=now",
+  "/tree?branch=$dead",
+  "/topic/series?topic=$dead/mail&field=iban&since=1h",
+];
+
+it.each([
+  ["exists", "/topic?topic=users/7/mail"],
+  ["has ended", "/topic?topic=users/7/mail"],
+  ["has ended", "/topics?prefix=users/7/"],
+])("the source topic %s, and is deleted with %s", async (state, deletion) => {
+  const submit = vi.spyOn(Submitter.prototype, "submit").mockClear();
+  const node = await autoClose(startTestNode());
+  const submitter = submit.mock.contexts[0] as Submitter;
+  const edge = await autoClose(startTestNode({ edgeOf: [node.url] }));
+  await sendJson(node.url, "PUT /consumers/mail", { filters: ["users/#"] });
+  await publishMessage(node.url, "users/70/mail", "another user's");
+  const id = await publishMessage(node.url, "users/7/mail", `{"iban":${SECRET}}`);
+  const { messages } = (await (await sendJson(node.url, "POST /consumers/mail/pull?max=2")).json()) as {
+    messages: { receipt: string }[];
+  };
+  await sendJson(node.url, "POST /consumers/mail/ack", {
+    dead: messages.map(({ receipt }) => ({ receipt })),
+  });
+  await expect.poll(() => payloadsOf(edge.url, "$dead/mail")).toHaveLength(2);
+  if (state === "has ended") {
+    // The leader sends this ten minutes after retention has emptied the topic.
+    const topics = [1, 2].map((topicId) => ({ id: topicId, newestPosition: Number.parseInt(id, 10) }));
+    await new Promise((done) => submitter.submit({ kind: "end-topics", topics }, done));
+    expect((await fetch(`${node.url}/topic?topic=users/7/mail`)).status).toBe(404);
+  }
+
+  const urls = [node, edge].flatMap(({ url }) => READS.map((path) => url + path));
+  const leaks = async () => {
+    const bodies = await Promise.all(urls.map(async (url) => (await fetch(url)).text()));
+    return urls.filter((_, index) => bodies[index]!.includes(SECRET));
+  };
+  expect(await leaks()).toEqual(urls);
+  await sendJson(node.url, `DELETE ${deletion}`);
+  expect(await leaks()).toEqual([]);
+  await run(["topics", "erase", "--url", node.url]);
+  expect(await leaks()).toEqual([]);
+
+  await edge.stop();
+  await node.stop();
+  const files = readdirSync(join(node.dataDir, "groups"), { recursive: true, withFileTypes: true });
+  expect(
+    files.filter((file) => file.isFile() && readFileSync(join(file.parentPath, file.name)).includes(SECRET)),
+  ).toEqual([]);
+  const restarted = await autoClose(startTestNode({ dataDir: node.dataDir }));
+  expect(await payloadsOf(restarted.url, "$dead/mail")).toEqual(["another user's", ""]);
+});
