@@ -61,6 +61,7 @@ export const PINS_SINCE = 8;
 export const ALARMS_SINCE = 8;
 export const ADMIN_GROUPS_SINCE = 8;
 export const GROUPED_KEYS_SINCE = 8;
+export const LATEST_PINS_SINCE = 9;
 export const ENDED_TOPIC_ERASURE_SINCE = 9;
 export const MAJORITY_TIME_SINCE = 9;
 export const LAST_OCCURRENCE_SINCE = 9;

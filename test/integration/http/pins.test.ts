@@ -31,3 +31,17 @@ it("keeps each user's pins apart, needs no grant, and lets nobody else write the
   expect(refused.map(({ status }) => status)).toEqual([401, 400, 400, 403]);
   expect(await pinsOf(ana)).toEqual({ pins: ["a#b"] });
 });
+
+it("keeps only the latest pins, and deletes them with their user", async () => {
+  const node = await autoClose(startTestNode());
+  const admin = await Admin.close(node.url);
+  const root = basicAuth(admin.account.user, admin.account.password);
+  const ana = basicAuth("ana", (await admin.addUser("ana", "own/#")).password);
+  for (const pin of ["a", "b", "c"]) await sendJson(node.url, "PUT /pins", { pins: [pin] }, ana);
+  const history = await sendJson(node.url, "GET /topic/messages?topic=$pins/ana", undefined, root);
+  expect(await history.json()).toMatchObject({ messages: [{ offset: 2, payload: '["c"]' }] });
+
+  await sendJson(node.url, "DELETE /access/users?name=ana", undefined, root);
+  const next = basicAuth("ana", (await admin.addUser("ana", "own/#")).password);
+  expect(await (await sendJson(node.url, "GET /pins", undefined, next)).json()).toEqual({ pins: null });
+});

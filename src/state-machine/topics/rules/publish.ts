@@ -2,7 +2,8 @@
 
 import { assertInvariant } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import { ROOM_SINCE } from "../../behaviour.js";
+import { isPinsTopic } from "../../../base/topic-names/topic-name.js";
+import { LATEST_PINS_SINCE, ROOM_SINCE } from "../../behaviour.js";
 import { BRIDGE_PUBLISHERS } from "../../consumers/consumer-view.js";
 import {
   bodyBytes,
@@ -24,7 +25,7 @@ import type { TopicState } from "../topics.js";
 import { type Charged, chargedUser } from "./charged-user.js";
 import { checkPublish, lastRetained } from "./growth.js";
 import { refusalOfBudgets, refusalOfRoom } from "./room.js";
-import { createTopic } from "./topic-commands.js";
+import { createTopic, endTopic } from "./topic-commands.js";
 
 /** About what a message takes on disk beside its body. */
 const RECORD_BYTES = 16;
@@ -101,11 +102,14 @@ function publish(state: State, command: Publishing, effects: EffectList): Comman
     if (first !== undefined) return repeated(name, first, idempotency.digest);
   }
   // The usual publish adds nothing that has a ceiling.
-  const isUsual = topic !== undefined && lastRetained(messages) === undefined;
-  return (
-    (isUsual ? null : refusalOfRoom(state, needsOf(state, command))) ??
-    storePublish(state, command, effects, topic)
-  );
+  if (topic !== undefined && lastRetained(messages) === undefined)
+    return storePublish(state, command, effects, topic);
+  const refusal = refusalOfRoom(state, needsOf(state, command));
+  if (refusal !== null) return refusal;
+  // Any user may store pins, so earlier versions must not take space from other topics.
+  if (topic !== undefined && isPinsTopic(name) && state.behaviour >= LATEST_PINS_SINCE)
+    endTopic(state, topic, effects);
+  return storePublish(state, command, effects);
 }
 
 /** For a publish that `refusalOfRoom` has passed. */

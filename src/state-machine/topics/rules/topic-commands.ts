@@ -140,15 +140,19 @@ export function applyEndTopics(state: State, command: EndTopicsCommand, effects:
   for (const { id, newestPosition } of command.topics) {
     const topic = state.topics.byId(id);
     if (topic === undefined || topic.newestPosition !== newestPosition || !mayEnd(state, topic)) continue;
-    // An expired retained message may still take room.
-    state.retained.delete(id);
-    state.shares.forgetTopic(id);
-    state.alarms.topicGone(topic, false);
-    const forgotten = state.pastTopics.add(topic);
-    if (forgotten !== null && state.behaviour >= FORGOTTEN_NAMES_SINCE)
-      state.forgottenNames.add(forgotten.name, forgotten.newestPosition);
-    state.topics.delete(topic);
-    effects.topicEnded(topic.ref);
+    endTopic(state, topic, effects);
   }
   return DONE;
+}
+
+/** Removes a topic with its messages. Unlike after a deletion, its subscribers stay and its offsets continue. */
+export function endTopic(state: State, topic: TopicState, effects: EffectList): void {
+  state.retained.delete(topic.id);
+  state.shares.forgetTopic(topic.id);
+  state.alarms.topicGone(topic, false);
+  const forgotten = state.pastTopics.add(topic);
+  if (forgotten !== null && state.behaviour >= FORGOTTEN_NAMES_SINCE)
+    state.forgottenNames.add(forgotten.name, forgotten.newestPosition);
+  state.topics.delete(topic);
+  effects.topicEnded(topic.ref);
 }
