@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 5b61da738c2c152946dafdc06faa44efe168d21fb434b60b2ff9d3bdce467074
+ * Hash of the schemas and these types: b88f0a0ccb29a86f166ca99a36b1f1e8de97f6ce5eaccc09e363efff38a9ee5f
  */
 export interface components {
     schemas: {
@@ -1455,6 +1455,12 @@ export interface components {
                 readonly peer: string;
                 readonly role: string;
             }[];
+            /** The settings that the new node uses unless it has its own. */
+            readonly retention?: {
+                readonly retentionAgeMs: number;
+                readonly retentionBytes: number;
+                readonly sessionBacklogBytes: number;
+            };
         };
         readonly MemberId: {
             /** Never used before or again. */

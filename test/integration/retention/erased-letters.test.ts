@@ -12,10 +12,20 @@ import { payloadsOf } from "./support.js";
 const SECRET = "987654321";
 const READS = [
   "/topic/messages?topic=$dead/mail",
-  "/stream?topic=$dead/mail&from=earliest&until=now",
+  "/stream?topic=$dead/mail&from=earliest",
   "/tree?branch=$dead",
   "/topic/series?topic=$dead/mail&field=iban&since=1h",
 ];
+
+/** The whole response, or a stream up to the end of the second letter. */
+async function read(url: string): Promise<string> {
+  let text = "";
+  for await (const chunk of (await fetch(url)).body!) {
+    text += Buffer.from(chunk);
+    if (/users\/7\/mail.*\n\n/.test(text)) break;
+  }
+  return text;
+}
 
 it.each([
   ["exists", "/topic?topic=users/7/mail"],
@@ -45,7 +55,7 @@ it.each([
 
   const urls = [node, edge].flatMap(({ url }) => READS.map((path) => url + path));
   const leaks = async () => {
-    const bodies = await Promise.all(urls.map(async (url) => (await fetch(url)).text()));
+    const bodies = await Promise.all(urls.map(read));
     return urls.filter((_, index) => bodies[index]!.includes(SECRET));
   };
   expect(await leaks()).toEqual(urls);

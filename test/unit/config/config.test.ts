@@ -106,7 +106,7 @@ describe("sources", () => {
   });
 
   test.each(Object.entries(other))("%s comes from flag, variable and file alike", (key, [text, value]) => {
-    const { name } = SETTINGS[key as keyof ServeConfig];
+    const { name } = SETTINGS[key as keyof typeof SETTINGS];
     const more = also[key as keyof ServeConfig] ?? [];
     const quoted = text.startsWith("[") ? JSON.stringify(text) : text;
     expect(load([...more, `--${name}=${text}`])).toMatchObject({ [key]: value });

@@ -93,6 +93,7 @@ export function story(applied: Applied): string {
   const parts = applied.effects.map((effect) => {
     if (effect.kind === "topic-created") return `+${effect.topic.name}`;
     if (effect.kind === "topic-deleted") return `-${effect.topic.name}`;
+    if (effect.kind === "name-deleted") return `${effect.kind} ${effect.name}`;
     if (effect.kind === "topic-ended") return `~${effect.topic.name}`;
     if (effect.kind === "holds-released") return `${effect.kind} ${effect.of.node}`;
     if (effect.kind === "replied") return `${effect.kind} ${effect.topic}`;
