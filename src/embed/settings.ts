@@ -116,6 +116,11 @@ export interface BrokerSettings {
    */
   readonly electionTimeout?: number | string | undefined;
   /**
+   * Keep the cluster from adopting a higher cluster version (behaviour), so that you can roll back an upgrade;
+   * release 1.0.0 has version 8.
+   */
+  readonly maxClusterVersion?: number | undefined;
+  /**
    * The file with the secret that all nodes of the cluster share; it is required if any peer address is not
    * loopback.
    */
