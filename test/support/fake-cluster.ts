@@ -31,7 +31,11 @@ export class FakeCluster implements ClusterControl {
   async addMember(member: NewMember): Promise<JoinTicket> {
     this.#called("addMember", member);
     const { id, peer } = member;
-    return { clusterId: "c1", members: [{ id, peer, role: "learner" }] };
+    return {
+      clusterId: "c1",
+      retention: { retentionAgeMs: 1, retentionBytes: 2, sessionBacklogBytes: 3 },
+      members: [{ id, peer, role: "learner" }],
+    };
   }
 
   async promoteMember(id: string): Promise<void> {

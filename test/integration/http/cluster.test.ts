@@ -46,6 +46,7 @@ describe("members", () => {
     expect(response.status).toBe(201);
     expect(await response.json()).toEqual({
       clusterId: "c1",
+      retention: { retentionAgeMs: 1, retentionBytes: 2, sessionBacklogBytes: 3 },
       members: [{ id: "4", peer: "node-4:7004", role: "learner" }],
     });
     expect(host.cluster.calls).toEqual([

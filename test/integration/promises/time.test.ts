@@ -285,7 +285,9 @@ describe("a member that is elected before it has applied its log", () => {
     holdEntries(follower.life!, 8_000);
     await cluster.request(leader.life!, retained("door", "shut"));
     for (const node of nodes) node.wallOffsetMs = HOUR_MS;
-    await cluster.until(() => leader.life!.replica.machine.offsetMs > 0);
+    await cluster.until(() =>
+      nodes.every((node) => node === follower || node.life!.replica.machine.offsetMs > 0),
+    );
     const third = await elect(follower.life!);
     await cluster.pass(caughtUpMs - world.nowMs);
     expect(await cluster.request(third, delayed("alarm", 25_000))).toBe("delayed");

@@ -55,21 +55,20 @@ export const deleteTopicsRoute: Route = route({
   errors: WRITE_ERRORS,
   async handle({ query: { prefix, preview }, request }, context) {
     const { audit, broker, cluster, gate, guard } = context;
-    const removeAll = (names: readonly string[]): Promise<unknown> =>
-      guard.admit(request, (login) => {
-        assertMet(gate, login, "admin");
-        return Promise.all(names.map((name) => remove(context, name, login)));
-      });
-    // Topics that have ended are not in the list, but their payloads may still be in dead letters.
-    if (!preview) await removeAll([prefix + ANY_SUFFIX]);
     await cluster.readBarrier();
     const topics = await topicsWith(broker, prefix);
     const all = `${topics.length} topics with the prefix ${JSON.stringify(prefix)}`;
     audit.note(request, [`${preview ? "preview" : "delete"} ${all}`]);
-    for (let done = 0; !preview && done < topics.length; done += DELETED_PER_STEP) {
+    // Topics that have ended are not in the list, but their payloads may still be in dead letters.
+    const names = [...topics.map(({ name }) => name), prefix + ANY_SUFFIX];
+    for (let done = 0; !preview && done < names.length; done += DELETED_PER_STEP) {
       if (done > 0) await wait(STEP_PAUSE_MS);
       try {
-        await removeAll(topics.slice(done, done + DELETED_PER_STEP).map(({ name }) => name));
+        await guard.admit(request, (login) => {
+          assertMet(gate, login, "admin");
+          const step = names.slice(done, done + DELETED_PER_STEP);
+          return Promise.all(step.map((name) => remove(context, name, login)));
+        });
       } catch (error) {
         if (!(error instanceof JangadaError)) throw error;
         const outcome = `deleted at least ${done} of ${all}`;
