@@ -80,6 +80,8 @@ function project(name: string, options: Options, isBuilt = true): TestProjectInl
 }
 
 export default defineConfig({
+  // The build before each run would otherwise make watch mode run all tests again.
+  server: { watch: { ignored: ["**/dist/**", "**/.build-*/**"] } },
   test: {
     sequence: { sequencer: SlowestFirst },
     globalSetup: "test/support/global-setup.ts",
