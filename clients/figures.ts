@@ -52,13 +52,15 @@ export function quantileOf(before: Figures, now: Figures, name: string, share: n
   const all = counts.at(-1)?.[1] ?? 0;
   if (all <= 0) return null;
   const place = all * share;
-  let [lower, below] = [0, 0];
+  let lower = 0;
+  let below = 0;
   for (const [upper, count] of counts) {
     if (count >= place) {
       if (upper === Number.POSITIVE_INFINITY) return lower * 1_000;
       return (lower + ((upper - lower) * (place - below)) / Math.max(count - below, 1)) * 1_000;
     }
-    [lower, below] = [upper, count];
+    lower = upper;
+    below = count;
   }
   return lower * 1_000;
 }

@@ -346,7 +346,8 @@ export class DiskPressure {
   #tell(space: Space): void {
     const { id, calls, core, members, isAlive } = this.#options;
     const disk = this.diskOf(id);
-    const [dropsAppends, wantsSnapshot] = [this.#dropsAppends, this.#wantsSnapshot];
+    const dropsAppends = this.#dropsAppends;
+    const wantsSnapshot = this.#wantsSnapshot;
     const news = `${disk?.state} ${dropsAppends} ${wantsSnapshot}`;
     if (news === this.#told && this.#ticks % REPORT_TICKS !== 0) return;
     this.#told = news;

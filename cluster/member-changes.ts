@@ -166,7 +166,8 @@ export class MemberChanges {
   /** A member's address if it differs from the roster's. `null` for a silent member, which may have moved again. */
   #movedTo(id: NodeId): string | null {
     const { membership, met, isAlive } = this.#options;
-    const [member, first] = [membership.roster.members[id], met(id)];
+    const member = membership.roster.members[id];
+    const first = met(id);
     if (member === undefined || first === undefined || member.tag !== first.tag) return null;
     return member.peer !== first.peer && isAlive(id) ? first.peer : null;
   }
@@ -387,7 +388,8 @@ function idOf({ id }: CallParams): NodeId {
 
 /** Keeps a malformed address or tag out of the log. Throws `call_failed`. */
 function memberOf({ peer, tag, wantsVote }: CallParams): Member {
-  const [address, directory] = [peer ?? "", tag ?? ""];
+  const address = peer ?? "";
+  const directory = tag ?? "";
   if (typeof address === "string" && typeof directory === "string")
     return { peer: address, tag: directory, wantsVote: wantsVote === true };
   throw new ClusterError("call_failed", "a peer sent a node's description that is not text");

@@ -106,6 +106,7 @@ export class WallClocks {
 export function boundsOf(clocksMs: readonly number[], voters: number): TimeBounds | null {
   const sorted = [...clocksMs].sort((a, b) => a - b);
   const half = Math.floor(voters / 2);
-  const [earliestMs, latestMs] = [sorted.at(-1 - half), sorted[half]];
+  const earliestMs = sorted.at(-1 - half);
+  const latestMs = sorted[half];
   return earliestMs === undefined || latestMs === undefined ? null : { earliestMs, latestMs };
 }

@@ -166,7 +166,8 @@ function readHardState(body: Buffer, at: number): Decoded<HardState> | null {
   const voteBytes = body.readUInt8(at + 16);
   const end = at + HARD_STATE_BYTES + voteBytes;
   if (end > body.byteLength) return null;
-  const [term, commit] = [body.readDoubleLE(at), body.readDoubleLE(at + 8)];
+  const term = body.readDoubleLE(at);
+  const commit = body.readDoubleLE(at + 8);
   if (!isCount(term) || !isCount(commit)) return null;
   const vote = body.toString("latin1", at + HARD_STATE_BYTES, end);
   return { value: { term, vote, commit }, at: end };

@@ -10,7 +10,8 @@ const READ_BYTES = 256 * 1024;
 export async function isSoundSegment(disk: Disk, segment: SegmentFile, pace: Pace): Promise<boolean> {
   const { path, seed, headerBytes, capacity, end } = segment;
   const file = await disk.open(path, "read");
-  let [from, window] = [0, Buffer.alloc(0)];
+  let from = 0;
+  let window = Buffer.alloc(0);
   const read = async (at: number, length: number): Promise<Buffer> => {
     if (at + length > from + window.length) {
       [from, window] = [at, Buffer.alloc(Math.max(length, Math.min(READ_BYTES, end - at)))];

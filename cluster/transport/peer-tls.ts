@@ -50,9 +50,14 @@ function secureContext(): SecureContext {
 }
 
 /** Tags of DER (X.690). */
-const [INTEGER, BIT_STRING, OID, UTF8_STRING, UTC_TIME, GENERALIZED_TIME, SEQUENCE, SET] = [
-  0x02, 0x03, 0x06, 0x0c, 0x17, 0x18, 0x30, 0x31,
-];
+const INTEGER = 0x02;
+const BIT_STRING = 0x03;
+const OID = 0x06;
+const UTF8_STRING = 0x0c;
+const UTC_TIME = 0x17;
+const GENERALIZED_TIME = 0x18;
+const SEQUENCE = 0x30;
+const SET = 0x31;
 const ED25519 = Buffer.of(0x2b, 0x65, 0x70);
 const COMMON_NAME = Buffer.of(0x55, 0x04, 0x03);
 

@@ -110,7 +110,8 @@ async function set(
   const { silent, when, for: lasting, until, where, "dry-run": dryRun } = given;
   const change = await alarms.set(name, { filter, silent, when, for: lasting, until, where }, { dryRun });
   const { rule, previous, topics, raised, waiting, raisedTopics, warnings } = change;
-  const [words, before] = [ruleWords(rule), previous && ruleWords(previous)];
+  const words = ruleWords(rule);
+  const before = previous && ruleWords(previous);
   const soon = waiting > 0 ? `, and ${waiting} will be if the condition lasts` : "";
   await report(given, change, [
     `${dryRun ? "dry run: would set" : "set"} ${name} ${words}`,

@@ -64,7 +64,8 @@ export function withOptionNames(text: string): string {
 }
 
 export function heapWarnings(asked: GivenMemory, got: GivenMemory): string[] {
-  const [askedMib, gotMib] = [Math.floor(asked.heapBytes / MIB), Math.floor(got.heapBytes / MIB)];
+  const askedMib = Math.floor(asked.heapBytes / MIB);
+  const gotMib = Math.floor(got.heapBytes / MIB);
   if (gotMib >= askedMib) return [];
   return [
     `the program's --max-old-space-size limits the broker's heap to ${gotMib} MiB, where the option memory allows ${askedMib} MiB: raise the flag, or lower the option`,

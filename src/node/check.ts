@@ -154,7 +154,8 @@ function withoutNetwork(ports: CorePorts, tell: Look["tell"]): CorePorts {
 
 /** Each worker loads the whole state, into a smaller heap than the node's. */
 function assertFitsWorkers(config: ServeConfig, { member }: Core): void {
-  const [memory, { size }] = [workerMemory(config), member.replica.machine];
+  const memory = workerMemory(config);
+  const { size } = member.replica.machine;
   if (workerCount(config) > 0 && !canHold(memory, size))
     throw workerFailed(1, tooLittleMemory(memory, size).message);
 }

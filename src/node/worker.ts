@@ -45,10 +45,12 @@ function loggerOf(level: LogLevel): Logger {
 }
 
 function certificateOf(first: SentTls): ServedCertificate {
-  let [pair, material] = [pairIn(first), first.material];
+  let pair = pairIn(first);
+  let material = first.material;
   let onChange = (): void => undefined;
   renewTls = (next) => {
-    [pair, material] = [pairIn(next), next.material];
+    pair = pairIn(next);
+    material = next.material;
     onChange();
   };
   return {

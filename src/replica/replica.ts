@@ -550,7 +550,9 @@ export function isOutgrown(
   segmentBytes: number = limits.messageSegmentBytes,
   stateBytesMax = Number.POSITIVE_INFINITY,
 ): boolean {
-  let [bytes, stateBytes, freedBytes] = [0, 0, 0];
+  let bytes = 0;
+  let stateBytes = 0;
+  let freedBytes = 0;
   for (const file of files) {
     bytes += file.bytes;
     if (file.name === STATE_FILE) stateBytes += file.bytes;

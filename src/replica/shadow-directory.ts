@@ -177,7 +177,8 @@ export class ShadowDirectory {
   }
 
   #add(path: string, stats: fs.BigIntStats): void {
-    const [from, to] = [join(this.original, path), join(this.root, path)];
+    const from = join(this.original, path);
+    const to = join(this.root, path);
     if (stats.isDirectory()) inTemporary(() => fs.mkdirSync(to));
     else if (stats.isFile() && COPIED.includes(path)) this.#copy(from, to);
     else if (stats.isFile() && isLinked(path)) inTemporary(() => fs.symlinkSync(this.#pinned(from), to));
@@ -206,7 +207,8 @@ export class ShadowDirectory {
   /** From the end to the beginning: a log that grows meanwhile must not show a frame without all those before it. */
   #copy(from: string, to: string): void {
     assertAccess(from, R_OK, this.original);
-    const [chunk, zeros] = [Buffer.alloc(CHUNK_BYTES), Buffer.alloc(CHUNK_BYTES)];
+    const chunk = Buffer.alloc(CHUNK_BYTES);
+    const zeros = Buffer.alloc(CHUNK_BYTES);
     using(fs.openSync(from, "r"), (source) =>
       using(
         inTemporary(() => fs.openSync(to, "wx", 0o600)),

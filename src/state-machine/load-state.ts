@@ -71,7 +71,8 @@ class StateLoader implements Loading {
 
   /** Returns the applied index. */
   finish(): number {
-    const [state, meta] = [this.#state, this.#meta];
+    const state = this.#state;
+    const meta = this.#meta;
     if (meta === null) throw corrupt("its first record is missing");
     if (meta.behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("store_version", meta.behaviour);
     if (meta.nextPosition === 0) throw corrupt("positions begin at 1");

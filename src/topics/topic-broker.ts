@@ -188,7 +188,8 @@ export class TopicBroker {
     this.#queue = NOTHING;
     this.#queueBytes = 0;
     this.#flushingAbove = (queue[0]?.position ?? 0) - 1;
-    let [from, bytes] = [0, 0];
+    let from = 0;
+    let bytes = 0;
     for (const [index, message] of isLarge ? queue.entries() : []) {
       bytes += bodyBytes(message);
       if (index === from || (bytes <= flushBytesMax && index - from < flushMessagesMax)) continue;
@@ -344,7 +345,8 @@ export class Flusher {
 
   #flushInPieces(brokers: TopicBroker[]): void {
     const { clock, limits } = this.options;
-    let [left, done] = [limits.flushReadersMax, 0];
+    let left = limits.flushReadersMax;
+    let done = 0;
     for (const broker of brokers) {
       left -= broker.flushSome(left);
       if (broker.isPaused) break;

@@ -65,7 +65,8 @@ export function shownPayload(bytes: Uint8Array, form: PayloadForm, lengthMax: nu
     const part = bytes.subarray(0, lengthMax / HEX_ROW_BYTES);
     return { kind: "hex", text: hexDump(part), isCut: part.length < bytes.length };
   }
-  const [part, isCut] = [text.slice(0, lengthMax), text.length > lengthMax];
+  const part = text.slice(0, lengthMax);
+  const isCut = text.length > lengthMax;
   return form === "formatted" && isJson(text)
     ? { kind: "json", text: indented(part), isCut }
     : { kind: "text", text: part, isCut };

@@ -1,6 +1,9 @@
 /** The spans of time that a chart offers, the step for a span, and the axis that charts share. Pure. */
 
-const [SECOND, MINUTE, HOUR, DAY] = [1_000, 60_000, 3_600_000, 86_400_000];
+const SECOND = 1_000;
+const MINUTE = 60_000;
+const HOUR = 3_600_000;
+const DAY = 86_400_000;
 
 /** By their names in the address. */
 export const RANGES = {

@@ -14,9 +14,11 @@ export const mayView = (identity: Identity, view: View): boolean =>
 /** Whether some topic matches both. A wildcard at the start does not match a name with `$` (MQTT 5.0, 4.7.2). */
 export function overlaps(one: string, other: string): boolean {
   if (one.startsWith("$") !== other.startsWith("$")) return false;
-  const [ours, theirs] = [one.split("/"), other.split("/")];
+  const ours = one.split("/");
+  const theirs = other.split("/");
   for (let at = 0; at < Math.max(ours.length, theirs.length); at += 1) {
-    const [our, their] = [ours[at], theirs[at]];
+    const our = ours[at];
+    const their = theirs[at];
     if (our === "#" || their === "#") return true;
     if (our === undefined || their === undefined) return false;
     if (our !== their && our !== "+" && their !== "+") return false;

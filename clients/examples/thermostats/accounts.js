@@ -19,7 +19,8 @@ export const passwordOf = (user) => createHmac("sha256", SECRET).update(user).di
 
 /** @type {import("jangada/server").Authenticate} */
 export function authenticate({ user, password }) {
-  const [given, expected] = [Buffer.from(password), Buffer.from(passwordOf(user))];
+  const given = Buffer.from(password);
+  const expected = Buffer.from(passwordOf(user));
   if (given.length !== expected.length || !timingSafeEqual(given, expected)) return null;
   if (THERMOSTATS.includes(user))
     return { user, grants: grants(user, ["target", "reboot"], ["reading", "status"]) };

@@ -68,7 +68,8 @@ function addCard(path, room) {
   const later = [...find("#cards").children].find((other) => find("h2", other).textContent > room);
   find("#cards").insertBefore(card, later ?? null);
 
-  const [topic, field] = [`${path}/target`, find("input", card)];
+  const topic = `${path}/target`;
+  const field = find("input", card);
   /** @type {string | null} The version on the screen. */
   let shown = null;
   /** @type {string | null | undefined} The version that was there when the user began to type. */
@@ -81,7 +82,8 @@ function addCard(path, room) {
     event.preventDefault();
     const options = { retain: true, ifVersion: edited === undefined ? shown : edited };
     void report(jangada.publish(topic, { celsius: field.valueAsNumber }, options).then(() => "Saved."));
-    [field.value, edited] = ["", undefined];
+    field.value = "";
+    edited = undefined;
   };
   // `update` starts again if another tab was faster, so every click counts.
   /** @type {(by: number) => Promise<string>} */
@@ -131,7 +133,8 @@ function addCard(path, room) {
  */
 async function drawChart(card, topic) {
   const { points } = await jangada.series(topic, { field: "celsius", since: "30d", step: "1d" });
-  const [low, high] = [Math.min(...points.map(({ min }) => min)), Math.max(...points.map(({ max }) => max))];
+  const low = Math.min(...points.map(({ min }) => min));
+  const high = Math.max(...points.map(({ max }) => max));
   const start = points[0]?.time ?? 0;
   /** @type {(figure: "min" | "mean" | "max") => string[]} */
   const line = (figure) =>

@@ -1,6 +1,7 @@
 /** Loaded into the broker of past.js. Its clocks begin `?agoMs=` in the past, and each message from the parent brings them nearer. */
 const firstAgoMs = Number(new URL(import.meta.url).searchParams.get("agoMs"));
-const [wallMs, monotonicMs] = [Date.now, performance.now.bind(performance)];
+const wallMs = Date.now;
+const monotonicMs = performance.now.bind(performance);
 let agoMs = firstAgoMs;
 
 Date.now = () => wallMs() - agoMs;

@@ -39,10 +39,8 @@ async function work(jangada) {
 async function writeReports(jangada, job) {
   for await (const { topic } of jangada.retainedMessages(topicOf("+/+", "reading"))) {
     const { points } = await jangada.series(topic, { field: "celsius", since: "24h", step: "1h" });
-    const [min, max] = [
-      Math.min(...points.map((hour) => hour.min)),
-      Math.max(...points.map((hour) => hour.max)),
-    ];
+    const min = Math.min(...points.map((hour) => hour.min));
+    const max = Math.max(...points.map((hour) => hour.max));
     // A thermostat that was silent all day must not keep an older day's report.
     await job.publish(topicOf(thermostatOf(topic), "report"), points.length > 0 ? { min, max } : "", {
       retain: true,

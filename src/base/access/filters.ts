@@ -24,7 +24,8 @@ export function overlap(a: string, b: string): string | null {
   const right = b.split("/");
   const both: string[] = [];
   for (let i = 0; i < left.length || i < right.length; i += 1) {
-    const [one, other] = [left[i], right[i]];
+    const one = left[i];
+    const other = right[i];
     if (one === "#" || other === "#") {
       both.push(...(one === "#" ? right : left).slice(i));
       break;

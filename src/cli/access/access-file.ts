@@ -88,7 +88,8 @@ function typedText(key: string, text: string): unknown {
  * `curly` gets the first entry with a value in curly quotes.
  */
 function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[]): object {
-  let [values, characters] = [0, 0];
+  let values = 0;
+  let characters = 0;
   const copy = (value: unknown, key: string, holder: object, depth: number): unknown => {
     values += 1;
     characters += key.length + (typeof value === "string" ? value.length : 0);

@@ -104,7 +104,8 @@ async function done(work: Promise<void>): Promise<number> {
     await work;
     return 0;
   } catch (error) {
-    const [code, { message }] = [systemCode(error), asError(error)];
+    const code = systemCode(error);
+    const { message } = asError(error);
     if (code === "") throw error;
     if (!/^E[A-Z]/.test(code)) throw new ClientFailure(code, message);
     throw new ClientFailure(isDiskFull(error) ? "disk_full" : "directory_unusable", message);

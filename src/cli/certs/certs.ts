@@ -81,7 +81,8 @@ function newKey(isRsa: boolean): KeyObject {
 
 async function init(directory: string, _args: readonly string[], given: CertsOptions): Promise<void> {
   const names = serverNames(given.names ?? DEFAULTS.names);
-  const [ca, server] = [join(directory, "ca"), stemOf(directory)];
+  const ca = join(directory, "ca");
+  const server = stemOf(directory);
   refuseExisting(ca, "jangada certs renew [--names A,B] keeps this CA, and another --dir starts a new one");
   refuseExisting(server, "choose another --dir");
   const { issueAuthority } = await import("./issue.js");

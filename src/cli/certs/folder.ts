@@ -39,7 +39,8 @@ export function readCertificate(stem: string): X509Certificate | undefined {
 
 export function readAuthority(directory: string): Authority {
   const stem = join(directory, "ca");
-  const [certificate, key] = [readCertificate(stem), readKey(stem)];
+  const certificate = readCertificate(stem);
+  const key = readKey(stem);
   if (certificate === undefined || key === undefined)
     throw certsFailure(
       `${stem}.${certificate ? "key" : "pem"} is missing; --dir names the CA's folder, and jangada certs init makes a new CA`,

@@ -146,11 +146,9 @@ type Flags = Given<typeof bridgeSettings>;
 export async function bridgeBodyOf(given: Flags): Promise<ConsumerSettings> {
   const fields = Object.entries(BRIDGE_FIELDS).map(([flag, field]) => [field, given[flag as keyof Flags]]);
   const { "remote-password-file": passwordFile } = given;
-  const [ca, cert, ownKey] = [
-    await fileOf(given, "remote-ca"),
-    await fileOf(given, "remote-cert"),
-    await fileOf(given, "remote-key"),
-  ];
+  const ca = await fileOf(given, "remote-ca");
+  const cert = await fileOf(given, "remote-cert");
+  const ownKey = await fileOf(given, "remote-key");
   const key = ownKey ?? (cert?.bytes.includes("PRIVATE KEY-----") ? cert : undefined);
   return {
     ...Object.fromEntries(fields),

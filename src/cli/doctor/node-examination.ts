@@ -126,10 +126,8 @@ function damageFindings(figures: Figures): readonly Finding[] {
 }
 
 function memoryFindings(figures: Figures): readonly Finding[] {
-  const [used, limit] = [
-    sumOf(figures, "jangada_memory_used_bytes"),
-    sumOf(figures, "jangada_memory_limit_bytes"),
-  ];
+  const used = sumOf(figures, "jangada_memory_used_bytes");
+  const limit = sumOf(figures, "jangada_memory_limit_bytes");
   // An older release has no such figures.
   if (limit === 0) return [];
   const text = `state and clients take ${formatBytes(used)} of ${formatBytes(limit)}`;
@@ -142,7 +140,8 @@ function loadFindings(figures: Figures): readonly Finding[] {
   const loopMs = figure("nodejs_eventloop_lag_p99_seconds") * 1_000;
   const offsetMs = Math.abs(figure("jangada_wall_clock_offset_seconds")) * 1_000;
   const behind = figure("jangada_subscriptions_behind");
-  const [files, filesMax] = [figure("process_open_fds"), figure("process_max_fds")];
+  const files = figure("process_open_fds");
+  const filesMax = figure("process_max_fds");
   const findings = [
     judged(
       behind === 0,

@@ -136,7 +136,8 @@ function datesFindings({ chain: [leaf, ...issuers] }: Handshake): readonly Findi
 }
 
 function dateFinding(what: string, { validFrom, validTo }: X509Certificate): Finding {
-  const [from, to] = [new Date(validFrom), new Date(validTo)];
+  const from = new Date(validFrom);
+  const to = new Date(validTo);
   const days = Math.floor((to.getTime() - Date.now()) / DAY_MS);
   if (days < 0) return bad(`${what} expired at ${to.toISOString()}: renew it`);
   if (from.getTime() > Date.now())

@@ -260,14 +260,19 @@ class MqttLink implements BridgeLink {
     for (let at = 0, dialect = dialects[0]; dialect !== undefined; dialect = dialects[at]) {
       const { peer, outcome } = await this.#shakeHands(dialect, !hasHungUp || found === dialect);
       if (outcome === "used" || this.#isClosed) return;
-      if (outcome === "accepted") [found, hasHungUp, at] = [dialect, false, 0];
-      else if (UNSUPPORTED_VERSION.includes(peer.code) && at + 1 < dialects.length) at += 1;
+      if (outcome === "accepted") {
+        found = dialect;
+        hasHungUp = false;
+        at = 0;
+      } else if (UNSUPPORTED_VERSION.includes(peer.code) && at + 1 < dialects.length) at += 1;
       else if (peer.code !== 0)
         return this.#fail(
           `${this.#place} refused the connection: ${causeOfRefusal(peer.code, this.#settings)}`,
         );
-      else if (at + 1 < dialects.length && !isTlsError(peer.error)) [hasHungUp, at] = [true, at + 1];
-      else return this.#failToConnect(causeOfError(peer.error, this.#url, this.#settings));
+      else if (at + 1 < dialects.length && !isTlsError(peer.error)) {
+        hasHungUp = true;
+        at = at + 1;
+      } else return this.#failToConnect(causeOfError(peer.error, this.#url, this.#settings));
     }
   }
 

@@ -53,7 +53,8 @@ export function checkTopics(filters: readonly string[], topics: BridgeSettings):
 }
 
 function checkMapping(field: string, { pattern, direction, localPrefix, prefix }: Mapping): void {
-  const [local, remote] = [localPrefix + pattern, prefix + pattern];
+  const local = localPrefix + pattern;
+  const remote = prefix + pattern;
   if (local === "" || remote === "")
     refuse(field, "an empty pattern needs both prefixes, which are then the whole topics here and there");
   for (const [filter, start] of [

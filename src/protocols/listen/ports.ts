@@ -148,7 +148,8 @@ export class Ports {
       onError: (error) => logger.error({ err: error }, `the ${name} listener failed`),
     };
     if (sharing?.handedIn) return sharing.handedIn.open(name, use);
-    const [first, second] = [create(), create()];
+    const first = create();
+    const second = create();
     this.#servers.push(first, second);
     const backlog = limits.acceptBacklog;
     await once(first.listen({ host, port, backlog }), "listening").catch((error) => {

@@ -19,7 +19,8 @@ const V1_START = Buffer.from("PROXY ");
 const V1_BYTES_MAX = 107;
 const V2_START = Buffer.from("\r\n\r\n\0\r\nQUIT\n");
 const V2_FIXED_BYTES = 16;
-const [V2_LOCAL, V2_PROXY] = [0x20, 0x21];
+const V2_LOCAL = 0x20;
+const V2_PROXY = 0x21;
 /** The bytes of an address, by the code of TCP over IPv4 and over IPv6. */
 const V2_ADDRESS_BYTES: Readonly<Record<number, number>> = { 17: 4, 33: 16 };
 

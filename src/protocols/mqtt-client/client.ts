@@ -141,7 +141,8 @@ export class MqttClient {
   }
 
   #flush(): void {
-    const [pending, written] = [this.#pending, this.#written];
+    const pending = this.#pending;
+    const written = this.#written;
     this.#pending = [];
     this.#written = [];
     if (pending.length === 0 || !this.#stream.writable) return;

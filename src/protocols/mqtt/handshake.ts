@@ -118,7 +118,9 @@ export class Handshake implements PacketHandler {
   /** Keeps the reason for the client's page. Port scanners and health checks get none. */
   #noteRefusal({ code, detail }: Departure): void {
     const { clientEvents } = this.#context;
-    const [id, connect, connection] = [this.#sentClientId, this.#connect, this.#connection];
+    const id = this.#sentClientId;
+    const connect = this.#connect;
+    const connection = this.#connection;
     if (id === null) return;
     let cause = code === "connection_lost" ? "left_early" : undefined;
     if (code === "login_failed" && connect !== null)

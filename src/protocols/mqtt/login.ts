@@ -121,7 +121,8 @@ function replacesOwn({ broker, gate, clients }: LoginContext, clientId: string, 
   if (clients.get(clientId)?.user === user) return true;
   const session = gate.usage.sharing === null ? undefined : broker.state.sessions.byClientId(clientId);
   if (!session?.owner || session.login.user !== user) return false;
-  const [here, there] = [broker.status().nodeId, session.owner.node];
+  const here = broker.status().nodeId;
+  const there = session.owner.node;
   return here !== there && (nodeOfWorker(here) ?? here) === (nodeOfWorker(there) ?? there);
 }
 

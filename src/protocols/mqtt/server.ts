@@ -162,7 +162,8 @@ export class MqttServer implements ProtocolServer, SessionListener {
       return;
     }
     context.metrics.connections.inc();
-    const [createHandler, onGone] = [this.#createHandshake, this.#forget];
+    const createHandler = this.#createHandshake;
+    const onGone = this.#forget;
     this.#connections.add(new Connection({ context, stream, address, channel, createHandler, onGone }));
   }
 

@@ -104,7 +104,8 @@ async function messageFaults(dir: string, mark: StoreMark | null): Promise<strin
       .filter(({ kind }) => kind === wanted)
       .map(({ number }) => number)
       .sort((a, b) => a - b);
-  const [present, newestTrims] = [numbersOf("seg"), numbersOf("trims").at(-1)];
+  const present = numbersOf("seg");
+  const newestTrims = numbersOf("trims").at(-1);
   let trims = NO_TRIMS;
   const faults = await faultsOf(async () => {
     const path = join(dir, storeFileName(newestTrims ?? 0, "trims"));

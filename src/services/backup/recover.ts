@@ -161,7 +161,8 @@ async function takeOver(
     );
     await replica.checkpoint();
   }
-  const [index, term] = [survivor.index + 1, survivor.term + 1];
+  const index = survivor.index + 1;
+  const term = survivor.term + 1;
   const hardState = { term, vote: "", commit: index };
   // The entry comes first, because a state that is ahead of its log counts as damage.
   await log.append({ entries: [{ index, term, kind: EntryKind.Command, data: NO_BYTES }], hardState });

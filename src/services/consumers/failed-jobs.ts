@@ -45,7 +45,8 @@ const READS_MAX = 50;
 function ofLetter({ broker }: Search, letter: StoredMessage): FailedJob {
   // The node's properties come last, so a publisher's own of the same name cannot pass for them.
   const origin = new Map(readMessageProperties(letter.properties).userProperties);
-  const [attempts, reason] = [Number(origin.get("jangada-attempts")), origin.get("jangada-reason") ?? ""];
+  const attempts = Number(origin.get("jangada-attempts"));
+  const reason = origin.get("jangada-reason") ?? "";
   return { ...originalOf(letter, broker.state.calendar), job: null, letter, attempts, reason };
 }
 
@@ -105,7 +106,8 @@ export async function deadPage<Row>(
   { after, limit, rowOf }: PageQuery<Row>,
 ): Promise<FailedPage<Row>> {
   const rows: Row[] = [];
-  let [reads, last] = [0, after];
+  let reads = 0;
+  let last = after;
   const start = Math.max(after, search.consumer().lettersAfter);
   for await (const { letters, next } of lettersAfter(search, start, limit + 1)) {
     const consumer = search.consumer();

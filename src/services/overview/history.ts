@@ -88,7 +88,8 @@ export class History {
 
   async #totals(): Promise<Totals> {
     const { clock, meters } = this.#sources;
-    const [atMs, published] = [clock.monotonicMs(), meters.published];
+    const atMs = clock.monotonicMs();
+    const published = meters.published;
     const own = await figuresOf(this.#sources);
     return { ...((await this.#workers?.addTo(own)) ?? own), atMs, published };
   }
@@ -135,7 +136,8 @@ function quantileMs(upTo: (bucket: number) => number, share: number): number | n
   if (place === 0) return null;
   let lower = 0;
   for (const [bucket, upper] of LATENCY_BUCKETS.entries()) {
-    const [below, count] = [upTo(bucket - 1), upTo(bucket)];
+    const below = upTo(bucket - 1);
+    const count = upTo(bucket);
     if (count >= place)
       return rounded(1_000 * (lower + ((upper - lower) * (place - below)) / (count - below)));
     lower = upper;

@@ -70,7 +70,9 @@ export class StoppedDelays {
   }
 
   #candidates(machine: Machine): Promise<readonly DelayedView[]> {
-    const [last, atMs, { revision }] = [this.#last, this.#clock.monotonicMs(), machine.access];
+    const last = this.#last;
+    const atMs = this.#clock.monotonicMs();
+    const { revision } = machine.access;
     if (last?.machine === machine && last.revision === revision && atMs < last.atMs + SEARCH_MS)
       return last.found;
     this.#last = { machine, revision, atMs, found: search(machine) };

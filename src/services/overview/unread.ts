@@ -119,7 +119,8 @@ export class UnreadCounter {
     const machine = this.#sources.machine();
     const found = new Map<string, Topic[]>();
     const wide = new TopicTrie<Topic[]>();
-    let [wideCount, lowest] = [0, machine.head];
+    let wideCount = 0;
+    let lowest = machine.head;
     const search = ({ filter, after }: Cohort): void => {
       lowest = Math.min(lowest, after);
       if (found.has(filter)) return;
@@ -166,7 +167,8 @@ export class UnreadCounter {
   async #sum(parts: readonly Part[], reading: { leftMs: number }, isOffline = false): Promise<Unread> {
     const { clock, machine, meters, store } = this.#sources;
     const seen = new Set<Topic>();
-    let [messages, inflow] = [0, 0];
+    let messages = 0;
+    let inflow = 0;
     let isExact = !parts.some(({ cohort }) => cohort.isSampled);
     // Of overlapping filters the one with the lowest cursor counts.
     const ordered = [...parts].sort((one, other) => one.after - other.after);

@@ -74,7 +74,8 @@ export class Scrubber {
 
   async #pass(): Promise<void> {
     const { clock, limits, pass, onFailed } = this.#options;
-    const [asked, bytesBefore] = [this.#asked, this.bytes];
+    const asked = this.#asked;
+    const bytesBefore = this.bytes;
     try {
       await pass((bytes) => this.#pace(bytes), this.checkedAt === null && asked === 0);
       this.checkedAt = clock.nowMs();

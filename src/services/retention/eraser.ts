@@ -139,7 +139,8 @@ export class Eraser {
     const { debt } = replica;
     const isWanted = (): boolean => this.#isStarted && replica.debt === debt;
     const until = (attempt: () => Promise<Obstacle | null>): Promise<void> => this.#until(isWanted, attempt);
-    const [owed, through] = [debt.begin(), replica.machine.head];
+    const owed = debt.begin();
+    const through = replica.machine.head;
     let after = 0;
     do {
       await until(async () => {

@@ -319,7 +319,8 @@ export class RuleKeeper implements RetentionControl {
     for (const topic of prefixRange(topics, filter)) {
       if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
       if (!filterMatches(filter, topic.name)) continue;
-      const [old, next] = [before(topic), after(topic)];
+      const old = before(topic);
+      const next = after(topic);
       if ((isSet ? next : old)?.filter !== filter) {
         if (isSet) matched.overridden += 1;
         continue;

@@ -247,7 +247,8 @@ export class AclTranslation {
   }
 
   #patternForOddNames(rule: AclRule): void {
-    const [withSlash, withWildcard] = [this.#withSlash, this.#withWildcard];
+    const withSlash = this.#withSlash;
+    const withWildcard = this.#withWildcard;
     if (!has(rule.filter, "%u")) {
       if (withWildcard.length === 0) return;
       const detail = `this allows more than mosquitto, which applies no pattern to a name with + or #: ${some(withWildcard)}`;

@@ -142,7 +142,8 @@ function readLines(file: string, text: string, read: LineReader, found: Findings
     found.problem(`the ${file} is not UTF-8 text (convert the file)`);
     return;
   }
-  let [number, isEmpty] = [0, true];
+  let number = 0;
+  let isEmpty = true;
   // Not `split`: its list for a file of line ends alone would fill the heap.
   for (const [raw] of text.matchAll(/[^\r\n]*(?:\r\n?|\n|$)/g)) {
     number += 1;

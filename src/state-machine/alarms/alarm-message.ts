@@ -46,7 +46,8 @@ const RELATIONS: Readonly<Record<Condition["operator"], string>> = {
 function sentenceOf(watch: Watch, change: Change): string {
   const { criteria, settings } = watch.rule;
   const { when, until } = criteria;
-  const [topic, value] = [inert(shortened(watch.topic)), inert(watch.value) || "empty"];
+  const topic = inert(shortened(watch.topic));
+  const value = inert(watch.value) || "empty";
   if (change === "forgotten") return `${topic} is no longer watched`;
   if (change === "removed") return `the rule for ${topic} was removed`;
   if (when === null)

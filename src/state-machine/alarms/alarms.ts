@@ -127,7 +127,8 @@ export class Alarms {
     if (this.size === 0) this.#uptime.lastMs = this.#host.timeMs;
     const rule = this.get(name) ?? new AlarmRule(this.#host.takeSource(), name, settings);
     const old = rule.settings;
-    const [isKept, criteria] = [isSameKind(old, settings), new Criteria(settings)];
+    const isKept = isSameKind(old, settings);
+    const criteria = new Criteria(settings);
     for (const watch of rule.watches.values()) {
       if (!isKept || !filterMatches(settings.filter, watch.topic)) this.forget(watch, "forgotten");
       else if (watch.phase === "waiting" && !criteria.stillHolds(rule.criteria, watch.value))
@@ -372,7 +373,8 @@ export class Alarms {
   #take(watch: Watch, { verdict, value }: Reading, past?: LastReading): void {
     const { rule } = watch;
     const isSilence = rule.criteria.when === null;
-    const [isUnreadable, isRaised] = [verdict === "unreadable", watch.phase === "raised"];
+    const isUnreadable = verdict === "unreadable";
+    const isRaised = watch.phase === "raised";
     const isTelling =
       verdict === "holds" || (isRaised ? verdict === "ends" : isUnreadable && watch.phase === "normal");
     if (isTelling || isUnreadable !== watch.isUnreadable) {

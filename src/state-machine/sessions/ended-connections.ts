@@ -93,7 +93,8 @@ export class EndedConnections {
   /** Throws `FatalError` `store_corrupt` or `store_version`. */
   load({ key, value }: StateRecord): void {
     const reader = openRecord(value);
-    const [number, epoch] = [reader.varint(), reader.varint()];
+    const number = reader.varint();
+    const epoch = reader.varint();
     const ended = {
       number,
       epoch,

@@ -93,7 +93,8 @@ export class Calendar {
   /** By how much the last correction set the dates back, while they have not got to where they were before it; else 0. */
   setBackMs(nowMs: number): number {
     const at = this.#eras.findLastIndex(({ offsetMs }) => offsetMs !== this.offsetMs);
-    const [before, era] = [this.#eras[at], this.#eras[at + 1]];
+    const before = this.#eras[at];
+    const era = this.#eras[at + 1];
     if (before === undefined || era === undefined) return 0;
     const backMs = before.offsetMs - era.offsetMs;
     return nowMs - era.fromMs < backMs ? backMs : 0;
@@ -214,13 +215,15 @@ function erasBehind(
   at: number,
   overlapMs: number,
 ): { eras: Placed[]; byMs: number } | null {
-  const [eras, [first]] = [[] as Placed[], newestFirst.slice(at - 1, at)];
+  const eras = [] as Placed[];
+  const [first] = newestFirst.slice(at - 1, at);
   let leftMs = 0;
   // An era in between may have been behind too, and so overlap nothing.
   for (const era of newestFirst.slice(at))
     leftMs += Math.max(0, Math.min(era.runMs, endOf(era) - startOf(first ?? era)));
   for (let later = at - 1; ; later -= 1) {
-    const [era, next] = [newestFirst[later], newestFirst[later - 1]];
+    const era = newestFirst[later];
+    const next = newestFirst[later - 1];
     if (era === undefined || next === undefined || era.runMs >= leftMs) return null;
     leftMs -= era.runMs;
     eras.push(era);

@@ -80,7 +80,8 @@ export class KeyList {
 
   remove(entry: KeyEntry): void {
     const { older, newer } = this.#links;
-    const [before, after] = [entry[older], entry[newer]];
+    const before = entry[older];
+    const after = entry[newer];
     if (before === undefined) this.oldest = after;
     else before[newer] = after;
     if (after === undefined) this.#newest = before;

@@ -76,10 +76,8 @@ async function readPackedBlocks(
       visit((topic, after, through, take, wanted = block.messages) => {
         const cursor = new PieceCursor(pieces[place] as OpenPiece);
         cursor.seek(block.topicId);
-        const [above, last] = [
-          Math.max(after, block.firstPosition - 1),
-          Math.min(through, block.lastPosition),
-        ];
+        const above = Math.max(after, block.firstPosition - 1);
+        const last = Math.min(through, block.lastPosition);
         for (let [taken, position] = [0, 0]; taken < wanted && position < last; ) {
           if (!cursor.next() || cursor.topicId !== block.topicId) throw doesNotCheck(handle, block);
           position = cursor.position;

@@ -68,7 +68,8 @@ export class RowPage {
 
   /** `diskBytesOf` turns the block's share of its piece into its share of both files. */
   entry(row: number, diskBytesOf: (share: number) => number): BlockEntry {
-    const [bytes, firstPosition] = [this.#at(4, row), this.#at(5, row)];
+    const bytes = this.#at(4, row);
+    const firstPosition = this.#at(5, row);
     return {
       topicId: this.#at(0, row),
       offset: this.#at(1, row),

@@ -96,7 +96,8 @@ export class PackedScan {
     ) {
       if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       const row = rows[i] ?? 0;
-      const [topicId, position] = [records.topicId(row), records.position(row)];
+      const topicId = records.topicId(row);
+      const position = records.position(row);
       if (position > through) return through;
       const state = position > visibleAbove(topicId) ? this.#table.get(topicId) : undefined;
       range.isFinished = i + 1 === rows.length;

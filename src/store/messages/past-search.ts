@@ -52,7 +52,10 @@ export class PastSearch {
     const { unlisted } = catalog.suspects;
     let window = new Window(last);
     let states = "ids" in topics ? table.above(topics.ids, lowest) : null;
-    let [start, upper, missing, expired] = [through, through, last, 0];
+    let start = through;
+    let upper = through;
+    let missing = last;
+    let expired = 0;
     while (missing > 0 && isWanted?.() !== false) {
       // A predicate is tried on the newest messages first, until it is cheaper to try it on every topic.
       if (states === null && "accepts" in topics && through - upper + window.width > table.size)
@@ -131,7 +134,8 @@ function newestUpTo(states: readonly TopicState[], through: number): number {
 
 /** The positions from one message of these topics to the next if they are spread evenly; too few rather than too many. */
 function meanDistance(states: readonly TopicState[], through: number): number {
-  let [oldest, count] = [through, 1];
+  let oldest = through;
+  let count = 1;
   for (const { messages, firstPosition } of states) {
     if (messages === 0 || firstPosition > through) continue;
     oldest = Math.min(oldest, firstPosition);

@@ -156,7 +156,8 @@ export class PieceCursor implements PackedMessage {
 
   /** Moves a new cursor past the lower topics. */
   seek(topicId: number): void {
-    const [piece, heads] = [this.#piece, this.#heads];
+    const piece = this.#piece;
+    const heads = this.#heads;
     if (piece.sought !== undefined && piece.sought.topicId < topicId)
       ({ topicId: this.topicId, headsAt: heads.at, end: this.end } = piece.sought);
     while (heads.at < heads.end) {

@@ -114,7 +114,8 @@ export class RecordTable {
     const all = new Uint32Array(this.count);
     for (let row = 0; row < all.length; row += 1) all[row] = row;
     const rows = await this.#sorted(all, 1, this.#highestPosition - this.#basePosition, scheduler);
-    let [count, previous] = [0, 0];
+    let count = 0;
+    let previous = 0;
     for (let i = 0; i < rows.length; i += 1) {
       const row = rows[i] ?? 0;
       if (this.position(row) !== previous) rows[count++] = row;
@@ -163,7 +164,8 @@ export class RecordTable {
     }
     if (2 * this.count < this.#doubles.length) return;
     const rows = Math.ceil(1.5 * this.count) + 64;
-    const [doubles, words] = [new Float64Array(2 * rows), new Uint32Array(3 * rows)];
+    const doubles = new Float64Array(2 * rows);
+    const words = new Uint32Array(3 * rows);
     doubles.set(this.#doubles);
     words.set(this.#words);
     this.#doubles = doubles;

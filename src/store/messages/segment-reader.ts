@@ -155,11 +155,13 @@ export class SegmentReader {
     while (next < through && !page.full) {
       let { blocks, horizon } = await pick(reading, handle.index, ids, next, through);
       const messages: StoredMessage[] = [];
-      const [from, wanted] = [next, page.messagesLeft];
+      const from = next;
+      const wanted = page.messagesLeft;
       await readBlocks(handle, blocks, (decode, { topicId }) => {
         const state = this.#table.get(topicId);
         if (state === undefined) return;
-        const [above, before] = [Math.max(from, reading.visibleAbove(topicId)), messages.length];
+        const above = Math.max(from, reading.visibleAbove(topicId));
+        const before = messages.length;
         decode(state.ref, above, horizon, (message) => messages.push(message), wanted);
         // This block alone fills the page, so the page ends here at the latest.
         horizon = messages[before + wanted - 1]?.position ?? horizon;

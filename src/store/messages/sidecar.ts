@@ -142,7 +142,8 @@ export async function encodeSidecar(
   const { bytes, view } = scratch(Buffer.alloc(rowsAt + (isPacked ? 0 : blocks * ROW_BYTES)));
   const pages: Buffer[] = [];
   const page: BlockEntry[] = [];
-  let [at, row] = [SIDECAR_HEADER_BYTES, 0];
+  let at = SIDECAR_HEADER_BYTES;
+  let row = 0;
   for (const topicId of Float64Array.from(index.topicIds()).sort()) {
     const own = index.blocksAbove(topicId, basePosition);
     const summary = index.summary(topicId);

@@ -32,7 +32,8 @@ export async function positionBefore(
   const older = lowerBound(count, (i) => recent.figureAt(firstPosition + i, TIMESTAMP) >= timeMs);
   if (older > 0) return firstPosition + older - 1;
   // The messages up to `after` are older, and those above `through` are not.
-  let [after, through] = [0, firstPosition - 1];
+  let after = 0;
+  let through = firstPosition - 1;
   /** The first segment that is known to begin with a message that is not older. */
   let later = Number.POSITIVE_INFINITY;
   // The list is made anew at each step: retention and rewrites go on meanwhile.
@@ -51,7 +52,10 @@ export async function positionBefore(
       }
       const { position, timestampMs } = await catalog.use(middle, (handle) => checkedStart(middle, handle));
       if (timestampMs < timeMs) after = position;
-      else [through, later] = [Math.min(through, position - 1), middle.number];
+      else {
+        through = Math.min(through, position - 1);
+        later = middle.number;
+      }
     } catch (error) {
       if (error instanceof JangadaError) throw error;
       if (!(error instanceof SegmentReplaced) && version === catalog.version)
@@ -84,8 +88,10 @@ async function startOf(
 async function firstSince(segment: Segment, handle: SegmentHandle, timeMs: number): Promise<number | null> {
   const { index } = handle;
   // The active segment grows meanwhile.
-  const [count, end] = [index.groupCount, segment.bytes];
-  let [low, high] = [0, count];
+  const count = index.groupCount;
+  const end = segment.bytes;
+  let low = 0;
+  let high = count;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if ((await startOf(handle, middle)).timestampMs >= timeMs) high = middle;

@@ -104,7 +104,8 @@ export function decodeTrims(bytes: Buffer, path: string): Trims {
   ) {
     throw corrupt(path, "the list of trimmed topics does not check");
   }
-  const [topics, drops] = [bytes.readUInt32LE(12), bytes.readUInt32LE(16)];
+  const topics = bytes.readUInt32LE(12);
+  const drops = bytes.readUInt32LE(16);
   const dropBytes = version > 1 ? 16 : 8;
   const holes = version === 3 ? bytes.readUInt32LE(20) : 0;
   const holesAt = HEADER_BYTES + topics * 16 + drops * dropBytes;

@@ -86,13 +86,20 @@ export class Refill {
   /** The sound pieces stay as they are, and the missing blocks are fetched a few topics at a time. */
   async #packedGroup({ after, through, blocks }: Extent, holes: readonly Hole[]): Promise<Refilled> {
     const parts: Refilled[] = [];
-    let [first, messages, lowest, highest] = [0, 0, through, after];
+    let first = 0;
+    let messages = 0;
+    let lowest = through;
+    let highest = after;
     for (const [i, hole] of holes.entries()) {
       messages += hole.messages;
-      [lowest, highest] = [Math.min(lowest, hole.after), Math.max(highest, hole.through)];
+      lowest = Math.min(lowest, hole.after);
+      highest = Math.max(highest, hole.through);
       if (messages < MESSAGES_AT_ONCE && i + 1 < holes.length) continue;
       parts.push(await this.#complete(new Found(lowest, highest, holes.slice(first, i + 1))));
-      [first, messages, lowest, highest] = [i + 1, 0, through, after];
+      first = i + 1;
+      messages = 0;
+      lowest = through;
+      highest = after;
     }
     const short = parts.filter((part) => part.holes.length > 0);
     return {

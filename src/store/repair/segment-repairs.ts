@@ -140,7 +140,8 @@ export class SegmentRepairs implements Repairs {
       return { kind: "repaired", lost: [] };
     }
     const number = parsed?.number ?? TRIMS;
-    const [segment, damage] = [this.#segment(number), this.#damage.get(number)];
+    const segment = this.#segment(number);
+    const damage = this.#damage.get(number);
     if (segment?.kind !== "sealed" || damage === undefined) return { kind: "busy" };
     const refill = new Refill(this.#parts.catalog.scheduler, table, recent, policy.sources);
     const shortfall = await this.#shortfall(segment, damage, refill, policy);
@@ -186,7 +187,8 @@ export class SegmentRepairs implements Repairs {
       const group = index.groupAt(after + 1);
       const from = { offset: index.groupOffset(group), after: index.groupFirst(group) - 1 };
       const found: Buffer[] = [];
-      let [next, isDamaged] = [after, false];
+      let next = after;
+      let isDamaged = false;
       for await (const extent of new Salvage(this.#parts.catalog.scheduler, file, segment, index).extents(
         from,
       )) {

@@ -78,7 +78,8 @@ async function cutsByRank(
     return Math.round(freed);
   };
   // Bisection finds the last cell that has to go, and unlike a sort it can pause.
-  let [low, high] = [0, (RANK_MAX + 1) * spans];
+  let low = 0;
+  let high = (RANK_MAX + 1) * spans;
   while (low < high) {
     const middle = low + Math.ceil((high - low) / 2);
     if (freedFrom(middle) >= excessBytes) low = middle;

@@ -73,7 +73,8 @@ export async function isWorthPacking(segment: SealedSegment, handle: SegmentHand
   const bodyBytes = diskBytes(segment) - handle.index.blockCount * (BLOCK_HEADER_BYTES + ROW_BYTES);
   if (bodyBytes < diskBytes(segment) * DEFLATED_SHARE_MAX) return true;
   const step = Math.max(SAMPLE_BYTES, Math.ceil(segment.bytes / SAMPLES));
-  let [sampled, deflated] = [0, 0];
+  let sampled = 0;
+  let deflated = 0;
   for (let at = 0; at < segment.bytes; at += step) {
     const { bytes } = await readBytes(handle, at, Math.min(at + SAMPLE_BYTES, segment.bytes));
     sampled += bytes.length;
@@ -126,7 +127,8 @@ export class Packer {
 
   /** Writes the gathered messages as a group. */
   async finish(): Promise<void> {
-    const [records, scheduler] = [this.#records, this.#scheduler];
+    const records = this.#records;
+    const scheduler = this.#scheduler;
     if (records.count === 0) return;
     const byPosition = await records.byPosition(scheduler);
     this.#copy.endGroup(records.position(byPosition[0] ?? 0) - 1);
@@ -189,8 +191,11 @@ export class Packer {
     const { pieceBytes } = this.#sizes;
     const content = this.#room(pieceBytes + 2 * VARINT_BYTES_MAX);
     const { position: firstPosition, timestampMs: firstTimestampMs } = records.at(rows[start] ?? 0);
-    let [lastPosition, newestTimestampMs] = [firstPosition, firstTimestampMs];
-    let [next, at, messages] = [start, 0, 0];
+    let lastPosition = firstPosition;
+    let newestTimestampMs = firstTimestampMs;
+    let next = start;
+    let at = 0;
+    let messages = 0;
     for (; next < rows.length && at < pieceBytes; next += 1) {
       const row = rows[next] ?? 0;
       if (next > start && records.timestampMs(row) <= newestTimestampMs) continue;
@@ -228,8 +233,11 @@ export class Packer {
 
   #addPiece(rows: Uint32Array): void {
     const records = this.#records;
-    let [firstPosition, firstTimestampMs] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY];
-    let [lastPosition, newestTimestampMs, roomBytes] = [0, 0, HEADS_AT];
+    let firstPosition = Number.POSITIVE_INFINITY;
+    let firstTimestampMs = Number.POSITIVE_INFINITY;
+    let lastPosition = 0;
+    let newestTimestampMs = 0;
+    let roomBytes = HEADS_AT;
     for (const row of rows) {
       firstPosition = Math.min(firstPosition, records.position(row));
       lastPosition = Math.max(lastPosition, records.position(row));
@@ -238,9 +246,11 @@ export class Packer {
       roomBytes += records.length(row) + 6 * VARINT_BYTES_MAX;
     }
     const bytes = this.#room(roomBytes);
-    let [at, topicId] = [HEADS_AT, 0];
+    let at = HEADS_AT;
+    let topicId = 0;
     for (let i = 0; i < rows.length; ) {
-      const [first, end] = [rows[i] ?? 0, this.#endOfBlock(rows, i)];
+      const first = rows[i] ?? 0;
+      const end = this.#endOfBlock(rows, i);
       at = writeVarint(bytes, at, records.topicId(first) - topicId);
       at = writeVarint(bytes, at, end - i);
       at = writeVarint(bytes, at, records.offset(first));

@@ -111,7 +111,8 @@ export class RewriteRound implements RewriteOutcome {
       bytesMax: Math.min(segmentBytes / 2, roomBytes),
       spanMax,
     });
-    let [done, packedBytes] = [0, 0];
+    let done = 0;
+    let packedBytes = 0;
     for (const run of runs) {
       if (this.#isFlooded && run.isPacked && !run.isWasteful) continue;
       // The next round of retention drops a run that a deletion has just emptied.

@@ -133,7 +133,10 @@ export class SegmentUsage {
   /** The totals of all segments. `spared` is the live part that stays only for sessions and shares. */
   async held(spared: Spared): Promise<HeldBytes> {
     const sessions = liveBytes(spared);
-    let [retention, topic, rule, dead] = [-spared.ordinary, -spared.protected, -spared.budgeted, 0];
+    let retention = -spared.ordinary;
+    let topic = -spared.protected;
+    let rule = -spared.budgeted;
+    let dead = 0;
     for (const segment of this.#catalog.filled()) {
       const usage = await this.of(segment);
       retention += usage.ordinary;
@@ -179,14 +182,19 @@ export class SegmentUsage {
   /** The same for a block that cannot be read: the topic's counts, less all its later messages. No message may be written meanwhile. */
   async inferPart(state: TopicState, { lastPosition }: BlockEntry): Promise<Part> {
     const { id } = state.ref;
-    let [messages, bytes, writtenThrough] = [0, 0, lastPosition];
+    let messages = 0;
+    let bytes = 0;
+    let writtenThrough = lastPosition;
     for (const segment of this.#catalog.between(lastPosition, Number.POSITIVE_INFINITY)) {
       writtenThrough = segment.lastPosition;
       if (segment.kind === "sealed" && !segment.marks.mayHave(id)) continue;
       const blocks = await this.#catalog.use(segment, ({ index }) =>
         index.blocks(id, lastPosition, Number.POSITIVE_INFINITY),
       );
-      for (const block of blocks) [messages, bytes] = [messages + block.messages, bytes + block.bytes];
+      for (const block of blocks) {
+        messages = messages + block.messages;
+        bytes = bytes + block.bytes;
+      }
     }
     for (let at = writtenThrough + 1; at <= state.lastPosition; at += 1)
       if (this.#recent.topicAt(at).id === id)

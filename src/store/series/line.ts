@@ -90,7 +90,8 @@ export class LineReader {
 
   /** Throws `invalid_request` for too many points. */
   async read(): Promise<Line> {
-    const [plan, steps] = [this.#plan, this.#steps];
+    const plan = this.#plan;
+    const steps = this.#steps;
     this.#cache.touch(this.#key);
     await this.#cover(plan.after, plan.through);
     if (plan.looksBack) await this.#lookBack();
@@ -134,7 +135,8 @@ export class LineReader {
         (this.#prior?.timeMs ?? 0) >= storedMs ||
         (kind === "state" && storedMs + holdMs <= sinceMs);
       if (isPast && hasPrior) return;
-      [through, count] = [after, Math.min(LOOK_BACK_MAX, Math.max(LOOK_BACK_MIN, 2 * count))];
+      through = after;
+      count = Math.min(LOOK_BACK_MAX, Math.max(LOOK_BACK_MIN, 2 * count));
     }
   }
 
@@ -174,7 +176,8 @@ export class LineReader {
     if (run.toMs < sinceMs || run.fromMs >= beforeMs) return true;
     const part = run.parts.find(({ key }) => key === this.#partKey);
     if (part === undefined || !this.#isInside(run)) return false;
-    const [first, last] = [part.sums[0]?.first, part.sums.at(-1)?.last];
+    const first = part.sums[0]?.first;
+    const last = part.sums.at(-1)?.last;
     if (first !== undefined && last !== undefined) this.#steps.widen(first.timeMs, last.timeMs);
     if (part.stepMs <= this.#steps.grid.step.ms || first === undefined) this.#add(run, part);
     else this.#coarse.push({ run, part });
@@ -240,7 +243,8 @@ export class LineReader {
       const some = tally[cause];
       if (some !== undefined) addTo(this.#tally, cause, some.count, some.position);
     }
-    const [firstMs, lastMs] = [sums[0]?.first.timeMs, sums.at(-1)?.last.timeMs];
+    const firstMs = sums[0]?.first.timeMs;
+    const lastMs = sums.at(-1)?.last.timeMs;
     if (firstMs !== undefined && lastMs !== undefined)
       this.#stretches.push({ after: first - 1, through, firstMs, lastMs });
   }

@@ -70,10 +70,8 @@ export class LocalTime {
     if (utc !== undefined) return localMs;
     if (sign !== undefined)
       return localMs - (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));
-    const [before, after] = [
-      localMs - this.offsetAt(localMs - DAY_MS),
-      localMs - this.offsetAt(localMs + DAY_MS),
-    ];
+    const before = localMs - this.offsetAt(localMs - DAY_MS);
+    const after = localMs - this.offsetAt(localMs + DAY_MS);
     const isReal = (timeMs: number): boolean => timeMs + this.offsetAt(timeMs) === localMs;
     if (before === after || !isReal(after)) return before;
     return isReal(before) && Math.abs(storedMs - before) <= Math.abs(storedMs - after) ? before : after;

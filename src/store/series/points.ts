@@ -47,7 +47,8 @@ function* statePoints(
 ): Generator<Point> {
   const heldMs = (reading: Reading | null, fromMs: number, toMs: number): number =>
     reading === null ? 0 : Math.max(0, Math.min(toMs, reading.timeMs + holdMs) - fromMs);
-  let [held, at] = [prior, 0];
+  let held = prior;
+  let at = 0;
   let time = heldMs(prior, sinceMs, endMs) > 0 ? grid.startOf(sinceMs) : all[0]?.start;
   while (time !== undefined) {
     const next = grid.next(time);
@@ -57,7 +58,9 @@ function* statePoints(
     const carried = held?.value ?? 0;
     const outMs = own === undefined ? 0 : heldMs(own.last, own.last.timeMs, toMs);
     const values = [...(inMs > 0 ? [carried] : []), ...(own === undefined ? [] : [own.min, own.max])];
-    const [min, max, last] = [Math.min(...values), Math.max(...values), own?.last.value ?? carried];
+    const min = Math.min(...values);
+    const max = Math.max(...values);
+    const last = own?.last.value ?? carried;
     const area = carried * SCALE * inMs + (own?.area ?? 0) + last * SCALE * outMs;
     const wholeMs = inMs + (own?.heldMs ?? 0) + outMs;
     const mean = wholeMs === 0 ? last : meanOf(area / wholeMs, min, max);

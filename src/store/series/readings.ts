@@ -84,10 +84,13 @@ export async function readingsOf(
   { sinceMs, beforeMs }: Range,
   { local, dates, nowMs, scheduler, owner }: Surroundings,
 ): Promise<Found> {
-  const [readings, tally] = [[] as Reading[], {} as Tally];
+  const readings = [] as Reading[];
+  const tally = {} as Tally;
   let prior: Reading | null = null;
   let latest: Reading | null = null;
-  let [fromMs, toMs, expiresAtMs] = [Number.POSITIVE_INFINITY, 0, Number.POSITIVE_INFINITY];
+  let fromMs = Number.POSITIVE_INFINITY;
+  let toMs = 0;
+  let expiresAtMs = Number.POSITIVE_INFINITY;
   let stepBytes = 0;
   const scanner = scannerOf(selection);
   for (const message of messages) {

@@ -43,7 +43,8 @@ export async function sumUp(
   steps: Steps,
   around: Surroundings,
 ): Promise<Summed | null> {
-  const [first, last] = [messages[0], messages.at(-1)];
+  const first = messages[0];
+  const last = messages.at(-1);
   if (first === undefined || last === undefined) return null;
   const { readings, ...found } = await readingsOf(messages, question.selection, question, around);
   if (readings[0] !== undefined) steps.widen(readings[0].timeMs, readings.at(-1)?.timeMs ?? 0);

@@ -76,12 +76,14 @@ export async function checkLmdbFile(path: string): Promise<void> {
     refuseOtherSystem(path, bytes);
     const pageBytes = bytes.readUInt32LE(PAGE_BYTES_AT);
     const isPageSize = pageBytes >= 256 && pageBytes <= PAGE_BYTES_MAX;
-    const [first, second] = [bytes, bytes.subarray(pageBytes)];
+    const first = bytes;
+    const second = bytes.subarray(pageBytes);
     if (!isPageSize || !isMeta(first, 0) || !isMeta(second, 1))
       throw corrupt(path, "its first pages are damaged, or this is no LMDB file");
     if (second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes) throw corrupt(path, "its first pages do not agree");
     const newest = wordAt(first, TRANSACTION_AT) >= wordAt(second, TRANSACTION_AT) ? first : second;
-    const [count, present] = [Number(wordAt(newest, LAST_PAGE_AT)) + 1, Math.floor(size / pageBytes)];
+    const count = Number(wordAt(newest, LAST_PAGE_AT)) + 1;
+    const present = Math.floor(size / pageBytes);
     const cutShort = `the file has ${size} bytes where ${count * pageBytes} were committed`;
     if (count - present > UNWRITTEN_PAGES_MAX) throw corrupt(path, cutShort);
     const pages = new LmdbPages(count, present);
@@ -190,7 +192,8 @@ function damageAt(tree: LmdbTree, number: number, place: Place): string | null {
   if (!isPage(tree, page, number) || (kind !== BRANCH && kind !== LEAF)) {
     return `page ${number} is not what it was`;
   }
-  const [lower, upper] = [page.readUInt16LE(LOWER_AT), page.readUInt16LE(UPPER_AT)];
+  const lower = page.readUInt16LE(LOWER_AT);
+  const upper = page.readUInt16LE(UPPER_AT);
   const nodesMin = kind === BRANCH ? childrenMin : 1;
   if (lower % 2 !== 0 || lower < 2 * nodesMin || upper < lower || upper > pageBytes - HEADER_BYTES) {
     return damaged(page);
@@ -251,7 +254,8 @@ function areOrdered({ compareKeys }: LmdbTree, keys: readonly (Buffer | null)[],
     const order = low === null ? 1 : compareKeys(key, low);
     // Only the first key may equal the parent's lower bound.
     if (order < 0 || (order === 0 && !isFirst)) return false;
-    [low, isFirst] = [key, false];
+    low = key;
+    isFirst = false;
   }
   return low === null || place.high === null || compareKeys(low, place.high) < 0;
 }

@@ -55,7 +55,8 @@ export function Access({
 
 function FirstUser(): VNode {
   const add = async (value: Values): Promise<void> => {
-    const [name, password] = [value("name").trim(), ownPassword(value)];
+    const name = value("name").trim();
+    const password = ownPassword(value);
     await access.addUser(name, { password });
     await jangada.logIn(name, password);
   };

@@ -25,7 +25,8 @@ export function Grants(): VNode {
   const { answer, failure, refresh } = usePolled(access.grants, WHOLE_LIST_MS);
   const { act, tell } = useChanges(refresh);
   const add = async (value: Values): Promise<void> => {
-    const [to, filter] = [value("to").trim(), value("filter").trim()];
+    const to = value("to").trim();
+    const filter = value("filter").trim();
     const granted = await access.grant(to, value("rights").split(" and "), filter);
     setWarnings(granted.warnings ?? []);
     await tell(`${to} may ${value("rights")} ${filter}`);

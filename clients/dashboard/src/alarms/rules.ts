@@ -16,7 +16,8 @@ export const TRIGGERS = {
 export type Trigger = keyof typeof TRIGGERS;
 
 export function settingsOf(trigger: Trigger, value: (field: string) => string): AlarmSettings {
-  const [filter, operators] = [value("filter"), TRIGGERS[trigger]];
+  const filter = value("filter");
+  const operators = TRIGGERS[trigger];
   const text = (name: string): string => value(name).trim();
   if (operators === null) return { filter, silent: text("silent") };
   const conditionOf = (operator: string, name: string): string | null =>
@@ -96,7 +97,8 @@ export function thresholdsOf(rules: readonly AlarmRule[], { topic, field, kind }
     const raisesAt = overlaps(rule.filter, topic) ? limitOf(rule.when, field) : null;
     if (raisesAt === null) return [];
     const clearsAt = limitOf(rule.until, field);
-    const [when, until] = [inWords(rule.when), clearsAt === null ? rule.until : inWords(rule.until)];
+    const when = inWords(rule.when);
+    const until = clearsAt === null ? rule.until : inWords(rule.until);
     return { label: `${rule.name}: ${sentenceOf({ ...rule, when, until })}`, raisesAt, clearsAt };
   });
 }

@@ -80,7 +80,8 @@ function RuleForm({ subject, onCancel, onSaved }: RuleFormProps): VNode {
   const [trigger, setTrigger] = useState<Trigger>(subject.kind === "counter" ? "silent" : "above");
   const [shown, setShown] = useState<AlarmChange | null>(null);
   const submit = async (value: Values): Promise<void> => {
-    const [name, settings] = [value("name").trim(), settingsOf(trigger, value)];
+    const name = value("name").trim();
+    const settings = settingsOf(trigger, value);
     // Also before saving, because somebody may have taken the name meanwhile.
     const trial = await alarms.set(name, settings, true);
     if (shown === null || termsOf(shown) !== termsOf(trial)) return setShown(trial);

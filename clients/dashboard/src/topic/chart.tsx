@@ -51,7 +51,10 @@ function useCharted(
   const latest = useRef(props);
   latest.current = props;
   const look = useMemo(() => {
-    let [charted, newestId, readAt, restsUntil] = [null as Charted | null, "", 0, 0];
+    let charted = null as Charted | null;
+    let newestId = "";
+    let readAt = 0;
+    let restsUntil = 0;
     return (left: AbortSignal) =>
       inTurn(async () => {
         const { subject, range, newest, nowMs } = latest.current;

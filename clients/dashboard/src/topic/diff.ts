@@ -22,7 +22,8 @@ export type Difference =
 export function differenceOf(before: string, after: string): Difference {
   if (before === after) return { kind: "same" };
   if (Math.max(before.length, after.length) > ANALYSED_CHARACTERS_MAX) return { kind: "too large" };
-  const [old, now] = [fieldsOf(before), fieldsOf(after)];
+  const old = fieldsOf(before);
+  const now = fieldsOf(after);
   if (old === null || now === null) return { kind: "lines", changes: changedLines(before, after) };
   const changes = [...new Set([...now.keys(), ...old.keys()])]
     .map((place) => ({ place, before: old.get(place), after: now.get(place) }))
@@ -33,7 +34,8 @@ export function differenceOf(before: string, after: string): Difference {
 /** How many items two sequences share at their start, and how many of the rest at their end. */
 export function sharedEnds<Item>(one: ArrayLike<Item>, other: ArrayLike<Item>): [start: number, end: number] {
   const most = Math.min(one.length, other.length);
-  let [start, end] = [0, 0];
+  let start = 0;
+  let end = 0;
   while (start < most && one[start] === other[start]) start += 1;
   while (start + end < most && one[one.length - 1 - end] === other[other.length - 1 - end]) end += 1;
   return [start, end];
@@ -61,12 +63,15 @@ function keptLines(old: readonly string[], now: readonly string[]): [inOld: numb
 }
 
 function changedLines(before: string, after: string): Change[] {
-  const [allOld, allNow] = [before.split("\n"), after.split("\n")];
+  const allOld = before.split("\n");
+  const allNow = after.split("\n");
   if (allOld.length === 1 && allNow.length === 1) return [{ place: "", before, after }];
   const [start, end] = sharedEnds(allOld, allNow);
-  const [old, now] = [allOld.slice(start, allOld.length - end), allNow.slice(start, allNow.length - end)];
+  const old = allOld.slice(start, allOld.length - end);
+  const now = allNow.slice(start, allNow.length - end);
   const changes: Change[] = [];
-  let [x, y] = [0, 0];
+  let x = 0;
+  let y = 0;
   for (const [oldEnd, nowEnd] of [...keptLines(old, now), [old.length, now.length] as const]) {
     while (x < oldEnd || y < nowEnd) {
       changes.push({
@@ -76,14 +81,16 @@ function changedLines(before: string, after: string): Change[] {
         after: y < nowEnd ? now[y++] : undefined,
       });
     }
-    [x, y] = [x + 1, y + 1];
+    x = x + 1;
+    y = y + 1;
   }
   return changes;
 }
 
 /** "+0.3" from 21.4 to 21.7; `null` unless both are numbers whose difference can be told exactly. */
 export function stepOf({ before = "", after = "" }: Change): string | null {
-  const [old, now] = [PLAIN_DECIMAL.exec(before), PLAIN_DECIMAL.exec(after)];
+  const old = PLAIN_DECIMAL.exec(before);
+  const now = PLAIN_DECIMAL.exec(after);
   if (old === null || now === null) return null;
   const decimals = Math.max(old[1]?.length ?? 0, now[1]?.length ?? 0);
   const wholeDigits = Math.max(...[before, after].map((text) => text.replace(/^-|\..*/g, "").length));

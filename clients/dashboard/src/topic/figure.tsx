@@ -176,10 +176,8 @@ function summaryOf(points: readonly Point[], unit: string): string {
   const sum = (figure: keyof Point): number =>
     points.reduce((total, point) => total + (point[figure] ?? 0), 0);
   if (points[0]?.increase !== undefined) return `${withUnit(formatValue(sum("increase")), unit)} counted`;
-  const [lowest, highest] = [
-    Math.min(...points.map(({ min }) => min)),
-    Math.max(...points.map(({ max }) => max)),
-  ];
+  const lowest = Math.min(...points.map(({ min }) => min));
+  const highest = Math.max(...points.map(({ max }) => max));
   const values = `${formatNumber(sum("count"))} values from ${formatValue(lowest)} to ${withUnit(formatValue(highest), unit)}`;
   const hasEnergy = points[0]?.integral !== undefined && /^k?W$/.test(unit);
   const energy = hasEnergy ? `, ${formatNumber(sum("integral") / (unit === "W" ? 1_000 : 1))} kWh` : "";

@@ -8,7 +8,8 @@ export function topicWithin(filter: string, grants: readonly string[]): string |
   const grant = grants.find((one) => overlaps(one, filter));
   if (grant === undefined) return undefined;
   if (!isFilter(filter)) return filter;
-  const [ours, theirs] = [filter.split("/"), grant.split("/")];
+  const ours = filter.split("/");
+  const theirs = grant.split("/");
   const fixed = [ours, theirs].find((levels) => levels.at(-1) !== "#");
   const longest = fixed ?? (ours.length >= theirs.length ? ours : theirs);
   return longest

@@ -69,7 +69,8 @@ export function stateLine(points: readonly Point[], { stepMs, endMs }: Stretch):
 export function barLine(points: readonly Point[], { stepMs }: Stretch, nth: number, lines: number): Vertex[] {
   const widthMs = (BAR_SHARE * stepMs) / lines;
   return points.flatMap((given) => {
-    const [point, time] = [{ ...given, mean: given.increase ?? 0 }, given.time + nth * widthMs];
+    const point = { ...given, mean: given.increase ?? 0 };
+    const time = given.time + nth * widthMs;
     return [
       { time, point },
       { time: time + widthMs, point: null },

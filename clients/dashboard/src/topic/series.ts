@@ -49,7 +49,8 @@ export async function chartedOf(
   };
   if (kind !== "counter") {
     if (range === "all") return ask({});
-    const [startMs, stepMs] = [Math.max(0, nowMs - RANGES[range].ms), stepFor(RANGES[range].ms)];
+    const startMs = Math.max(0, nowMs - RANGES[range].ms);
+    const stepMs = stepFor(RANGES[range].ms);
     const within = { since: new Date(startMs - (startMs % stepMs)).toISOString(), step: `${stepMs}ms` };
     const charted = await ask(within);
     if (kind === "state" || !hasOnlySwitches(charted)) return charted;

@@ -24,7 +24,9 @@ function headersOf(text: string): Record<string, string> {
 
 /** What is left empty is not sent, so that it has the node's default. */
 function webhookOf(value: Values): NewWebhook {
-  const [to, headers, rate] = [value("to").trim(), headersOf(value("headers")), value("rate").trim()];
+  const to = value("to").trim();
+  const headers = headersOf(value("headers"));
+  const rate = value("rate").trim();
   // The same route would make a bridge of another address.
   if (!/^https?:\/\//i.test(to)) throw new Error("the address must begin with http:// or https://");
   if (rate !== "" && !(Number(rate) > 0))

@@ -72,7 +72,8 @@ function* batchesOf(topics: readonly string[], size: number, bytesMax: number): 
     const more = Buffer.byteLength(topic) + OVERHEAD_BYTES.filter;
     if (batch.length === size || (batch.length > 0 && bytes + more > bytesMax)) {
       yield batch;
-      [batch, bytes] = [[], OVERHEAD_BYTES.packet];
+      batch = [];
+      bytes = OVERHEAD_BYTES.packet;
     }
     batch.push(topic);
     bytes += more;

@@ -119,7 +119,8 @@ function place(conf: Conf, open: Open, line: Line, scope: Scope): void {
 
 /** Letter by letter without regard to case, and at once with the capital first: A.conf, a.conf, B.conf. */
 function inMosquittosOrder(one: string, other: string): number {
-  const [left, right] = [Buffer.from(one), Buffer.from(other)];
+  const left = Buffer.from(one);
+  const right = Buffer.from(other);
   const upper = (byte: number): number => (byte >= 0x61 && byte <= 0x7a ? byte - 0x20 : byte);
   const at = left.findIndex((byte, place) => byte !== right[place]);
   if (at === -1) return left.length - right.length;

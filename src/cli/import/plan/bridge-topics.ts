@@ -45,7 +45,8 @@ export function planTopics(conf: Conf, section: Section): Topics | undefined {
 
 /** The session at the other broker holds what comes in, and the local one what goes out. */
 function cleanWaysOf(section: Section): Drops {
-  const [remote, local] = [section.get("cleansession"), section.get("local_cleansession")];
+  const remote = section.get("cleansession");
+  const local = section.get("local_cleansession");
   const drops = { in: remote?.isTrue === true, out: (local ?? remote)?.isTrue === true };
   const fate = (isDropped: boolean): string => (isDropped ? "are dropped" : "wait for the link");
   local?.say("carried", `during an outage, outgoing messages ${fate(drops.out)}`);
@@ -97,7 +98,8 @@ function readLine(line: Line): Written | undefined {
   const words = tail.replace(/(^|\s)#.*/s, "").split(/\s+/);
   const [way, qos = "0", localPrefix = "", prefix = ""] = words.map((word) => (word === '""' ? "" : word));
   const direction = (["out", "in", "both"] as const).find((one) => one === (way || "out").toLowerCase());
-  const [local, remote] = [localPrefix + pattern, prefix + pattern];
+  const local = localPrefix + pattern;
+  const remote = prefix + pattern;
   if (direction === undefined || !/^[012]$/.test(qos || "0"))
     line.say("failed", "write it as: topic PATTERN out|in|both 0|1|2 LOCAL-PREFIX REMOTE-PREFIX");
   else if (/[+#]/.test(localPrefix + prefix) || !isTopicFilter(local) || !isTopicFilter(remote))

@@ -154,7 +154,8 @@ function loginOf(section: Section, connection: Line): ConsumerSettings & { reado
 }
 
 function protocolOf(section: Section): ConsumerSettings {
-  const [version, keepAlive] = [section.get("bridge_protocol_version"), section.get("keepalive_interval")];
+  const version = section.get("bridge_protocol_version");
+  const keepAlive = section.get("keepalive_interval");
   // mosquitto's default is kept: some brokers do not resume a session under another version.
   const protocol = version?.word === "mqttv50" ? "5.0" : "3.1.1";
   if (version?.word === "mqttv31")

@@ -236,7 +236,8 @@ function fillPorts(taken: readonly Listener[], draft: Draft): void {
 function takeCertificate(conf: Conf, taken: readonly Listener[], draft: Draft): void {
   let served: string | undefined;
   for (const { section } of taken) {
-    const [cert, key] = [section.get("certfile"), section.get("keyfile")];
+    const cert = section.get("certfile");
+    const key = section.get("keyfile");
     if (cert === undefined) continue;
     const path = conf.locate(cert.value);
     if (served !== undefined && served !== path) {

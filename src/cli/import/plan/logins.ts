@@ -52,7 +52,8 @@ export function planLogins(conf: Conf, listeners: readonly Listener[], draft: Dr
     sayOfAnonymous(guard, { isOpen, isAnonymous }, draft);
     takeClientCertificates(conf, guard, draft);
   }
-  const [passwords, acl] = [takePasswords(conf, guards, draft), takeAcl(conf, guards, draft)];
+  const passwords = takePasswords(conf, guards, draft);
+  const acl = takeAcl(conf, guards, draft);
   for (const [line, options] of conf.plugins) sayOfPlugin(line, options);
   return { isOpen, isAnonymous, passwords, acl, hasUnknownRules };
 }
@@ -143,10 +144,8 @@ function takeClientCertificates(conf: Conf, guard: ListenerLogins, draft: Draft)
   const { section, isTls } = guard.listener;
   const required = section.get("require_certificate");
   if (!guard.needsCertificate || required === undefined) return;
-  const [byName, bySubject] = [
-    section.get("use_identity_as_username"),
-    section.get("use_subject_as_username"),
-  ];
+  const byName = section.get("use_identity_as_username");
+  const bySubject = section.get("use_subject_as_username");
   const isLogin = byName?.isTrue || bySubject?.isTrue;
   if (!isTls) {
     required.say(
@@ -180,14 +179,16 @@ function takeClientCertificates(conf: Conf, guard: ListenerLogins, draft: Draft)
 }
 
 function takeClientCa(conf: Conf, section: Section, required: Line, draft: Draft): void {
-  const [file, folder] = [section.get("cafile"), section.get("capath")];
+  const file = section.get("cafile");
+  const folder = section.get("capath");
   const remedy = "put the authorities' certificates in one file, and set tls-client-ca to it";
   folder?.say("dropped", `a node reads no folder of authorities; ${remedy}`);
   if (file === undefined) {
     required.say("dropped", `there is no cafile, so no certificate logs in; ${remedy}`);
     return;
   }
-  const [path, taken] = [conf.locate(file.value), draft.settings.get("tls-client-ca")];
+  const path = conf.locate(file.value);
+  const taken = draft.settings.get("tls-client-ca");
   if (taken !== undefined && taken !== path)
     file.say("dropped", `a node has one file of authorities, and takes ${taken}; ${remedy}`);
   else if (authoritiesOfLine(conf, file) !== undefined) draft.set("tls-client-ca", path, file);
@@ -222,7 +223,8 @@ function takePasswords(conf: Conf, guards: readonly ListenerLogins[], draft: Dra
 function takeAcl(conf: Conf, guards: readonly ListenerLogins[], draft: Draft): RulesFile | undefined {
   const [first] = guards.flatMap(({ acls }) => acls);
   if (first === undefined) return undefined;
-  const [path, file] = [conf.locate(first.value), read(conf, first)];
+  const path = conf.locate(first.value);
+  const file = read(conf, first);
   for (const { acls, listener } of guards) {
     if (acls.length === 0)
       draft.say(

@@ -184,7 +184,8 @@ export function replaced(name: string, before: ConsumerSettings | undefined, giv
 export function patched(name: string, before: ConsumerSettings, given: Given): Settled {
   const isBridged = given.to === undefined ? isBridge(before.destination) : isBrokerAddress(given.to ?? "");
   const { destination, secret, filters } = isBridged ? asBridge(name, before, given) : asOther(before, given);
-  const [was, is] = [defaultsOf(before.destination), defaultsOf(destination)];
+  const was = defaultsOf(before.destination);
+  const is = defaultsOf(destination);
   const way = isBridged ? "bridge" : destination === "" ? "pulled" : "webhook";
   const earlier = was === BRIDGED ? { ...before, backoffMs: DEFAULTS.backoffMs } : before;
   if (given.workers && destination !== "")

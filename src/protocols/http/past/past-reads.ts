@@ -53,7 +53,8 @@ export class PastReads {
 
   /** Only readers take samples, so a node without them runs no timer for this. */
   #rate(): number {
-    const [head, atMs] = [this.#broker.head, this.#clock.monotonicMs()];
+    const head = this.#broker.head;
+    const atMs = this.#clock.monotonicMs();
     this.#sample ??= { head, atMs, rate: 0 };
     const spanMs = atMs - this.#sample.atMs;
     if (spanMs >= RATE_WINDOW_MS)

@@ -135,7 +135,8 @@ async function described(
 ): Promise<SeriesLine> {
   const newest = (cause: keyof Tally) =>
     tally[cause] === undefined ? null : broker.messages.at(topic.id, tally[cause].position);
-  const [skippedOne, untimed] = [await newest("skipped"), await newest("badTimes")];
+  const skippedOne = await newest("skipped");
+  const untimed = await newest("badTimes");
   const [skipped = 0, expired, unselected, badTimes] = [
     tally.skipped,
     tally.expired,

@@ -40,7 +40,9 @@ export function assertParsable(text: string, entries: EntryLimit = USUAL_ENTRIES
   /** The fields so far of the innermost open object or list, and of those around it. */
   let fields = 0;
   const outer: number[] = [];
-  let [objects, values, characters] = [0, 0, 0];
+  let objects = 0;
+  let values = 0;
+  let characters = 0;
   for (let at = 0; at < text.length; at += 1) {
     const character = text[at];
     if (character === '"') {

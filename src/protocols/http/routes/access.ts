@@ -171,7 +171,8 @@ const documentRoutes: readonly Route[] = [
       const { broker } = context;
       const isDryRun = query.dryRun || dryRun;
       await systemScheduler.nextTurn();
-      const [[grant], [issuer]] = [broker.state.access.grants(), broker.state.access.issuers()];
+      const [grant] = broker.state.access.grants();
+      const [issuer] = broker.state.access.issuers();
       const { changes, differences, differenceCount } = importOfMosquitto(files, {
         hasGrants: (grant ?? issuer) !== undefined,
         users: Array.from(broker.state.access.users(), ({ name }) => name),

@@ -92,7 +92,8 @@ function steering(action: "redrive" | "discard", summary: string): Route {
       const found = await findJob(search, call.params.id);
       const steer = async (it: FailedJob): Promise<JobJson> => {
         const json = jobJson(context.broker, it);
-        const [consumer, target] = [search.consumer().number, await targetOf(search, it)];
+        const consumer = search.consumer().number;
+        const target = await targetOf(search, it);
         await managed(context, call.request, { kind: "steer-job", consumer, action, target });
         return json;
       };

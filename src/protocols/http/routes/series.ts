@@ -162,7 +162,8 @@ async function series(
   context: RouteContext,
 ): Promise<string | Buffer> {
   const { params, query, reply } = given;
-  const [type, path] = [typeOf(given), fieldPathOf(query.field)];
+  const type = typeOf(given);
+  const path = fieldPathOf(query.field);
   const call = await callOf(given, context);
   await caughtUp(context, () => topicNamed(context.broker, params.topic));
   const found = await context.seriesTurns.run(call.user, reply.raw, () => lineOf(call, params.topic, path));
@@ -209,7 +210,10 @@ async function listOf(
   leastStepMs: number,
 ): Promise<Listed> {
   const text = new AnswerText().add(isCsv ? csvHead(call, "topic,field,") : '{"series":[');
-  let [stepMs, lines, skipped, hasPoints] = [call.asked.step?.ms ?? leastStepMs, 0, 0, false];
+  let stepMs = call.asked.step?.ms ?? leastStepMs;
+  let lines = 0;
+  let skipped = 0;
+  let hasPoints = false;
   const bytesMax = memoryBounds(givenMemory().totalBytes).seriesAnswerBytes;
   for (const topic of names) {
     for (const [field, path] of fields) {
@@ -236,7 +240,8 @@ async function seriesList(
   context: RouteContext,
 ): Promise<string | Buffer> {
   const { query, request, reply } = given;
-  const [type, filters] = [typeOf(given), filtersOf(query.topic)];
+  const type = typeOf(given);
+  const filters = filtersOf(query.topic);
   const fields = new Map((query.field ?? [WHOLE]).map((field) => [field, fieldPathOf(field)]));
   const call = await callOf(given, context);
   const span = spanOf(call);

@@ -84,7 +84,8 @@ export function areListenersAsExpected(): boolean {
   });
   try {
     server.emit("connection", socket);
-    const [parse, ended] = [added("data"), added("end")];
+    const parse = added("data");
+    const ended = added("end");
     parse?.(Buffer.from("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"));
     (ended as (() => void) | undefined)?.();
     return isParsed && socket.writableEnded;

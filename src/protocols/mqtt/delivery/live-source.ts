@@ -310,7 +310,8 @@ export class LiveSource implements SubscriberSink {
   #noteChanges(subscriptions: Session["subscriptions"]): number | undefined {
     const above = (position: number): FilterSet =>
       filtersAbove(subscriptions, position, this.#options.session.number);
-    const [knownAt, known] = [this.#changedAt, above(this.#changedAt)];
+    const knownAt = this.#changedAt;
+    const known = above(this.#changedAt);
     const later = boundaries(subscriptions, knownAt);
     const first = known.key === this.#filters.key ? later[0] : knownAt;
     if (first === undefined) return undefined;

@@ -51,7 +51,8 @@ export class Notifier {
 
   /** As a message that came in, it counts only from the process that runs the bridge, and does not go out. */
   async #commit(): Promise<void> {
-    const [parts, consumer] = [this.#parts, this.#consumer];
+    const parts = this.#parts;
+    const consumer = this.#consumer;
     for (
       let [notice] = this.#pending.values();
       notice && !this.#isStopped;

@@ -109,7 +109,8 @@ export class OwnClients {
       leaders.offer({ id, state, since, rates, lag, event, row: () => row });
     };
     // Both lists are taken at once, or a client that arrives meanwhile would be shown as gone.
-    const [clients, trails] = [this.#connected(), events.all()];
+    const clients = this.#connected();
+    const trails = events.all();
     await systemScheduler.each(clients, offerClient);
     await systemScheduler.each(trails, offerTrail);
     return leaders.sorted().map(({ row }) => row());

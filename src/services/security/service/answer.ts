@@ -50,7 +50,8 @@ export function acceptedOf(answer: unknown, nowMs: number, warn: (warning: strin
     throw new InvalidAnswer(`${path.length === 0 ? "the answer" : path.join(".")} ${message}`);
   }
   const { user, expiresIn, expiresAt } = checked.data;
-  const [named, given] = [checked.data.groups ?? [], checked.data.grants ?? []];
+  const named = checked.data.groups ?? [];
+  const given = checked.data.grants ?? [];
   const filters = given.map(({ filter }) => filter);
   if (utf8Bytes([...named, ...filters].join("")) > answerBytesMax)
     throw new InvalidAnswer(`the groups and filters have more than ${answerBytesMax} bytes together`);

@@ -23,7 +23,8 @@ const TOO_MANY: Failed = Object.freeze({
 
 function takeCopy({ behaviour }: State, effects: EffectList, user: string, bytes: number): boolean {
   effects.patchedBytesByUser ??= new Map();
-  const [used, held] = [effects.patchedBytes, effects.patchedBytesByUser.get(user) ?? 0];
+  const used = effects.patchedBytes;
+  const held = effects.patchedBytesByUser.get(user) ?? 0;
   const hasRoom =
     behaviour < ADMISSION_SINCE
       ? used < PATCHED_BYTES_PER_ENVELOPE_MAX
