@@ -1,6 +1,7 @@
 /**
- * Wires `serve --check`: the steps of a start up to where it would listen or dial, on a shadow of the data directory. A start's own
- * code refuses and warns; this file only reports what a start does without a word.
+ * Implements `serve --check`, a dry run of startup. It runs the startup steps on a temporary copy of the data
+ * directory and stops before the node would listen or dial. Errors and warnings come from the normal startup
+ * code; this file only reports what a real startup would do silently.
  */
 
 import { existsSync } from "node:fs";
@@ -25,17 +26,21 @@ import { type CorePorts, systemPorts } from "./ports.js";
 import { ownBounds, workerCount, workerMemory } from "./workers/sizing.js";
 import { workerFailed } from "./workers/workers.js";
 
-/** Beside a running node, damage counts only if it is found so many times: a file may have been written while it was read. */
+/**
+ * The number of attempts that must find corruption before it is reported, if a running node is using the data
+ * directory. A file that was written while it was being read can look corrupt.
+ */
 const LOOKS_MAX = 3;
 
 export interface Checked {
-  /** Another process has the data directory, and would have to stop first. */
+  /** Whether another process holds the lock on the data directory, and would have to stop first. */
   readonly isInUse: boolean;
 }
 
 /**
- * Resolves if the node would start, and rejects as `startNode` would otherwise, or with `FatalError` `check_failed`. `logger` gets
- * the warnings of the start; `tell` gets the sentences about what it would keep.
+ * Performs a dry run of startup. Resolves if the node would start. Otherwise rejects with the error that
+ * `startNode` would give, or with `FatalError` `check_failed`. Startup warnings go to `logger`. Informational
+ * lines, such as what retention would keep, go to `tell`.
  */
 export async function checkNode(
   given: ServeConfig,
@@ -49,7 +54,7 @@ export async function checkNode(
   try {
     front = new Front(config, { logger }, tls, "");
     if (!isEdge) return await keptAlive(checkDirectory(front, tell));
-    // Only its members know whether there are users.
+    // Assume that users exist: only the members know, and the check of an edge does not contact them.
     front.warnOfLogins({ isClosed: true });
     tell("an edge has no data directory, and its members were not asked");
     return { isInUse: false };
@@ -102,7 +107,7 @@ async function rehearse(
   const { config } = front.parts;
   const opened = await openDataDirectory(shadow.root, config.nodeId, GROUP, systemClock.nowMs());
   try {
-    // Its warnings are about the file system of the temporary files.
+    // Drop the file system warnings: they describe the temporary copy, not the real data directory.
     const directory = { ...opened, warnings: [] };
     const lifecycle = new Lifecycle(systemClock, config.electionTimeoutMs);
     const parts = { ...front.parts, logger: look.logger, directory, lifecycle };
@@ -112,7 +117,7 @@ async function rehearse(
       await core.member.rehearse();
       assertFitsWorkers(config, core);
       if (!existsSync(shadow.original)) look.tell(`${shadow.original} does not exist, and would be made`);
-      // Beside a running node, it is the write that is under way.
+      // Do not report an incomplete last write if a node is running: that write is simply still in progress.
       if (!look.isInUse) tellOfTornTail(storage.log, look.logger);
       await storage.store.repairs?.examine();
       await tellOfRemovals(core, look);
@@ -128,7 +133,7 @@ async function rehearse(
   }
 }
 
-/** The member reaches no peer, webhook or bridge. */
+/** Returns `ports` with the network stubbed out, so that the dry run contacts no peer, webhook or bridge. */
 function withoutNetwork(ports: CorePorts, tell: Look["tell"]): CorePorts {
   const offline: Omit<PeerNetwork, "address" | "advertised"> = {
     transport: silentTransport(),
@@ -152,7 +157,10 @@ function withoutNetwork(ports: CorePorts, tell: Look["tell"]): CorePorts {
   };
 }
 
-/** Each worker loads the whole state, into a smaller heap than the node's. */
+/**
+ * Throws if the replicated state would not fit into a worker's memory. Each worker loads the whole state, and
+ * has a smaller heap than the main process.
+ */
 function assertFitsWorkers(config: ServeConfig, { member }: Core): void {
   const memory = workerMemory(config);
   const { size } = member.replica.machine;
@@ -180,7 +188,7 @@ async function tellOfRemovals({ member }: Core, { logger, tell }: Look): Promise
     );
 }
 
-/** Returns whether there is none. */
+/** Logs a warning for each damaged file. Returns true if no file is damaged. */
 function tellOfDamage({ member }: Core, logger: Logger): boolean {
   const { files } = member.upkeep.repair.report();
   for (const { path, messages } of files)

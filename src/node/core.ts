@@ -1,6 +1,7 @@
 /**
- * Everything behind the servers: a member's half (member.ts) and a serving half (serving.ts) on the ports of ports.ts, with
- * the order of their start and stop. Real nodes and the simulator both run this. Nothing is decided here.
+ * Creates, starts and stops a node's core, which is everything behind the protocol servers. A core has a
+ * replication half (member.ts) and a serving half (serving.ts), and gets its external dependencies from
+ * ports.ts. Real nodes and the simulator both run this code. This file contains only wiring.
  */
 
 import { everyStep } from "../base/runtime/every-step.js";
@@ -19,17 +20,20 @@ export interface Core extends AnyCore {
   readonly serving: Serving;
 }
 
-/** The half that the serving half stands on: a member, or the mirror of an edge. */
+/**
+ * The part of a node that supplies the replicated state to the part that serves clients: either a Raft member
+ * or an edge's copy of the state.
+ */
 export interface Half {
   start(): Promise<void>;
-  /** Gives up what another node should take before this one stops. */
+  /** Transfers leadership, if this node has it, to another node before shutdown. */
   handOver(): Promise<void>;
-  /** The steps after which nothing is applied any more. */
+  /** Returns the shutdown steps that stop replication. No log entry is applied after they have run. */
   stoppingSteps(hasFailed: boolean): readonly (() => unknown)[];
   closingSteps(hasFailed: boolean): readonly (() => unknown)[];
 }
 
-/** A member's core or an edge's, as far as starting and stopping are concerned. */
+/** The parts of a member's or an edge's core that startup and shutdown need. */
 interface AnyCore {
   readonly ports: Pick<CorePorts, "clock" | "lifecycle"> & {
     readonly limits: Pick<MemberLimits, "stopPatienceMs" | "stopDeadlineMs">;
@@ -38,13 +42,16 @@ interface AnyCore {
   readonly serving: Serving;
 }
 
-/** Opens nothing, and sets no timer. */
+/** Creates a member's core. No file or socket is opened and no timer is set until `startCore`. */
 export function createCore(ports: CorePorts): Core {
   const member = new Member(ports, (upstream) => createServing(ports, upstream));
   return { ports, member, half: member, serving: member.serving };
 }
 
-/** Resolves when the servers may use the core. When the start fails, everything that was opened is closed again. */
+/**
+ * Starts the core, and resolves when the protocol servers can use it. If startup fails, everything that was
+ * opened is closed again.
+ */
 export async function startCore(core: AnyCore): Promise<void> {
   try {
     await core.half.start();
@@ -52,13 +59,16 @@ export async function startCore(core: AnyCore): Promise<void> {
     core.serving.contact.start();
   } catch (error) {
     core.ports.lifecycle.phase = "stopping";
-    // Errors while closing are dropped: the cause of the failed start matters more.
+    // Ignore errors from closing, so that the caller sees the error that made startup fail.
     await closeCore(core, true);
     throw error;
   }
 }
 
-/** Hands the lead over, answers what is pending, and closes the servers and then the core. Resolves with the errors of closing the core. */
+/**
+ * Shuts down gracefully: transfers leadership, waits for pending commands, stops the protocol servers and
+ * closes the core. Resolves with the errors that occurred while closing the core.
+ */
 export async function stopCore(
   core: AnyCore,
   servers: readonly Pick<ProtocolServer, "stopAccepting" | "stop">[],
@@ -70,7 +80,7 @@ export async function stopCore(
   core.serving.contact.stop();
   for (const server of servers) server.stopAccepting();
   if (!hasFailed) await core.half.handOver();
-  // Without a leader nothing commits, so waiting is pointless.
+  // Do not wait for pending commands if there is no leader, because nothing can commit.
   const patienceMs = (atMostMs: number): number => (lifecycle.refusal() === "no_leader" ? 0 : atMostMs);
   if (!hasFailed) await committed(core, patienceMs(limits.stopPatienceMs));
   core.serving.brokers.flushNow();
@@ -89,7 +99,7 @@ async function committed({ ports: { clock }, serving }: AnyCore, patienceMs: num
     await sleep(clock, STOP_POLL_MS);
 }
 
-/** Takes every step, even after one has failed, and resolves with the errors. */
+/** Runs all of the core's shutdown steps, even if some fail, and resolves with their errors. */
 export function closeCore({ half, serving }: AnyCore, hasFailed: boolean): Promise<readonly unknown[]> {
   return everyStep([
     ...half.stoppingSteps(hasFailed),

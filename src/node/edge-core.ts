@@ -1,6 +1,7 @@
 /**
- * Everything behind the protocols of an edge: the serving half (serving.ts) on a mirror of the state, which a member feeds.
- * Real edges, workers and the simulator all run this.
+ * The core of an edge, which is everything behind its protocol servers. It serves clients (serving.ts) from a
+ * copy of the replicated state that a member keeps up to date. Real edges, workers and the simulator all run
+ * this code.
  */
 import { JangadaError, PAUSED } from "../base/errors.js";
 import type { Cancel } from "../base/runtime/clock.js";
@@ -18,7 +19,10 @@ import { sleep } from "./lifecycle.js";
 import type { MemberLimits, ServingPorts } from "./ports.js";
 import { createServing, type Serving, type Upstream } from "./serving.js";
 
-/** `config.nodeId` is the edge's name, which no other process has had (`isEdge`). */
+/**
+ * The external dependencies of an edge's core. `config.nodeId` holds the edge's name (see `isEdge`), which no
+ * other process may ever have used.
+ */
 export interface EdgePorts
   extends Omit<ServingPorts, "incarnation">,
     Pick<UplinkOptions, "members" | "dial" | "isWorker" | "behaviour" | "facts"> {
@@ -30,16 +34,31 @@ export interface EdgePorts
 }
 
 const START_POLL_MS = 5;
-/** Raft refuses a proposal during an election, and then refuses the next too. */
+/**
+ * The delay before a rejected proposal is retried. Raft rejects proposals throughout an election, so an
+ * immediate retry would fail too.
+ */
 const PROPOSE_AGAIN_MS = 50;
-/** A barrier outlasts an election and a change of member, but not a lost majority. */
+/**
+ * The timeout of a read barrier, in heartbeat intervals. It covers an election and a switch to another
+ * member, but expires if the cluster has lost its quorum.
+ */
 const BARRIER_BEATS = 10;
-/** Commands wait until the edge has given up a member without a leader, has dialled one in vain, and has reached the third. */
+/**
+ * How long an edge's commands wait for a leader, in heartbeat intervals. This is enough to give up on a
+ * leaderless member, fail to reach a second member, and connect to a third.
+ */
 const LEADERLESS_BEATS = 12;
-/** A record that changes often between two drops is listed only once. */
+/**
+ * The number of status messages after which the edge clears the state machine's list of changed records.
+ * Clearing it rarely saves work, because a record that changes many times in between is listed only once.
+ */
 const STATUSES_PER_DROP = 6;
 
-/** Started and stopped by `startCore` and `stopCore`. */
+/**
+ * Serves clients from a copy of the replicated state that a member streams to this edge. Start and stop it
+ * with `startCore` and `stopCore`.
+ */
 export class EdgeCore implements Half {
   readonly half: Half = this;
   readonly ports: EdgePorts;
@@ -47,16 +66,16 @@ export class EdgeCore implements Half {
   readonly store: MirrorStore;
   readonly uplink: Uplink;
   readonly serving: Serving;
-  /** As the last member said it; it stays while there is none. */
+  /** The latest status received from a member. It is kept while the edge is disconnected. */
   #status: MemberStatus | null = null;
   #leaderId = "";
-  /** 0 while the state does not know this edge. */
+  /** The number that the cluster assigned when it admitted this edge, or 0 while the edge is not admitted. */
   #incarnation = 0;
   #isAsking = false;
   #statuses = 0;
   #cancelAgain: Cancel | null = null;
 
-  /** Opens nothing, and sets no timer. */
+  /** Creates the core. No connection is opened and no timer is set until `start`. */
   constructor(ports: EdgePorts) {
     const { limits, memory, lifecycle, config } = ports;
     this.ports = ports;
@@ -100,7 +119,10 @@ export class EdgeCore implements Half {
     this.serving = createServing(servingPorts, this.#upstream());
   }
 
-  /** Waits until a member has sent the state, and the state knows this edge. It may wait for ever. */
+  /**
+   * Connects to a member, and waits until it has sent the state and the cluster has admitted this edge. There
+   * is no timeout.
+   */
   async start(): Promise<void> {
     const { lifecycle, clock, random } = this.ports;
     const { uplink } = this;
@@ -118,7 +140,10 @@ export class EdgeCore implements Half {
     this.ports.stalls.start();
   }
 
-  /** See `ClusterControl.readBarrier`. */
+  /**
+   * Resolves when this edge has applied everything that was committed before the call. See
+   * `ClusterControl.readBarrier`.
+   */
   async readBarrier(): Promise<void> {
     const { lifecycle } = this.ports;
     if (lifecycle.isPaused) throw new JangadaError("not_ready", PAUSED);
@@ -130,7 +155,7 @@ export class EdgeCore implements Half {
   }
 
   async handOver(): Promise<void> {
-    // An edge leads nothing.
+    // An edge is never the leader, so there is no leadership to transfer.
   }
 
   stoppingSteps(hasFailed: boolean): readonly (() => unknown)[] {
@@ -155,7 +180,8 @@ export class EdgeCore implements Half {
       disk: () => this.#diskStatus(),
       diskRoom: () => this.#status?.diskRoom,
       memories: () => new Map(this.#status?.memories),
-      // An edge's clients come through a balancer, and must not be sent to the members behind it.
+      // Only workers redirect clients to another node. An edge's clients connect through a load balancer, and
+      // must not be sent to the members behind it.
       liveness: { otherNode: () => (this.ports.isWorker ? (this.#status?.otherNode ?? null) : null) },
       status: () => this.#nodeStatus(),
     };
@@ -210,12 +236,13 @@ export class EdgeCore implements Half {
   }
 
   /**
-   * The state says which incarnation this edge is. After a long silence the leader has ended the edge's connections and forgotten
-   * it, and the edge is then admitted as a new one.
+   * Updates this edge's incarnation from the replicated state, and requests admission if it has none. If the
+   * edge is unreachable for too long, the leader closes its connections and removes it from the state. The
+   * edge is then admitted again under a new incarnation.
    */
   #followState(): void {
     const { submitter, listener, clock } = this.serving;
-    // The log's clock learns the time when it is read.
+    // Read the log clock for its side effect: it picks up the time of the latest applied entry.
     clock.nowMs();
     const { incarnation } = this.mirror.machine.origins.lastOf(this.ports.config.nodeId);
     if (incarnation !== this.#incarnation) {

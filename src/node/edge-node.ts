@@ -1,4 +1,7 @@
-/** Wires an edge together: a node without a disk, which a member feeds. Nothing is decided here. */
+/**
+ * Assembles and starts an edge: a node without a disk, which receives the replicated state from a member.
+ * This file contains only wiring.
+ */
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import { assertInvariant } from "../base/errors.js";
@@ -30,21 +33,24 @@ import { passwordsOfNode, reportUsageToNode, verdictsOfNode } from "./shared-lim
 
 /** How an edge or a worker reaches its members. */
 export interface Attachment {
-  /** See `isEdge`. No other process may have had it. */
+  /** The name of this edge or worker (see `isEdge`). No other process may ever have used it. */
   readonly name: string;
   readonly isWorker: boolean;
   readonly members: readonly string[];
   readonly connect: (member: string, purpose: Purpose) => Promise<Socket>;
-  /** The secret of the local administrator. An edge writes no file, so no program knows its one. */
+  /**
+   * The secret that authenticates the local administrator. An edge does not write it to a file, so no other
+   * program can know an edge's secret.
+   */
   readonly localSecret: string;
-  /** Only a worker takes the connections of edges, for its node. */
+  /** Handles incoming connections from edges. Only set in a worker, which relays them to its main process. */
   readonly edgeGate?: EdgeGate;
 }
 
 const HOST_LENGTH_MAX = 63;
 const START_NOTICE_MS = 5_000;
 
-/** The attachment of `--edge-of`. */
+/** Returns a unique name and the connection settings for an edge started with `--edge-of`. */
 function attachmentOf(config: ServeConfig): Attachment {
   const secret = clusterSecretOf(config);
   const host = hostname()
@@ -61,7 +67,10 @@ function attachmentOf(config: ServeConfig): Attachment {
   };
 }
 
-/** Resolves when the edge serves; it waits for a member without a limit. Rejects as `startNode` does, and when a member refuses it. */
+/**
+ * Starts an edge, and resolves when it serves clients. It waits for a member indefinitely. Rejects with the
+ * same errors as `startNode`, and also when a member rejects the edge.
+ */
 export async function startEdge(
   given: ServeConfig,
   options: StartOptions,
@@ -102,7 +111,7 @@ async function startWithFront(
     wireEdge(front, core, attachment, options);
     return { ...(await front.start()), peer: null, role: () => "edge", stop };
   } catch (error) {
-    // The cause of the failed start matters more than an error of the stop.
+    // Ignore errors from stopping, so that the caller sees the error that made startup fail.
     await stop().catch(() => undefined);
     front.abandon();
     throw error;
@@ -141,7 +150,7 @@ function createEdgeCore(front: Front, { isWorker, members, connect }: Attachment
 
 async function startTellingOfWaits(core: EdgeCore): Promise<void> {
   const { clock, logger, lifecycle, isWorker } = core.ports;
-  // A worker's node says itself what it waits for.
+  // Periodically log what startup is waiting for. A worker stays quiet, because its main process logs that.
   const cancel = clock.every(
     START_NOTICE_MS,
     () => isWorker || logger.warn({}, `still starting: ${lifecycle.waiting()}`),
@@ -160,7 +169,10 @@ function clusterOf(core: EdgeCore): ClusterControl {
   };
 }
 
-/** The routes that would ask for this go to the member (protocols/http/server/passing-on.ts). */
+/**
+ * A stub for management operations, which an edge must never run itself. It forwards those HTTP requests to
+ * its member (protocols/http/server/passing-on.ts).
+ */
 function passedOn(): never {
   assertInvariant(false, "an edge passes management on");
 }

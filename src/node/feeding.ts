@@ -1,4 +1,7 @@
-/** Wires the feeds of a member's edges to its log, its stores and its peers. Nothing is decided here. */
+/**
+ * Creates the feeds that stream a member's state to its edges, and connects them to the member's log, stores
+ * and peers. This file contains only wiring.
+ */
 import type { RaftNode } from "../../cluster/node.js";
 import { EdgeList } from "../replica/feed/edge-list.js";
 import { Feeds } from "../replica/feed/feeds.js";
@@ -32,7 +35,7 @@ export function createFeeding(
     logger,
     limits: limits.feed,
     selection: (filters) => serving.brokers.selection(filters),
-    // A leader has room for an edge's batch when it has room for a follower's.
+    // The leader applies the same free space check to an edge's proposal as to a follower's.
     propose: (payload) => (!raft.isLeader || diskPressure.admitsProposal(payload)) && raft.propose(payload),
     submit: (command, done) => serving.submitter.submit(command, done),
     barrier: () => cluster.readBarrier(),
@@ -43,7 +46,8 @@ export function createFeeding(
       isPaused: diskPressure.isPaused,
       isInDoubt: serving.contact.isInDoubt,
       refuses: refuses(),
-      // JSON has no infinity.
+      // Divide the free space among the member and the edges. Cap it, because JSON cannot represent
+      // `Infinity`.
       spareBytes:
         Math.min(space.bytesAbove("pause"), Number.MAX_SAFE_INTEGER) / (replica.machine.nodes.edgeCount + 1),
       diskRoom: serving.diskShares.room,

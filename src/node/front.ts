@@ -1,4 +1,7 @@
-/** Wires what a member, an edge and a worker have in common: ports, TLS, logins, MQTT and HTTP. Nothing is decided here. */
+/**
+ * Assembles the client-facing parts that members, edges and workers have in common: listeners, TLS,
+ * authentication, MQTT and HTTP. This file contains only wiring.
+ */
 
 import { assertInvariant, PAUSED } from "../base/errors.js";
 import { connectionBufferBytesMax, limits, waitingRequestsWithin } from "../base/limits/limits.js";
@@ -50,48 +53,61 @@ const NO_USER_YET =
 
 export interface RunningNode {
   readonly nodeId: string;
-  /** `host:port` */
+  /** The `host:port` of the MQTT listener. */
   readonly mqtt: string;
   readonly http: string;
-  /** `null` without a certificate. */
+  /**
+   * The addresses of the TLS listeners and the names in the certificate, or `null` if TLS is not configured.
+   */
   readonly tls: {
     readonly mqtts: string | null;
     readonly https: string;
     readonly names: readonly string[];
   } | null;
-  /** Where it listens for its peers; `null` when it does not. */
+  /** The address at which the node listens for its Raft peers, or `null` if it has no peer port. */
   readonly peer: string | null;
-  /** Logs an administrator in at this node, until it stops. */
+  /** A secret that authenticates an administrator at this node. It is valid until the node stops. */
   readonly localSecret: string;
-  /** As this node knows it. */
+  /** Returns the node's role in the cluster, according to its local view. */
   role(): "leader" | "voter" | "learner" | "edge";
   /** Resolves when the node must stop: its disk failed, or an invariant was violated. */
   readonly failed: Promise<Error>;
-  /** Stops accepting, answers pending commands, closes connections and stores. */
+  /** Stops accepting connections, completes pending commands, and closes the connections and stores. */
   stop(): Promise<void>;
 }
 
 export interface StartOptions {
   readonly logger: Logger;
-  /** Resolves when the node is told to stop while it may still be starting. */
+  /** Resolves when shutdown is requested. This aborts a startup that is still in progress. */
   readonly stopAsked?: Promise<unknown>;
-  /** Called once the TLS files are read, which may be long before the node is ready; with `null` if it has none. */
+  /**
+   * Called as soon as the TLS files have been read, which may be long before the node is ready. The argument
+   * is `null` if TLS is not configured.
+   */
   readonly onCertificate?: (certificate: ServedCertificate | null) => void;
-  /** A worker gets these two from its node, because the files may have changed since the node read them. */
+  /**
+   * The certificate to use instead of reading the TLS files. A worker receives it and `clusterSecret` from
+   * the main process, because the files may have changed since that process read them.
+   */
   readonly certificate?: ServedCertificate;
   readonly clusterSecret?: Uint8Array | null;
   readonly sharing?: Sharing | undefined;
-  /** Is asked instead of `--login-url`; giving both is a `ConfigError`. The node checks each answer, and has the time-out and the cache. */
+  /**
+   * A callback that authenticates clients, as an alternative to `--login-url`. Setting both is a
+   * `ConfigError`. The node validates each result, and handles timeouts and caching.
+   */
   readonly authenticate?: Authenticate | undefined;
-  /** A worker's node has a login service. */
+  /** Whether this worker forwards credentials to its main process, which has an authentication service. */
   readonly asksNode?: boolean;
 }
 
-/** What stands behind the protocols: a member's core, or an edge's. */
+/** The services that the protocol servers get from the core of a member or an edge. */
 export interface Backing extends Pick<NodeServices, "cluster" | "ofMember" | "member" | "edgeGate"> {
   readonly serving: Serving;
   readonly sources: MonitoredSources;
-  /** A worker has its node check them. */
+  /**
+   * Replaces local password verification. A worker uses this to delegate verification to its main process.
+   */
   readonly passwords?: OwnAuthenticator["passwords"];
   readonly verdicts?: Verdicts;
 }
@@ -103,16 +119,21 @@ interface Wired {
   readonly passwords: OwnAuthenticator["passwords"];
 }
 
-/** Used in three steps: `listener.open` answers health checks while the core starts, then come `wire` and `start`. */
+/**
+ * The client-facing side of a node: its MQTT and HTTP servers. First call `listener.open`, so that health
+ * checks get a response while the core starts. Then call `wire`, and finally `start`.
+ */
 export class Front {
   readonly parts: FrontParts;
   readonly listener: HttpListener;
   readonly tls: TlsService | null;
-  /** MQTT, then HTTP; empty before `wire`. */
+  /** The MQTT server and the HTTP server, in that order. Empty until `wire` is called. */
   readonly servers: ProtocolServer[] = [];
-  /** `host:port` of the plain ports; "" before `start`. */
+  /** The `host:port` of each non-TLS listener, or "" until `start` is called. */
   readonly addresses = { mqtt: "", http: "" };
-  /** `null` before `wire`, and in a worker. */
+  /**
+   * The external authentication service, if one is configured. Always `null` before `wire`, and in a worker.
+   */
   loginService: LoginService | null = null;
   readonly #loginSource: ServiceSource | null;
   #serviceLogins: ServiceLogins | undefined;
@@ -169,7 +190,7 @@ export class Front {
     return this.#wired;
   }
 
-  /** Makes both protocols, once the core has started. */
+  /** Creates the MQTT and HTTP servers. Call this after the core has started. */
   wire(backing: Backing): Wired {
     const { parts, tls, servers } = this;
     const { config, metrics } = parts;
@@ -209,7 +230,10 @@ export class Front {
     return this.#wired;
   }
 
-  /** `beforeReady` runs when all addresses are known, and before /readyz succeeds. */
+  /**
+   * Starts the MQTT and HTTP servers. `beforeReady` runs once all listening addresses are known, and before
+   * /readyz reports success.
+   */
   async start(beforeReady?: () => Promise<void>): Promise<Omit<RunningNode, "peer" | "role" | "stop">> {
     const { mqtt, http } = this.wired;
     const { config, lifecycle } = this.parts;
@@ -228,7 +252,11 @@ export class Front {
     };
   }
 
-  /** A worker has no source of its own, and asks its node's service. */
+  /**
+   * Logs warnings about the authentication setup, such as a public address that needs no credentials.
+   * `hasService` is a parameter because a worker has no authentication service of its own, but may use that
+   * of its main process.
+   */
   warnOfLogins({ isClosed }: { readonly isClosed: boolean }, hasService = this.#loginSource !== null): void {
     const { config, logger } = this.parts;
     const { host, allowAnonymous } = config;
@@ -241,19 +269,25 @@ export class Front {
     this.#closers.push(close);
   }
 
-  /** After the servers have stopped. */
+  /** Runs the `onClose` callbacks and closes the TLS service. Call this after the servers have stopped. */
   close(): void {
     for (const close of this.#closers.splice(0)) close();
     this.tls?.close();
   }
 
-  /** After a start that failed. Without an HTTP server nothing else closes the port. */
+  /**
+   * Cleans up after a failed startup. It also closes the HTTP port, because the HTTP server that normally
+   * does so may not exist yet.
+   */
   abandon(): void {
     this.listener.abandon();
     this.close();
   }
 
-  /** `verdicts` is a worker's way to the service of its node. */
+  /**
+   * Sets up authentication through the external service, if one is configured. In a worker, `verdicts`
+   * forwards the requests to the main process.
+   */
   #openLogins(broker: Broker, clock: Clock, verdicts: Verdicts | undefined): ServiceLogins | undefined {
     const { config, logger, metrics } = this.parts;
     const source = this.#loginSource;
@@ -269,7 +303,8 @@ export class Front {
     const { parts, tls, servers } = this;
     const { config, logger, metrics, sockets, clientEvents } = parts;
     const { broker } = serving;
-    // All nodes must agree on whether a ticket, a cookie or a token has expired.
+    // Use the cluster's date instead of the local clock, so that all nodes agree on whether a ticket, a
+    // cookie or a token has expired.
     const calendar = { ...systemClock, nowMs: () => serving.clock.calendarMs() };
     const logins = createAuthenticator({
       rules: () => broker.state.access,
@@ -352,7 +387,10 @@ export function clusterSecretOf({ clusterSecretFile }: ServeConfig): Uint8Array 
   return clusterSecretFile === null ? null : readClusterSecret(clusterSecretFile).bytes;
 }
 
-/** A paused member gets no messages, and its subscribers would not notice. */
+/**
+ * Disconnects all clients when the member pauses for lack of disk space. A paused member receives no new
+ * messages, and subscribers that stayed connected would not notice.
+ */
 function sendAway(mqtt: MqttServer, http: HttpServer): void {
   mqtt.sendAway(PAUSED);
   http.endPulls();
@@ -380,7 +418,10 @@ function tlsFacts(tls: TlsService | null, mqtts: string | null, https: string | 
   return tls && https ? { mqtts, https, names: tls.certificate.pair().names } : null;
 }
 
-/** Logs when the system allows fewer sockets than configured; as a warning only if the operator set the number. */
+/**
+ * Creates the socket budget from the open file limit. Logs if that limit allows fewer connections than
+ * configured, at warning level only if the operator changed the default.
+ */
 function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
   const filesMax = openFilesMax();
   const socketsMax = socketsWithin(filesMax, {
@@ -415,7 +456,10 @@ function bufferBudget({ config, metrics }: FrontParts): BufferBudget {
   return budget;
 }
 
-/** A start or a stop may wait only for timers of `Clock`, and the process would then exit silently. */
+/**
+ * Keeps the process alive until `work` settles. Startup or shutdown may be waiting only for `Clock` timers,
+ * which do not keep the event loop running, so the process would otherwise exit silently.
+ */
 export function keptAlive<Result>(work: Promise<Result>): Promise<Result> {
   return work.finally(keepAlive());
 }

@@ -1,4 +1,4 @@
-/** A node that wants to belong to a cluster asks any member over HTTP, until one answers. */
+/** Joins a cluster by sending an HTTP request to one of its members, and retries until a member responds. */
 import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
 import { asError } from "../../common/errors.js";
@@ -17,13 +17,16 @@ const problemShape = z.object({ code: z.string(), detail: z.string().default("")
 
 const RETRY_MS = 500;
 const ATTEMPT_MS = 15_000;
-/** Members that are starting, electing or unreachable come back; a cluster that never answers is an operator's mistake. */
+/**
+ * How long a node keeps trying to join. Members that are starting, holding an election or briefly unreachable
+ * recover within this time. A longer silence indicates a misconfiguration.
+ */
 const PATIENCE_MS = 120_000;
 
 /**
- * Announces `member` at `url`, with a proof of the cluster secret. Resolves with the ticket. Rejects with `FatalError`
- * `join_refused` (an id that was used before, another cluster's rules) or `join_failed` (no member answered for two
- * minutes).
+ * Asks the cluster at `url` to add `member`, with a proof of the cluster secret, and resolves with the join
+ * ticket. Rejects with `FatalError` `join_refused` if the cluster rejects the node (for example because its
+ * id was used before), or `join_failed` if no member responds for two minutes.
  */
 export async function joinCluster(
   url: string,
@@ -71,7 +74,7 @@ async function ask(
     body = JSON.parse(await textOf(answer.body));
   } catch (error) {
     const cause: NodeJS.ErrnoException = asError(error);
-    // A name with several addresses fails with an error that has only a code.
+    // Fall back to the error code: if a host name has several addresses, the connection error has no message.
     return { reason: (cause.message || String(cause.code)) + tlsRemedy(cause) };
   }
   const ticket = ticketShape.safeParse(body);

@@ -1,4 +1,4 @@
-/** What the command line and a host program both do to start a node. */
+/** The startup steps that the command line and embedding programs have in common. */
 
 import { FatalError } from "../base/errors.js";
 import { MEMORY_BYTES_MIN } from "../base/limits/limits.js";
@@ -11,7 +11,10 @@ import { loadLmdb } from "../store/state/lmdb-binary.js";
 import type { checkNode } from "./check.js";
 import type { RunningNode, StartOptions } from "./node.js";
 
-/** Logs the warnings of the configuration, and those of unsafe settings. Throws `ConfigError` for a bad cluster secret. */
+/**
+ * Logs the given configuration warnings, and warns about unsafe settings. Throws `ConfigError` if the cluster
+ * secret is invalid.
+ */
 export function warnOfChoices(config: ServeConfig, log: Logger, warnings: readonly string[]): void {
   const { durability, clusterSecretFile: file } = config;
   const secret = file === null ? null : readClusterSecret(file);
@@ -21,14 +24,17 @@ export function warnOfChoices(config: ServeConfig, log: Logger, warnings: readon
   if (secret?.warning) log.warn({ file }, secret.warning);
 }
 
-/** The node's modules are loaded only here, when the caller already listens for a stop. Rejects as `startNode` does. */
+/**
+ * Loads the node's modules and starts the node. They are loaded this late so that the caller is already
+ * listening for a stop request. Rejects with the same errors as `startNode`.
+ */
 export async function loadAndStart(config: ServeConfig, options: StartOptions): Promise<RunningNode> {
   await prepare();
   const { startNode } = await import("./node.js");
   return await startNode(config, options);
 }
 
-/** See `checkNode`. */
+/** Loads the node's modules and performs a dry run of startup. See `checkNode`. */
 export async function loadAndCheck(...given: Parameters<typeof checkNode>): ReturnType<typeof checkNode> {
   await prepare();
   return await (await import("./check.js")).checkNode(...given);
@@ -41,7 +47,7 @@ async function prepare(): Promise<void> {
       `a node needs ${formatBytes(MEMORY_BYTES_MIN)} of memory, and has ${Math.floor(containerBytes() / 2 ** 20)} MiB: raise the limit of its container or service`,
     );
   loadLmdb();
-  // Loaded in parts: opening all modules at once can exceed a small descriptor limit.
+  // Load the modules in stages, because opening them all at once can exceed a low file descriptor limit.
   await import("../base/runtime/metrics.js");
   await import("../protocols/mqtt/server.js");
 }

@@ -8,7 +8,7 @@ import type { Command } from "../state-machine/command.js";
 
 const CUT_OFF = "this node is cut off from its cluster or far behind it: use another node";
 
-/** The node was told to stop before it served. */
+/** The error that aborts startup when shutdown is requested before the node serves clients. */
 export class StoppedEarly extends Error {
   constructor() {
     super("told to stop before it served");
@@ -17,36 +17,43 @@ export class StoppedEarly extends Error {
 }
 
 export class Lifecycle {
-  /** Resolves when the node has to stop by itself. */
+  /** Resolves with the error that forces the node to stop. */
   readonly failed: Promise<Error>;
   readonly fail: (error: Error) => void;
   /**
-   * "starting" until the stream has its identity and the node has caught up, then "serving"; "leaving" while clients' open
-   * operations finish; "stopping" once no command is accepted, and at once after a failure.
+   * The node's current phase.
+   *
+   * - "starting": until the message stream has its identifying tag and the node has caught up.
+   * - "serving": normal operation.
+   * - "leaving": shutdown has begun, and the clients' open operations are finishing.
+   * - "stopping": no more commands are accepted. A failure leads here immediately.
    */
   phase: "starting" | "serving" | "leaving" | "stopping" = "starting";
-  /** Ends the sentence "waiting for ..." while the node starts. */
+  /** Describes what startup is currently waiting for. The text completes the sentence "waiting for ...". */
   awaited: () => string = () => "its data directory to be read, then for a majority of its cluster";
-  /** Why no leader is known, if the reason is not that the cluster has none. */
+  /**
+   * Returns a local reason why no leader is known, such as an edge having no connection to a member. Returns
+   * `null` if there is no such reason.
+   */
   leaderless: () => string | null = () => null;
-  /** Called when the member pauses for lack of room. */
+  /** Called when the member pauses replication because its disk is full. */
   onPause: () => void = () => undefined;
-  /** Called when the node finds itself cut off, and from time to time while it stays so. */
+  /** Called when the node detects that it is cut off from the cluster, and periodically while that lasts. */
   onCutOff: (reason: string) => void = () => undefined;
   /** How long commands wait for a leader before they are refused. */
   leaderlessMsMax: number;
   #isPaused = false;
   #isCutOff = false;
-  /** When the start began, in ISO 8601. */
+  /** The time at which startup began, in ISO 8601 format. */
   readonly #since: string;
   readonly #startedMs: number;
   readonly #clock: Clock;
-  /** Since when no leader is known; `null` while one is. */
+  /** The monotonic time since which no leader has been known, or `null` while there is a leader. */
   #leaderlessSinceMs: number | null;
 
   constructor(clock: Clock, electionTimeoutMs: number = limits.electionTimeoutMs) {
     this.#clock = clock;
-    // After a split vote the next attempt comes within two timeouts.
+    // Wait at least two election timeouts: after a split vote, the next election starts within that time.
     this.leaderlessMsMax = Math.max(limits.leaderlessMsMax, 2 * electionTimeoutMs);
     this.#since = new Date(clock.nowMs()).toISOString();
     this.#startedMs = clock.monotonicMs();
@@ -61,7 +68,7 @@ export class Lifecycle {
     };
   }
 
-  /** Aborts a start, which could otherwise wait for peers for ever. */
+  /** Aborts a startup in progress, which could otherwise wait for peers indefinitely. */
   stopAsked(): void {
     if (this.phase === "starting") this.fail(new StoppedEarly());
   }
@@ -71,7 +78,7 @@ export class Lifecycle {
     return Promise.race([work, this.failed.then((error) => Promise.reject(error))]);
   }
 
-  /** The leader changed; "" when there is none. */
+  /** Records a change of leader. `leaderId` is "" if there is no leader. */
   leaderIs(leaderId: string): void {
     this.#leaderlessSinceMs = leaderId === "" ? this.#clock.monotonicMs() : null;
   }
@@ -93,13 +100,13 @@ export class Lifecycle {
     return this.#isCutOff;
   }
 
-  /** See `ContactWatch`. */
+  /** Records whether the node is cut off from its cluster, as detected by `ContactWatch`. */
   cutOffIs(isCutOff: boolean): void {
     this.#isCutOff = isCutOff;
     if (isCutOff) this.onCutOff(CUT_OFF);
   }
 
-  /** For the log and GET /readyz of a node that is starting. */
+  /** Describes what startup is waiting for and since when. The text appears in the log and in GET /readyz. */
   waiting(): string {
     const seconds = Math.round((this.#clock.monotonicMs() - this.#startedMs) / 1_000);
     return `waiting since ${this.#since} (${seconds} s) for ${this.#isPaused ? "room on its disk" : this.awaited()}`;
@@ -114,22 +121,28 @@ export class Lifecycle {
     return this.#isCutOff ? not(CUT_OFF, true) : { ready: true };
   }
 
-  /** The code with which commands are refused now, or `null`. */
+  /** Returns the error code with which commands are currently rejected, or `null` if they are accepted. */
   refusal(command?: Command): ErrorCode | null {
     if (this.phase === "stopping") return "shutting_down";
-    // By a tick the node may learn that it is not cut off any more.
+    // Allow `tick` commands while the node is cut off: a tick that commits shows that contact is restored.
     if (this.#isCutOff && command?.kind !== "tick") return "no_leader";
     return this.#isLeaderless() ? "no_leader" : null;
   }
 
-  /** Commands wait out an election, but not a lost majority. */
+  /**
+   * Returns whether no leader has been known for longer than `leaderlessMsMax`. The delay lets commands wait
+   * through an election, but fail when the quorum is lost.
+   */
   #isLeaderless(): boolean {
     const since = this.#leaderlessSinceMs;
     return since !== null && this.#clock.monotonicMs() - since > this.leaderlessMsMax;
   }
 }
 
-/** A pause of a start or a stop. Like every timer of `Clock`, it does not keep the process alive. */
+/**
+ * Waits for `delayMs` during startup or shutdown. Like every `Clock` timer, it does not keep the process
+ * alive.
+ */
 export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.after(delayMs, resolve));
 }

@@ -1,4 +1,7 @@
-/** Carries the questions of `Inquiry` between members, edges and workers. Nothing is decided here. */
+/**
+ * Transports monitoring requests (see `Inquiry`) and their responses between members, edges and workers. This
+ * file contains only wiring.
+ */
 import type { CallParams } from "../../cluster/transport/transport.js";
 import type { Answer } from "../replica/feed/link.js";
 import { MY_MEMBER, type NodeLinks } from "../services/overview/inquiry.js";
@@ -7,11 +10,14 @@ import type { Core } from "./core.js";
 import type { EdgeCore } from "./edge-core.js";
 
 const PATIENCE_MS = 2_000;
-/** Longer, because the member that relays a question waits for its edge itself. */
+/**
+ * The timeout of a request that another member relays to its edge. It is longer than the direct timeout,
+ * because the relaying member may itself wait that long.
+ */
 const RELAY_PATIENCE_MS = 2_500;
-/** The call by which a member has a peer put a question to one of that peer's edges or workers. */
+/** The name of the RPC that asks a peer to relay a request to one of its edges or workers. */
 const RELAY = "ask-edge";
-/** A frame of twice this size would end the link that carries it. */
+/** The maximum size of a response. A frame of twice this size would close the connection that carries it. */
 const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
 
 function handlerOf(answer: (question: unknown) => Promise<unknown>) {
@@ -26,7 +32,10 @@ function parsed({ bytes }: Answer): unknown {
   return JSON.parse(new TextDecoder().decode(bytes));
 }
 
-/** A member asks its peers and its own edges directly, and other edges through the peers. */
+/**
+ * Creates a member's transport for monitoring requests. The member contacts its peers and its own edges
+ * directly, and reaches other edges through its peers.
+ */
 export function memberLinks({ member: { raft, feeds, replica }, serving: { broker } }: Core): NodeLinks {
   const askOwn = (edge: string, name: string, question: unknown): Promise<Answer> =>
     feeds.ask(edge, name, { question }, PATIENCE_MS);
@@ -39,7 +48,8 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
       if (!peers.includes(node)) throw new Error(`node ${node} is down`);
       return raft.calls.call(node, name, { question }, { timeoutMs: PATIENCE_MS, isBulk: true });
     }
-    // An edge may take another member at any time. All are tried, and those that do not feed it say so at once.
+    // Relay through all peers, because an edge can switch members at any time. Peers that are not connected
+    // to the edge fail immediately. A worker is reached only through its own node.
     const relays = peers.filter((peer) => peer === (nodeOfWorker(node) ?? peer));
     const options = { timeoutMs: RELAY_PATIENCE_MS, isBulk: true };
     return Promise.any(
@@ -49,7 +59,7 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
   return {
     self: () => broker.status().nodeId,
     nodes: () => {
-      // A node that joins is not yet among the members that it knows.
+      // Include this node explicitly: while it is joining, it is not yet in its own member list.
       const { nodeId, members } = broker.status();
       const edges = [...replica.machine.nodes.up()].map(({ node }) => node).filter(isEdge);
       return [...new Set([nodeId, ...members.map(({ id }) => id), ...edges])];
@@ -63,7 +73,10 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
   };
 }
 
-/** An edge or a worker asks only its member: it passes on the routes that ask the whole cluster. */
+/**
+ * Creates an edge's or a worker's transport for monitoring requests. It only needs to reach its own member,
+ * because HTTP requests about the whole cluster are forwarded to that member.
+ */
 export function edgeLinks({ uplink, ports }: EdgeCore): NodeLinks {
   const { nodeId } = ports.config;
   return {

@@ -1,6 +1,6 @@
 /**
- * The member's half of a core: the stores, the state machine, Raft with its peers and snapshots, and the upkeep. It has
- * no subscribers and no clients. Nothing is decided here.
+ * The replication half of a member: its stores, state machine, Raft node, peers, snapshots and maintenance
+ * tasks. Clients and subscribers are handled in serving.ts. This file contains only wiring.
  */
 import { ClusterError } from "../../cluster/base/errors.js";
 import { RaftNode } from "../../cluster/node.js";
@@ -24,12 +24,18 @@ import type { MemberPorts } from "./ports.js";
 import type { Serving, StateListener, Upstream } from "./serving.js";
 import { createUpkeep, type Upkeep } from "./upkeep.js";
 
-/** How often a starting node polls its conditions, and when it logs that it still waits. */
+/**
+ * The interval at which a starting node checks whether it can proceed. The next two constants set when it
+ * logs that it is still waiting.
+ */
 const START_POLL_MS = 2;
 const FIRST_NOTICE_MS = 1_000;
 const START_NOTICE_MS = 5_000;
 
-/** It submits its own commands through the serving half, because a node is one origin with one sequence of batches. */
+/**
+ * A Raft member with its stores and maintenance tasks. It submits its own commands through the same submitter
+ * as its clients, because all batches of a node must form a single sequence.
+ */
 export class Member {
   readonly replica: Replica;
   readonly raft: RaftNode;
@@ -42,7 +48,10 @@ export class Member {
   readonly #ports: MemberPorts;
   readonly #dueRoom: DueRoom;
 
-  /** Opens nothing yet. Each half calls the other, so `serve` builds the serving half as soon as this one can answer it. */
+  /**
+   * Creates the member without opening anything. The member and `Serving` depend on each other, so `serve` is
+   * a factory that is called as soon as the parts it needs exist.
+   */
   constructor(ports: MemberPorts, serve: (upstream: Upstream) => Serving) {
     this.#ports = ports;
     this.replica = this.#createReplica();
@@ -86,11 +95,14 @@ export class Member {
     for (const service of this.upkeep.services) await service.start();
   }
 
-  /** The part of a start that needs no other member. Afterwards the log's time is what this machine's clock makes it. */
+  /**
+   * Runs the part of startup that needs no other member, for `serve --check`. It then sets log time from the
+   * local wall clock alone.
+   */
   async rehearse(): Promise<void> {
     const { clock, config, lifecycle } = this.#ports;
     await this.#open();
-    // Its last entries may be committed only now.
+    // A sole voter waits until its log is applied, because its last entries may only be committed now.
     if (this.raft.status().voters.join() === config.nodeId) await lifecycle.unlessFailed(this.#caughtUp());
     this.serving.clock.resume({ earliestMs: clock.nowMs(), latestMs: clock.nowMs() });
   }
@@ -103,7 +115,7 @@ export class Member {
     await lifecycle.unlessFailed(this.#startRaft());
   }
 
-  /** The steps after which nothing is applied any more. */
+  /** Returns the shutdown steps that stop replication. No log entry is applied after they have run. */
   stoppingSteps(): readonly (() => unknown)[] {
     return [
       () => this.feeds.stop(),
@@ -113,7 +125,10 @@ export class Member {
     ];
   }
 
-  /** The steps that close the stores. With `hasFailed` there is no last checkpoint: the log suffices. */
+  /**
+   * Returns the shutdown steps that close the stores. If `hasFailed` is set, the final checkpoint is skipped,
+   * and the next startup recovers from the log.
+   */
   closingSteps(hasFailed: boolean): readonly (() => unknown)[] {
     return [
       () => (hasFailed ? this.replica.abort() : this.replica.close()),
@@ -206,7 +221,7 @@ export class Member {
       log: storage.log,
       snapshots: storage.snapshots,
       space,
-      // On a tight disk an edge that is behind gets the state again instead.
+      // Keep log entries for lagging edges, unless disk space is low. Such edges then reload the whole state.
       readersNeedFrom: () => (space.tightLogBytes() === null ? this.feeds.neededFrom() : null),
       machine: this.replica,
       dating: {
@@ -250,18 +265,23 @@ export class Member {
     });
   }
 
-  /** Where the port is chosen by the system, the node has to listen before it can say where it is. */
+  /**
+   * Starts Raft and the peer listener. If the operating system chooses the peer port, the listener starts
+   * first, because the node needs the port number to advertise its address.
+   */
   async #startRaft(): Promise<void> {
     const { raft, peers } = this;
     if (peers.mustListenFirst) await raft.listen();
     await raft.start(await peers.origin());
     peers.assertReaches(raft.status());
-    // Must be durable before the node can vote.
+    // Record that Raft has run in this directory. This must be on disk before the node can vote.
     await this.#ports.directory.keepHasRun();
     if (!peers.mustListenFirst) await raft.listen();
   }
 
-  /** Says in the log and in GET /readyz what the start waits for, until the returned function is called. */
+  /**
+   * Reports what startup is waiting for in the log and in GET /readyz, until the returned function is called.
+   */
   #tellOfWaiting(): () => void {
     const { logger, lifecycle, directory, clock } = this.#ports;
     const { raft, upkeep } = this;
@@ -284,9 +304,11 @@ export class Member {
   }
 
   /**
-   * Waits until the stream has its tag and everything that was committed before this start is applied here. The first leader
-   * gives the tag once the founders have met, so a disk that is lost before that has promised nothing. Connections of this
-   * node's earlier starts have ended when it resolves.
+   * Waits until the message stream has its identifying tag and this node has applied everything committed
+   * before startup. By then, the connections from this node's previous runs are recorded as closed.
+   *
+   * The first leader assigns the tag only after all initial members have connected, so a disk that is lost
+   * before then held no acknowledged data.
    */
   async #untilCurrent(): Promise<void> {
     const { logger, lifecycle, directory, clock } = this.#ports;
@@ -325,7 +347,10 @@ export class Member {
     return new Promise((resolve) => this.serving.submitter.submit(command, () => resolve()));
   }
 
-  /** A paused member starts without having caught up, so that it shows its state and applies retention. */
+  /**
+   * Waits until this node has applied all committed entries. Returns early if the member is paused by a full
+   * disk, so that it can still start, report its status and apply retention.
+   */
   async #caughtUp(): Promise<void> {
     while (this.#ports.lifecycle.phase === "starting" && !this.raft.diskPressure.isPaused) {
       try {

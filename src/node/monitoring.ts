@@ -1,4 +1,7 @@
-/** Wires the overview to the core, the servers and the peers. Nothing is decided here. */
+/**
+ * Connects monitoring and the cluster overview to the node's core, protocol servers and peers. This file
+ * contains only wiring.
+ */
 
 import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../base/limits/limits.js";
 import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
@@ -40,7 +43,7 @@ import type { FrontParts } from "./ports.js";
 import type { Serving } from "./serving.js";
 
 interface Front {
-  /** The MQTT server, then the HTTP server; filled after the start. */
+  /** The MQTT server and the HTTP server, in that order. The array is filled after monitoring has started. */
   readonly servers: readonly (ProtocolServer & {
     readonly connectionsOpen?: number;
     readonly signOfProxy?: string | undefined;
@@ -53,12 +56,12 @@ interface Front {
   readonly facts: Monitoring["facts"];
 }
 
-/** What monitoring reads differently at a member and at an edge. */
+/** The monitoring data sources that differ between a member and an edge. */
 export interface MonitoredSources extends Pick<OverviewSources, "store" | "machine" | "disks"> {
   readonly links: NodeLinks;
-  /** An edge has none. */
+  /** The member's background services. Empty on an edge. */
   readonly services: readonly Service[];
-  /** Only a member has them; an edge asks its member. */
+  /** Returns the member's durability setting and disk health. Not set on an edge, which asks its member. */
   readonly memberFacts?: () => MemberFacts;
 }
 
@@ -147,7 +150,10 @@ function createOverview(
   return overview;
 }
 
-/** A probe must not wait for a busy member, so it gets the previous answer then. */
+/**
+ * Returns a function that gets the member's durability setting and disk health. An edge asks its member, and
+ * uses the previous response if the member is slow, because a health probe must not wait.
+ */
 function memberFactsOf({ links, memberFacts }: MonitoredSources): Monitoring["memberFacts"] {
   const own = async (): Promise<MemberFacts | null> => memberFacts?.() ?? null;
   const kind = {
@@ -175,7 +181,10 @@ function clientBytes({ sockets, usage, tls }: Front): number {
   });
 }
 
-/** Sockets are not counted by user, so a user is taken to have TLS as often as the others. */
+/**
+ * Estimates the memory that one user's connections use. Sockets are not counted per user, so the user is
+ * assumed to have the same proportion of TLS connections as the whole node.
+ */
 function clientBytesOfUser({ sockets, usage, tls }: Front, user: string): number {
   const { connections: clients = 0, subscriptions: filters = 0 } = usage.find(user) ?? {};
   const tlsSockets = (clients * (tls?.open ?? 0)) / Math.max(1, sockets.open, usage.connections);
@@ -215,11 +224,11 @@ function* ownProblems(
   const { connectionsMax } = config;
   const nodeId = nodeOf(config.nodeId);
   const [mqtt, http] = front.servers;
-  // Without a leader, the overview has that problem already.
+  // Report being cut off only if a leader is known. The overview already reports a missing leader.
   if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
   for (const service of services) yield* service.problems?.({ lost }) ?? [];
   if (serving.fullSignal.usersAtQuota > 0) yield diskQuotaProblem(nodeId);
-  // The members tell each other of their own memory.
+  // Only edges and workers report memory problems here. Members already exchange their memory usage.
   if (roleOf(links) !== "member") yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
   yield* ceilingProblems(config.nodeId, [
     ...stateCeilings(machine(), config.topicsMax),

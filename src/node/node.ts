@@ -1,4 +1,7 @@
-/** Wires one node together: lock, open, connect, listen; closes in reverse order. Nothing is decided here. */
+/**
+ * Assembles and starts a node: locks the data directory, opens the stores, connects to peers and listens for
+ * clients. Shutdown runs in reverse order. This file contains only wiring.
+ */
 
 import { limits } from "../base/limits/limits.js";
 import { systemClock } from "../base/runtime/clock.js";
@@ -38,15 +41,25 @@ import { Workers, type WorkersNode } from "./workers/workers.js";
 
 export type { RunningNode, StartOptions } from "./front.js";
 
-/** The bundle has this file beside all its parts too (build/bundle.js). */
+/**
+ * The entry script of worker processes. The relative path also works in the bundled build, which puts
+ * worker.js next to all other chunks (build/bundle.js).
+ */
 const WORKER = new URL("./worker.js", import.meta.url);
-/** Several looks of the leader, because on a busy machine a member may not answer the first in time. */
+/**
+ * How long startup waits for a new cluster to adopt the newest cluster version. It covers several of the
+ * leader's version checks, because a member on a busy host may not respond to the first in time.
+ */
 const FIRST_BEHAVIOUR_MS = 5 * limits.behaviourLookPeriodMs;
 const FIRST_BEHAVIOUR_POLL_MS = 2;
 
 /**
- * Builds and starts a node. Rejects with `FatalError` or `ClusterError`: port taken, directory locked, log corrupt, disk full; with
- * `StoppedEarly` when it is told to stop before it serves; with `ConfigError` for TLS files that cannot be used.
+ * Creates and starts a node. Rejects with:
+ *
+ * - `FatalError` or `ClusterError` if a port is in use, the data directory is locked, the log is corrupt or
+ *   the disk is full.
+ * - `StoppedEarly` if shutdown is requested before the node serves clients.
+ * - `ConfigError` if the TLS files cannot be used.
  */
 export async function startNode(given: ServeConfig, options: StartOptions): Promise<RunningNode> {
   if (given.edgeOf.length > 0) return startEdge(given, options);
@@ -59,7 +72,7 @@ export async function startNode(given: ServeConfig, options: StartOptions): Prom
     const local = new LocalSecretFile(directory.root, options.logger);
     unlock = once(() => {
       tls?.close();
-      // Removed under the lock: afterwards the file may be another node's.
+      // Remove the secret file before releasing the lock, because afterwards it may belong to another node.
       return local.remove().then(directory.unlock);
     });
     if (config.workers > 0)
@@ -110,7 +123,7 @@ async function startInDirectory(
       serving.broker.status().members.find(({ id }) => id === config.nodeId)?.role ?? "learner";
     return { ...started, peer: member.peers.address(), role, stop };
   } catch (error) {
-    // The cause of the failed start matters more than an error of the stop.
+    // Ignore errors from stopping, so that the caller sees the error that made startup fail.
     await stop().catch(() => undefined);
     front.abandon();
     throw error;
@@ -121,7 +134,7 @@ function wireMember(front: Front, core: Core, storage: FileStorage, workers: Wor
   const { config, metrics } = front.parts;
   const { member, serving } = core;
   const edgeGate = createEdgeGate(front, core);
-  // Those of an earlier start have died with it.
+  // Mark the workers of this node's previous run as down. They exited together with that process.
   for (const { node } of member.replica.machine.nodes.up())
     if (nodeOfWorker(node) === config.nodeId) member.feeds.end(node);
   const { retention, repair, eraser } = member.upkeep;
@@ -205,7 +218,8 @@ async function listenThenStartCore(
     parts.lifecycle.awaited = () => `the member at ${new URL(joinUrl).origin} to let this node join`;
   }
   const http = await front.listener.open();
-  // Already now, because a command may be waiting for the node to become ready.
+  // Write the local administrator's secret file early, because a CLI command may be waiting for the node to
+  // become ready.
   await local.write(http, http.replace(/\d+$/, String(mqttPort)));
   try {
     const storage = await createStorage(parts, GROUP, ownBounds(parts.config));
@@ -226,8 +240,9 @@ async function listenThenStartCore(
 }
 
 /**
- * A new cluster begins with the first release's behaviour, and its leader adopts the newest a moment later. A script that has
- * waited for /readyz would otherwise be told `upgrade_pending`.
+ * Waits briefly for a new cluster to adopt the newest cluster version. A new cluster begins at the first
+ * version, and its leader upgrades it a moment later. Without this wait, a script could get `upgrade_pending`
+ * right after /readyz succeeds.
  */
 async function firstBehaviour({ ports, serving: { broker } }: Core): Promise<void> {
   const deadlineMs = systemClock.monotonicMs() + FIRST_BEHAVIOUR_MS;
@@ -236,7 +251,11 @@ async function firstBehaviour({ ports, serving: { broker } }: Core): Promise<voi
     await sleep(systemClock, FIRST_BEHAVIOUR_POLL_MS);
 }
 
-/** Where clients elsewhere may be sent; "" without --mqtt-advertise if the node listens everywhere, or its certificate lacks the address. */
+/**
+ * Returns the MQTT address to which other nodes may redirect clients, or "" if there is none. Without
+ * `--mqtt-advertise`, there is none if the node listens on all interfaces or its certificate does not cover
+ * the address.
+ */
 function reachable(config: ServeConfig, listening: string, tls: TlsService | null): string {
   const { mqttAdvertise, host, mqttsPort } = config;
   if (tls !== null && mqttsPort === "off") return "";
@@ -246,14 +265,14 @@ function reachable(config: ServeConfig, listening: string, tls: TlsService | nul
   return host === "0.0.0.0" || host === "::" ? "" : mark + listening;
 }
 
-/** Closes in reverse order of starting. Rejects with the first error. */
+/** Stops the node's parts in reverse order of startup. Rejects with the first error. */
 async function stopNode(
   core: Core,
   front: Front,
   directory: DataDirectory,
   workers: Workers | null,
 ): Promise<void> {
-  // The workers first: they pass requests on until they have stopped.
+  // Stop the workers first, because they forward requests to this process until they have stopped.
   const servers = workers === null ? front.servers : [workers, ...front.servers];
   const errors = [
     ...(await keptAlive(stopCore(core, servers))),

@@ -1,6 +1,6 @@
 /**
- * Creates the transport to the peers, and decides whether the node founds a group or joins one. A node without a peer port
- * is a group of one.
+ * Creates the transport to the Raft peers, and decides whether the node bootstraps a new cluster or joins an
+ * existing one. A node without a peer port is a single-node cluster.
  */
 
 import { createHash } from "node:crypto";
@@ -21,22 +21,22 @@ import type { JoinTicket, NewMember } from "../replica/cluster-control.js";
 import type { DataDirectory } from "../replica/data-directory.js";
 import { joinCluster } from "./join.js";
 
-/** The Raft node as the transport sees it. */
+/** The callbacks through which the peer transport consults and notifies the Raft node during handshakes. */
 export interface PeerGate
   extends Pick<TcpTransportOptions, "identity" | "admit" | "tagOf" | "onOtherDirectoryExpected"> {
   readonly onMet: (peer: PeerIdentity) => void;
-  /** A peer turned this node away, and why. */
+  /** Called when a peer rejects this node's connection, with the reason. */
   readonly onRefused: (peer: NodeId, code: RefusalCode, text: string) => void;
 }
 
-/** Port: the way to the peers. */
+/** A node's network access to its Raft peers. The simulator provides its own implementation. */
 export interface PeerNetwork {
   readonly transport: Transport;
-  /** `host:port` that is listened on; `null` before the transport is started. */
+  /** Returns the `host:port` of the peer listener, or `null` before the transport has started. */
   readonly address: () => string | null;
-  /** `host:port` that peers dial. */
+  /** Returns the `host:port` that peers use to connect to this node. */
   readonly advertised: () => string;
-  /** The address is not known before the transport listens. */
+  /** Whether the advertised address is only known once the transport is listening. */
   readonly mustListenFirst: boolean;
   /** Asks the member at `url` to let this node join; see `joinCluster`. */
   readonly join: (url: string, member: NewMember) => Promise<JoinTicket>;
@@ -48,19 +48,28 @@ export interface PeerPorts {
     DataDirectory,
     "root" | "tag" | "hasLog" | "ticket" | "restoredFrom" | "keepTicket"
   >;
-  /** Gives `null` for a node without a peer port. */
+  /** Creates the peer network. Returns `null` if the node has no peer port. */
   readonly network: (gate: PeerGate) => PeerNetwork | null;
   readonly logger: Logger;
 }
 
 export interface PeerSide extends Pick<PeerNetwork, "transport" | "address" | "mustListenFirst"> {
-  /** Joins the cluster first if the settings say so. With `mustListenFirst`, call it after the transport's `start`. */
+  /**
+   * Returns the initial membership and peer addresses with which Raft starts, after joining the cluster if so
+   * configured. If `mustListenFirst` is set, call this after the transport's `start`.
+   */
   origin(): Promise<Origin>;
-  /** Throws `FatalError` `peer_port_missing` where this node needs others, as its log says, and has no peer port to reach them. */
+  /**
+   * Throws `FatalError` `peer_port_missing` if the stored membership requires other nodes, but this node has
+   * no peer port to reach them.
+   */
   assertReaches(group: Pick<NodeView, "voters" | "roster">): void;
 }
 
-/** `raft` is a getter, because the Raft node is made with the transport. */
+/**
+ * Creates the peer transport and the bootstrap logic. `raft` is a getter because the Raft node is created
+ * later, from this transport.
+ */
 export function createPeerSide(ports: PeerPorts, raft: () => RaftNode): PeerSide {
   const { config, directory, logger } = ports;
   const network = ports.network({
@@ -72,7 +81,7 @@ export function createPeerSide(ports: PeerPorts, raft: () => RaftNode): PeerSide
     tagOf: (member) => raft().status().roster.members[member]?.tag ?? "",
     onMet: (peer) => raft().meet(peer),
     onRefused: (peer, code, text) => {
-      // A permanent refusal stops the node.
+      // Stop the node if the rejection is permanent.
       if (code === "member_removed" || code === "member_wiped") raft().expelled(code, text);
       else logger[code === "member_unknown" ? "info" : "warn"]({ peer, code }, text);
     },
@@ -89,12 +98,16 @@ export function createPeerSide(ports: PeerPorts, raft: () => RaftNode): PeerSide
   };
 }
 
-/** TCP to the peers, and HTTP to join them; `null` without a peer port. */
+/**
+ * Creates the real peer network, which uses TCP for Raft and HTTP for joining. Returns `null` if the node has
+ * no peer port.
+ */
 export function systemNetwork(config: ServeConfig, gate: PeerGate, logger: Logger): PeerNetwork | null {
   const settings = peerSettings(config);
   if (settings === null) return null;
   const secret = config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile);
-  // The address must be the same in the roster and in handshakes, or the peers conclude that the node has moved.
+  // Advertise the same address in the member list and in handshakes. Otherwise the peers conclude that the
+  // node has moved.
   const advertise = settings.advertise ?? (settings.port === 0 ? null : joinPeer(settings));
   const transport = new TcpTransport({
     ...gate,
@@ -117,7 +130,10 @@ export function systemNetwork(config: ServeConfig, gate: PeerGate, logger: Logge
   };
 }
 
-/** The transport of a node without a peer port. Its log may still name learners: they count as unreachable. */
+/**
+ * Returns the transport for a node without a peer port. The node's log may still list learners, which this
+ * transport reports as unreachable.
+ */
 function isolatedTransport(ownId: NodeId): Transport {
   let peers: readonly PeerView[] = [];
   let onUnreachable: (peer: NodeId) => void = () => undefined;
@@ -138,12 +154,18 @@ function isolatedTransport(ownId: NodeId): Transport {
   };
 }
 
-/** For a check: it has no peers, so that the member's own clock and log decide. */
+/**
+ * Returns the transport for `serve --check`. It sends nothing and reports no peers, so the result depends
+ * only on the member's own clock and log.
+ */
 export function silentTransport(): Transport {
   return { ...isolatedTransport(""), send: () => undefined, setPeers: () => undefined };
 }
 
-/** Only a sole voter can run without peers. A joined node with an empty log knows the members from its ticket. */
+/**
+ * Throws `peer_port_missing` unless this node is the only voter, since no other node can run without peers.
+ * The error lists the members, taken from the join ticket if the log is still empty.
+ */
 function assertAlone(
   nodeId: NodeId,
   { root, ticket }: PeerPorts["directory"],
@@ -159,7 +181,10 @@ function assertAlone(
   );
 }
 
-/** Runs once per data directory; afterwards the log has the membership. */
+/**
+ * Joins the cluster at `url` and stores the join ticket. This runs once per data directory; afterwards the
+ * membership comes from the Raft log.
+ */
 async function join(
   url: string,
   member: NewMember,
@@ -186,7 +211,8 @@ async function join(
 async function originOf({ config, directory }: PeerPorts, network: PeerNetwork): Promise<Origin> {
   const peer = network.advertised();
   const { nodeId, initialCluster, joinUrl, isLearner } = config;
-  // The ticket overrides the settings: with its log still empty, the node would otherwise found a second group.
+  // A stored join ticket overrides the settings. Otherwise a node whose log is still empty would bootstrap a
+  // second cluster.
   if (directory.ticket !== null) return joined(peer, directory.ticket, initialCluster);
   if (joinUrl !== null) {
     const member = { id: nodeId, peer, tag: directory.tag, wantsVote: !isLearner };
@@ -194,11 +220,13 @@ async function originOf({ config, directory }: PeerPorts, network: PeerNetwork):
   }
   if (initialCluster.length === 0) return lone(nodeId, directory.tag, peer);
   const members: Record<NodeId, Member> = {};
-  // The tags are recorded later, because all founders must begin from an identical entry.
+  // Leave the data directory tags empty for now, because all initial members must start from an identical log
+  // entry. The tags are recorded later.
   for (const founder of initialCluster)
     members[founder.id] = { peer: founder.peer, tag: "", wantsVote: true };
   const ids = Object.keys(members).sort();
-  // Founders with different backups, or with none, get different ids and refuse each other.
+  // Include the restored backup in the cluster id. Initial members that restored different backups, or none,
+  // then get different ids and reject each other.
   const clusterId = clusterIdOf(
     ids.map((id) => `${id}=${members[id]?.peer}`).join(",") + directory.restoredFrom,
   );
@@ -206,12 +234,16 @@ async function originOf({ config, directory }: PeerPorts, network: PeerNetwork):
   return {
     peer,
     founding: { ...EMPTY_CONF_STATE, voters: ids, roster },
-    // An existing log decides the membership, but its addresses may be stale.
+    // Always pass the configured addresses. An existing log determines the membership, but its addresses may
+    // be stale.
     contacts: contactsOf(initialCluster),
   };
 }
 
-/** The origin of a node that joined. Addresses in the current settings override the ticket's. */
+/**
+ * Returns the Raft startup parameters for a node that joined an existing cluster. Addresses in the current
+ * settings override those in the join ticket.
+ */
 function joined(peer: string, { members }: JoinTicket, told: readonly Founder[] = []): Origin {
   return { peer, founding: null, contacts: contactsOf([...members, ...told]) };
 }
@@ -220,7 +252,10 @@ function contactsOf(members: readonly Founder[]): ReadonlyMap<NodeId, string> {
   return new Map(members.map(({ id, peer }) => [id, peer]));
 }
 
-/** A group of one begins; it can grow if it has a peer port. */
+/**
+ * Returns the Raft startup parameters for a new single-node cluster. Other nodes can join later if this node
+ * has a peer port.
+ */
 function lone(id: NodeId, tag: string, peer: string): Origin {
   const roster = {
     clusterId: clusterIdOf(`${id}#${tag}`),
@@ -234,7 +269,10 @@ function clusterIdOf(text: string): string {
   return createHash("sha256").update(text).digest("hex").slice(0, 16);
 }
 
-/** The members that a starting node waits for, and why, as the end of the sentence "waiting for ...". `unmet` are founders not yet recorded. */
+/**
+ * Describes which members a starting node is waiting for, and why. The text completes the sentence "waiting
+ * for ...". `unmet` lists the initial members whose first contact has not been recorded yet.
+ */
 export function awaitedMembers(
   { leaderId, voters }: Pick<NodeView, "leaderId" | "voters">,
   peers: readonly PeerView[],

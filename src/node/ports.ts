@@ -1,6 +1,7 @@
 /**
- * What a core takes from outside: settings, limits, time, randomness, storage and the network. `systemPorts` gives those
- * of a real node. The simulator gives its own, and runs the same wiring on them.
+ * The external dependencies ("ports") of a node's core: settings, limits, time, randomness, storage and the
+ * network. `systemPorts` provides them for a real node. The simulator provides its own, and runs the same
+ * code on them.
  */
 
 import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
@@ -36,7 +37,7 @@ import type { Lifecycle } from "./lifecycle.js";
 import { type PeerPorts, systemNetwork } from "./peers.js";
 import { ownBounds, ownMemory } from "./workers/sizing.js";
 
-/** What the serving half needs. It has no log, no disk and no peers. */
+/** The dependencies of the part of a node that serves clients. They include no Raft log, disk or peers. */
 export interface ServingPorts {
   readonly config: Pick<ServeConfig, "nodeId" | "topicsMax" | "autoCreate" | "payloadBytesMax">;
   readonly limits: {
@@ -45,22 +46,24 @@ export interface ServingPorts {
     readonly feed: FeedLimits;
     readonly historyBytesMax: number;
   };
-  /** Higher than at every earlier start under this node id. */
+  /**
+   * A number that identifies this run of the node. It is higher than in every earlier run with this node id.
+   */
   readonly incarnation: number;
   readonly clock: Clock;
-  /** See `systemUptimeMs`. */
+  /** Returns the time since the system booted, including time spent suspended. See `systemUptimeMs`. */
   readonly uptimeMs: () => number;
   readonly memory: GivenMemory;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, "publishSeconds" | "deliverySeconds" | "wallClockJumps">;
   readonly sender: PushSender;
   readonly dialer: Dialer;
-  /** Started when the node serves. */
+  /** Detects stalls of this process. It is started when the node begins to serve clients. */
   readonly stalls: StallSensor;
   readonly lifecycle: Lifecycle;
 }
 
-/** What the member's half needs. */
+/** The dependencies of the part of a member that runs Raft and the stores. */
 export interface MemberPorts extends PeerPorts {
   readonly config: PeerPorts["config"] &
     Partial<Pick<ServeConfig, "clusterVersionMax">> &
@@ -75,7 +78,7 @@ export interface MemberPorts extends PeerPorts {
       "isCopy" | "keepHasRun" | "keepSettled" | "retentionNote" | "keepRetentionNote" | "inheritedRetention"
     >;
   readonly storage: Storage;
-  /** The newest behaviour that this build offers to the group. */
+  /** The highest cluster version that this build supports. */
   readonly behaviour: number;
   readonly clock: Clock;
   readonly random: Random;
@@ -94,20 +97,23 @@ export interface MemberPorts extends PeerPorts {
   readonly crashPoint?: RaftNodeOptions["crashPoint"];
 }
 
-/** Those without a comment are described in src/base/limits/. */
+/** A member's limits and timings. Fields without a comment are documented in src/base/limits/. */
 export interface MemberLimits
   extends Pick<HousekeepingOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs"> {
   readonly raft: RaftNodeLimits;
-  /** The simulator lowers the state machine's ceilings, so that a short run reaches them. */
+  /** Overrides the state machine's limits. The simulator lowers them so that a short run reaches them. */
   readonly ceilings?: MachineOptions;
   readonly messageSegmentBytes: number;
-  /** In place of `limits.scrub`. */
+  /** Overrides `limits.scrub`, the pacing of the background check for corrupt files. */
   readonly scrub?: ScrubLimits;
-  /** In place of `limits.erasure`. */
+  /** Overrides `limits.erasure`, which sets when the data of deleted topics is erased from disk. */
   readonly erasure?: ErasureLimits;
   readonly checkpointSliceRecords: number;
   readonly nodeGoneAfterMs: number;
-  /** Longer than an edge takes to notice a silent member and to connect to the next. */
+  /**
+   * How long an edge may be unreachable before it is declared down. This must exceed the time that an edge
+   * needs to detect an unresponsive member and connect to another.
+   */
   readonly edgeGoneAfterMs: number;
   readonly feed: FeedLimits;
   readonly behaviourLookPeriodMs: number;
@@ -115,13 +121,16 @@ export interface MemberLimits
   readonly topicEmptyMs: number;
   /** How long a stopping node waits for pending commands before it closes its protocol servers. */
   readonly stopPatienceMs: number;
-  /** From the beginning of a stop until files and peer links are closed, whatever is still pending. */
+  /**
+   * The time from the beginning of shutdown after which files and peer connections are closed, even if
+   * commands are still pending.
+   */
   readonly stopDeadlineMs: number;
 }
 
 export type CorePorts = MemberPorts & ServingPorts;
 
-/** What a real member or edge has before it has a core. */
+/** The process-wide objects that a real member or edge creates first, before replication starts. */
 export interface FrontParts {
   readonly config: ServeConfig;
   readonly logger: Logger;
@@ -139,13 +148,22 @@ export interface NodeParts extends FrontParts {
 const STOP_PATIENCE_MS = 1_000;
 /** The part of `limits.shutdownMs` that is reserved for closing files and peer links. */
 const CLOSING_MS = 4_000;
-/** Small messages take about 20 times their bytes in the log until they are written, and a round may use a tenth of the heap. */
+/**
+ * The heap size required per byte of log entries applied in one round. Until they are written, small messages
+ * take about 20 times their log size in memory, and one round may use a tenth of the heap.
+ */
 const HEAP_PER_APPLIED_BYTE = 200;
-/** A heartbeat leaves with every tick whatever the election timeout, so members may differ in that setting while it is changed. */
+/**
+ * The Raft tick interval. A heartbeat is sent on every tick regardless of the election timeout, so members
+ * can have different election timeouts while that setting is being changed.
+ */
 const TICK_MS = 50;
 const EDGE_GONE_BEATS = 10;
 
-/** Times are in proportion to the election timeout, which an operator raises for a slow network. */
+/**
+ * Returns the limits for connections between a member and its edges. The timings scale with the election
+ * timeout, which operators raise on slow networks.
+ */
 export function feedLimits(config: Pick<ServeConfig, "electionTimeoutMs" | "workers">): FeedLimits {
   const { electionTimeoutMs } = config;
   return {
@@ -158,7 +176,7 @@ export function feedLimits(config: Pick<ServeConfig, "electionTimeoutMs" | "work
   };
 }
 
-/** The ports that a real member and a real edge have in common. */
+/** Returns the real (not simulated) dependencies that members and edges have in common. */
 export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config" | "sockets">) {
   const feed = feedLimits(config);
   const outward = { ...systemAddresses(config.pushNetworks), dial: systemDial, sockets };

@@ -1,6 +1,7 @@
 /**
- * The serving half of a core: the topic brokers, the submitter and the `Broker` that the protocol servers use. It follows a state
- * and hands proposals on, and knows nothing of Raft, the log or the disk. Nothing is decided here.
+ * The half of a node that serves clients: the topic brokers, the submitter and the `Broker` that the protocol
+ * servers use. It reads the replicated state and forwards proposals, but does not depend on Raft, the log or
+ * the disk. This file contains only wiring.
  */
 
 import { memoryLimitOf } from "../base/limits/limits.js";
@@ -29,35 +30,52 @@ import type { Machine } from "../state-machine/machine.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";
 
-/** What the serving half asks of the group. The member's half answers it. */
+/**
+ * The interface through which the client-serving part of a node reaches the cluster. `Member` and `EdgeCore`
+ * each provide an implementation.
+ */
 export interface Upstream
   extends Pick<LocalBrokerOptions, "liveness" | "status">,
     Pick<ContactWatchOptions, "barrier" | "isAlone">,
     Pick<SubmitterOptions, "propose" | "leads"> {
   /** The number of the Raft group, which event ids carry. */
   readonly group: number;
-  /** Whether this node's time goes into the log. A new leader's does not, until it has applied the entries of former leaders. */
+  /**
+   * Returns whether this node is the leader and has applied the entries of previous leaders. Only then does
+   * its clock timestamp new log entries.
+   */
   readonly datesEntries: () => boolean;
   readonly replica: LocalBrokerOptions["replica"] & { readonly needsSnapshot: boolean };
   readonly store: LocalBrokerOptions["store"] & TopicBrokersOptions["store"];
-  /** False while the cluster does not know this edge, and would ignore its batches. */
+  /**
+   * Returns false while the cluster has not admitted this edge and would ignore its proposals. Always true on
+   * a member.
+   */
   readonly isAdmitted: () => boolean;
   readonly disk: () => DiskStatus;
   readonly diskRoom: DiskSharesOptions["room"];
   readonly memories: MemoryWatchOptions["peers"];
 }
 
-/** What the serving half must be told of the state and the group. */
+/**
+ * The callbacks that notify the client-serving part of a node of changes to the replicated state and the
+ * leader.
+ */
 export interface StateListener
   extends Required<Pick<ReplicaOptions, "onEffect" | "onApplied" | "watched" | "onRestored">> {
-  /** The leader changed; "" when there is none. */
+  /** Called when the leader changes. `leaderId` is "" if there is no leader. */
   readonly onLeader: (leaderId: string) => void;
-  /** The state may have lost the holds and the waiting pulls of this process. */
+  /**
+   * Called when the replicated state may have lost this process's presences and waiting consumer pulls, so
+   * that they can be registered again.
+   */
   readonly onForgotten: () => void;
 }
 
 export interface Serving {
-  /** For the protocol servers, once the stream has its tag. */
+  /**
+   * The interface for the protocol servers. It is usable once startup has assigned the message stream's tag.
+   */
   readonly broker: LocalBroker;
   readonly brokers: TopicBrokers;
   readonly submitter: Submitter;
@@ -69,10 +87,10 @@ export interface Serving {
   readonly presences: Presences;
   readonly requests: Requests;
   readonly contact: ContactWatch;
-  /** `nowMs` gives the log's time. */
+  /** The clock whose `nowMs` returns log time, the cluster-wide time recorded in log entries. */
   readonly clock: LogClock;
   readonly listener: StateListener;
-  /** Fails the commands that are still pending, and ends the subscriptions. */
+  /** The shutdown steps, which fail all pending commands and close the subscriptions. */
   readonly closingSteps: readonly (() => unknown)[];
 }
 
@@ -211,7 +229,7 @@ function createBroker(
     store,
     liveness,
     status,
-    // Made at the first use, because the stream gets its tag during the start.
+    // Create `EventIds` lazily: it needs the stream tag, which is only assigned during startup.
     eventIds: () => {
       eventIds ??= new EventIds(group, replica.machine);
       return eventIds;
@@ -260,7 +278,8 @@ function listenerOf(
   { consumers, presences, requests }: Pick<Serving, "consumers" | "presences" | "requests">,
 ): StateListener {
   const onForgotten = (): void => {
-    // An edge can submit nothing until it is admitted again, and is told once more then.
+    // Do nothing while this edge is not admitted, because it cannot submit commands. This callback runs again
+    // after admission.
     if (isEdge(config.nodeId) && replica.machine.origins.lastOf(config.nodeId).incarnation === 0) return;
     presences.holdAgain();
     consumers.pulls.askAgain();

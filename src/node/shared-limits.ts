@@ -1,4 +1,7 @@
-/** Wires a node's processes together for the users' limits, the guard against guessed passwords and the login service. Nothing is decided here. */
+/**
+ * Shares per-user limits, password brute-force protection and the authentication service between a node's
+ * main process and its workers. This file contains only wiring.
+ */
 
 import { loginLimits } from "../base/limits/limits.js";
 import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
@@ -20,7 +23,10 @@ import { type UsageAnswer, UsageLedger, type UsageReport } from "../services/sec
 import { UsageReporter } from "../services/security/shared/usage-reporter.js";
 import type { Usage, UsageRow } from "../services/security/usage.js";
 
-/** The node answers every question about a login sooner. */
+/**
+ * The timeout of a worker's authentication request to the main process. It is longer than the main process
+ * takes for any such request.
+ */
 const PASSWORD_PATIENCE_MS = 2 * loginLimits.hashWaitMs;
 
 interface OwnProcess {
@@ -29,11 +35,15 @@ interface OwnProcess {
   readonly usage: Usage;
   readonly passwords: Pick<Passwords, "fits">;
   readonly verdicts: Verdicts | null;
-  /** The names of the workers that run. */
+  /** Returns the names of the running workers. */
   readonly workers: () => readonly string[];
 }
 
-/** In the node's own process, before any worker is attached. It reports like a worker, because it serves while no worker can. */
+/**
+ * Makes the main process handle its workers' usage reports and authentication requests. Call this before any
+ * worker connects. The main process also reports its own usage, because it serves clients while no worker is
+ * available.
+ */
 export function keepLimitsOfNode({ nodeId, feeds, usage, passwords, verdicts, workers }: OwnProcess): Cancel {
   let alive = new Set<string>();
   const ledger = new UsageLedger(clock, (process) => alive.has(process));
@@ -54,7 +64,7 @@ export function keepLimitsOfNode({ nodeId, feeds, usage, passwords, verdicts, wo
   feeds.handle("login", async ({ question }) => ({
     params: await answered(() => verdicts?.verdictOn(question as LoginQuestion) ?? null),
   }));
-  // A worker that does not answer is left out, as it is from the other lists.
+  // Omit a worker that does not respond, as the other listings do.
   const rowsAt = (worker: string): Promise<readonly UsageRow[]> =>
     feeds.ask(worker, "usage-rows").then(
       ({ params }) => params["rows"] as readonly UsageRow[],
@@ -84,7 +94,10 @@ export function verdictsOfNode(uplink: Uplink): Verdicts {
   );
 }
 
-/** In a worker, before its first client. */
+/**
+ * Starts reporting this worker's per-user usage to the main process. Call this before the worker accepts its
+ * first client.
+ */
 export function reportUsageToNode(uplink: Uplink, usage: Usage): Cancel {
   uplink.handle("usage-rows", async () => ({ params: { rows: await usage.rows() } }));
   const reporter = new UsageReporter({

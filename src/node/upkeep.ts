@@ -1,6 +1,7 @@
 /**
- * Wires a member's periodic tasks: the log's time, liveness of nodes, checkpoints and retention, behaviour upgrades, the
- * end of empty topics, erasures, schedules, the watch over its own catching up, and the repair of its files.
+ * Assembles a member's background maintenance tasks: log time, node liveness, checkpoints and retention,
+ * cluster version upgrades, removal of empty topics, erasure of deleted data, schedules, catch-up reporting
+ * and file repair.
  */
 
 import type { RaftNode } from "../../cluster/node.js";
@@ -31,7 +32,7 @@ import type { Service } from "../services/service.js";
 import { isEdge } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
 
-/** The parts through which the tasks read and change the replicated state. */
+/** The components through which maintenance tasks read and change the replicated state. */
 export interface Group {
   readonly raft: RaftNode;
   readonly replica: Replica;
@@ -45,7 +46,10 @@ export interface Group {
 }
 
 export interface Upkeep {
-  /** These three are started one by one, while the node starts. */
+  /**
+   * Reports this node's progress in catching up with the leader. Like `timekeeper` and `liveness`, it is
+   * started individually during startup.
+   */
   readonly catchUp: CatchUpWatch;
   readonly timekeeper: Timekeeper;
   readonly liveness: NodeLiveness;
@@ -54,9 +58,9 @@ export interface Upkeep {
   readonly eraser: Eraser;
   readonly repair: SelfRepair;
   readonly schedules: ScheduleKeeper;
-  /** In the order in which they start. */
+  /** The background services, in startup order. */
   readonly services: readonly Service[];
-  /** Called after each envelope. */
+  /** Notifies the maintenance tasks that a batch of commands has been applied. */
   applied(): void;
   stop(): Promise<void>;
 }
@@ -85,7 +89,8 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const behaviours = createBehaviourKeeper(ports, group);
   const topics = new TopicKeeper({
     ...shared,
-    // Without auto-creation every topic was made by name and stays, even if the first release did not record that.
+    // Never remove empty topics if auto-creation is off. All topics were then created explicitly and must
+    // stay, even if the first release did not record how they were created.
     isLeader: () => config.autoCreate && raft.isLeader,
     machine: () => replica.machine,
     store: storage.store,
@@ -148,7 +153,10 @@ function hearsMajority(raft: RaftNode, self: string): boolean {
   return 2 * (1 + heard.length) > voters.length;
 }
 
-/** A paused member cannot report the end of its connections. */
+/**
+ * Returns whether a member is reachable and not paused by a full disk. A paused member counts as down,
+ * because it cannot report that its clients have disconnected.
+ */
 function isServing(raft: RaftNode, member: string): boolean {
   const isAlive = raft.peers().some(({ id, isAlive }) => id === member && isAlive);
   return isAlive && raft.diskPressure.diskOf(member)?.state !== "paused";

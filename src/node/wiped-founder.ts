@@ -1,8 +1,9 @@
 /**
- * Stops a node that has lost its disk and founded a second cluster.
+ * Stops a node that has lost its data and accidentally bootstrapped a second cluster.
  *
- * The first node of a cluster that grew by --join has a command that names no other member. On an empty
- * directory it dials nobody, so it learns of its old cluster only when one of the members dials it.
+ * If a cluster grew with `--join`, the command line of its first node names no other member. With an empty
+ * data directory that node contacts nobody, so it only learns of its old cluster when a member connects to
+ * it.
  */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +16,7 @@ import { NAMES } from "../replica/data-directory.js";
 import { sleep } from "./lifecycle.js";
 import type { NodeParts } from "./ports.js";
 
-/** A running member dials each missing peer at least once in this time. */
+/** The longest time between a running member's attempts to connect to an unreachable peer. */
 const REDIAL_MS = DEFAULT_TIMINGS.refusedMaxMs + DEFAULT_TIMINGS.connectMs;
 
 export class WipedFounderGuard {
@@ -30,13 +31,16 @@ export class WipedFounderGuard {
     this.#marker = join(parts.directory.root, NAMES.disputed);
   }
 
-  /** Handles a peer that knows this node's id with another data directory. */
+  /**
+   * Called when a peer knows this node's id with a different data directory. Stops this node if it has
+   * bootstrapped a cluster of its own.
+   */
   readonly onOtherDirectoryExpected = ({ id, address }: PeerIdentity): void => {
     if (!this.#isLoneFounder()) return;
     try {
       writeFileSync(this.#marker, "", { mode: 0o600 });
     } catch {
-      // The node must stop even if its disk is full.
+      // Ignore a failure to write the marker file: the node must stop even if its disk is full.
     }
     this.#raft().expelled(
       "member_wiped",
@@ -47,8 +51,9 @@ export class WipedFounderGuard {
   };
 
   /**
-   * Gives former peers the time to dial before the node serves clients. It waits only at a directory's first
-   * start, and after this guard has stopped the node: otherwise each automatic restart would accept writes.
+   * Delays serving clients, so that members of a previous cluster have time to connect and reveal that this
+   * node lost its data. The delay applies only at a directory's first startup, and after this guard has
+   * stopped the node. Otherwise each automatic restart would briefly accept writes.
    */
   async waitForFormerPeers(): Promise<void> {
     const { config, directory, lifecycle } = this.#parts;
@@ -60,7 +65,10 @@ export class WipedFounderGuard {
     rmSync(this.#marker, { force: true });
   }
 
-  /** A restored node founds a new cluster on purpose, so a survivor of the old one must not stop it. */
+  /**
+   * Returns whether this node is its cluster's only member and was not restored from a backup. A restored
+   * node starts a new cluster on purpose, so a surviving member of the old cluster must not stop it.
+   */
   #isLoneFounder(): boolean {
     const { config, directory } = this.#parts;
     const isAlone = Object.keys(this.#raft().status().roster.members).join() === config.nodeId;

@@ -1,4 +1,7 @@
-/** The program of a worker: an edge that gets its settings, its certificate and its connections from the node that started it. */
+/**
+ * The entry point of a worker process. A worker is an edge that receives its settings, certificate and client
+ * connections from the node's main process.
+ */
 import type { Server, Socket } from "node:net";
 import { asError } from "../../common/errors.js";
 import { FatalError } from "../base/errors.js";
@@ -39,7 +42,10 @@ function fail(thrown: unknown): void {
   tell({ kind: "failed", reason: error.message, stack }, () => process.exit(1));
 }
 
-/** The node has logged the warnings about its settings, and says itself what its start waits for. */
+/**
+ * Creates a logger that sends its lines to the main process. Lines from before the worker serves are dropped,
+ * because the main process already logs configuration warnings and startup progress.
+ */
 function loggerOf(level: LogLevel): Logger {
   return createLogger(level, { write: (line) => void (isServing && tell({ kind: "log", line })) });
 }
@@ -114,11 +120,12 @@ function heard(message: ToWorker, handle: unknown): void {
 }
 
 keepTickShape();
-// A terminal sends its signals to all processes of the node, and the node decides what follows.
+// Ignore these signals. A terminal sends signals to all of the node's processes, and only the main process
+// should act on them.
 for (const signal of ["SIGINT", "SIGHUP", "SIGUSR1", "SIGUSR2"]) process.on(signal, () => undefined);
 process.on("SIGTERM", () => tell({ kind: "terminated" }));
 process.on("uncaughtException", fail).on("unhandledRejection", fail);
-// The channel closes however the node ends.
+// Exit together with the main process. The IPC channel closes however that process terminates.
 process.on("disconnect", () => process.exit(1));
 process.on("message", (message, handle) => heard(message as ToWorker, handle));
 tell({ kind: "loaded" });

@@ -1,4 +1,7 @@
-/** A worker's connections: those that its node hands to it, and those that it accepts at a lent socket (loan.ts). */
+/**
+ * Receives a worker's client connections. The main process either passes them one by one, or lends its
+ * listening socket so that the worker accepts them directly (loan.ts).
+ */
 import type { Server, Socket } from "node:net";
 import { assertInvariant } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
@@ -8,7 +11,10 @@ import type { FromWorker } from "./messages.js";
 
 export type Tell = (message: FromWorker, then?: () => void, server?: Server) => void;
 
-/** Changes of the counts are reported together, and more seldom during a flood. */
+/**
+ * The delay for batching connection count updates to the main process. `FLOOD_REPORT_MS` applies instead
+ * during a connection storm.
+ */
 const REPORT_MS = 20;
 const FLOOD_REPORT_MS = 100;
 
@@ -16,7 +22,9 @@ export class Arrivals implements HandedIn {
   readonly #ports: ReadonlyMap<PortName, Bound>;
   readonly #tell: Tell;
   readonly #uses = new Map<PortName, PortUse>();
-  /** Both by the number of the listener. */
+  /**
+   * The listening servers borrowed from the main process. Like `#accepted`, it is keyed by listener number.
+   */
   readonly #borrowed = new Map<number, Server>();
   readonly #accepted: Record<number, number> = {};
   #closed = 0;
@@ -34,7 +42,10 @@ export class Arrivals implements HandedIn {
     return bound;
   }
 
-  /** The socket is missing if the system could not pass it. */
+  /**
+   * Accepts a connection from the main process. `socket` is undefined if the operating system could not
+   * transfer it.
+   */
   take(port: PortName, socket: Socket | undefined, waitedMs: number): void {
     if (socket === undefined) this.#noteClosed();
     else this.#uses.get(port)?.adopt(socket.on("close", this.#noteClosed), waitedMs);

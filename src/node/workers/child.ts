@@ -1,4 +1,4 @@
-/** One worker's process, as its node sees it. */
+/** The main process's handle to one worker process. */
 import { type ChildProcess, fork } from "node:child_process";
 import type { Server, Socket } from "node:net";
 import { type Logger, parseLine } from "../../base/runtime/logger.js";
@@ -9,15 +9,15 @@ import type { FromWorker, ToWorker } from "./messages.js";
 
 export interface ChildOptions {
   readonly name: string;
-  /** From 1; a replacement has the number of the worker before it. */
+  /** The worker's number, starting at 1. A replacement reuses the number of the worker that it replaces. */
   readonly number: number;
   readonly script: URL;
   readonly nodeFlags: readonly string[];
   readonly logger: Logger;
-  /** `phase` has changed. */
+  /** Called when the worker's `phase` changes. */
   readonly onChange: (child: Child) => void;
   readonly onReturned: (listener: number, server: Server) => void;
-  /** It has got SIGTERM. */
+  /** Called when the worker reports that it has received SIGTERM. */
   readonly onTerminated: (child: Child) => void;
 }
 
@@ -26,7 +26,7 @@ export class Child implements Taker, Borrower {
   readonly number: number;
   readonly ended: Promise<void>;
   phase: "loading" | "loaded" | "starting" | "serving" | "stopping" | "ended" = "loading";
-  /** Why it has ended. */
+  /** The reason why the worker process exited. */
   reason = "";
   stack: string | undefined;
   signal: NodeJS.Signals | null = null;
@@ -34,7 +34,10 @@ export class Child implements Taker, Borrower {
   readonly #process: ChildProcess;
   #given = 0;
   #accepted: Readonly<Record<number, number>> = {};
-  /** Those that it has accepted by itself, less all that have closed. */
+  /**
+   * The number of connections that the worker accepted directly, minus all its closed connections. Adding
+   * `#given` yields its open connections.
+   */
   #balance = 0;
   #onTaken: ((isTaken: boolean) => void) | null = null;
 
@@ -43,7 +46,7 @@ export class Child implements Taker, Borrower {
     this.name = name;
     this.number = number;
     this.#options = options;
-    // The name is only for lists of processes.
+    // Pass the name as an argument only so that it appears in process listings.
     const child = fork(options.script, [name], {
       execArgv: [...nodeFlags],
       stdio: ["ignore", "ignore", "inherit", "ipc"],
@@ -57,11 +60,12 @@ export class Child implements Taker, Borrower {
         this.#taken(false);
         resolve();
       };
-      // A process that could not be made has no exit. Other errors are those of a channel that an exit has broken.
+      // Handle a failure to spawn here, because no "exit" event follows it. Other errors only mean that the
+      // IPC channel broke when the process exited.
       child.on("error", ({ message }) => child.pid === undefined && end(message));
       child.on("exit", (code, signal) => {
         this.signal = signal;
-        // Its last messages are read in this turn of the event loop.
+        // Defer handling the exit, because the worker's last messages are still read in this event loop turn.
         setImmediate(end, signal === null ? `it exited with code ${code}` : `it was killed by ${signal}`);
       });
     });
@@ -104,7 +108,8 @@ export class Child implements Taker, Borrower {
     this.#onTaken = done;
     this.#given += 1;
     const message: ToWorker = { kind: "connection", port, waitedMs };
-    // Kept open until it is sent, because Node forgets the sockets that wait for a child that dies.
+    // Keep the socket open here until it has been sent, because Node.js loses the sockets that are queued for
+    // a child process that dies.
     this.#process.send(message, socket, { keepOpen: true }, (error) => {
       if (error) this.kill(`a connection could not be passed to it: ${error.message}`);
       else this.#taken(true);
@@ -116,7 +121,10 @@ export class Child implements Taker, Borrower {
     if (this.#process.connected) this.#process.send(message, () => undefined);
   }
 
-  /** It closes its clients' connections as a stopping node does. */
+  /**
+   * Asks the worker to shut down and close its client connections gracefully. A worker that has not been
+   * started yet is killed.
+   */
   stop(): void {
     if (this.phase === "stopping" || this.phase === "ended") return;
     if (this.phase === "loading" || this.phase === "loaded") this.#process.kill("SIGKILL");
@@ -140,7 +148,10 @@ export class Child implements Taker, Borrower {
     this.#options.onChange(this);
   }
 
-  /** Node sends messages of its own on this channel under `--watch`, and so may a preloaded module. */
+  /**
+   * Handles an IPC message from the worker. Unknown messages are ignored, because Node.js sends its own under
+   * `--watch`, and so may a preloaded module.
+   */
   #heard(message: FromWorker, server: Server | undefined): void {
     if (message.kind === "counts") {
       this.#accepted = message.accepted;
@@ -157,7 +168,10 @@ export class Child implements Taker, Borrower {
     }
   }
 
-  /** One process writes all lines, so that none is cut by another. The worker has applied the log's level. */
+  /**
+   * Writes a worker's log line. Only the main process writes the log, so that lines never interleave. The
+   * worker has already filtered by log level.
+   */
   #log(line: string): void {
     const { logger } = this.#options;
     const { level, facts, text } = parseLine(line);

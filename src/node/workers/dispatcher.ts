@@ -1,4 +1,7 @@
-/** Decides which process serves a new connection: the worker with the fewest, or the node's own while no worker can. */
+/**
+ * Assigns each new client connection to the worker with the fewest connections, or to the main process while
+ * no worker is available.
+ */
 import type { Server, Socket } from "node:net";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
@@ -7,10 +10,16 @@ import { type Borrower, Loan } from "./loan.js";
 
 export interface Taker {
   readonly isServing: boolean;
-  /** False while it has not taken the last connection, as when it is busy or frozen. */
+  /**
+   * Whether the worker can be given another connection. False while the previous transfer is pending, for
+   * example because the worker is busy or frozen.
+   */
   readonly isFree: boolean;
   readonly connections: number;
-  /** Calls `done` later, with false if the worker is gone and the socket still whole. */
+  /**
+   * Transfers a connection to the worker. `done` is called asynchronously, with false if the worker has
+   * exited and the socket is still usable.
+   */
   take(port: PortName, socket: Socket, waitedMs: number, done: (isTaken: boolean) => void): void;
 }
 
@@ -21,20 +30,27 @@ interface Waiting {
   readonly sinceMs: number;
 }
 
-/** Time enough to replace a worker. The clients that the node's own process takes stay there. */
+/**
+ * How long connections wait for a worker before the main process serves them. This leaves time to replace a
+ * worker, because clients of the main process are never moved to a worker later.
+ */
 const PATIENCE_MS = 3_000;
 
 export class Dispatcher implements HandingOut {
   readonly ports = new Map<PortName, Bound>();
   readonly #takers: () => readonly (Taker & Borrower)[];
   readonly #logger: Logger;
-  /** By the number of the listener. */
+  /** The listening sockets that can be lent to workers, indexed by listener number. */
   readonly #loans: Loan[] = [];
   readonly #clock: Clock;
-  /** Oldest first. Their number is bounded by that of the node's sockets. */
+  /**
+   * The connections that are waiting for a worker, oldest first. The node's socket limit bounds their number.
+   */
   readonly #waiting = new Set<Waiting>();
   #phase: "starting" | "serving" | "closed" = "starting";
-  /** No worker serves, and none is expected soon. */
+  /**
+   * Whether the main process serves new connections itself, because no worker is serving or expected soon.
+   */
   #isAlone = true;
   #cancelPatience: Cancel | null = null;
 
@@ -55,14 +71,14 @@ export class Dispatcher implements HandingOut {
     this.#loans[listener]?.returned(server);
   }
 
-  /** To be called whenever a worker begins or ceases to serve. */
+  /** Updates the dispatcher. Call this whenever a worker starts or stops serving. */
   workersChanged(): void {
     for (const loan of this.#loans) loan.check();
     this.#dispatch();
   }
 
   give(port: PortName, socket: Socket, keep: () => void): void {
-    // A starting node answers health checks itself.
+    // During startup, serve HTTP in the main process so that health checks get a response.
     if (this.#phase === "starting" && port.startsWith("HTTP")) keep();
     else this.#waiting.add({ port, socket, keep, sinceMs: this.#clock.monotonicMs() });
     this.#dispatch();

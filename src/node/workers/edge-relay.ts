@@ -1,4 +1,7 @@
-/** An edge's upgrade that has reached a worker goes on to the node, which judges it by the edge's own address and headers. */
+/**
+ * Relays an edge's HTTP upgrade request from a worker to the main process. The edge's address and headers are
+ * preserved, because the main process authorizes the edge by them.
+ */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { pipeline } from "node:stream";
@@ -23,7 +26,8 @@ export class EdgeRelay implements EdgeGate {
     const fields = rawHeaders.map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join("");
     const relay = (toNode: Socket): void => {
       toNode.write(`GET ${url} HTTP/1.1\r\n${fields}\r\n`, "latin1");
-      // A second pipeline would add so many listeners that Node warns of a leak. The one below closes both sockets.
+      // Use `pipe` for this direction: a second `pipeline` would add so many listeners that Node.js warns of
+      // a leak. The `pipeline` below closes both sockets.
       socket.pipe(toNode);
       pipeline(toNode, socket, () => socket.destroy());
     };

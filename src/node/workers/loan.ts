@@ -1,7 +1,8 @@
 /**
- * Lends a listening socket to the workers during a flood of connections. Handing each one out spreads them exactly, but costs the
- * node's own process work and a round trip. Workers that accept by themselves cost it nothing, but the operating
- * system may favour some, so the loan ends when they drift apart.
+ * Lends a listening socket to the workers during a connection storm. Dispatching connections one by one
+ * balances them exactly, but each costs the main process CPU time and a round trip. Letting the workers
+ * accept directly avoids that cost, but the operating system may favour some workers, so the socket is taken
+ * back when their connection counts diverge.
  */
 import type { AddressInfo, Server } from "node:net";
 import { limits } from "../../base/limits/limits.js";
@@ -13,9 +14,12 @@ export interface Borrower {
   readonly isServing: boolean;
   readonly hasEnded: boolean;
   readonly connections: number;
-  /** The connections that it has accepted by itself at this listener, in all. */
+  /** Returns the total number of connections that the worker has accepted directly on this listener. */
   acceptedAt(listener: number): number;
-  /** Calls `done` when the server is on its way, so that this process may close it. */
+  /**
+   * Sends a listening server to the worker. Calls `done` once it has been sent, after which this process may
+   * close its own handle.
+   */
   lend(listener: number, port: PortName, server: Server, done: () => void): void;
   askBack(listener: number): void;
 }
@@ -33,16 +37,20 @@ export interface LoanOptions {
 
 const LOOK_MS = 250;
 const LOOKS_PER_SECOND = 1_000 / LOOK_MS;
-/** So many connections in a second are a flood. Half as many keep it going. */
+/** The number of connections per second at which a connection storm begins. It ends below half this rate. */
 const FLOOD = 50;
-/** The loan ends when two workers differ by both this number of connections and this share. A new one begins below half of it. */
+/**
+ * The tolerated difference between two workers' connection counts. Workers stop accepting directly when the
+ * difference exceeds both this number and the fraction `DRIFT_SHARE` of the higher count. They may resume
+ * below half that threshold.
+ */
 const DRIFT = 200;
 const DRIFT_SHARE = 0.15;
 
 export class Loan {
   readonly #options: LoanOptions;
   readonly #address: AddressInfo;
-  /** `null` while only workers listen. */
+  /** The main process's listening server, or `null` while only the workers listen. */
   #server: Server | null = null;
   #phase: "kept" | "lent" | "asked back" | "closed" = "kept";
   #borrowers: readonly Borrower[] = [];
@@ -58,16 +66,22 @@ export class Loan {
     this.#keep(options.server);
   }
 
-  /** To be called whenever a worker ceases to serve. */
+  /**
+   * Takes the listening socket back if a worker that borrowed it no longer serves. Call this whenever a
+   * worker stops serving.
+   */
   check(): void {
     if (this.#phase === "lent" && !this.#borrowers.every(({ isServing }) => isServing)) this.#askBack();
     if (this.#phase === "asked back" && this.#borrowers.every(({ hasEnded }) => hasEnded))
       this.#listenAgain();
   }
 
-  /** Every borrower sends the socket back, and the first one's counts. */
+  /**
+   * Handles a listening socket that a worker has sent back. Every worker returns its handle; the first is
+   * kept and the others are closed.
+   */
   returned(received: Server): void {
-    // Node has set the socket's backlog to its default.
+    // Listen again with our own backlog, because Node.js reset it to the default when it received the socket.
     const { create, onError } = this.#options.use;
     const server = create().on("error", onError).listen(received, limits.acceptBacklog);
     if (this.#phase === "asked back") this.#keep(server);
@@ -138,7 +152,10 @@ export class Loan {
     for (const borrower of this.#borrowers) borrower.askBack(listener);
   }
 
-  /** Succeeds if the socket has died with the last borrower, or has reached none. Otherwise the next look tries again. */
+  /**
+   * Tries to bind the port again. This succeeds if the lent socket was closed with the last worker that had
+   * it, or never reached a worker. Otherwise the next periodic check retries.
+   */
   #listenAgain(): void {
     if (this.#isOpening) return;
     this.#isOpening = true;
@@ -157,7 +174,7 @@ export class Loan {
   }
 }
 
-/** How far the workers are apart, as a part of what is allowed. */
+/** Returns the spread of the workers' connection counts, as a fraction of the tolerated spread. */
 function driftOf(workers: readonly Borrower[]): number {
   const counts = workers.map(({ connections }) => connections);
   const most = Math.max(...counts);

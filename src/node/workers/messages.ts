@@ -1,4 +1,7 @@
-/** What a node and its workers say on the channel between parent and child. The feed has a connection of its own (private-port.ts). */
+/**
+ * The IPC messages between a node's main process and its workers. The replicated state is sent over a
+ * separate connection (private-port.ts).
+ */
 import { X509Certificate } from "node:crypto";
 import { deserialize, serialize } from "node:v8";
 import type { ServeConfig } from "../../config/config.js";
@@ -7,7 +10,10 @@ import type { TlsService } from "../../protocols/listen/tls-service.js";
 import type { CertificatePair } from "../../services/security/certificate-files.js";
 import type { PrivateAddress } from "./private-port.js";
 
-/** Only the node reads the TLS files and makes ticket keys, so that a session resumes at any worker. */
+/**
+ * The TLS configuration sent to a worker. Only the main process reads the TLS files and generates session
+ * ticket keys, so that a TLS session can resume on any worker.
+ */
 export interface SentTls {
   readonly pair: Omit<CertificatePair, "chain">;
   readonly chain: readonly string[];
@@ -26,28 +32,34 @@ export interface Start {
   readonly tls: SentTls | null;
 }
 
-/** The channel carries JSON, which would lose buffers, maps and `Infinity`. */
+/**
+ * A value serialized to a string for IPC. The channel uses JSON, which would lose buffers, maps and
+ * `Infinity`.
+ */
 export type Packed<Value> = string & { readonly of?: Value };
 
 export type ToWorker =
   | { readonly kind: "start"; readonly start: Packed<Start> }
   | { readonly kind: "tls"; readonly tls: Packed<SentTls> }
-  /** Comes with a socket. */
+  /** Passes a client connection to the worker. The socket is attached to the message. */
   | { readonly kind: "connection"; readonly port: PortName; readonly waitedMs: number }
-  /** Comes with a listening server. */
+  /** Lets the worker accept connections directly. The listening server is attached to the message. */
   | { readonly kind: "borrow"; readonly listener: number; readonly port: PortName }
   | { readonly kind: "give-back"; readonly listener: number }
   | { readonly kind: "stop" };
 
 export type FromWorker =
-  /** It has loaded its code, and handles signals and messages. */
+  /** Reports that the worker has loaded its code and now handles signals and messages. */
   | { readonly kind: "loaded" }
   | { readonly kind: "serving" }
-  /** Since its start: the connections that it has accepted by itself, by listener, and all that have closed. */
+  /**
+   * Reports totals since the worker started: the connections that it accepted directly, per listener, and all
+   * connections that have closed.
+   */
   | { readonly kind: "counts"; readonly accepted: Readonly<Record<number, number>>; readonly closed: number }
-  /** Comes with the server that it had borrowed. */
+  /** Gives a borrowed listening server back to the main process. The server is attached to the message. */
   | { readonly kind: "returned"; readonly listener: number }
-  /** A JSON line of its logger. */
+  /** Carries one JSON log line, for the main process to write. */
   | { readonly kind: "log"; readonly line: string }
   | { readonly kind: "terminated" }
   | { readonly kind: "failed"; readonly reason: string; readonly stack?: string | undefined };

@@ -1,6 +1,7 @@
 /**
- * The way from a worker to its node. Any program on the machine can connect to it, so a connection begins with a secret that
- * the node gave to its workers alone. The bytes never leave the machine, and need no encryption.
+ * The local socket through which workers connect to their main process. Any program on the host can reach it,
+ * so each connection must begin with a secret that only the workers were given. The traffic never leaves the
+ * host and needs no encryption.
  */
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
@@ -14,11 +15,17 @@ export interface PrivateAddress {
   readonly secret: string;
 }
 
-/** `edge` carries the connection of an edge that has reached a worker. */
+/**
+ * The purpose of a worker's connection to the main process. "edge" relays the connection of an edge that
+ * reached the worker.
+ */
 export type PrivatePurpose = Purpose | "edge";
 
 const SECRET_LENGTH = 64;
-/** The secret, then the purpose and a client's address, padded with spaces. */
+/**
+ * The size of the first message on a connection. It holds the secret, the purpose and a client's address,
+ * padded with spaces.
+ */
 const GREETING_BYTES = 192;
 const UNPROVED = { socketsMax: 1_024, waitMsMax: 30_000 };
 
@@ -32,13 +39,16 @@ export class PrivatePort {
     this.#onProved = onProved;
   }
 
-  /** Linux's abstract sockets cost less than TCP, and leave no file behind. */
+  /**
+   * Starts listening, and returns the address and secret for the workers. On Linux it uses an abstract Unix
+   * socket, which is cheaper than TCP and leaves no file behind.
+   */
   async open(): Promise<PrivateAddress> {
     const server = this.#server;
     const path = process.platform === "linux" ? `\0jangada-${randomBytes(12).toString("hex")}` : null;
     const host = "127.0.0.1";
     await once(server.listen(path === null ? { host, port: 0 } : { path }), "listening");
-    // A failed accept reaches the worker as a failed connection.
+    // Ignore accept errors: the worker sees them as a failed connection.
     server.on("error", () => undefined);
     const at = path === null ? { host, port: (server.address() as AddressInfo).port } : { path };
     return { at, secret: this.#secret };

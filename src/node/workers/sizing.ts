@@ -6,24 +6,36 @@ import { givenMemory, HEAP_SHARE } from "../../base/runtime/given-memory.js";
 import type { ServeConfig } from "../../config/config.js";
 
 const MIB = 1024 * 1024;
-/** `auto` starts no more processes than get this much each. */
+/** The minimum memory per process. `--workers auto` starts only as many workers as leave each this much. */
 const PROCESS_BYTES_MIN = 256 * MIB;
-/** Every worker applies every entry and holds the state, so further ones add more work than they take over. */
+/**
+ * The maximum number of workers for `--workers auto`. Every worker applies every log entry and holds the
+ * whole state, so further workers add more work than they take over.
+ */
 const AUTO_MAX = 16;
 const HEAP_BYTES_MIN = 64 * MIB;
 
-/** One core stays with the node's own process. A single worker would only move the clients' work, and add a hop. */
+/**
+ * Returns the worker count for `--workers auto`, leaving one CPU core for the main process. The result is
+ * never 1, because a single worker would only move the work and add a hop.
+ */
 export function autoWorkers(cores: number, totalBytes: number): number {
   const workers = Math.min(cores - 1, Math.floor(totalBytes / PROCESS_BYTES_MIN) - 1, AUTO_MAX);
   return workers < 2 ? 0 : workers;
 }
 
-/** `startNode` replaces `auto` by its number, so all processes of a node agree on it. */
+/**
+ * Returns the configured number of workers, resolving "auto". `startNode` stores the result in the
+ * configuration, so that all of the node's processes agree on it.
+ */
 export function workerCount({ workers }: Pick<ServeConfig, "workers">): number {
   return workers === "auto" ? autoWorkers(usableCores(), givenMemory().totalBytes) : workers;
 }
 
-/** `--admission-rate` is the whole node's, and only the node's own process dials `--login-url`. */
+/**
+ * Returns a worker's configuration. `--admission-rate` applies to the whole node, so it is divided among the
+ * workers. `--login-url` is cleared, because only the main process calls it.
+ */
 export function workerConfig(config: ServeConfig): ServeConfig {
   const { admissionsPerSecond: rate } = config;
   return {
@@ -33,7 +45,10 @@ export function workerConfig(config: ServeConfig): ServeConfig {
   };
 }
 
-/** The memory of this process: the node's own one and its workers get equal parts of the whole. */
+/**
+ * Returns the memory available to this process. The main process and its workers get equal parts of the
+ * total.
+ */
 export function ownMemory(config: Pick<ServeConfig, "workers">): GivenMemory {
   const { heapBytes, totalBytes } = givenMemory();
   return { heapBytes, totalBytes: Math.floor(totalBytes / (workerCount(config) + 1)) };
@@ -43,24 +58,33 @@ export function ownBounds(config: Pick<ServeConfig, "workers">): MemoryBounds {
   return memoryBounds(ownMemory(config).totalBytes);
 }
 
-/** Node's flags, without those that would make a worker run other code or take the port of the node's debugger. */
+/**
+ * Returns the Node.js flags that workers inherit. It omits those that would make a worker run other code or
+ * take the main process's debugger port.
+ */
 export function inheritedFlags(flags: readonly string[]): readonly string[] {
   let isKept = true;
   return flags.filter((word) => {
-    // Any other word is the value of the flag before it.
+    // A word without a leading dash is the value of the preceding flag, and is kept or dropped with it.
     if (word.startsWith("-"))
       isKept = !/^-(?:[ep]+$|-eval|-print|-input-type|-inspect|-debug|-watch)/.test(word);
     return isKept;
   });
 }
 
-/** V8 sizes a heap by the whole container, and would let its garbage grow into the memory of the other processes. */
+/**
+ * Returns the flag that limits a worker's heap, if one is needed. By default V8 sizes the heap from the whole
+ * container's memory, and would let garbage take the memory of the other processes.
+ */
 export function heapFlags({ heapBytes, totalBytes }: GivenMemory): readonly string[] {
   const bytes = workerHeapBytes(totalBytes);
   return bytes < heapBytes ? [`--max-old-space-size=${Math.floor(bytes / MIB)}`] : [];
 }
 
-/** What `ownMemory` gives in a worker that was started with `heapFlags`. */
+/**
+ * Returns the memory that a worker will have: the result of `ownMemory` in a process started with
+ * `heapFlags`.
+ */
 export function workerMemory(config: Pick<ServeConfig, "workers">): GivenMemory {
   const { heapBytes, totalBytes } = ownMemory(config);
   return { heapBytes: Math.min(heapBytes, workerHeapBytes(totalBytes)), totalBytes };

@@ -1,6 +1,6 @@
 /**
- * A node's workers: starts, replaces and stops them. Not node:cluster, which closes a port when its last worker dies, and leaves
- * a connection hanging that was on its way to a dying one.
+ * Starts, replaces and stops a node's worker processes. `node:cluster` is not used because it closes a port
+ * when the last worker dies, and leaves a connection hanging if it was being passed to a dying worker.
  */
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -27,33 +27,45 @@ export interface WorkersOptions {
   readonly localSecret: string;
   readonly clusterSecret: Uint8Array | null;
   readonly hasLoginService: boolean;
-  /** The workers' program. */
+  /** The entry script of the worker processes. */
   readonly script: URL;
 }
 
-/** What the workers need of their node, once it has started. */
+/** The operations that worker management needs from the node, available once the node has started. */
 export interface WorkersNode {
   readonly accept: (purpose: PrivatePurpose, socket: Socket) => void;
   readonly isFed: (name: string) => boolean;
-  /** Ends a worker's connections in the replicated state. */
+  /** Records in the replicated state that a worker is down and its clients are disconnected. */
   readonly end: (name: string) => void;
-  /** Why the cluster cannot admit a worker now, if that may last. */
+  /**
+   * Returns the reason why the cluster cannot admit workers, if it may persist (such as a full disk).
+   * Otherwise returns `null`.
+   */
   readonly obstacle: () => string | null;
   readonly stopPatienceMs: number;
 }
 
 const START_POLL_MS = 5;
 const WATCH_MS = 1_000;
-/** A worker's feed is closed after some seconds of silence. One that does not come back in so many looks is frozen. */
+/**
+ * The number of consecutive checks for which a worker may be disconnected from the main process before it is
+ * killed as frozen. Its connection is closed after a few seconds of silence.
+ */
 const UNFED_LOOKS_MAX = 5;
-/** A worker that dies sooner is replaced after a pause, which doubles each time. */
+/**
+ * The uptime after which a worker counts as stable. Workers that keep dying sooner are restarted with
+ * exponential backoff.
+ */
 const STEADY_MS = 30_000;
 const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 30_000;
-/** A service manager sends SIGTERM to all processes of the node, in any order. */
+/**
+ * The delay before stopping a worker that received SIGTERM. A service manager signals all of the node's
+ * processes in any order, so the main process may be about to shut down too.
+ */
 const SAME_SIGNAL_MS = 500;
 
-/** The first replacement comes at once. */
+/** Returns the backoff in milliseconds before a worker is restarted. The first restart is immediate. */
 function pauseAfter(restarts: number): number {
   return restarts === 0 ? 0 : exponentialBackoffMs(restarts - 1, PAUSE_MS_MIN, PAUSE_MS_MAX);
 }
@@ -75,7 +87,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
   readonly dispatcher: Dispatcher;
   readonly #options: WorkersOptions;
   readonly #port = new PrivatePort((purpose, socket) => this.#running?.node.accept(purpose, socket));
-  /** By number. */
+  /** The current process and restart state of each worker, keyed by worker number. */
   readonly #places = new Map<number, Place>();
   #running: { readonly node: WorkersNode; readonly address: PrivateAddress } | null = null;
   #phase: "starting" | "serving" | "stopping" = "starting";
@@ -94,12 +106,18 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     };
   }
 
-  /** The processes load their code while the node reads its data. */
+  /**
+   * Spawns the worker processes. This is done early, so that they load their code while the node reads its
+   * data.
+   */
   fork(): void {
     for (let number = 1; number <= workerCount(this.#options.config); number += 1) this.#fork(number, 0);
   }
 
-  /** Resolves when all workers serve, or cannot be admitted for now. Rejects with `FatalError` `worker_failed`. */
+  /**
+   * Starts the workers. Resolves when all are serving, or when the cluster cannot admit them for now. Rejects
+   * with `FatalError` `worker_failed` if one fails to start.
+   */
   async start(node: WorkersNode): Promise<void> {
     const { obstacle } = node;
     this.#running = { node, address: await this.#port.open() };
@@ -144,7 +162,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     this.#port.close();
   }
 
-  /** Of the workers that have not ended. */
+  /** Returns the names of the workers that have not exited. */
   readonly names = (): readonly string[] =>
     this.#children().flatMap(({ name, phase }) => (phase === "ended" ? [] : [name]));
 
@@ -192,7 +210,8 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     const place = this.#places.get(worker);
     this.#running?.node.end(name);
     if (place === undefined || place.cancel !== null || this.#phase === "stopping") return;
-    // Ctrl-C also reaches a worker that does not handle it yet, and the node is then about to stop.
+    // Fail startup if a worker exits, unless a termination signal killed it. Ctrl-C also reaches workers that
+    // have no signal handlers yet, and the node is then about to stop anyway.
     if (this.#phase === "starting" && signal !== "SIGINT" && signal !== "SIGTERM" && signal !== "SIGHUP") {
       this.#failure ??= workerFailed(worker, reason);
       return;
@@ -207,7 +226,10 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     place.cancel = clock.after(pauseMs, () => this.#replace(place, restarts + 1));
   }
 
-  /** Node throws when the system has no memory for a process, which is just when workers die. */
+  /**
+   * Spawns a replacement worker, and retries with backoff if that throws. `fork` throws when the system is
+   * out of memory, which is also when workers tend to die.
+   */
   #replace(place: Place, restarts: number): void {
     const { number: worker } = place.child;
     try {

@@ -1,7 +1,7 @@
 /**
- * Admission control decides whether this process submits a command. Members differ in memory, disk and
- * settings, while the state machine must decide alike on all of them, so these checks run before a command is
- * in the log.
+ * Admission control decides whether this process submits a command. The checks run before the command enters
+ * the log, because they depend on local memory, disk and settings, whereas the state machine must give the
+ * same result on every member.
  */
 import type { Login } from "../../base/access/model.js";
 import type { Command } from "../../state-machine/command.js";
@@ -14,7 +14,10 @@ import { Reservation } from "./ledger.js";
 import { checkClientMemory, checkStateMemory } from "./memory-checks.js";
 import { checkAvailability, checkClusterVersion, checkQueue, checkStall } from "./process-checks.js";
 
-/** The first check that fails gives the error code, so clients can observe this order. */
+/**
+ * The admission checks, in the order in which they run. The first failure determines the error code, so
+ * clients can observe this order.
+ */
 const CHECKS: readonly Check[] = [
   checkTopicLimit,
   checkStateLimits,
@@ -24,7 +27,7 @@ const CHECKS: readonly Check[] = [
   checkClientMemory,
   checkStateMemory,
   checkCountQuotas,
-  // The node's own commands begin here.
+  // The remaining checks also apply to the node's internal commands.
   checkAvailability,
   checkDiskSpace,
   checkQueue,
@@ -40,7 +43,8 @@ export class Admission {
   }
 
   /**
-   * Checks a client's command. The reservation must go to the submitter before the next command is checked.
+   * Runs the admission checks for a client's command, and returns its reservation or the failure. Pass the
+   * reservation to the submitter before checking the next command.
    */
   reserve(command: Command, login?: Login): Reservation | Failed {
     const candidate = this.#candidate(command, login);
@@ -50,13 +54,16 @@ export class Admission {
     return result;
   }
 
-  /** Checks a command with which the node maintains the cluster, such as a tick. It counts to no user. */
+  /** Runs the admission checks for an internal command, such as a tick. It counts against no user's quota. */
   reserveInternal(command: Command): Reservation | Failed {
     const reservation = new Reservation(null);
     return this.#run(INTERNAL_CHECKS, { command, login: undefined, user: "", needs: NO_NEEDS, reservation });
   }
 
-  /** Whether there is capacity for an optional topic, such as the one that announces a client. */
+  /**
+   * Returns whether there is capacity to create an optional topic, such as the one that announces a client's
+   * connection.
+   */
   allowsTopic(topic: string, login: Login | undefined): boolean {
     const { memory } = this.#resources;
     if (!memory.hasRoomFor(login?.user ?? "")) return false;
@@ -66,7 +73,7 @@ export class Admission {
     );
   }
 
-  /** See `Broker.isFloodedByOther`. */
+  /** Returns whether a different user owns most of the pending commands. See `Broker.isFloodedByOther`. */
   isFloodedByOther(user: string): boolean {
     return this.#resources.ledger.isFloodedByOther(user);
   }

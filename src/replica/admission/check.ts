@@ -1,4 +1,4 @@
-/** The form that every admission check has, and what a check may read. */
+/** The signature of an admission check, and the types of its inputs. */
 import type { Login } from "../../base/access/model.js";
 import type { ErrorCode } from "../../base/errors.js";
 import type { Command } from "../../state-machine/command.js";
@@ -8,49 +8,67 @@ import type { Needs } from "../../state-machine/needs.js";
 import type { Ledger, Reservation } from "./ledger.js";
 import type { MemoryWatch } from "./memory-watch.js";
 
-/** A member's disk, or for an edge that of its member. */
+/**
+ * The free space status of a member's disk. An edge uses the status of the member that it is connected to.
+ */
 export interface DiskStatus {
-  /** The commands that are refused: those that add data, or all that free none. */
+  /**
+   * Which commands are rejected for lack of disk space: none, those that add data ("growth"), or all except
+   * those that free space ("all").
+   */
   readonly refuses: "nothing" | "growth" | "all";
-  /** The member takes no entries, so even commands that free space are refused. */
+  /**
+   * Whether the member has stopped accepting log entries. Even commands that free space are then rejected.
+   */
   readonly isPaused: boolean;
-  /** The space for this process's commands in flight. */
+  /** The disk space available to commands that this process has submitted but not yet applied. */
   readonly spareBytes: number;
 }
 
-/** The disk space that is left in all and for each user. `DiskShares` computes it. */
+/** The remaining disk space, in total and per user. `DiskShares` implements this. */
 interface DiskQuotas {
   readonly room: { readonly spareBytes: number } | undefined;
   roomOf(user: string, marginRatio?: number): number;
 }
 
-/** The measurements and limits of this process. */
+/** The resource usage and limits of this process, which admission checks read. */
 export interface Resources {
-  /** A getter because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
+   */
   readonly machine: () => Machine;
   readonly ledger: Ledger;
   readonly memory: MemoryWatch;
   readonly diskShares: DiskQuotas;
   readonly disk: () => DiskStatus;
-  /** Why the process cannot submit the command now, such as a missing leader; otherwise `null`. */
+  /**
+   * Returns the reason why the command cannot be submitted now, such as a missing leader, or `null` if it
+   * can.
+   */
   readonly unavailability: (command: Command) => ErrorCode | null;
-  /** See `StallSensor.unreadMs`. */
+  /**
+   * Returns how long a request may have waited unread in its socket while the process was stalled. See
+   * `StallSensor.unreadMs`.
+   */
   readonly unreadMs: () => number;
   readonly fullSignal: { refused(candidate: Candidate): void };
   readonly topicsMax: number;
   readonly queueLimits: { readonly submitBytesMax: number; readonly submitCommandsMax: number };
 }
 
-/** A command that asks for admission. */
+/** A command that is being checked for admission, with its user and resource needs. */
 export interface Candidate {
   readonly command: Command;
   readonly login: Login | undefined;
-  /** The user to whom the command counts; "" for clients without credentials. */
+  /** The user whose quota the command counts against, or "" for unauthenticated clients. */
   readonly user: string;
   readonly needs: Needs;
-  /** A check that passes notes here what the command will hold. */
+  /** The resources that the command will hold while in flight. Each check that passes fills in its part. */
   readonly reservation: Reservation;
 }
 
-/** Returns the refusal, or `null` to pass. No check changes the ledger, so a refusal has nothing to undo. */
+/**
+ * An admission check. It returns the failure, or `null` if the command passes. Checks never change the ledger
+ * of reserved resources, so a rejection needs no rollback.
+ */
 export type Check = (candidate: Candidate, resources: Resources) => Failed | null;

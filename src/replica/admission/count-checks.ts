@@ -1,4 +1,7 @@
-/** The checks of counted limits, such as those of topics and sessions, and of each user's quota of them. */
+/**
+ * Admission checks for limits on the number of topics, sessions and similar items, and for each user's quota
+ * of them.
+ */
 import type { ErrorCode } from "../../base/errors.js";
 import { fairRoom, GROWTH_SHARE, WORK_SHARE } from "../../base/limits/limits.js";
 import type { Failed } from "../../state-machine/effects.js";
@@ -24,8 +27,8 @@ const REFUSALS: Readonly<Record<Pool, readonly [code: ErrorCode, subject: string
 };
 
 /**
- * Enforces `--max-topics`. The machine cannot: an operator may lower the limit, and a replay of the log must
- * still give the acknowledged results.
+ * Enforces `--max-topics`. The state machine cannot do this, because an operator may lower the limit, and
+ * replaying the log must still give the results that were acknowledged.
  */
 export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Resources): Failed | null {
   const { topics, delays } = machine();
@@ -33,7 +36,8 @@ export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Re
   if (topics.size + topics.expectedCount + writes.length <= topicsMax) return null;
   const creating = writes.filter(({ topic, autoCreate }) => autoCreate && topics.byName(topic) === undefined);
   const added = new Set(creating.map(({ topic }) => topic)).size;
-  // A delayed publish always gets its topic once it is due, so the topics of waiting ones count here.
+  // Also count the topics that pending delayed messages will create, because their creation cannot be
+  // rejected once they are due.
   const awaited = Math.min(delays.topics, topics.expectedCount);
   const isExceeded = creating.some(({ topic, delay }) => {
     const pool = topicPoolOf(topic);
@@ -44,19 +48,22 @@ export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Re
   return isExceeded ? { kind: "failed", code: "too_many_topics" } : null;
 }
 
-/** Checks the limits that all nodes share. The machine checks again; this keeps a flood out of the log. */
+/**
+ * Checks the cluster-wide limits. The state machine enforces them too, but rejecting early keeps a flood of
+ * failing commands out of the log.
+ */
 export function checkStateLimits({ needs }: Candidate, { machine }: Resources): Failed | null {
   return machine().refusalOf(needs);
 }
 
-/** Refuses a command that would take its user beyond its quota of a counted limit. */
+/** Rejects a command that would exceed its user's quota of a limited resource, such as topics or sessions. */
 export function checkCountQuotas({ needs, reservation }: Candidate, resources: Resources): Failed | null {
   const { user } = reservation;
   if (user === null || needs.demands.length === 0) return null;
   const { machine, ledger, topicsMax } = resources;
   const holding = machine().holdings.of(user);
   const demands = newDemands(needs.demands, ledger);
-  // A transaction may have many demands on one pool.
+  // Sum the demands per resource pool, because a transaction may draw on the same pool many times.
   const sums: Partial<Record<Pool, number>> = {};
   for (const demand of demands) {
     const { pool, used, more, isWork } = demand;
@@ -72,7 +79,10 @@ export function checkCountQuotas({ needs, reservation }: Candidate, resources: R
   return null;
 }
 
-/** The demands that add something. Several writes or commands create their topic only once. */
+/**
+ * Returns the demands that increase resource usage. A new topic counts only once, even if several writes or
+ * in-flight commands would create it.
+ */
 function newDemands(demands: readonly Demand[], ledger: Ledger): readonly Demand[] {
   const adding = demands.filter(
     ({ more, topic }) => more > 0 && (topic === undefined || !ledger.createsTopic(topic)),

@@ -1,4 +1,7 @@
-/** The checks of disk space. A failed append to the log stops the node, so writes are refused before that. */
+/**
+ * Admission checks for disk space. A failed append to the Raft log stops the node, so writes are rejected
+ * before the disk is full.
+ */
 import { COPIES } from "../../../cluster/disk-pressure.js";
 import { freesRoom, needsRoom } from "../../state-machine/disk-space.js";
 import { bodyBytes, type Failed } from "../../state-machine/effects.js";
@@ -14,7 +17,7 @@ const QUOTA_USED: Failed = Object.freeze({
     "the disk is nearly full, and the rest is for users that write less; delete topics, lower their retention, or give the nodes more disk",
 });
 
-/** Refuses a command whose messages and effects do not fit into the space that its user may still take. */
+/** Rejects a command if the data that it would write exceeds its user's remaining disk quota. */
 export function checkDiskQuota(candidate: Candidate, { diskShares, ledger }: Resources): Failed | null {
   const { command, needs, user, reservation } = candidate;
   const { smallCommandBytes, connectMarginRatio } = THRESHOLDS.disk;
@@ -26,12 +29,12 @@ export function checkDiskQuota(candidate: Candidate, { diskShares, ledger }: Res
   if (bytes > freeBytes) return isShared && (diskShares.room?.spareBytes ?? 0) > 0 ? QUOTA_USED : FULL;
   const inFlightBytes = isShared ? (ledger.queueOf(user)?.bytes ?? 0) : ledger.causedBytes;
   if (inFlightBytes <= smallCommandBytes) return null;
-  // The commands in flight are assumed to need as many copies as this one.
+  // Assume that the commands in flight are written to disk as many times as this command.
   const copies = COPIES + (isShared ? reservedCopiesOf(needs) : 0);
   return copies * (inFlightBytes + bytes) > COPIES * freeBytes ? BUSY : null;
 }
 
-/** Refuses a command for which the disk itself has no space. Deleting stays possible as long as it can. */
+/** Rejects a command if the disk is too full for it. Deletions are accepted for as long as possible. */
 export function checkDiskSpace({ command }: Candidate, { disk, ledger }: Resources): Failed | null {
   const status = disk();
   if (diskTakesGrowth(status, ledger.bytes)) return null;
@@ -39,7 +42,7 @@ export function checkDiskSpace({ command }: Candidate, { disk, ledger }: Resourc
   return isRefused ? FULL : null;
 }
 
-/** Whether the disk takes more data behind commands of `pendingBytes`. */
+/** Returns whether the disk can accept more data in addition to `pendingBytes` of commands in flight. */
 export function diskTakesGrowth({ refuses, spareBytes }: DiskStatus, pendingBytes: number): boolean {
   return refuses === "nothing" && COPIES * pendingBytes <= spareBytes;
 }
