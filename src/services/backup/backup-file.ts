@@ -1,11 +1,12 @@
 /**
- * The format of a backup, written and read in one pass: a line of magic, then frames.
+ * The backup file format, which is written and read in a single pass: a magic line followed by frames.
  *
  *     frame = kind (u8), length (u32, little-endian), payload, SHA-256
  *     kinds = header (JSON); for each file of a snapshot its name, then its data; end
  *
- * A frame's hash covers the previous hash too, so a reader uses no unchecked byte and notices missing or swapped frames.
- * Later versions must keep the magic and the first frame, which has the version.
+ * Each frame's hash also covers the previous hash, so a reader never uses unverified bytes and detects
+ * missing or reordered frames. Later versions must keep the magic line and the first frame, which contains
+ * the format version.
  */
 import { createHash } from "node:crypto";
 import { fieldsOf, isCount, parseJson } from "../../../cluster/log/snapshot-meta.js";
@@ -15,7 +16,7 @@ import { parseStoreFileName } from "../../store/messages/segment-format.js";
 
 export const BACKUP_VERSION = 1;
 export const BACKUP_MAGIC: Buffer = Buffer.from("jangada backup\n");
-/** Hashing this much holds the event loop for less than a millisecond. */
+/** The maximum payload size of a frame. Hashing it blocks the event loop for less than a millisecond. */
 export const PAYLOAD_BYTES_MAX = 256 * 1024;
 
 const Kind = { header: 1, name: 2, data: 3, end: 4 } as const;
@@ -24,13 +25,13 @@ const HASH_BYTES = 32;
 
 export interface BackupHeader {
   readonly version: number;
-  /** The log entry at which the state stands. */
+  /** The index of the last Raft log entry that the backed-up state includes. */
   readonly index: number;
   readonly nodeId: string;
   readonly release: string;
-  /** ISO 8601. */
+  /** When the backup was taken, in ISO 8601 format. */
   readonly takenAt: string;
-  /** The newest event id when the backup began. It may hold a few later messages. */
+  /** The newest event id when the backup began. The backup may also contain a few later messages. */
   readonly eventId: string;
 }
 
@@ -40,7 +41,7 @@ function hashOf(previous: Uint8Array, head: Uint8Array, payload: Uint8Array): Bu
   return createHash("sha256").update(previous).update(head).update(payload).digest();
 }
 
-/** Call `begin`, then `write` with one file after the other, then `end`. */
+/** Writes a backup stream. Call `begin`, then `write` for one file after another, then `end`. */
 export class BackupWriter {
   readonly #send: WriteBytes;
   #hash = BACKUP_MAGIC;
@@ -75,7 +76,10 @@ export class BackupWriter {
   }
 }
 
-/** Call `header`, then `files`. Both throw `FatalError` `backup_damaged`. */
+/**
+ * Reads and verifies a backup stream. Call `header`, then `files`. Both throw a `FatalError` with the code
+ * `backup_damaged` if the stream is invalid.
+ */
 export class BackupReader {
   readonly #chunks: AsyncIterator<Uint8Array>;
   #unread: Uint8Array = new Uint8Array(0);
@@ -91,12 +95,14 @@ export class BackupReader {
     return this.#bytes;
   }
 
-  /** After `files`: identifies the backup. */
+  /** An identifier of the backup, derived from its final hash. Valid only after `files` has completed. */
   get id(): string {
     return this.#hash.toString("hex", 0, 8);
   }
 
-  /** Throws `data_version` for a newer format. */
+  /**
+   * Reads and validates the backup's header. Throws `data_version` if the format is newer than this release.
+   */
   async header(): Promise<BackupHeader> {
     if (!BACKUP_MAGIC.equals(await this.#upTo(BACKUP_MAGIC.length))) {
       const why = this.#bytes === 0 ? "it is empty" : "if it is compressed or encrypted, unpack it first";
@@ -114,7 +120,10 @@ export class BackupReader {
     return { version, index, nodeId, release, takenAt, eventId };
   }
 
-  /** Reads to the end. `write` gets checked bytes, and only the names of a snapshot's files, which have no directory. */
+  /**
+   * Reads the rest of the backup and passes each file's verified data to `write`. Only the file names that a
+   * snapshot can contain are accepted, so a name never includes a directory.
+   */
   async files(write?: (name: string, bytes: Uint8Array) => Promise<void>): Promise<void> {
     const names = new Set<string>();
     let name: string | undefined;
@@ -167,7 +176,10 @@ export class BackupReader {
   }
 }
 
-/** Printable ASCII, because the header is shown on a terminal. */
+/**
+ * Returns whether `value` is printable ASCII without spaces. Header fields are restricted to these characters
+ * because they are printed to a terminal.
+ */
 function isWord(value: unknown): value is string {
   return typeof value === "string" && /^[\x21-\x7e]+$/.test(value);
 }

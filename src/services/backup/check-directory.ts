@@ -1,4 +1,4 @@
-/** Reads every file in the data directory of a node that does not run, and changes none of its data. */
+/** Checks every file in the data directory of a stopped node for corruption, without changing any data. */
 import { existsSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -21,7 +21,7 @@ import { LmdbStateStore } from "../../store/state/lmdb-state-store.js";
 
 export interface CheckedPart {
   readonly part: string;
-  /** Each names a damaged file and the remedy. */
+  /** One message per corrupt file, giving the file's name and how to fix it. */
   readonly faults: readonly string[];
 }
 
@@ -29,14 +29,17 @@ const BY_ITSELF = "start the node, which makes this file again";
 const FROM_PEERS =
   "start the node: a member of a cluster repairs itself, and for a single node see jangada damage ls";
 
-/** Throws `directory_locked` while a node runs there. Gives nothing for a directory in which none has run. */
+/**
+ * Checks the data directory `root` and yields a result for each part of it. Yields nothing if no node has
+ * ever run there. Throws `directory_locked` if a node is running there.
+ */
 export async function* checkDirectory(root: string): AsyncGenerator<CheckedPart> {
   const dir = join(root, NAMES.groups, String(GROUP));
   if (!existsSync(dir)) return;
   const lock = await lockDirectory(root);
   try {
     const identity = join(root, NAMES.identity);
-    // A restored directory has neither an identity nor a log before its first start.
+    // A directory restored from a backup has neither an identity file nor a log until the node first starts.
     let hasRun = existsSync(join(dir, NAMES.log));
     if (hasRun || existsSync(identity)) {
       const faults = await faultsOf(async () => {
@@ -51,7 +54,8 @@ export async function* checkDirectory(root: string): AsyncGenerator<CheckedPart>
       mark = await checkState(dir);
     });
     yield { part: "the state store", faults: ofState };
-    // During the installation of a snapshot, the mark may be that of the incoming files.
+    // Ignore the checkpointed end of the messages (`mark`) if a snapshot was being installed, because it may
+    // refer to the incoming files.
     const ofMessages = await messageFaults(join(dir, CURRENT), existsSync(join(dir, INCOMING)) ? null : mark);
     yield { part: "the messages", faults: ofMessages };
     const snapshots = new FileSnapshotStore({ dir: join(dir, NAMES.snapshots), group: GROUP });
@@ -65,7 +69,10 @@ export async function* checkDirectory(root: string): AsyncGenerator<CheckedPart>
   }
 }
 
-/** `remedy` replaces the usual one. */
+/**
+ * Runs `check` and returns the message of the corruption error that it throws, if any. If `remedy` is given,
+ * it replaces the default advice in that message.
+ */
 async function faultsOf(check: () => Promise<unknown>, remedy?: string): Promise<string[]> {
   try {
     await check();
@@ -83,7 +90,7 @@ async function faultsOf(check: () => Promise<unknown>, remedy?: string): Promise
 
 async function checkState(dir: string): Promise<StoreMark> {
   const path = join(dir, "state", "data.mdb");
-  // Opening would create it.
+  // Check for the file first, because opening the store would create it.
   if (!existsSync(path)) throw corrupt(path, "the file is missing");
   const store = new LmdbStateStore({ dir });
   try {
@@ -94,7 +101,11 @@ async function checkState(dir: string): Promise<StoreMark> {
   }
 }
 
-/** Without a mark the newest segment is left out, because a crash may have left a torn write at its end. */
+/**
+ * Verifies the message store's files in `dir` and returns a description of each fault. If the checkpointed
+ * end of the messages (`mark`) is unknown, the newest segment is skipped, because a crash may have left a
+ * torn write at its end.
+ */
 async function messageFaults(dir: string, mark: StoreMark | null): Promise<string[]> {
   const names = ((await unlessMissing(disk.list(dir))) ?? []).flatMap(
     (name) => parseStoreFileName(name) ?? [],

@@ -1,4 +1,4 @@
-/** The steps that `restore` and `recover` share, on the stores of a node that does not run. */
+/** Operations on the stores of a stopped node, shared by the `restore` and `recover` commands. */
 import { open } from "node:fs/promises";
 import { dirname } from "node:path";
 import { nodeDisk } from "../../../common/node-disk.js";
@@ -11,10 +11,10 @@ import type { Machine } from "../../state-machine/machine.js";
 import { SegmentStore } from "../../store/segment-store.js";
 import { LmdbStateStore } from "../../store/state/lmdb-state-store.js";
 
-/** A state in figures, for the operator. */
+/** A summary of the replicated state, which is shown to the operator. */
 export interface Contents {
   readonly eventId: string;
-  /** The log's time at the last entry, in milliseconds since 1970. */
+  /** The timestamp of the last applied log entry, in milliseconds since 1970. */
   readonly timeMs: number;
   readonly topics: number;
   readonly sessions: number;
@@ -29,7 +29,10 @@ export function contentsOf(machine: Machine): Contents {
   };
 }
 
-/** Opens the stores in a group's directory for `use`. Only its own checkpoints are kept. */
+/**
+ * Opens a replica on the stores in a Raft group's directory, calls `use`, and closes the replica. Changes are
+ * persisted only if `use` writes a checkpoint.
+ */
 export async function withReplica<Result>(
   dir: string,
   use: (replica: Replica) => Promise<Result>,
@@ -54,14 +57,17 @@ export async function withReplica<Result>(
   }
 }
 
-/** Durably makes the state that of a new cluster. The change counts as one empty entry of `term`. */
+/**
+ * Detaches the replica's state from its old cluster so that it can start a new one, and persists the result.
+ * The change is recorded as one empty log entry in `term`.
+ */
 export async function beginNewCluster(replica: Replica, term: number): Promise<void> {
   replica.machine.leaveCluster();
   replica.apply([{ index: replica.appliedIndex + 1, term, data: new Uint8Array(0) }]);
   await replica.checkpoint();
 }
 
-/** Durable when it resolves. */
+/** Writes a marker file and syncs the file and its directory to disk. */
 export async function writeMark(path: string, text = ""): Promise<void> {
   const file = await open(path, "w", 0o600);
   try {

@@ -1,7 +1,9 @@
 /**
- * Makes a stopped member the only voter of a new cluster, in place. Its whole log is applied, because an entry may have been
- * acknowledged before this member heard of the commit. A mark keeps the node from starting meanwhile, and every step can be
- * repeated after a crash.
+ * Disaster recovery: turns a stopped member, in place, into the only voter of a new cluster.
+ *
+ * The member's whole log is applied, because an entry may have been acknowledged to a client before this
+ * member learned of the commit. A marker file prevents the node from starting during recovery, and every step
+ * can be repeated after a crash.
  */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -27,22 +29,32 @@ import { Reserve } from "../../replica/reserve.js";
 import { beginNewCluster, type Contents, contentsOf, withReplica, writeMark } from "./offline-replica.js";
 
 const PAGE_BYTES = 8 * 1024 * 1024;
-/** The only survivor may have damaged messages. It names them once it runs. */
+/**
+ * Replica options that tolerate corrupt messages, as a normal startup does. The only surviving member may
+ * have some, and reports them once it is running.
+ */
 const AS_A_START = { toleratesDamage: true };
 const NO_BYTES = new Uint8Array(0);
 
-/** A member with its whole log applied. */
+/** A summary of a surviving member's state after its whole log has been applied. */
 export interface Survivor extends Contents {
   readonly nodeId: string;
-  /** Of the last entry. The most complete log has the highest term, then the highest index (Raft thesis, 3.6.1). */
+  /**
+   * The term of the last log entry. The most complete log is the one with the highest term, then the highest
+   * index (Raft thesis, 3.6.1).
+   */
   readonly term: number;
   readonly index: number;
-  /** The last entries, of whose commit the member had not heard. */
+  /** The number of entries at the end of the log that the member did not know to be committed. */
   readonly unconfirmed: number;
   readonly roster: Roster;
 }
 
-/** Recovers if `confirm` agrees; until then the directory gets only the repairs of any start. Throws `recover_refused`. */
+/**
+ * Recovers the data directory `root` as a single-node cluster if `confirm` returns true. Before that, the
+ * only changes are the repairs that any startup makes. Throws `recover_refused` if the directory is
+ * unsuitable.
+ */
 export async function recoverDirectory(
   root: string,
   confirm: (survivor: Survivor) => Promise<boolean>,
@@ -57,7 +69,7 @@ export async function recoverDirectory(
     group: GROUP,
     segmentBytes: limits.logSegmentBytes,
     durability: "fsync",
-    // Two appends need no spare files, which could fill a small disk.
+    // Do not preallocate spare log files: recovery appends only twice, and they could fill a small disk.
     isTight: () => true,
   });
   const lock = await lockDirectory(root);
@@ -72,7 +84,8 @@ export async function recoverDirectory(
         `node ${identity.nodeId} is the only member of its cluster and needs no recovery: start it`,
       );
     if (!(await confirm(survivor))) return;
-    // The log's messages may need its room, and the next start writes it again.
+    // Release the reserved disk space, because applying the log may need it. The next startup reserves it
+    // again.
     await new Reserve(root).spend();
     await writeMark(mark);
     await withReplica(groupDir, (replica) => takeOver(log, replica, survivor, identity), AS_A_START);
@@ -107,7 +120,7 @@ function* pagesAfter(log: SegmentLog, index: number): Iterable<readonly Entry[]>
   }
 }
 
-/** Opens the log, and applies it to the machine in memory only. */
+/** Opens the log, applies it to the state machine in memory only, and returns a summary of the result. */
 async function examine(
   groupDir: string,
   { nodeId }: Identity,
@@ -127,7 +140,7 @@ async function examine(
     for (const entry of page) {
       if (entry.kind === EntryKind.ConfChange) {
         const change = changeOf(entry);
-        // A member's vote is needed until its removal is committed.
+        // Skip uncommitted removals: a member still counts as a voter until its removal is committed.
         if (change !== null && (change.kind !== "remove" || entry.index <= hardState.commit))
           roster = rosterAfter(roster, change);
       } else if (entry.index > machine.appliedIndex && entry.data.length > 0)
@@ -164,7 +177,7 @@ async function takeOver(
   const index = survivor.index + 1;
   const term = survivor.term + 1;
   const hardState = { term, vote: "", commit: index };
-  // The entry comes first, because a state that is ahead of its log counts as damage.
+  // Append the entry before updating the state, because a state ahead of its log is treated as corruption.
   await log.append({ entries: [{ index, term, kind: EntryKind.Command, data: NO_BYTES }], hardState });
   await beginNewCluster(replica, term);
   const { clusterId, members, removed } = survivor.roster;
@@ -177,7 +190,10 @@ async function takeOver(
   await log.append({ entries: [], hardState, snapshot: { index, term, confState } });
 }
 
-/** They have the old membership. The rename comes first, because half a snapshot counts as damage. */
+/**
+ * Deletes the snapshots, which contain the old membership. The directory is renamed first, because a partly
+ * deleted snapshot would be treated as corruption.
+ */
 async function dropSnapshots(groupDir: string): Promise<void> {
   const dir = join(groupDir, NAMES.snapshots);
   const aside = `${dir}.outgoing`;

@@ -1,6 +1,7 @@
 /**
- * Fills a new data directory from a backup. The result has a state, but neither a node id nor a log: its first start founds
- * a cluster by the usual flags. It is built aside and appears by one rename.
+ * Restores a backup into a new data directory. The result contains the state but no node id or log, so the
+ * first startup bootstraps a cluster from the usual flags. The data is written to a staging directory and
+ * moved into place with a single rename.
  */
 import { join } from "node:path";
 import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
@@ -13,7 +14,10 @@ import { fileSystemWarnings } from "../../store/file-system.js";
 import type { BackupHeader, BackupReader } from "./backup-file.js";
 import { beginNewCluster, type Contents, contentsOf, withReplica, writeMark } from "./offline-replica.js";
 
-/** `reader` has read `header`. Throws `directory_not_empty`, `directory_locked`, `backup_damaged` and the errors of the stores. */
+/**
+ * Restores a backup into the data directory `root`. `header` must already have been read from `reader`.
+ * Throws `directory_not_empty`, `directory_locked`, `backup_damaged`, or any error from the stores.
+ */
 export async function restoreInto(
   root: string,
   reader: BackupReader,
@@ -31,12 +35,13 @@ export async function restoreInto(
         `${root} holds a node's data, which is never overwritten: move it away, or choose another --data-dir`,
       );
     }
-    // Throws for a file system on which the stores cannot work.
+    // Check the file system first. This call throws if the stores cannot work on it.
     await fileSystemWarnings(root);
     await nodeDisk.makeDirectory(aside);
     await nodeDisk.removeTree(groupDir);
     const contents = await unpack(groupDir, reader, header).catch(async (error: unknown) => {
-      // The empty directory aside stays, so that a script cannot go on to start a node without the data.
+      // Delete the partial data but leave the empty staging directory. It blocks startup, so a script cannot
+      // continue and start a node without the data.
       await nodeDisk.removeTree(groupDir);
       throw error;
     });
@@ -61,7 +66,8 @@ async function unpack(groupDir: string, reader: BackupReader, { index }: BackupH
     await replica.restore(snapshot);
     await nodeDisk.removeTree(dir);
     await beginNewCluster(replica, meta.term);
-    // With the state's hash, because two releases might make different states of one backup.
+    // Include the state hash in the marker, because two releases might restore one backup to different
+    // states.
     await writeMark(join(groupDir, NAMES.restored), `${reader.id}-${replica.machine.stateHash()}`);
     return contentsOf(replica.machine);
   });

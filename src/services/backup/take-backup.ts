@@ -1,4 +1,7 @@
-/** Streams a running node's state as a backup. The state is pinned as for a snapshot, but needs no room on the node's disk. */
+/**
+ * Streams a backup of a running node. The state is pinned as it is for a snapshot, but the backup needs no
+ * free space on the node's disk.
+ */
 import { readFully } from "../../../common/disk.js";
 import { nodeDisk } from "../../../common/node-disk.js";
 import { JangadaError } from "../../base/errors.js";
@@ -14,7 +17,10 @@ import {
   type WriteBytes,
 } from "./backup-file.js";
 
-/** The backup holds all that is applied at the call, and nothing that is applied after the first `send`. */
+/**
+ * Writes a backup of the replica to `send`. The backup includes every entry applied before this call, and no
+ * entry applied after the first call to `send`.
+ */
 export async function takeBackup(
   replica: Pick<Replica, "needsSnapshot" | "machine" | "pin">,
   facts: Pick<BackupHeader, "nodeId" | "eventId">,
@@ -22,7 +28,8 @@ export async function takeBackup(
 ): Promise<void> {
   const { machine } = replica;
   const takenAt = new Date(systemClock.nowMs()).toISOString();
-  // Installing a peer's snapshot puts other files under the pinned names, and a full member may shed them first.
+  // Abort the backup if the pinned files may have changed. Installing a peer's snapshot replaces them under
+  // the same names, and a member with a full disk may delete them even before that.
   const assertSameFiles = (): void => {
     if (replica.machine !== machine || replica.needsSnapshot)
       throw new JangadaError(
@@ -46,7 +53,7 @@ export async function takeBackup(
         write: (name, bytes) => writer.write(name, bytes),
         async link(name, path, bytes) {
           await copy(path, bytes, (chunk) => writer.write(name, chunk));
-          // No part counts as known, so the store checks the whole file.
+          // Report 0 bytes as already verified, so that the store checks the whole file.
           return 0;
         },
       })

@@ -1,4 +1,7 @@
-/** A node's part in consumers: pulls on every node, and upkeep and pushes on the leader. It sets no timer for an idle consumer. */
+/**
+ * Runs consumers on a node. Every node serves pulls, and the leader also runs maintenance and push delivery.
+ * An idle consumer uses no timer.
+ */
 import { type Effect, isSameOwner } from "../../state-machine/effects.js";
 import { Keeper } from "./keeper.js";
 import type { ConsumerParts } from "./parts.js";
@@ -22,7 +25,10 @@ export class ConsumerService {
     this.#pusher = new Pusher(this.#parts, sender, runBridge);
   }
 
-  /** Only once the node has caught up and found out whether its data is a copy: nothing may be pushed before. */
+  /**
+   * Starts maintenance and push delivery. Call this only after the node has caught up and determined whether
+   * its data directory is a copy, because nothing may be pushed before then.
+   */
   start(): void {
     this.#isRunning = true;
     this.lookAtAll();
@@ -34,7 +40,7 @@ export class ConsumerService {
     this.#sender.close();
   }
 
-  /** Takes every effect of the state machine. */
+  /** Handles an effect from the state machine. Must be called for every effect. */
   happened(effect: Effect): void {
     if (effect.kind === "leased" && isSameOwner(effect.to, this.#parts.self())) this.pulls.leased(effect);
     if (effect.kind !== "consumer-changed") return;
@@ -42,7 +48,9 @@ export class ConsumerService {
     this.#look(effect.consumer);
   }
 
-  /** After a change of leader, and after a snapshot has replaced the state. */
+  /**
+   * Re-evaluates every consumer. Called after a leader change and after a snapshot has replaced the state.
+   */
   lookAtAll(): void {
     this.pulls.lookAtAll();
     for (const number of this.#pusher.running) this.#pusher.look(number);

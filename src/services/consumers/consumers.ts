@@ -1,21 +1,27 @@
 /**
- * The HTTP server's interface to consumers. Changes of a consumer are commands (`put-consumer`, `delete-consumer`), and go through
- * `Broker.submit`.
+ * The interface through which the HTTP server reads from consumers. Changes to a consumer are submitted
+ * separately through `Broker.submit`, as `put-consumer` and `delete-consumer` commands.
  */
 import type { Login } from "../../base/access/model.js";
 import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 
-/** A message for a worker or an endpoint. A redriven dead letter comes as the message that it stands for. */
+/**
+ * A message delivered to a worker or a push endpoint. A redriven dead letter is delivered as the original
+ * message.
+ */
 export interface Delivery {
   readonly message: StoredMessage;
-  /** The message's event id. It needs no escaping, and neither does the receipt. */
+  /** The message's event id. Neither the id nor the receipt contains characters that need escaping. */
   readonly id: string;
-  /** Good at every node. */
+  /** The token with which the worker acknowledges this delivery. It is valid on every node. */
   readonly receipt: string;
-  /** From 1. */
+  /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
-  /** Its last lease ran out, so it may be what crashes workers. */
+  /**
+   * Set if the message is delivered on its own because its previous lease expired, so it may be crashing
+   * workers.
+   */
   readonly isAlone?: true;
 }
 
@@ -23,38 +29,57 @@ export interface PullRequest {
   readonly max: number;
   /** How long to wait for the first message. */
   readonly waitMs: number;
-  /** The worker, whose right (`mayPull`) the route has checked. It is checked again before the messages are handed over. */
+  /**
+   * The worker's identity. The route has already checked its permission (`mayPull`), which is checked again
+   * before the messages are returned.
+   */
   readonly login?: Login;
-  /** Runs `read` once there is memory for so many messages with bodies of so many bytes. If it rejects, the pull does. */
+  /**
+   * Runs `read` once memory is available for the given number of messages and body bytes. If the returned
+   * promise rejects, the pull fails.
+   */
   readonly reserve?: <Read>(messages: number, bytes: number, read: () => Promise<Read>) => Promise<Read>;
 }
 
 export interface Pull {
-  /** Empty when the time is up or the pull was cancelled. Rejects with a `JangadaError`. */
+  /**
+   * Resolves with the pulled messages, or with none on timeout or cancellation. Rejects with a
+   * `JangadaError`.
+   */
   readonly deliveries: Promise<readonly Delivery[]>;
-  /** The worker has gone, or the node stops. What was leased meanwhile is given back, and spends no attempt. */
+  /**
+   * Cancels the pull because the worker disconnected or the node is stopping. Jobs leased in the meantime are
+   * released without counting as an attempt.
+   */
   cancel(): void;
 }
 
 export interface Answer {
   readonly receipt: string;
-  /** "release" gives back a message that never reached the worker, and spends no attempt. */
+  /**
+   * The result of processing the message. "release" returns a message that never reached the worker, without
+   * counting an attempt.
+   */
   readonly outcome: "done" | "retry" | "extend" | "dead" | "release";
-  /** For "retry", in place of the consumer's back-off. */
+  /** The delay before redelivery if the outcome is "retry". It overrides the consumer's backoff. */
   readonly afterMs?: number | undefined;
-  /** For "retry" and "dead". Any text: it is made printable and cut. */
+  /**
+   * The failure reason if the outcome is "retry" or "dead". Any text is accepted: it is truncated, and
+   * unprintable characters are replaced.
+   */
   readonly reason?: string | undefined;
 }
 
 export interface ConsumerPort {
-  /** As applied on this node. */
+  /** Returns the consumer with this name from this node's applied state. */
   byName(name: string): Consumer | undefined;
-  /** In the order of their numbers. */
+  /** Returns all consumers, ordered by consumer number. */
   all(): Iterable<Consumer>;
   pull(consumer: Consumer, request: PullRequest): Pull;
   /**
-   * Resolves with the stale receipts, once the answers are committed. Rejects with a `JangadaError`: `invalid_request` for text
-   * that is no receipt or is that of another consumer, and then no answer counts.
+   * Commits the acknowledgements and resolves with the receipts that were stale. Rejects with a
+   * `JangadaError`. If a receipt is malformed or belongs to another consumer, the code is `invalid_request`
+   * and none of the acknowledgements is applied.
    */
   ack(consumer: Consumer, answers: readonly Answer[], login?: Login): Promise<readonly string[]>;
 }

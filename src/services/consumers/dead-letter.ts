@@ -1,4 +1,7 @@
-/** A dead letter is the message that failed, with its origin and the reason as its last user properties. */
+/**
+ * Converts between failed messages and dead letters. A dead letter is a copy of the failed message, with its
+ * origin and the failure reason appended as user properties.
+ */
 
 import { limits } from "../../base/limits/limits.js";
 import type { BuryCommand } from "../../state-machine/command.js";
@@ -17,23 +20,29 @@ export function letterOf(
 ): BuryCommand["letter"] {
   const { topic, offset, timestampMs, payload, contentType, properties } = message;
   const values = [topic.name, id, offset, calendar.dateOf(timestampMs), attempt, reason];
-  // Only a letter about a letter can be above the limit. Two consumers of each other's letters would let it grow without end,
-  // so it loses the earlier origin.
+  // Strip the earlier origin if the properties exceed the limit, which is only possible when the failed
+  // message is itself a dead letter. Otherwise two consumers that read each other's dead letters would grow
+  // the properties without bound.
   const isTooLong = properties.length > limits.messagePropertiesBytesMax;
   const own = readMessageProperties(
     isTooLong ? originalOf(message, calendar).message.properties : properties,
   );
   const origin = ORIGIN.map((name, at) => [name, String(values[at])] as const);
-  // What was redriven has an expiry only if it is a request, or has been erased.
+  // Preserve the expiry only for requests and redriven messages. A redriven message has an expiry only if it
+  // is a request or has been erased.
   const expiresAtMs = own.responseTopic === "" && !isRedriven ? 0 : message.expiresAtMs;
-  // A publisher's own property of that name must not pass for it.
+  // Also append the expiry property if the publisher's last property has the same name, so that the
+  // publisher's value is not mistaken for the expiry.
   const hasExpiry = expiresAtMs !== 0 || own.userProperties.at(-1)?.[0] === EXPIRY;
   const expiry = hasExpiry ? [[EXPIRY, String(expiresAtMs && calendar.dateOf(expiresAtMs))] as const] : [];
   const userProperties = [...own.userProperties, ...expiry, ...origin];
   return { payload, contentType, properties: buildMessageProperties({ ...own, userProperties }) };
 }
 
-/** The message that a letter stands for. It keeps the letter's position and topic id. */
+/**
+ * Reconstructs the original message from a dead letter. The result keeps the dead letter's position and topic
+ * id.
+ */
 export function originalOf(letter: StoredMessage, calendar: CalendarView): Original {
   const all = readMessageProperties(letter.properties);
   const [name = "", id = "", offset, timestamp] = all.userProperties

@@ -1,4 +1,7 @@
-/** Finds a consumer's failing jobs and dead letters for an operator. The state says which they are, and the store has their messages. */
+/**
+ * Looks up a consumer's failing jobs and dead letters for operators. The replicated state identifies them,
+ * and their messages are read from the store.
+ */
 
 import { JangadaError } from "../../base/errors.js";
 import type { Broker } from "../../replica/broker.js";
@@ -11,15 +14,21 @@ import { type Original, originalOf } from "./dead-letter.js";
 
 export interface Search {
   readonly broker: Pick<Broker, "topics" | "messages" | "eventId" | "positionOf" | "state">;
-  /** A getter, because the state changes between reads. Throws when the consumer is gone. */
+  /**
+   * Returns the current consumer, or throws if it was deleted. A function, because the state changes between
+   * reads.
+   */
   readonly consumer: () => Consumer;
-  /** See `Scheduler.isDue`. */
+  /** Returns whether the search should yield to the event loop now. See `Scheduler.isDue`. */
   readonly isDue: () => boolean;
-  /** Awaited between reads, so that other work goes on. Rejects when nobody waits for the result any more. */
+  /** Yields between reads so that other work can run. Rejects if the caller no longer needs the result. */
   readonly nextTurn: () => Promise<void>;
 }
 
-/** `job` is `null` for a dead letter. `letter` is the letter that it is, or that it was redriven from. */
+/**
+ * A failing job or a dead letter, with its original message. For a dead letter, `job` is `null`. For a job,
+ * `letter` is the dead letter that it was redriven from, if any.
+ */
 export type FailedJob = Original & { readonly attempts: number; readonly reason: string } & (
     | { readonly job: Job; readonly letter: StoredMessage | null }
     | { readonly job: null; readonly letter: StoredMessage }
@@ -27,11 +36,14 @@ export type FailedJob = Original & { readonly attempts: number; readonly reason:
 
 export interface FailedPage<Row> {
   readonly rows: readonly Row[];
-  /** The `after` of the next page; `null` on the last. */
+  /** The `after` value that fetches the next page, or `null` on the last page. */
   readonly next: number | null;
 }
 
-/** `rowOf` keeps what it needs of a message, so that a page does not hold a thousand payloads. */
+/**
+ * A query for one page of failed jobs. `rowOf` extracts what the caller needs from each message, so that a
+ * page does not hold a thousand payloads in memory.
+ */
 export interface PageQuery<Row> {
   readonly after: number;
   readonly limit: number;
@@ -39,11 +51,15 @@ export interface PageQuery<Row> {
 }
 
 const LETTERS_AT_ONCE = 1_000;
-/** A page ends early after so many reads, since the letters between two dead ones may all have been discarded. */
+/**
+ * The maximum number of store reads per page of dead letters. A page may end early, because long runs of
+ * stored dead letters may have been discarded and yield no rows.
+ */
 const READS_MAX = 50;
 
 function ofLetter({ broker }: Search, letter: StoredMessage): FailedJob {
-  // The node's properties come last, so a publisher's own of the same name cannot pass for them.
+  // Let the last value of each property win. The node appends its properties last, so a publisher cannot
+  // spoof them.
   const origin = new Map(readMessageProperties(letter.properties).userProperties);
   const attempts = Number(origin.get("jangada-attempts"));
   const reason = origin.get("jangada-reason") ?? "";
@@ -57,7 +73,10 @@ function ofJob({ broker }: Search, job: Job, message: StoredMessage): FailedJob 
     : { message, id: broker.eventId(message.position), job, letter: null, attempts, reason };
 }
 
-/** The first failing jobs that pass the test. A million may have to be walked. */
+/**
+ * Returns the first `count` failing jobs that satisfy `test`. Yields regularly, as it may scan a million
+ * jobs.
+ */
 async function failingJobs(search: Search, count: number, test: (job: Job) => boolean): Promise<Job[]> {
   const found: Job[] = [];
   for (const job of search.consumer().failing()) {
@@ -67,7 +86,10 @@ async function failingJobs(search: Search, count: number, test: (job: Job) => bo
   return found;
 }
 
-/** By the jobs' numbers. One whose message retention has removed is left out: it ends as lost at its next attempt. */
+/**
+ * Returns a page of failing jobs, ordered by job number. A job whose message was removed by retention is
+ * omitted, and is counted as lost on its next attempt.
+ */
 export async function failingPage<Row>(
   search: Search,
   { after, limit, rowOf }: PageQuery<Row>,
@@ -83,7 +105,10 @@ export async function failingPage<Row>(
   return { rows, next: jobs.length > limit ? (jobs[limit - 1]?.number ?? null) : null };
 }
 
-/** The letters above a position, dead or not, a read at a time. */
+/**
+ * Yields the messages in the consumer's dead-letter topic after position `after`, one batch per store read.
+ * Includes dead letters that were already redriven or discarded.
+ */
 async function* lettersAfter(
   { broker, consumer, nextTurn }: Search,
   after: number,
@@ -100,7 +125,7 @@ async function* lettersAfter(
   }
 }
 
-/** By the letters' positions. */
+/** Returns a page of the consumer's dead letters, ordered by position. */
 export async function deadPage<Row>(
   search: Search,
   { after, limit, rowOf }: PageQuery<Row>,
@@ -127,7 +152,10 @@ async function jobAt(search: Search, position: number): Promise<Job | undefined>
   return [...search.consumer().open].find(isIt) ?? (await failingJobs(search, 1, isIt))[0];
 }
 
-/** What has become of a letter, if it is dead still, or is open or failing after a redrive. */
+/**
+ * Returns the current status of a dead letter: the letter itself if it is still dead, its job if it was
+ * redriven and is leased or failing, and otherwise `null`.
+ */
 async function fateOf(search: Search, letter: StoredMessage): Promise<FailedJob | null> {
   if (search.consumer().isDead(letter.position)) return ofLetter(search, letter);
   const job = await jobAt(search, letter.position);
@@ -146,17 +174,21 @@ function positionOf({ broker }: Search, id: string): number {
   }
 }
 
-/** The job or dead letter of a message's id, or of a letter's own. Rejects with `job_not_found`. */
+/**
+ * Finds a job or dead letter by the event id of the original message or of the dead letter. Rejects with
+ * `job_not_found` if there is none.
+ */
 export async function findJob(search: Search, id: string): Promise<FailedJob> {
   const { broker } = search;
   const position = positionOf(search, id);
-  // After a restore, the id of a message that was lost names the position of another one.
+  // Check that the id round-trips: after a restore, a lost message's id maps to another message's position.
   const isExact = broker.eventId(position) === id;
   const job = isExact ? await jobAt(search, position) : undefined;
   const message = job === undefined ? null : await broker.messages.at(job.topicId, position);
   if (job !== undefined && message !== null) return ofJob(search, job, message);
 
-  // A letter is written after its message, so this finds it by either id.
+  // Scan the dead letters from this position onward. A dead letter is always written after its original
+  // message, so the scan finds it by either id.
   const text = Buffer.from(id);
   const isOfId = (letter: StoredMessage): boolean =>
     Buffer.from(letter.properties).includes(text) &&
@@ -171,7 +203,11 @@ export async function findJob(search: Search, id: string): Promise<FailedJob> {
   throw new JangadaError("job_not_found");
 }
 
-/** A letter's target names the letter before it, so that the state can keep neighbours that were settled as one range. */
+/**
+ * Returns the `target` that identifies a job or dead letter in a `SteerJobCommand`. A dead letter's target
+ * includes the position of the previous letter, so that the state can store adjacent resolved letters as one
+ * range.
+ */
 export async function targetOf({ broker }: Search, found: FailedJob): Promise<SteerJobCommand["target"]> {
   if (found.job !== null) return found.job.number;
   const { position, topic } = found.letter;

@@ -1,4 +1,7 @@
-/** Reads a consumer's next jobs from the leader's store, and makes the commands that add them to its table. */
+/**
+ * Reads a consumer's next jobs from the leader's message store, and builds the commands that add them to the
+ * consumer's job table.
+ */
 
 import { limits } from "../../base/limits/limits.js";
 import type { FillCommand, FillLanesCommand, JobSource, LaneFill } from "../../state-machine/command.js";
@@ -15,11 +18,17 @@ import { originalOf } from "./dead-letter.js";
 import { hasExpired, readPage } from "./job-reader.js";
 import type { ConsumerParts } from "./parts.js";
 
-/** The topics of one command, and the pages that are read for it. */
+/**
+ * The maximum number of topics in one `fill-lanes` command. `PAGES_MAX` limits the pages read for the
+ * command.
+ */
 const LANES_MAX = 256;
 const PAGES_MAX = 16;
 
-/** A page of the backlog or of the redriven letters; `null` if there is none to add. */
+/**
+ * Reads the next page of the consumer's backlog, or of its redriven dead letters if `isRedrive` is set.
+ * Returns the command that adds the page's jobs, or `null` if there is nothing to add.
+ */
 export async function readFill(
   parts: ConsumerParts,
   consumer: Consumer,
@@ -36,7 +45,8 @@ export async function readFill(
     messagesMax: Math.min(wanted, limits.catchUpPageMessagesMax),
     bytesMax: limits.fillBytesMax,
   });
-  // It would read none of them, and the backlog is to wait for a grant.
+  // Do not advance an unauthorized consumer. It would skip every message, but its backlog must be preserved
+  // until it is granted access.
   if (consumer.isUnauthorized) return null;
   return {
     kind: "fill",
@@ -53,12 +63,15 @@ export async function readFill(
 
 interface Reading {
   readonly bookmark: Job;
-  /** All its messages up to here have been seen. */
+  /** The position up to which all messages of the topic have been read. */
   through: number;
   readonly jobs: JobSource[];
 }
 
-/** The next messages of the topics whose lanes have run low. Topics that lie close together share their reads. */
+/**
+ * Reads the next messages of the topics that have few jobs left in the consumer's table, and returns the
+ * command that adds them. Topics at nearby positions are read together.
+ */
 export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promise<FillLanesCommand | null> {
   const { number, revision, laneMax, cursor } = consumer;
   const readings: Reading[] = [];
@@ -95,7 +108,10 @@ export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promi
   return { kind: "fill-lanes", consumer: number, revision, hasLoss, lanes };
 }
 
-/** A topic ends only when retention has removed all its messages. */
+/**
+ * Returns whether retention has removed messages from the range that was read for a topic. A missing topic
+ * counts too, because a topic expires only after retention has removed all its messages.
+ */
 function isTrimmed({ machine, broker }: ConsumerParts, { bookmark, through }: Reading): boolean {
   const topic = machine().topics.byId(bookmark.topicId);
   const after = bookmark.position - 1;
@@ -108,7 +124,10 @@ function filtersOf(filters: readonly string[]): FilterSet {
   return new FilterSet(filters.map((filter) => ({ filter, qos: 0 })));
 }
 
-/** The store's index by topic lets a read pass over a long backlog of these topics. */
+/**
+ * Returns the selection `topics` without the topic ids in `left`. The store's topic index then lets a read
+ * skip a long backlog of the excluded topics.
+ */
 function without(topics: TopicSelection, left: ReadonlyMap<number, unknown>): TopicSelection {
   if ("ids" in topics) return { ids: topics.ids.filter((id) => !left.has(id)) };
   return { accepts: (id) => !left.has(id) && topics.accepts(id) };

@@ -9,7 +9,10 @@ import type { ConsumerParts } from "./parts.js";
 
 type Place = Pick<Lease, "topicId" | "position" | "isRedriven">;
 
-/** Rejects with `not_ready` unless the store had all its messages throughout, so that a missing one is really gone. */
+/**
+ * Reads a page of messages from the store. Rejects with `not_ready` unless the store was complete for the
+ * whole read, so the caller can be sure that a missing message has been deleted.
+ */
 export async function readPage(parts: ConsumerParts, query: ReadQuery): Promise<ReadPage> {
   const { store, hasMessages, machine } = parts;
   const before = machine();
@@ -21,7 +24,7 @@ export async function readPage(parts: ConsumerParts, query: ReadQuery): Promise<
   return page;
 }
 
-/** The messages that are still kept, by position. */
+/** Reads the messages of `jobs` and returns them keyed by position. Deleted messages are omitted. */
 export async function readJobs(
   parts: ConsumerParts,
   jobs: readonly Place[],
@@ -41,7 +44,8 @@ export async function readJobs(
     const foundBefore = found.size;
     for (const message of messages) if (wanted.has(message.position)) found.set(message.position, message);
     rest = rest.filter(({ position }) => position > next);
-    // Retried jobs may lie far apart, and a long page would then be read for each of them.
+    // Size the next page by how many jobs this page contained. Retried jobs may be far apart, and a large
+    // page would otherwise be read for each.
     messagesMax = Math.max(1, 2 * (found.size - foundBefore));
   }
   return found;
@@ -58,8 +62,9 @@ export function hasExpired({ clock }: ConsumerParts, { expiresAtMs }: StoredMess
 }
 
 /**
- * What is to become of a lease now that its message has been read: it is delivered, or answered by the node itself, or has
- * ended meanwhile (`null`). The consumer's filters and rights may have changed since the job entered the table.
+ * Decides what to do with a leased job after its message has been read. Returns the message to deliver, an
+ * outcome with which the node itself acknowledges the job, or `null` if the lease has ended. The consumer's
+ * filters and permissions are checked again, because they may have changed since the job was added.
  */
 export function judge(
   parts: ConsumerParts,

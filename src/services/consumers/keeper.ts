@@ -1,4 +1,7 @@
-/** The leader's upkeep of consumers, which needs the store: it fills their tables from the backlog, and writes their dead letters. */
+/**
+ * Consumer maintenance that needs the message store and runs on the leader: fills each consumer's job table
+ * from its backlog, and writes its dead letters.
+ */
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
@@ -9,7 +12,7 @@ import { readFill, readLanes } from "./fills.js";
 import { originalAt, readJobs } from "./job-reader.js";
 import { type ConsumerParts, RETRY_MS, submit } from "./parts.js";
 
-/** Consumers that are served at once, which bounds the memory of their reads. */
+/** The maximum number of consumers maintained concurrently, which bounds the memory used by their reads. */
 const AT_ONCE_MAX = 8;
 const LETTERS_MAX = 256;
 const CROWDED =
@@ -18,9 +21,9 @@ const CROWDED =
 export class Keeper {
   readonly #parts: ConsumerParts;
   readonly #log: RateLimitedLog;
-  /** By number, in turn. */
+  /** The numbers of the consumers waiting for maintenance, in FIFO order. */
   readonly #queued = new Set<number>();
-  /** Being served, or resting after a failure. */
+  /** The numbers of the consumers that are being maintained or are waiting to retry after a failure. */
   readonly #busy = new Set<number>();
   #serving = 0;
 
@@ -29,7 +32,10 @@ export class Keeper {
     this.#log = new RateLimitedLog(parts.logger, parts.clock);
   }
 
-  /** Called after every change of a consumer, and for all when this node becomes the leader. */
+  /**
+   * Queues a consumer for maintenance if it needs any. Called after every change to a consumer, and for all
+   * consumers when this node becomes the leader.
+   */
   look(number: number): void {
     if (this.#busy.has(number) || this.#inNeed(number) === undefined) return;
     this.#queued.add(number);
@@ -75,7 +81,10 @@ export class Keeper {
     this.#next();
   }
 
-  /** One after the other, because a fill counts only for the table that it was read for. */
+  /**
+   * Refills the consumer's job table from the store. The steps run sequentially, because a fill command is
+   * valid only for the table state that it was read against.
+   */
   async #fill(consumer: Consumer): Promise<void> {
     const parts = this.#parts;
     const lanes = consumer.hungry.size > 0 ? await readLanes(parts, consumer) : null;
@@ -83,7 +92,8 @@ export class Keeper {
     for (const isRedrive of [true, false]) {
       if (consumer.wanted === 0) return;
       if (!this.#mayGrow(consumer)) {
-        // The lanes that are in the table go on at their pace.
+        // Do not fail if topics already in the table were refilled, so that the retry delay does not slow
+        // them down.
         if (lanes !== null) return;
         throw new JangadaError("memory_full", CROWDED);
       }
@@ -92,7 +102,10 @@ export class Keeper {
     }
   }
 
-  /** Beyond its window a consumer gets half of the memory that the rest leaves, so that the largest stops first. */
+  /**
+   * Returns whether more jobs may be added to the consumer's table. Beyond its normal window, a consumer may
+   * use half of the memory that all other state leaves free, so the largest consumer stops growing first.
+   */
   #mayGrow({ isPastWindow, memoryBytes }: Consumer): boolean {
     return !isPastWindow || memoryBytes < this.#parts.spareBytes();
   }
@@ -125,7 +138,7 @@ export class Keeper {
   }
 }
 
-/** Failures that pass by themselves, or that other log lines tell of. */
+/** Error codes that are not logged here, because they are transient or are logged elsewhere. */
 const PASSING: ReadonlySet<string> = new Set([
   "consumer_not_found",
   "no_leader",

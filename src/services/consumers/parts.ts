@@ -1,4 +1,4 @@
-/** What pulls, pushes and the leader's upkeep of consumers need of their node. */
+/** The node facilities that consumer pulls, pushes and maintenance depend on. */
 import type { Login } from "../../base/access/model.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -14,20 +14,26 @@ export interface ConsumerParts {
   readonly broker: Pick<Broker, "submit" | "eventId" | "head" | "saturated" | "onceDrained" | "state"> & {
     readonly messages: Pick<Broker["messages"], "trimmedThrough">;
   };
-  /** For what a bridge brings in. */
+  /** The node settings that apply to messages received through a bridge. */
   readonly config: { readonly autoCreate: boolean; readonly payloadBytesMax: number };
-  /** A getter, because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a function because installing a snapshot replaces the
+   * instance.
+   */
   readonly machine: () => Machine;
   readonly store: Pick<MessageStore, "read" | "readRecent" | "lastPosition">;
   readonly selection: (filters: FilterSet) => TopicSelection;
-  /** False while the store lacks messages that the group has: a missing one is then not lost. */
+  /**
+   * Returns false while this node's store lacks messages that the cluster has. A missing message must not be
+   * treated as lost during that time.
+   */
   readonly hasMessages: () => boolean;
-  /** The memory that the fullest member has left for lasting state. */
+  /** Returns the memory available for replicated state on the member that has the least left. */
   readonly spareBytes: () => number;
-  /** This process. */
+  /** Returns the owner id that identifies this process in the replicated state. */
   readonly self: () => SessionOwner;
   readonly leads: () => boolean;
-  /** `nowMs` is the log's time. */
+  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -61,7 +67,10 @@ export function reportOf(
 
 const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]+/gu;
 
-/** A reason ends up in a dead letter's properties, where a strict MQTT client would refuse control characters. */
+/**
+ * Truncates a failure reason and replaces its unprintable characters. Reasons are stored in dead letter
+ * properties, where a strict MQTT client would reject control characters.
+ */
 export function printable(reason: string): string {
   return reason === ""
     ? ""

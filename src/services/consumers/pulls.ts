@@ -1,4 +1,7 @@
-/** Serves this node's workers: asks the machine for leases, reads their messages, and submits the answers. */
+/**
+ * Serves pull requests from the workers connected to this node: requests leases from the state machine, reads
+ * the leased messages, and submits the workers' acknowledgements.
+ */
 import type { Login } from "../../base/access/model.js";
 import { JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
@@ -11,28 +14,34 @@ import { judge, readJobs } from "./job-reader.js";
 import { ackOf, type ConsumerParts, printable, submit } from "./parts.js";
 import { formatReceipt, parseReceipt } from "./receipt.js";
 
-/** How long a request waits for the leader to fill the table or to write a dead letter, although it asked for no wait. */
+/**
+ * The maximum time that a request waits for the leader to refill the job table or write a dead letter, even
+ * if the request asked not to wait.
+ */
 const LEADER_WAIT_MS = 2_000;
 
 interface Running extends PullRequest {
   readonly consumer: number;
-  /** How many leases to ask for. It grows while all are passed over, so that a run of expired jobs takes few commits. */
+  /**
+   * The number of leases to request. It grows whenever all leased jobs are skipped, so that a long run of
+   * expired jobs is cleared in few commits.
+   */
   asks: number;
   isCancelled: boolean;
-  /** Its wait was ended by `askAgain`, and not by its time. */
+  /** Whether the last wait was interrupted by `askAgain` instead of timing out. */
   isInterrupted: boolean;
-  /** Ends the present wait. */
+  /** Cancels the pull's current wait for leases. */
   withdraw: Cancel;
 }
 
 export class Pulls implements ConsumerPort {
   readonly #parts: ConsumerParts;
-  /** By the number of the pull. */
+  /** The callbacks of the pulls that are waiting for leases, keyed by pull number. */
   readonly #waiting = new Map<number, (leases: readonly Lease[]) => void>();
-  /** By the number of the consumer. Each is called after every change of it. */
+  /** The callbacks to run after each change to a consumer, keyed by consumer number. */
   readonly #watchers = new Map<number, Set<() => void>>();
   #lastPull = 0;
-  /** Counts the calls of `askAgain`. */
+  /** The number of `askAgain` calls so far. A waiting pull is resubmitted when this changes. */
   #round = 0;
 
   constructor(parts: ConsumerParts) {
@@ -70,13 +79,14 @@ export class Pulls implements ConsumerPort {
     if (acks.length === 0) return [];
     const result = await submit(this.#parts, { kind: "ack", consumer: number, acks }, login);
     if (result.kind === "failed") throw new JangadaError(result.code, result.detail);
-    // A worker that has given a job up expects to find its dead letter.
+    // Wait for any dead letters to be written: a worker that gives up on a job expects to find its dead
+    // letter.
     const failed = acks.filter(({ outcome }) => outcome === "dead" || outcome === "retry");
     await this.#until(number, (it) => failed.every(({ job }) => it.job(job)?.state !== "dying"));
     return result.kind === "acked" ? result.stale.flatMap((at) => answers[at]?.receipt ?? []) : [];
   }
 
-  /** Jobs for a pull that waited at this process. If it has ended meanwhile, they go back. */
+  /** Hands newly leased jobs to the pull waiting on this process, or releases them if that pull has ended. */
   leased({ consumer, pull, leases }: Extract<Effect, { kind: "leased" }>): void {
     const take = this.#waiting.get(pull);
     if (take === undefined) this.#release(consumer, leases);
@@ -92,15 +102,19 @@ export class Pulls implements ConsumerPort {
   }
 
   /**
-   * The state may have lost the pulls that wait here: it passes over those of a process that counts as down, and a snapshot hides
-   * which ones it has served. Each is withdrawn, and made anew for the rest of its time.
+   * Cancels every waiting pull and resubmits it for its remaining time. This is needed when the state machine
+   * may have lost the pulls: it skips those of a process that is considered down, and a snapshot does not
+   * show which were served.
    */
   askAgain(): void {
     this.#round += 1;
     this.lookAtAll();
   }
 
-  /** A receipt of an earlier stream, or of an earlier consumer of this name, names the job 0, which never exists. */
+  /**
+   * Converts a worker's acknowledgement to its form in the `ack` command. A receipt from before a restore, or
+   * from a deleted consumer of the same name, maps to job 0, which never exists.
+   */
   #ackOf(consumer: number, { receipt: text, outcome, afterMs, reason = "" }: Answer): Acknowledgement {
     const { streamTag, consumers } = this.#parts.machine();
     const { tag, consumer: of, number, lease } = parseReceipt(text);
@@ -120,7 +134,8 @@ export class Pulls implements ConsumerPort {
     while (!running.isCancelled) {
       running.isInterrupted = false;
       let leases = await this.#ask(running, Math.max(0, Math.round(endsMs - clock.monotonicMs())));
-      // "Nothing" would be a wrong answer while there is a backlog that the leader has yet to read.
+      // Wait briefly instead of returning an empty result while the leader has yet to read the consumer's
+      // backlog.
       if (leases.length === 0 && !running.isCancelled && isFilling(this.#present(running)))
         leases = await this.#ask(running, LEADER_WAIT_MS, (consumer) => !isFilling(consumer));
       if (leases.length === 0 && running.isInterrupted) continue;
@@ -135,7 +150,7 @@ export class Pulls implements ConsumerPort {
     return [];
   }
 
-  /** Throws if the consumer is gone, or the worker may not have its messages any more. */
+  /** Returns the pull's consumer. Throws if it was deleted or the worker may no longer pull from it. */
   #present({ consumer: number, login }: Running): Consumer {
     const { consumers, access } = this.#parts.machine();
     const consumer = consumers.byNumber(number);
@@ -146,7 +161,10 @@ export class Pulls implements ConsumerPort {
     return consumer;
   }
 
-  /** Resolves with the leases of one command, which may come at once or as an effect of a later entry. */
+  /**
+   * Submits one `pull` command and resolves with its leases, which arrive either in the command's result or
+   * as an effect of a later log entry.
+   */
   #ask(
     running: Running,
     waitMs: number,
@@ -233,7 +251,10 @@ export class Pulls implements ConsumerPort {
     );
   }
 
-  /** If this is lost, the leases end by their time. */
+  /**
+   * Submits acknowledgements without waiting for the result. If the command is lost, the leases simply
+   * expire.
+   */
   #answer(consumer: number, acks: readonly Acknowledgement[]): void {
     if (acks.length > 0) this.#parts.broker.submit({ kind: "ack", consumer, acks }, () => undefined);
   }

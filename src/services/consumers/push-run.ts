@@ -1,4 +1,7 @@
-/** Pushes one consumer's messages, each in a request of its own. The machine decides which jobs are open, and which failure counts. */
+/**
+ * Pushes one consumer's messages to its endpoint, one request per message. The state machine decides which
+ * jobs are leased and which failures count as attempts.
+ */
 
 import { limits } from "../../base/limits/limits.js";
 import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
@@ -16,26 +19,33 @@ import { ackOf, beforeRetry, type ConsumerParts, printable, reportOf, submit } f
 import type { PushOutcome, PushSender } from "./sender.js";
 import { Throttle } from "./throttle.js";
 
-/** One consumer may take this part of the node's pushes, so that an endpoint that hangs does not hold up the others. */
+/**
+ * The fraction of the node's concurrent push capacity that one consumer may use, so that a hanging endpoint
+ * does not block other consumers.
+ */
 const SHARE_MAX = 1 / 4;
 
 /**
- * While an endpoint is down, a message that it has not seen may be the one that it takes. Such first tries are this far apart: a
- * hundredth of the outage so far, within these bounds.
+ * The bounds of the interval between first delivery attempts while an endpoint is down. The interval is 1% of
+ * the outage's duration so far. New messages are still tried because the endpoint may accept a message that
+ * it has not seen yet.
  */
 const FIRST_TRY_GAP_MS_MIN = 50;
 const FIRST_TRY_GAP_MS_MAX = 1_000;
-/** See `Throttle`. */
+/** The maximum timer delay that `Throttle` compensates for by sending a burst. */
 const BURST_MS = 20;
 
-/** With "retry" the failure spends an attempt, and with "failed" the machine decides that. */
+/**
+ * The interpreted result of a push. "retry" is a failure that always counts as a delivery attempt. For
+ * "failed", the state machine decides whether it counts.
+ */
 interface Verdict {
   readonly kind: "done" | "retry" | "failed" | "down" | "gone";
   readonly reason?: string;
   readonly retryAfterMs?: number | undefined;
 }
 
-/** Counts pushes that are under way. */
+/** Tracks the number and total size of the pushes in flight. */
 export class Load {
   pushes = 0;
   bytes = 0;
@@ -50,12 +60,12 @@ export class Load {
   }
 }
 
-/** What all runs of a node share. */
+/** The state shared by all `PushRun` instances of a node. */
 export interface Shared {
   readonly parts: ConsumerParts;
   readonly sender: PushSender;
   readonly load: Load;
-  /** The runs that wait for `load` to fall, in turn. */
+  /** The push consumers that are waiting for the node-wide `load` to drop below its limit, in FIFO order. */
   readonly blocked: Set<PushRun>;
 }
 
@@ -63,21 +73,27 @@ export class PushRun {
   readonly #shared: Shared;
   readonly #number: number;
   readonly #load = new Load();
-  /** The jobs that are being read, sent or acknowledged, by number. */
+  /** The cancel functions of the jobs being read, sent or acknowledged, keyed by job number. */
   readonly #busy = new Map<number, Cancel>();
-  /** Jobs that met an outage, oldest first. They go last, so that an answer about one message cannot hold up the others. */
+  /**
+   * The numbers of the jobs whose push found the endpoint down, oldest first. They are retried after all
+   * other jobs, so that an error specific to one message cannot block the rest.
+   */
   readonly #bounced = new Set<number>();
-  /** The job of the last answer, if that was a failure; otherwise 0. */
+  /** The job number of the most recent push if that push failed, otherwise 0. */
   #lastFailed = 0;
   #downSinceMs = 0;
   #rate = 0;
   readonly #throttle: Throttle;
   #revision = 0;
-  /** The tries that have found the endpoint down; 0 while it is up. */
+  /** The number of consecutive attempts that found the endpoint down, or 0 while it is up. */
   #outages = 0;
-  /** Ends the pause before the next try; `null` when there is none. */
+  /** Cancels the backoff timer before the next attempt, or is `null` when not backing off. */
   #cancelPause: Cancel | null = null;
-  /** Grows with each pause, so that pushes which fail together count once. */
+  /**
+   * A counter incremented on each backoff, so that concurrent pushes that fail together cause only one
+   * backoff.
+   */
   #round = 0;
   #isStopped = false;
   #isLooking = false;
@@ -96,7 +112,7 @@ export class PushRun {
     for (const cancel of this.#busy.values()) cancel();
   }
 
-  /** Begins the pushes that there is room for. */
+  /** Starts as many pushes as the concurrency and rate limits allow. */
   look(): void {
     const consumer = this.#consumer();
     if (consumer === undefined) return;
@@ -109,7 +125,8 @@ export class PushRun {
     }
     if (this.#cancelPause !== null) return;
     for (const job of this.#idle(consumer)) {
-      // One push finds out whether the endpoint is back.
+      // Stop at the consumer's quota. During an outage, allow only one push, to test whether the endpoint is
+      // back.
       if (this.#load.isFull(SHARE_MAX) || (this.#outages > 0 && this.#load.pushes > 0)) return;
       if (this.#shared.load.isFull(1)) {
         this.#shared.blocked.add(this);
@@ -121,7 +138,10 @@ export class PushRun {
     }
   }
 
-  /** An operator who has changed or resumed the consumer expects a try now. */
+  /**
+   * Applies a new revision of the consumer and resets the backoff, because an operator who has changed or
+   * resumed a consumer expects an immediate attempt.
+   */
   #begin({ revision, settings }: Consumer): void {
     this.#revision = revision;
     this.#rate = this.#shared.sender.rateOf?.(settings.destination) ?? 0;
@@ -139,7 +159,10 @@ export class PushRun {
     this.#downSinceMs = downSinceMs;
   }
 
-  /** Spaces the pushes for `maxRate`, and in an outage. If it is too early, the run looks again in time. */
+  /**
+   * Returns whether a push may start now, given `maxRate` and the minimum interval during an outage. If not,
+   * `look` is scheduled for when the next push is allowed.
+   */
   #takesTurn({ downSinceMs }: Consumer): boolean {
     const { clock } = this.#shared.parts;
     const isFailing = downSinceMs !== 0 && this.#lastFailed !== 0;
@@ -153,7 +176,7 @@ export class PushRun {
     return this.#isStopped ? undefined : this.#shared.parts.machine().consumers.byNumber(this.#number);
   }
 
-  /** The open jobs with which nothing is being done. */
+  /** Returns the leased jobs that are not being read, sent or acknowledged. */
   #idle({ open }: Consumer): readonly Job[] {
     const idle = new Map(
       [...open].filter(({ number }) => !this.#busy.has(number)).map((it) => [it.number, it]),
@@ -166,7 +189,7 @@ export class PushRun {
     return [...idle.values()];
   }
 
-  /** Keeps a job from being begun again while `work` runs. */
+  /** Marks a job as busy while `work` runs, so that it is not started twice. */
   async #whileBusy({ number }: Job, work: () => Promise<void>): Promise<void> {
     this.#busy.set(number, () => undefined);
     this.#bounced.delete(number);
@@ -175,7 +198,10 @@ export class PushRun {
     this.#lookSoon();
   }
 
-  /** The answers of one entry come together, and one look serves them all. */
+  /**
+   * Schedules a single call to `look`, coalescing the acknowledgements that were committed in the same log
+   * entry.
+   */
   #lookSoon(): void {
     if (this.#isLooking) return;
     this.#isLooking = true;
@@ -193,7 +219,8 @@ export class PushRun {
       return { kind: "down", reason: `this node cannot read the message: ${(error as Error).message}` };
     });
     const isAnswer = outcome !== null && typeof outcome !== "string";
-    // An answer from before a change of the consumer says nothing about its present address.
+    // Update the endpoint's health only if the consumer is unchanged since the push began, as its URL may
+    // differ now.
     const reported = isAnswer && revision === this.#revision ? this.#heard(lease, outcome, round) : undefined;
     this.#count(bytes, -1);
     if (typeof outcome === "string") await this.#ack(ackOf(lease, outcome));
@@ -216,7 +243,7 @@ export class PushRun {
     const { destination, ackWaitMs: timeoutMs } = consumer.settings;
     const push = { ...verdict, attempt: lease.attempt, consumer: consumer.name, destination, timeoutMs };
     return new Promise((resolve) => {
-      // Connecting may take seconds.
+      // Check the message's expiry again once connected, because connecting may take seconds.
       const onConnected = (): void => {
         if (!hasExpired(parts, verdict.message)) return;
         cancel();
@@ -239,7 +266,10 @@ export class PushRun {
     return { ...outcome, kind: setsAside ? "failed" : "down" };
   }
 
-  /** `Retry-After` makes the consumer's back-off longer, and never shorter. */
+  /**
+   * Returns the retry delay that the endpoint requested with `Retry-After`, or `null` to use the consumer's
+   * backoff. The header can lengthen the backoff but never shorten it.
+   */
   #restMs({ attempt }: Lease, { kind, retryAfterMs = 0 }: Verdict): number | null {
     const settings = kind === "retry" ? this.#consumer()?.settings : undefined;
     const askedMs = Math.min(retryAfterMs, limits.retryAfterMsMax);
@@ -258,7 +288,10 @@ export class PushRun {
     }
   }
 
-  /** Learns from an outcome how the endpoint is doing. */
+  /**
+   * Updates the endpoint's health from the result of a push: starts or resets the backoff and reports
+   * changes.
+   */
   async #heard(
     { number }: Lease,
     { kind, reason = "", retryAfterMs }: Verdict,
@@ -268,7 +301,8 @@ export class PushRun {
     if (consumer === undefined || (round !== this.#round && kind !== "gone")) return;
     const hasOtherFailed = this.#lastFailed !== 0 && this.#lastFailed !== number;
     this.#lastFailed = kind === "failed" ? number : 0;
-    // One message's `Retry-After` holds up only that message.
+    // A `Retry-After` for one failed message delays only that message. It delays the whole consumer only if
+    // the previous push failed on a different message.
     const isPaused =
       kind === "failed" ? hasOtherFailed && retryAfterMs !== undefined : kind === "down" || kind === "gone";
     if (!isPaused) {
@@ -291,7 +325,10 @@ export class PushRun {
     });
   }
 
-  /** A report that is lost is made again after the next push. */
+  /**
+   * Reports the endpoint's health to the cluster. A lost report is not retried here, as the next push repeats
+   * it.
+   */
   async #report(consumer: Consumer, endpoint: ReportPushCommand["endpoint"], reason: string): Promise<void> {
     const { parts } = this.#shared;
     const { name, isPaused } = consumer;
@@ -300,7 +337,10 @@ export class PushRun {
     await submit(parts, reportOf(consumer, endpoint, reason));
   }
 
-  /** Repeats the answer until it is committed, because a push has no deadline in the machine. */
+  /**
+   * Submits an acknowledgement and retries until it is committed, because the state machine never expires the
+   * lease of a pushed job.
+   */
   async #ack(ack: Acknowledgement): Promise<void> {
     const { parts } = this.#shared;
     while (this.#consumer() !== undefined) {

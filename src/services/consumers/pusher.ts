@@ -1,6 +1,7 @@
 /**
- * Pushes consumers to their destinations, while this node leads. It claims each one, which ends the leases of the process before
- * and makes the machine ignore that one's answers. The machine then leases to this process every job that is ready.
+ * Runs push consumers (webhooks and bridges) while this node is the leader. Each consumer is claimed first,
+ * which ends the previous owner's leases and makes the state machine ignore that owner's acknowledgements.
+ * The state machine then leases every ready job to this process.
  */
 import { type Consumer, isBridge } from "../../state-machine/consumers/consumer-view.js";
 import { isSameOwner } from "../../state-machine/effects.js";
@@ -8,14 +9,17 @@ import { beforeRetry, type ConsumerParts, submit } from "./parts.js";
 import { Load, PushRun, type Shared } from "./push-run.js";
 import type { PushSender } from "./sender.js";
 
-/** The pushing of one consumer, from a claim until another process or a change ends it. */
+/**
+ * A running push consumer. It runs from when this process claims the consumer until another process takes
+ * over or a configuration change stops it.
+ */
 export interface Running {
   /** Called after every change of the consumer. */
   look(): void;
   stop(): void;
 }
 
-/** Starts a consumer whose destination is a broker. */
+/** Starts a bridge, which is a consumer whose destination is another MQTT broker. */
 export type RunBridge = (parts: ConsumerParts, number: number) => Running;
 
 export class Pusher {
@@ -29,7 +33,10 @@ export class Pusher {
     this.#shared = { parts, sender, load: new Load(), blocked: new Set() };
   }
 
-  /** Called after every change of a consumer, and for all when the leader changes. */
+  /**
+   * Starts, updates or stops push delivery for a consumer. Called after every change to a consumer, and for
+   * all consumers when the leader changes.
+   */
   look(number: number): void {
     const { self } = this.#shared.parts;
     const consumer = this.#toPush(number);
@@ -44,7 +51,7 @@ export class Pusher {
     if (consumer !== undefined && !this.#claiming.has(number)) void this.#claim(number);
   }
 
-  /** The numbers of the consumers that this node pushes. */
+  /** The numbers of the push consumers that are running on this node. */
   get running(): readonly number[] {
     return [...this.#runs.keys()];
   }

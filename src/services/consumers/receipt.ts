@@ -1,6 +1,7 @@
 /**
- * Receipts, the public form of a lease: `<stream tag>.<consumer>.<job>.<lease>`. The tag makes those of the time before a restore
- * stale, because the numbers are then used again.
+ * Formats and parses receipts, the tokens that identify a lease to clients:
+ * `<stream tag>.<consumer>.<job>.<lease>`. The stream tag invalidates receipts issued before a restore, after
+ * which the numbers are reused.
  */
 import { JangadaError } from "../../base/errors.js";
 import type { Lease } from "../../state-machine/effects.js";
@@ -16,7 +17,7 @@ export function formatReceipt(tag: string, consumer: number, { number, lease }: 
   return `${tag}.${consumer}.${number}.${lease}`;
 }
 
-/** Throws `invalid_request`. */
+/** Parses a receipt. Throws `invalid_request` if it is malformed. */
 export function parseReceipt(text: string): Receipt {
   const parts = PATTERN.exec(text);
   if (parts === null) {

@@ -1,4 +1,7 @@
-/** Port: takes one message to a consumer's destination. Retries, order and outages are the pusher's concern. */
+/**
+ * The interface for delivering one message to a push consumer's destination. The caller handles retries,
+ * ordering and outages.
+ */
 import type { Cancel } from "../../base/runtime/clock.js";
 import type { Dates } from "../../state-machine/stream/calendar.js";
 import type { Delivery } from "./consumers.js";
@@ -6,37 +9,52 @@ import type { Delivery } from "./consumers.js";
 export interface Push extends Omit<Delivery, "receipt" | "isAlone"> {
   /** The consumer's name. */
   readonly consumer: string;
-  /** As in `ConsumerSettings`. */
+  /** The consumer's destination, in the format of `ConsumerSettings.destination`. */
   readonly destination: string;
-  /** The outcome must be known within this time. */
+  /** The time within which the sender must report the push's outcome. */
   readonly timeoutMs: number;
-  /** The date in the signature, which endpoints compare with their clock. Without it the sender's own clock gives it. */
+  /**
+   * The timestamp for the webhook signature, which endpoints compare with their clock. Defaults to the
+   * sender's current time.
+   */
   readonly sentAtMs?: number;
-  /** Gives the dates of the message. */
+  /** Converts the message's timestamps from log time to wall-clock time. */
   readonly dates: Dates;
-  /** Called when the push has a connection, never before `send` has returned. If this cancels the push, nothing is sent on it. */
+  /**
+   * Called when the connection is established, never before `send` has returned. If the callback cancels the
+   * push, nothing is sent.
+   */
   readonly onConnected?: () => void;
 }
 
-/** A reason is shown to operators and stored in dead letters, so it must hold no secret. */
+/**
+ * The result of a push. `reason` is shown to operators and stored in dead letters, so it must not contain
+ * secrets.
+ */
 export type PushOutcome =
   | { readonly kind: "done" }
   /**
-   * The endpoint did not take this message, and the rule of blame decides whether that spends an attempt. For a consumer with its own
-   * retries, "failed" always does. "refused" is an answer that a proxy or a wrong secret gives to every message, or a closed connection.
+   * The endpoint did not accept this message. The state machine decides whether that counts as an attempt,
+   * except that "failed" always counts for a consumer with its own retry settings. "refused" is a closed
+   * connection, or a response that a proxy or a wrong secret would cause for every message.
    */
   | { readonly kind: "failed"; readonly reason: string; readonly retryAfterMs?: number | undefined }
   | { readonly kind: "refused"; readonly reason: string; readonly retryAfterMs?: number | undefined }
-  /** The endpoint cannot be reached, or asks for fewer requests. The consumer backs off, and no message is to blame. */
+  /**
+   * The endpoint is unreachable or asks for fewer requests. The consumer backs off, and no attempt is
+   * counted.
+   */
   | { readonly kind: "down"; readonly reason: string; readonly retryAfterMs?: number | undefined }
-  /** The endpoint wants nothing more. The consumer is paused. */
+  /** The endpoint asks for no further messages, so the consumer is paused. */
   | { readonly kind: "gone"; readonly reason: string };
 
 export interface PushSender {
-  /** Calls `done` once and never before it has returned, unless it is cancelled. Does not throw. */
+  /**
+   * Sends one message. Unless the push is cancelled, calls `done` exactly once, asynchronously. Never throws.
+   */
   send(push: Push, done: (outcome: PushOutcome) => void): Cancel;
-  /** The most pushes a second that the destination is to get; 0 for no limit. */
+  /** Returns the destination's rate limit in pushes per second, or 0 for no limit. */
   rateOf?(destination: string): number;
-  /** Closes idle connections, after all pushes are cancelled. */
+  /** Closes idle connections. Call this after all pushes have been cancelled. */
   close(): void;
 }

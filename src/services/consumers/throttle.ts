@@ -1,4 +1,4 @@
-/** Spaces out the sends of a webhook or a bridge. */
+/** A rate limiter that evenly spaces the messages sent by a webhook or a bridge. */
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 export class Throttle {
@@ -9,7 +9,7 @@ export class Throttle {
   #nextMs = Number.NEGATIVE_INFINITY;
   #cancelWait: Cancel | null = null;
 
-  /** Timers come late, so a delay of up to `burstMs` is made up for at once. */
+  /** `burstMs` is the maximum delay that is compensated for by sending a burst, since timers fire late. */
   constructor(clock: Clock, burstMs: number, wake: () => void) {
     this.#clock = clock;
     this.#burstMs = burstMs;
@@ -20,7 +20,10 @@ export class Throttle {
     return this.#cancelWait !== null;
   }
 
-  /** Counts a send, or returns false and calls `wake` when one is allowed. `rate` is in sends a second, and 0 for no limit. */
+  /**
+   * Returns true and counts a send if the rate allows it now. Otherwise returns false and calls `wake` when
+   * the next send is allowed. `rate` is in sends per second, or 0 for no limit.
+   */
   take(rate: number, gapMsMin = 0): boolean {
     const gapMs = Math.max(gapMsMin, rate === 0 ? 0 : 1_000 / rate);
     if (gapMs === 0) return true;

@@ -1,4 +1,7 @@
-/** The ceilings of the replicated state and of one node, each with its remedy. */
+/**
+ * Lists the resource limits of the replicated state and of a single node, each with its current usage and
+ * advice on what to do when it is reached.
+ */
 import { FEATURES } from "../../state-machine/features.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { Ceiling } from "./problems.js";

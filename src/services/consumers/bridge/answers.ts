@@ -1,4 +1,4 @@
-/** Commits a bridge's answers to its jobs in their order, many in one command. */
+/** Commits a bridge's job acknowledgements in order, batching many into one command. */
 import type { Acknowledgement } from "../../../state-machine/command.js";
 import { beforeRetry, type ConsumerParts, submit } from "../parts.js";
 
@@ -6,7 +6,7 @@ export class Answers {
   readonly #parts: ConsumerParts;
   readonly #consumer: number;
   readonly #committed: () => void;
-  /** Not yet committed, by the number of the job. */
+  /** The acknowledgements that are not yet committed, keyed by job number. */
   readonly #pending = new Map<number, Acknowledgement>();
   #isCommitting = false;
   #isStopped = false;
@@ -25,7 +25,7 @@ export class Answers {
     return this.#pending.has(job);
   }
 
-  /** Whether the job's answer will set it aside. */
+  /** Returns whether the job has a pending acknowledgement that reports a failure ("failed" or "retry"). */
   setsAside(job: number): boolean {
     const outcome = this.#pending.get(job)?.outcome;
     return outcome === "failed" || outcome === "retry";
@@ -42,7 +42,10 @@ export class Answers {
     this.#isStopped = true;
   }
 
-  /** Repeats a command that fails, because a bridge's lease has no deadline in the machine. */
+  /**
+   * Submits the pending acknowledgements until all are committed. A failed command must be retried, because
+   * the state machine never expires a bridge's job leases.
+   */
   async #commit(): Promise<void> {
     const parts = this.#parts;
     while (this.#pending.size > 0 && !this.#isStopped) {

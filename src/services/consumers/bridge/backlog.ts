@@ -1,12 +1,16 @@
 /**
- * Tells what has waited at the other broker from what is published there now. Only the second can answer a request that goes out on
- * this connection. MQTT does not mark the end of a backlog, but the answer to a ping comes behind what the broker has sent so far.
+ * Distinguishes messages that were queued at the remote broker (the backlog) from live messages. Only a live
+ * message can be the reply to a request sent on this connection. MQTT does not mark the end of a backlog, so
+ * a ping is used: its response arrives after everything that the broker has sent so far.
  */
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { BridgeLink } from "./link.js";
 import { QUEUED_AT_ONCE } from "./replay.js";
 
-/** A busy link never looks idle, and some brokers leave a ping unanswered. */
+/**
+ * The maximum time spent pinging to detect the end of the backlog. A limit is needed because a busy
+ * connection never looks idle and some brokers do not respond to a ping.
+ */
 const PINGING_MS_MAX = 10_000;
 
 export class Backlog {
@@ -27,7 +31,10 @@ export class Backlog {
     this.#unacknowledged = unacknowledged;
   }
 
-  /** Takes every message that comes in. */
+  /**
+   * Returns whether the message just received is part of the backlog. Must be called for every incoming
+   * message.
+   */
   includes(wasQueued: boolean): boolean {
     if (this.#endsMs === 0) return false;
     if (wasQueued) this.#queued += 1;
@@ -35,13 +42,19 @@ export class Backlog {
     return this.#clock.monotonicMs() < this.#endsMs;
   }
 
-  /** To be called before the first message goes out. */
+  /**
+   * Starts detecting the end of the backlog. Call this after subscribing and before sending the first
+   * message.
+   */
   subscribed(): void {
     this.#endsMs = this.#link.ping === undefined ? 0 : this.#clock.monotonicMs() + PINGING_MS_MAX;
     this.#ping();
   }
 
-  /** A broker holds the rest of a long queue back while its window is full. */
+  /**
+   * Pings the remote broker and ends the backlog when it responds. Pings again if many messages were in
+   * flight, because a broker withholds the rest of a long queue while its in-flight window is full.
+   */
   #ping(): void {
     this.#sincePing = this.#unacknowledged();
     this.#link.ping?.(() => {

@@ -1,14 +1,20 @@
-/** The destination of a bridge, as the replicated state keeps it: JSON text, with its secrets. */
+/**
+ * A bridge's settings. They are stored in the replicated state as JSON text, including secrets, in the
+ * consumer's `destination` field.
+ */
 
-/** As a `topic` line of mosquitto: the local filter is `localPrefix + pattern`, and the remote one `prefix + pattern`. */
+/**
+ * A topic mapping of a bridge, equivalent to a `topic` line in mosquitto's configuration. The local filter is
+ * `localPrefix + pattern`, and the remote filter is `prefix + pattern`.
+ */
 export interface Mapping {
   readonly pattern: string;
   readonly direction: "out" | "in" | "both";
   readonly localPrefix: string;
   readonly prefix: string;
   /**
-   * With "drop" its messages cross only while the link is up, as with a QoS of 0 in mosquitto's line. With "keep" its outgoing messages
-   * wait in spite of `cleanSession`.
+   * What happens to this mapping's messages while the bridge is disconnected. "drop" discards them, like QoS
+   * 0 in mosquitto's `topic` line. "keep" queues outgoing messages even if `cleanSession` is set.
    */
   readonly outage?: "drop" | "keep";
 }
@@ -17,22 +23,27 @@ export const PROTOCOLS = ["auto", "5.0", "3.1.1"] as const;
 
 export const NOTIFICATIONS = ["off", "local", "both"] as const;
 
-/** The settings that came with behaviour 7. */
+/** The bridge settings that were introduced in cluster version 7. */
 export interface LaterSettings {
-  /** Neither side keeps messages for the other while the link is down. */
+  /** If true, neither broker queues messages for the other while the bridge is disconnected. */
   readonly cleanSession: boolean;
   readonly outgoingRetain: boolean;
-  /** Where the bridge publishes whether its link is up. */
+  /** Where the bridge publishes its connection state: nowhere, on the local broker, or on both brokers. */
   readonly notifications: (typeof NOTIFICATIONS)[number];
-  /** "" for mosquitto's default. */
+  /** The topic for connection state notifications, or "" to use the same default as mosquitto. */
   readonly notificationTopic: string;
-  /** If false, the bridge returns to its first address. */
+  /**
+   * If false, a bridge that is using a fallback address switches back once its primary address is available.
+   */
   readonly roundRobin: boolean;
-  /** Outgoing messages a second; 0 for no limit. */
+  /** The maximum number of outgoing messages per second, or 0 for no limit. */
   readonly maxRate: number;
 }
 
-/** These values are not stored, so a bridge that uses none of the settings has the text that older releases know. */
+/**
+ * The defaults of the settings introduced in cluster version 7. Defaults are not stored, so a bridge that
+ * uses none of these settings is serialized exactly as in older releases.
+ */
 export const LATER_UNSET: LaterSettings = {
   cleanSession: false,
   outgoingRetain: true,
@@ -42,23 +53,27 @@ export const LATER_UNSET: LaterSettings = {
   maxRate: 0,
 };
 
-/** A text that is not set is "". */
+/** All settings of an MQTT bridge. String fields that are not set are "". */
 export interface BridgeSettings extends LaterSettings {
-  /** Without a login. */
+  /** The URL of the remote broker, without credentials. */
   readonly url: string;
-  /** More addresses of the same broker, which are tried in turn. */
+  /** Alternative addresses of the same remote broker, which are tried in turn. */
   readonly fallbacks: readonly string[];
   readonly prefix: string;
   readonly localPrefix: string;
-  /** Local filters. Those that go out are the consumer's. */
+  /**
+   * The filters for incoming messages, written as local topics. Outgoing messages use the consumer's filters.
+   */
   readonly in: readonly string[];
   readonly mappings: readonly Mapping[];
-  /** Remote filters of earlier settings, which the session at the other broker may still have. */
+  /**
+   * Remote filters from previous settings, to which the session at the remote broker may still be subscribed.
+   */
   readonly formerIn: readonly string[];
   readonly clientId: string;
   readonly username: string;
   readonly password: string;
-  /** PEM text. */
+  /** The trusted CA certificates. Like `cert` and `key`, this is PEM text. */
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
@@ -72,7 +87,7 @@ export function readBridge(destination: string): BridgeSettings {
   return { ...LATER_UNSET, ...(JSON.parse(destination) as { bridge: BridgeSettings }).bridge };
 }
 
-/** The name of a setting that a member before behaviour 7 would ignore. */
+/** Returns the name of a setting in use that members older than cluster version 7 would ignore, if any. */
 export function laterSettingOf(settings: BridgeSettings): string | undefined {
   if (settings.mappings.some(({ outage }) => outage === "drop")) return "outage";
   return (Object.keys(LATER_UNSET) as (keyof LaterSettings)[]).find(
@@ -80,12 +95,15 @@ export function laterSettingOf(settings: BridgeSettings): string | undefined {
   );
 }
 
-/** The same on both sides. */
+/** Returns the topic on which the bridge publishes its connection state. Both brokers use the same topic. */
 export function notificationTopicOf({ notificationTopic, clientId }: BridgeSettings): string {
   return notificationTopic || `$SYS/broker/connection/${clientId}/state`;
 }
 
-/** Equal settings give equal text, so that setting them again does not end the connection. */
+/**
+ * Serializes bridge settings as canonical JSON. Equal settings produce equal text, so saving them again does
+ * not close the connection.
+ */
 export function writeBridge(settings: BridgeSettings): string {
   const mappings = settings.mappings.map(inOrder);
   const set = Object.entries(settings).filter(

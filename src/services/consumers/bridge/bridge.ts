@@ -1,4 +1,7 @@
-/** Runs one bridge, from a claim until another process or a change ends it: keeps one connection, and reports how it is doing. */
+/**
+ * Runs one MQTT bridge: maintains its connection and reports its status. The bridge runs from when this
+ * process claims it until another process takes over or a configuration change stops it.
+ */
 
 import type { Cancel } from "../../../base/runtime/clock.js";
 import type { ReportPushCommand } from "../../../state-machine/command.js";
@@ -15,16 +18,28 @@ import { Outbound, pauseMs } from "./outbound.js";
 import { Resend } from "./resend.js";
 import { type HangUp, Suspects } from "./suspects.js";
 
-/** A connection that has lasted so long was no failed try. */
+/** How long a connection must last to count as successful, which resets the reconnect backoff. */
 const STEADY_MS = 10_000;
-/** Between the tries of the first address, while a bridge without round robin is on a fallback. */
+/**
+ * The interval between attempts to reach the primary address while a bridge without round robin is connected
+ * to a fallback address.
+ */
 const RETURN_MS = 5_000;
-/** The share of the observed rate that a bridge keeps to, and for how long: the cause may have been a passing one. */
+/**
+ * The fraction of its peak send rate to which a bridge slows down when the remote broker seems to limit the
+ * rate. The slowdown expires after `RATE_KEPT_MS`, because the cause may be temporary.
+ */
 const RATE_SHARE = 0.8;
 const RATE_KEPT_MS = 600_000;
-/** A retained message on which the other broker hangs up must not end every connection. */
+/**
+ * The maximum number of connections that try to resend the retained messages. Without a limit, a retained
+ * message that makes the remote broker disconnect would break every connection.
+ */
 const RESEND_TRIES = 3;
-/** The other broker's own retained messages come first, since they may be newer. */
+/**
+ * The delay before retained messages are resent. It lets the remote broker's own retained messages arrive
+ * first, since they may be newer.
+ */
 const RESEND_AFTER_MS = 500;
 const SESSION_GONE =
   "the other broker no longer had the bridge's session, so what was published there meanwhile has not come in; raise its session expiry, or turn on its persistence";
@@ -35,17 +50,18 @@ interface Connection {
   terms?: LinkTerms;
   inbound?: Inbound;
   outbound?: Outbound;
-  /** The position of the newest message when it was made. */
+  /** The position of the newest local message when the connection was established. */
   head: number;
-  /** Ends the tries of the first address. */
+  /** Cancels the attempts to switch back to the primary address. */
   cancelReturn?: Cancel;
-  /** Set until the retained messages begin to go again. */
+  /** Cancels the scheduled resend of retained messages. Cleared when the resend starts. */
   cancelResend?: Cancel | undefined;
-  /** What went wrong with its subscriptions, or "". */
+  /** A description of any problem with the connection's subscriptions, or "" if there is none. */
   problem: string;
   /**
-   * Its report is committed, so no other process had claimed the bridge when it began. A deposed leader would otherwise take the
-   * session over, and send old values after its successor's newer ones.
+   * Whether this connection's "linked" report is committed, which proves that no other process had claimed
+   * the bridge when it connected. Nothing is sent before that. Otherwise a deposed leader could take over the
+   * MQTT session and send old values after its successor's newer ones.
    */
   isAnnounced: boolean;
 }
@@ -61,22 +77,36 @@ class Bridge implements Running {
   readonly #answers: Answers;
   readonly #notifier: Notifier;
   readonly #suspects = new Suspects();
-  /** The rate at which the other broker was found to discard nothing. */
+  /**
+   * The estimated rate, in messages per second, that the remote broker accepts without discarding messages,
+   * and when that estimate expires. A rate of 0 means no estimate.
+   */
   #found = { rate: 0, untilMs: 0 };
-  /** An earlier connection has subscribed with the present client id. */
+  /** Whether an earlier connection has subscribed with the current client id. */
   #hadSession = false;
-  /** The connections that have tried to send the retained messages again; `null` while that is not needed. */
+  /**
+   * The number of connections that have tried to resend the retained messages, or `null` if no resend is
+   * needed.
+   */
   #resendTries: number | null = null;
-  /** The other broker has brought none of the retained messages that are known here, so it is given back its own too. */
+  /**
+   * Whether the remote broker seems to have lost its retained messages, because it sent none of those stored
+   * here. If so, the resend also includes the retained messages that originally came from that broker.
+   */
   #hasLostRetained = false;
   #revision = 0;
   #destination = "";
   #settings: BridgeSettings | null = null;
   #connection: Connection | null = null;
-  /** The tries that have failed in a row. They choose the address and the pause. */
+  /**
+   * The number of consecutive failed connection attempts, which determines the next address and the backoff.
+   */
   #failures = 0;
   #cancelPause: Cancel | null = null;
-  /** The settings have changed since the last subscription, so a new filter may bring retained messages. */
+  /**
+   * Whether the settings changed since the bridge last subscribed. A new filter may deliver retained
+   * messages.
+   */
   #hasNewFilters = false;
   #isAnnouncing = false;
   #isStopped = false;
@@ -98,18 +128,21 @@ class Bridge implements Running {
     this.#disconnect(isDeleted);
   }
 
-  /** Called after every change of the consumer. */
+  /**
+   * Reconciles the bridge with its consumer's state by connecting, disconnecting or sending as needed. Called
+   * after every change to the consumer.
+   */
   look(): void {
     const consumer = this.#consumer();
     if (consumer === undefined) return;
     const { revision, settings, isPaused, isUnauthorized } = consumer;
-    // An operator who has changed or resumed the bridge expects a try now.
+    // Cancel the backoff: an operator who has changed or resumed the bridge expects an immediate attempt.
     if (revision !== this.#revision) this.#endPause();
     this.#revision = revision;
     if (this.#settings === null || settings.destination !== this.#destination) {
       this.#disconnect();
       this.#hasNewFilters = this.#settings !== null;
-      // After a change of leader, only the count shows that there was a session.
+      // After a leader change, the count of received messages is the only evidence of an earlier session.
       this.#hadSession = this.#settings === null && consumer.counts.received > 0;
       this.#found = { rate: 0, untilMs: 0 };
       this.#destination = settings.destination;
@@ -129,9 +162,11 @@ class Bridge implements Running {
 
   #use(connection: Connection, consumer: Consumer): void {
     const { outbound, isAnnounced } = connection;
-    // Jobs that a pause is still giving back must go out before the later ones.
+    // Wait for pending acknowledgements before using a new connection. Jobs that were released when the
+    // bridge was paused must be sent before later jobs.
     if (outbound === undefined || (!isAnnounced && !this.#answers.isEmpty)) return;
-    // Later jobs that were leased meanwhile may have taken their places.
+    // Release all open jobs if they are out of order, which can happen when later jobs were leased while
+    // earlier ones were being released.
     if (!isAnnounced && consumer.hasJobOutOfTurn()) this.#giveBack(consumer);
     else if (!isAnnounced || consumer.link === null) void this.#announce(connection);
     if (isAnnounced) outbound.look();
@@ -195,7 +230,10 @@ class Bridge implements Running {
     this.#connection = connection;
   }
 
-  /** Only a CONNACK counts: a proxy in front of a broker that is down accepts connections too. */
+  /**
+   * Periodically probes the primary address and switches back when it works. Only a CONNACK counts as
+   * success, because a proxy accepts TCP connections even when the broker behind it is down.
+   */
   #returnLater(connection: Connection, settings: BridgeSettings): void {
     connection.cancelReturn = this.#parts.clock.after(RETURN_MS, () => {
       const trial = this.#dialer.open(settings, settings.url, {
@@ -232,7 +270,9 @@ class Bridge implements Running {
     return maxRate === 0 ? rate : Math.min(rate, maxRate);
   }
 
-  /** Returns the words for the operator. */
+  /**
+   * Temporarily limits the send rate to a fraction of `peak`, and returns an explanation for the operator.
+   */
   #slowDown(peak: number): string {
     const rate = Math.max(1, Math.floor(RATE_SHARE * peak));
     this.#found = { rate, untilMs: this.#parts.clock.monotonicMs() + RATE_KEPT_MS };
@@ -268,7 +308,7 @@ class Bridge implements Running {
     const { delivered = 0, peak = 0 } = outbound?.inFlight ?? {};
     const { mayBeRefusal, wasTooFast = false } = end;
     const reason = end.reason + (wasTooFast && delivered > 0 ? this.#slowDown(peak) : "");
-    // One message that gets no answer was the cause, and not the rate.
+    // Discard the rate estimate: the failure was caused by a single unacknowledged message, not by the rate.
     if (mayBeRefusal && alone !== undefined && delivered === 0) this.#found = { rate: 0, untilMs: 0 };
     const hasHope =
       mayBeRefusal &&
@@ -290,7 +330,10 @@ class Bridge implements Running {
     void this.#report("down", reason);
   }
 
-  /** Returns whether the next connection may fare better: the message is out of the way, or has attempts left. */
+  /**
+   * Records that the connection closed while a single message was in flight. Returns whether the next
+   * connection may succeed, because the message has been given up on or still has attempts left.
+   */
   #blame(consumer: Consumer, hangUp: HangUp): boolean {
     const answer = this.#suspects.endedOn(consumer, hangUp);
     if (answer !== null) this.#answers.add(answer);
@@ -323,7 +366,7 @@ class Bridge implements Running {
     this.look();
   }
 
-  /** Resolves with whether the report counts. */
+  /** Submits a status report for the bridge to the cluster, and returns whether it was accepted. */
   async #report(endpoint: ReportPushCommand["endpoint"], reason: string): Promise<boolean> {
     const report = reportOf({ number: this.#number, revision: this.#revision }, endpoint, reason);
     return (await submit(this.#parts, report)).kind !== "failed";

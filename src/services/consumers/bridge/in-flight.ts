@@ -1,4 +1,7 @@
-/** The messages of one connection that wait for their PUBACK. It ends the connection when the oldest one gets none. */
+/**
+ * Tracks the messages on a bridge connection that are awaiting a PUBACK, and closes the connection if the
+ * oldest message is not acknowledged in time.
+ */
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { BridgeLink, LinkEnd, LinkMessage } from "./link.js";
 
@@ -6,32 +9,46 @@ interface InFlightParts<Item> {
   readonly clock: Clock;
   readonly link: BridgeLink;
   readonly fail: (end: LinkEnd) => void;
-  /** Gets the link's answers in the order of the messages: if an earlier one has to go again, so do the later ones. */
+  /**
+   * Called with the result of each message, in send order, because if a message must be resent, so must all
+   * later ones. `refusal` is "" on success.
+   */
   readonly answered: (item: Item, refusal: string, isCertain: boolean) => void;
   readonly sendMore: () => void;
 }
 
 interface Sent<Item> {
   readonly item: Item;
-  /** Set once the link has answered. */
+  /**
+   * The reason why the message was rejected, "" if it was accepted, or `null` while no response has arrived.
+   */
   refusal: string | null;
   isCertain: boolean;
 }
 
-/** A broker that has read a message and not acknowledged it after twice this time, or more on a slow line, has discarded it. */
+/**
+ * The minimum wait before and after the ping that checks for discarded messages (longer on a slow
+ * connection). A message that the remote broker has read but not acknowledged after both waits counts as
+ * discarded.
+ */
 const DISCARD_MS = 1_000;
-/** Below so many messages a second, a missing PUBACK is not put down to a rate limit. */
+/** The peak rate, in messages per second, below which a missing PUBACK is not attributed to rate limiting. */
 const PEAK_MIN = 5;
 
 export class InFlight<Item> {
-  /** The messages that the other broker has accepted, and the most of them within one second. */
+  /**
+   * The number of messages that the remote broker has accepted. `peak` is the highest count in one second.
+   */
   delivered = 0;
   peak = 0;
-  /** Oldest first. A Set would pass over all its deleted entries to find the oldest one, for every PUBACK. */
+  /**
+   * The messages in flight, oldest first. This is an array because a Set would scan its deleted entries to
+   * find the oldest message on every PUBACK.
+   */
   readonly sent: Sent<Item>[] = [];
   readonly #parts: InFlightParts<Item>;
   #second = { beganMs: Number.NEGATIVE_INFINITY, delivered: 0 };
-  /** How long the first answer took; `null` until then. */
+  /** The round-trip time of the first acknowledgement, or `null` until it arrives. */
   #roundTripMs: number | null = null;
   #cancelAckWait: Cancel | null = null;
   #cancelDiscardCheck: Cancel | null = null;
@@ -59,7 +76,9 @@ export class InFlight<Item> {
     });
   }
 
-  /** Starts the time-outs, unless they are running. */
+  /**
+   * Starts the acknowledgement timeout and the check for discarded messages, unless they are already running.
+   */
   watch(ackWaitMs: number): void {
     if (this.#cancelAckWait === null) this.#awaitAck(ackWaitMs);
     if (this.#cancelDiscardCheck === null) this.#checkForDiscards();
@@ -78,7 +97,11 @@ export class InFlight<Item> {
     this.peak = Math.max(this.peak, this.#second.delivered);
   }
 
-  /** Some services discard what exceeds their rate, without an answer. A ping tells that from a slow or broken line. */
+  /**
+   * Closes the connection if the remote broker responds to a ping but leaves earlier messages unacknowledged.
+   * Some services silently discard messages above their rate limit, and the ping distinguishes that from a
+   * slow or broken connection.
+   */
   #checkForDiscards(): void {
     const { clock, link, fail } = this.#parts;
     const oldest = this.sent[0];
@@ -98,7 +121,10 @@ export class InFlight<Item> {
     after(() => link.ping?.(ifUnanswered(() => after(end))));
   }
 
-  /** Some brokers of MQTT 3.1.1 refuse a message by never answering it. */
+  /**
+   * Closes the connection if the oldest message is not acknowledged within `ackWaitMs`. Some MQTT 3.1.1
+   * brokers reject a message by never acknowledging it.
+   */
   #awaitAck(ackWaitMs: number): void {
     const oldest = this.sent[0];
     this.#cancelAckWait = null;

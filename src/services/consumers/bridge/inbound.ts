@@ -1,4 +1,4 @@
-/** Stores what comes over one connection of a bridge, and acknowledges each message after its commit. */
+/** Stores the messages received on a bridge connection, and acknowledges each one after it is committed. */
 
 import { ERROR_CODES, type ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -20,18 +20,25 @@ export interface InboundParts {
   readonly link: BridgeLink;
   readonly topics: TopicMap;
   readonly replay: LinkTerms["replay"];
-  /** Ends the connection. */
+  /** Closes the bridge's connection with the given reason. */
   readonly fail: (end: LinkEnd) => void;
 }
 
 interface Waiting {
   readonly acknowledge: () => void;
-  /** The topic of a message of QoS 0, which the other broker does not send again. */
+  /**
+   * The message's topic if it has QoS 0 and so will not be redelivered by the remote broker, otherwise
+   * `null`.
+   */
   readonly onceTo: string | null;
   isDone: boolean;
 }
 
-/** A lack of room lasts. The connection stays for so long, so that messages still go out, and the next one tries again. */
+/**
+ * Error codes that mean the cluster has no capacity for an incoming message. These errors tend to persist, so
+ * the connection stays open for `NO_ROOM_MS` to let outgoing messages through before the bridge reconnects
+ * and retries.
+ */
 const NO_ROOM: ReadonlySet<ErrorCode> = new Set([
   "disk_full",
   "memory_full",
@@ -44,11 +51,16 @@ const UNASKED =
 
 export class Inbound {
   readonly #parts: InboundParts;
-  /** Oldest first, since PUBACKs go in the order of the messages (MQTT-4.6.0-2). */
+  /**
+   * The unacknowledged incoming messages, oldest first, since PUBACKs must be sent in order (MQTT-4.6.0-2).
+   */
   readonly #waiting = new Set<Waiting>();
   readonly #replay: Replay;
   readonly #backlog: Backlog;
-  /** Set once a message has found no room. Later ones of QoS 1 are left to the next connection. */
+  /**
+   * Cancels the disconnect that is scheduled when a message is rejected for lack of capacity. While this is
+   * set, further QoS 1 messages are ignored, to be redelivered on the next connection.
+   */
   #cancelNoRoom: Cancel | null = null;
   #isSaturated = false;
   #isPaused = false;
@@ -80,7 +92,8 @@ export class Inbound {
     const comesOnce = message !== null && "qos" in message && message.qos === 0;
     if (consumer === undefined || (this.#cancelNoRoom !== null && !comesOnce)) return;
     const waiting: Waiting = { acknowledge, isDone: false, onceTo: comesOnce ? message.topic : null };
-    // A message that found no room is never acknowledged, so those behind it would pile up in `#waiting`.
+    // Stop tracking messages once one was rejected for lack of capacity. That message is never acknowledged,
+    // so later ones would pile up behind it in `#waiting`.
     if (this.#cancelNoRoom === null) this.#waiting.add(waiting);
     const command = message && this.#commandFor(consumer, message);
     if (command === null) this.#done(waiting);
@@ -96,8 +109,9 @@ export class Inbound {
   }
 
   /**
-   * MQTT 3.1.1 has no Receive Maximum, and mosquitto 2.0.11 exceeds it. A whole backlog read at once would wait so long for its
-   * commit that it fails, and would come again.
+   * Applies backpressure: pauses reading while too many messages are uncommitted or the local broker is
+   * saturated. MQTT 3.1.1 has no Receive Maximum, and mosquitto 2.0.11 exceeds it. If a whole backlog were
+   * read at once, its commits would time out and it would be redelivered.
    */
   #controlFlow(): void {
     const isFull = this.#waiting.size > limits.bridgeReceiveMax && this.#cancelNoRoom === null;
@@ -107,7 +121,10 @@ export class Inbound {
     else this.#parts.link.resume();
   }
 
-  /** `null` for a copy of a retained message that is here already. */
+  /**
+   * Returns the command that stores an incoming message or reports its rejection. Returns `null` if the
+   * message is a copy of a retained message that is already stored.
+   */
   #commandFor(consumer: Consumer, incoming: LinkMessage | UnfitMessage): Command | null {
     const { parts, topics } = this.#parts;
     const topic = topics.localOf(incoming.topic);
@@ -143,7 +160,10 @@ export class Inbound {
     return "";
   }
 
-  /** The other broker sends again what was not acknowledged, in its order. */
+  /**
+   * Handles the result of storing an incoming message. A message that could not be stored is left
+   * unacknowledged, so that the remote broker redelivers it in order.
+   */
   #answered(waiting: Waiting, result: CommandResult): void {
     if (this.#isStopped) return;
     if (result.kind === "failed") {
@@ -152,7 +172,7 @@ export class Inbound {
         this.#leaveToNextConnection(result.code, cause);
         return;
       }
-      // Only this rule's topics lack room, so the others go on.
+      // Drop this QoS 0 message and continue: only the topics of one retention rule are out of space.
       this.#report("refused", refusalOf(waiting.onceTo, cause));
     }
     this.#done(waiting);
@@ -176,7 +196,10 @@ export class Inbound {
     if (consumer !== undefined) void submit(this.#parts.parts, reportOf(consumer, endpoint, reason));
   }
 
-  /** Answers come while an entry is applied, and the reading must not go on from within that. */
+  /**
+   * Schedules a check of whether reading can resume. The check is deferred because command results arrive
+   * while a log entry is being applied, and reading must not resume during that.
+   */
   #controlFlowSoon(): void {
     if (!this.#isPaused || this.#isFlowControlDue) return;
     this.#isFlowControlDue = true;

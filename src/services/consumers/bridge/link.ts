@@ -1,17 +1,23 @@
-/** Port: one MQTT connection to another broker. What to send, and when to connect again, is the bridge's concern. */
+/**
+ * The interface to one MQTT connection to a remote broker. The bridge decides what to send and when to
+ * reconnect.
+ */
 import type { OutgoingMessage } from "../../../state-machine/command.js";
 import type { BridgeSettings } from "./bridge-settings.js";
 
-/** A message as it crosses the link, under its topic at the other broker. */
+/** A message sent or received on a bridge connection. `topic` is its topic at the remote broker. */
 export interface LinkMessage extends Omit<OutgoingMessage, "expiresAtMs"> {
   readonly topic: string;
-  /** What is left of its life; 0 for never. */
+  /** The message's remaining lifetime in seconds, or 0 if it never expires. */
   readonly expirySeconds: number;
-  /** It came before any SUBACK, so the session had queued it: it is no copy of a retained message. */
+  /**
+   * Whether the message arrived before any SUBACK. If so, it was queued in the session and is not a retained
+   * message sent because of the subscription.
+   */
   readonly wasQueued?: boolean;
 }
 
-/** A message whose properties this cluster cannot hold. */
+/** An incoming message that this cluster cannot store because of its properties. */
 export interface UnfitMessage {
   readonly topic: string;
   readonly problem: string;
@@ -19,53 +25,76 @@ export interface UnfitMessage {
 
 export interface LinkTerms {
   readonly protocol: "5.0" | "3.1.1";
-  /** How many messages may wait for their PUBACK. */
+  /** The maximum number of sent messages that may be awaiting a PUBACK. */
   readonly sendMax: number;
   /**
-   * How the subscription brings the retained messages again. "flagged": only these copies have the retain flag. "first": they
-   * come first. "mixed": they come among the messages that the session has queued.
+   * How the remote broker resends its retained messages when the bridge subscribes:
+   *
+   * - "none": it does not resend them.
+   * - "flagged": only the resent copies have the retain flag.
+   * - "first": the copies arrive before other messages.
+   * - "mixed": the copies are interleaved with the messages queued in the session.
    */
   readonly replay: "none" | "flagged" | "first" | "mixed";
-  /** The other broker has no session for the bridge, although it was asked to keep one. */
+  /** Whether the remote broker had no session for the bridge, although a persistent session was requested. */
   readonly isSessionNew?: boolean;
 }
 
-/** A reason is shown to operators and stored in dead letters, so it must hold no secret. */
+/**
+ * Describes why a bridge connection closed. `reason` is shown to operators and stored in dead letters, so it
+ * must not contain secrets.
+ */
 export interface LinkEnd {
   readonly reason: string;
-  /** A message that was sent may be the cause: the other broker has hung up, stayed silent, or named a quota. */
+  /**
+   * Whether a sent message may have caused the failure: the remote broker disconnected, did not respond, or
+   * reported an exceeded quota.
+   */
   readonly mayBeRefusal: boolean;
-  /** The other broker seems to limit the rate of messages. */
+  /** Whether the remote broker seems to be rate limiting messages. */
   readonly wasTooFast?: boolean;
 }
 
-/** Nothing is called before `open` has returned, or after `ended` or `close`. */
+/**
+ * Receives the events of a bridge connection. No method is called before `Dialer.open` has returned, or after
+ * `ended` or `BridgeLink.close`.
+ */
 export interface LinkListener {
-  /** Messages may come from now on. */
+  /** Called when the connection is established. Messages may arrive from now on. */
   connected(terms: LinkTerms): void;
-  /** Messages may be sent from now on. `problem` names subscriptions that were refused, or is "". */
+  /**
+   * Called when subscribing has finished and messages may be sent. `problem` describes any rejected
+   * subscriptions, or is "".
+   */
   subscribed(problem: string): void;
-  /** `acknowledge` must be called for the messages in their order. `null` stands for an echo, which needs nothing else. */
+  /**
+   * Called for each incoming message. Messages must be acknowledged in the order received. `message` is
+   * `null` for an echo of the bridge's own publish, which only needs to be acknowledged.
+   */
   received(message: LinkMessage | UnfitMessage | null, acknowledge: () => void): void;
   ended(end: LinkEnd): void;
 }
 
 export interface BridgeLink {
   /**
-   * `done` gets "" when the other broker has the message, or the reason for a refusal. That is certain if no outage can be its
-   * cause. It is not called once the link has ended.
+   * Publishes a message to the remote broker. `done` receives "" on success, or the reason for a rejection.
+   * `isCertain` is true if an outage cannot have caused the rejection. `done` is not called after the
+   * connection has closed.
    */
   send(message: LinkMessage, done: (refusal: string, isCertain?: boolean) => void): void;
-  /** Calls back when the other broker has read all that was sent so far. */
+  /** Sends a ping, and calls back once the remote broker has read everything sent before it. */
   ping?(answered: () => void): void;
-  /** Stops and resumes the reading. */
+  /** Stops reading from the connection until `resume` is called. */
   pause(): void;
   resume(): void;
-  /** With `endsSession` the other broker is asked to queue nothing more. */
+  /** Closes the connection. If `endsSession` is true, the remote broker is asked to stop queuing messages. */
   close(endsSession: boolean): void;
 }
 
 export interface Dialer {
-  /** Connects to one of the addresses. The same `settings` object must be given for as long as they do not change. Does not throw. */
+  /**
+   * Connects to `url`, one of the bridge's addresses. Never throws. Callers must pass the same `settings`
+   * object for as long as the settings are unchanged.
+   */
   open(settings: BridgeSettings, url: string, listener: LinkListener): BridgeLink;
 }

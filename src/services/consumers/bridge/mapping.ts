@@ -1,4 +1,4 @@
-/** Translates topics between this cluster and the other broker. Pure. */
+/** Pure functions that translate a bridge's topics between this cluster and the remote broker. */
 import { filterMatches } from "../../../base/topic-names/topic-name.js";
 import type { BridgeSettings, Mapping } from "./bridge-settings.js";
 
@@ -19,7 +19,7 @@ function mappingsIn({ mappings, in: filters, localPrefix, prefix }: Topics): Map
   ];
 }
 
-/** The filters to which the bridge subscribes at the other broker. */
+/** Returns the topic filters to which the bridge subscribes at the remote broker. */
 export function remoteFiltersOf(topics: Topics): string[] {
   return [...new Set(mappingsIn(topics).map(({ prefix, pattern }) => prefix + pattern))];
 }
@@ -30,12 +30,18 @@ export function isShared(filter: string): boolean {
   return SHARE.test(filter);
 }
 
-/** `$share/GROUP/` says how to subscribe, and is no part of the topics that then come (MQTT 5.0, 4.8.2). */
+/**
+ * Removes the shared subscription prefix `$share/GROUP/`, which is not part of the topics of delivered
+ * messages (MQTT 5.0, 4.8.2).
+ */
 export function withoutShare(text: string): string {
   return text.replace(SHARE, "");
 }
 
-/** `a/#` matches `a` too, which is shorter than the prefix `a/`. It stands for the parent level of the other prefix. */
+/**
+ * Replaces the prefix `from` of `topic` with `to`. The filter `a/#` also matches the topic `a`, which is
+ * shorter than the prefix `a/`. That topic maps to `to` without its trailing slash.
+ */
 function moved(topic: string, from: string, to: string): string {
   if (topic.startsWith(from)) return to + topic.slice(from.length);
   return to.endsWith("/") ? to.slice(0, -1) : to;
@@ -57,27 +63,33 @@ export class TopicMap {
     ]);
   }
 
-  /** For a topic that the consumer's filters match. It is "" if the topic is nothing but the local prefix. */
+  /**
+   * Returns the remote topic for a local topic that the bridge forwards. The result can be "" if the topic
+   * consists only of the local prefix.
+   */
   remoteOf(topic: string): string {
     const { localPrefix, prefix } =
       this.#out.find(([filter]) => filterMatches(filter, topic))?.[1] ?? this.#topics;
     return moved(topic, localPrefix, withoutShare(prefix));
   }
 
-  /** For a local topic: whether its messages go out only while the link is up. */
+  /** Returns whether outgoing messages on the local `topic` are dropped while the bridge is disconnected. */
   dropsOutgoing(topic: string): boolean {
     const outage = this.#out.find(([filter]) => filterMatches(filter, topic))?.[1].outage;
     return outage === undefined ? this.#topics.cleanSession === true : outage === "drop";
   }
 
-  /** For one of the remote filters: whether a kept session is to queue nothing for it. */
+  /**
+   * Returns whether the bridge's persistent session at the remote broker should queue no messages for
+   * `remoteFilter` while the bridge is disconnected.
+   */
   dropsIncoming(remoteFilter: string): boolean {
     return this.#in.every(
       ([filter, { outage }]) => filter !== withoutShare(remoteFilter) || outage === "drop",
     );
   }
 
-  /** `null` for a topic that is not to come in. */
+  /** Returns the local topic for a remote topic, or `null` if no incoming mapping matches it. */
   localOf(topic: string): string | null {
     const mapping = this.#in.find(([filter]) => filterMatches(filter, topic))?.[1];
     return mapping === undefined ? null : moved(topic, mapping.prefix, mapping.localPrefix);

@@ -1,4 +1,7 @@
-/** Keeps a retained 1 or 0 in this cluster for the state of a bridge's link. The link does that at the other broker. */
+/**
+ * Publishes a bridge's connection state in this cluster as a retained message: 1 when connected, 0 when not.
+ * The connection itself (`BridgeLink`) publishes the state at the remote broker.
+ */
 import { NO_PROPERTIES, type OutgoingMessage } from "../../../state-machine/command.js";
 import { beforeRetry, type ConsumerParts, submit } from "../parts.js";
 import { type BridgeSettings, notificationTopicOf } from "./bridge-settings.js";
@@ -17,7 +20,7 @@ export class Notifier {
   readonly #parts: ConsumerParts;
   readonly #consumer: number;
   #last: Notice | null = null;
-  /** Not yet committed, by topic. */
+  /** The connection state notifications that are not yet committed, keyed by topic. */
   readonly #pending = new Map<string, Notice>();
   #isStopped = false;
 
@@ -29,7 +32,8 @@ export class Notifier {
   tell(settings: BridgeSettings, isUp: boolean): void {
     const topic = notificationTopicOf(settings);
     if (settings.notifications === "off" || (this.#last?.topic === topic && this.#last.isUp === isUp)) return;
-    // A bridge that waits for its first resume has no state to tell, and an import knows it by its empty counts.
+    // Publish nothing for a bridge that was created paused and has never run. It has no state to report, and
+    // an import recognizes it by its zero counters.
     const consumer = this.#parts.machine().consumers.byNumber(this.#consumer);
     if (!isUp && this.#last === null && consumer?.isPaused && consumer.counts.received === 0) return;
     const isCommitting = this.#pending.size > 0;
@@ -38,7 +42,11 @@ export class Notifier {
     if (!isCommitting) this.#parts.clock.soon(() => void this.#commit());
   }
 
-  /** A bridge that goes on in another process is that one's to tell about. A deleted one can no longer publish in its own name. */
+  /**
+   * Stops publishing notifications. If the bridge was deleted, a final 0 is sent as an ordinary publish,
+   * because the bridge can no longer publish under its own name. Otherwise the next process to run the bridge
+   * reports its state.
+   */
   stop(isDeleted: boolean): void {
     this.#isStopped = true;
     if (!isDeleted || this.#last === null) return;
@@ -49,7 +57,11 @@ export class Notifier {
     );
   }
 
-  /** As a message that came in, it counts only from the process that runs the bridge, and does not go out. */
+  /**
+   * Commits the pending notifications, retrying on failure. They are submitted as incoming bridge messages,
+   * so they are accepted only from the process that runs the bridge and are not forwarded to the remote
+   * broker.
+   */
   async #commit(): Promise<void> {
     const parts = this.#parts;
     const consumer = this.#consumer;

@@ -1,4 +1,6 @@
-/** Sends a bridge's open jobs over one connection, in their order and many at a time. */
+/**
+ * Sends a bridge's leased jobs to the remote broker over one connection, in order and with many in flight.
+ */
 
 import { limits } from "../../../base/limits/limits.js";
 import { exponentialBackoffMs } from "../../../base/runtime/backoff.js";
@@ -24,18 +26,21 @@ export interface OutboundParts {
   readonly link: BridgeLink;
   readonly topics: TopicMap;
   readonly sendMax: number;
-  /** Messages a second; 0 for no limit. */
+  /** Returns the current send rate limit in messages per second, or 0 for no limit. */
   readonly rate: () => number;
-  /** The position of the newest message when the connection began. */
+  /**
+   * The position of the newest local message when the connection was established. Messages up to this
+   * position count as queued during an outage.
+   */
   readonly outageThrough: number;
-  /** Shows a text as the last error. */
+  /** Records `text` as the bridge's last error, which operators can see. */
   readonly note: (text: string) => void;
   readonly suspect: Probing | null;
-  /** Ends the connection. */
+  /** Closes the bridge's connection with the given reason. */
   readonly fail: (end: LinkEnd) => void;
 }
 
-/** A job that this connection is reading, has queued or has sent. */
+/** A job whose message this connection is reading from the store, has queued for sending, or has sent. */
 interface Taken {
   readonly lease: Lease;
   readonly lane: number;
@@ -43,42 +48,55 @@ interface Taken {
   message: StoredMessage | undefined;
 }
 
-/** A refused job is set aside only when no other job of its topic is under way. */
+/**
+ * A job that the remote broker rejected. Its failure is reported only once no other job of the same topic is
+ * in progress.
+ */
 interface Refused {
   readonly taken: Taken;
   readonly reason: string;
-  /** The other jobs of its topic that are taken. */
+  /** The number of other jobs of the same topic that are still in progress. */
   left: number;
 }
 
-/** See `Throttle`. */
+/** The maximum timer delay that `Throttle` compensates for by sending a burst. */
 const BURST_MS = 10;
-/** The drops and refusals of this time are shown as one. */
+/** The interval within which dropped and rejected messages are combined into a single status report. */
 const NOTE_MS = 1_000;
 
-/** The pause before a bridge tries a connection or a message again. */
+/**
+ * Returns the backoff before a bridge retries a connection or a message, given the number of earlier retries.
+ */
 export function pauseMs(earlier: number): number {
   return exponentialBackoffMs(earlier, limits.bridgePauseFirstMs, limits.bridgePauseMsMax);
 }
 
 export class Outbound {
-  /** `null` stands for a retained message that is sent again, and finishes no job. */
+  /** The messages awaiting a PUBACK. The item is `null` for a resent retained message, which has no job. */
   readonly inFlight: InFlight<Taken | null>;
   readonly #parts: OutboundParts;
-  /** The numbers of the taken jobs, and the size of their bodies. */
+  /** The numbers of the jobs in progress on this connection. `#bytes` is the total size of their messages. */
   readonly #taken = new Set<number>();
   #bytes = 0;
-  /** `null` while the store is not being read. */
+  /** The jobs whose messages are being read from the store, or `null` if no read is in progress. */
   #reading: readonly Taken[] | null = null;
-  /** Read and not yet sent. The next one is last, so that taking it moves no others. */
+  /**
+   * The jobs that have been read but not sent, in reverse order so that the next job can be popped cheaply.
+   */
   #queue: Taken[] = [];
-  /** Begins at 1 and grows with each PUBACK, so that a message on which the other broker hangs up is soon sent alone. */
+  /**
+   * The maximum number of messages in flight. It starts at 1 and grows with each PUBACK, so a message that
+   * makes the remote broker disconnect is soon sent alone and can be identified.
+   */
   #window = 1;
-  /** Shows whether the other broker takes any message. It is not finished, and goes again in its turn. */
+  /**
+   * A job sent out of order to test whether the remote broker accepts any message, or "wanted" if it has yet
+   * to be chosen. The job is not completed by the test, and is sent again in its normal order.
+   */
   #probe: Taken | "wanted" | null;
   readonly #throttle: Throttle;
   readonly #refusals: Refusals;
-  /** By lane. */
+  /** The rejected jobs that are waiting for their topic's other jobs to finish, keyed by lane (topic id). */
   readonly #refused = new Map<number, Refused>();
   #resend: Resend | null = null;
   #dropped = 0;
@@ -98,18 +116,18 @@ export class Outbound {
     this.#refusals = new Refusals(clock);
   }
 
-  /** The job that waits for its PUBACK, if it is the only one. */
+  /** The job awaiting a PUBACK, if it is the only message in flight. */
   get alone(): Pick<Taken, "lease" | "lane"> | undefined {
     const isAlone = this.inFlight.sent.length === 1 && this.#probe === null && this.#refused.size === 0;
     return (isAlone && this.inFlight.sent[0]?.item) || undefined;
   }
 
-  /** Whether retained messages were being sent again. */
+  /** Whether a resend of the retained messages has started and not finished. */
   get isResending(): boolean {
     return this.#resend !== null;
   }
 
-  /** The retained messages are sent whenever no job waits. */
+  /** Starts resending retained messages. They are sent only while no regular job is queued. */
   resend(resend: Resend): void {
     this.#resend = resend;
     this.#sendQueued();
@@ -122,7 +140,9 @@ export class Outbound {
     this.#cancelNote?.();
   }
 
-  /** Reads the open jobs that there is room for. */
+  /**
+   * Starts reading the messages of leased jobs from the store, as far as the bridge's memory limit allows.
+   */
   look(): void {
     const consumer = this.#parts.consumer();
     if (this.#isStopped || this.#reading !== null || consumer === undefined) return;
@@ -142,15 +162,19 @@ export class Outbound {
     if (batch.length > 0) void this.#read(batch);
   }
 
-  /** The open jobs that may be sent now, oldest first. It finishes those that have arrived already. */
+  /**
+   * Returns the leased jobs that may be sent now, oldest first. Jobs that the remote broker has already
+   * accepted are acknowledged instead.
+   */
   #idle({ open }: Consumer): readonly Job[] {
     const { answers } = this.#parts;
     const stopped = new Set(this.#refused.keys());
     const idle: Job[] = [];
     const hasRefusals = !this.#refusals.isEmpty;
-    // Every look passes thousands of jobs that are under way, so these cost one lookup.
+    // Filter out jobs in progress first, at one lookup each, because every call scans thousands of them.
     const jobs = [...open].filter(({ number }) => hasRefusals || !this.#taken.has(number));
-    // A job that was leased again stands behind later ones in `open`, and has to stop them all the same.
+    // Sort by job number: a job that was leased again comes after later jobs in `open`, but must still block
+    // them.
     for (const job of jobs.sort((one, other) => one.number - other.number)) {
       const { number, lane } = job;
       if (stopped.size > 0 && stopped.has(lane)) continue;
@@ -166,7 +190,10 @@ export class Outbound {
     return idle;
   }
 
-  /** Prefers a job of another topic, because a probe overtakes the suspect, which would break the order within one topic. */
+  /**
+   * Chooses a job to send as a test ahead of the job suspected of causing disconnects. A job of another topic
+   * is preferred, because overtaking a job of the same topic would break that topic's order.
+   */
   #probeAmong([first, ...later]: readonly Job[]): Job | undefined {
     const { suspect } = this.#parts;
     if (first === undefined || first.number !== suspect?.job) return undefined;
@@ -201,7 +228,8 @@ export class Outbound {
 
   #sendQueued(): void {
     const consumer = this.#parts.consumer();
-    // A link may refuse a message at once, and the next one would then be sent from deeper and deeper calls.
+    // Prevent reentrant calls. The connection may reject messages synchronously, which would otherwise cause
+    // unbounded recursion.
     if (this.#isSending || consumer === undefined) return;
     this.#isSending = true;
     while (!this.#isStopped && !this.#throttle.isWaiting && this.inFlight.sent.length < this.#window) {
@@ -213,7 +241,10 @@ export class Outbound {
     this.inFlight.watch(consumer.settings.ackWaitMs);
   }
 
-  /** Sends or finishes the next job of the queue, unless the rate makes it wait. */
+  /**
+   * Sends the next queued job, or finishes it if it must not be sent. The job stays queued if the rate limit
+   * has been reached.
+   */
   #sendJob(consumer: Consumer, taken: Taken): void {
     const message = this.#toSend(consumer, taken);
     if (message !== null && !this.#throttle.take(this.#parts.rate())) return;
@@ -222,7 +253,7 @@ export class Outbound {
     if (message !== null) this.inFlight.send(this.#linkMessageOf(message), taken);
   }
 
-  /** Sends a retained message again. Returns whether it did. */
+  /** Resends the next retained message, and returns whether a message was sent. */
   #sendRetained(consumer: Consumer): boolean {
     const message = this.#resend?.peek(consumer);
     if (message === undefined && this.inFlight.sent.length === 0) this.#resend = null;
@@ -232,7 +263,7 @@ export class Outbound {
     return true;
   }
 
-  /** Finishes a job that is not to be sent, and then gives `null`. */
+  /** Returns the message to send for a job. If it must not be sent, finishes the job and returns `null`. */
   #toSend(consumer: Consumer, taken: Taken): StoredMessage | null {
     const { lease } = taken;
     const verdict = judge(this.#parts.parts, consumer, lease, taken.message);
@@ -255,7 +286,11 @@ export class Outbound {
     return null;
   }
 
-  /** A topic's present retained message, or the one that cleared it, is never stale. */
+  /**
+   * Returns whether a message should be dropped because it predates this connection and its topic is
+   * configured not to queue during outages. A topic's current retained message, or the message that cleared
+   * it, is never dropped.
+   */
   #isStale({ position, topic, retain, payload }: StoredMessage): boolean {
     const { parts, topics, outageThrough } = this.#parts;
     if (position > outageThrough || !topics.dropsOutgoing(topic.name)) return false;
@@ -293,7 +328,8 @@ export class Outbound {
       this.#finish(taken, "dead", reason);
       return;
     }
-    // If a retry fails and nothing was accepted meanwhile, the topic's later jobs are sent, to tell a bad message from an outage.
+    // Hold back the topic's unsent jobs, unless this was a retry and nothing has been accepted in the
+    // meantime. In that case they are sent, to distinguish a bad message from an outage.
     const isRetry = (consumer.job(lease.number)?.reason ?? "") !== "";
     if (!isRetry || this.#refusals.isToBlame(lane)) this.#putBack(lane);
     const others = [...this.inFlight.sent.map((it) => it.item), ...this.#unsent()];
@@ -313,7 +349,10 @@ export class Outbound {
     );
   }
 
-  /** Forgets the unsent messages of a topic that was refused. They are read again in their turn. */
+  /**
+   * Drops a topic's unsent jobs from the queue after one of its messages was rejected. They are read again
+   * later.
+   */
   #putBack(lane: number): void {
     for (const taken of this.#unsent()) if (taken.lane === lane) this.#finish(taken, null);
     this.#queue = this.#queue.filter((taken) => taken.lane !== lane);
@@ -340,7 +379,8 @@ export class Outbound {
       payload,
       contentType,
       qos: 1,
-      // The other broker would keep a raised alarm for ever, since the message that clears it is not retained.
+      // Never forward alarms as retained. The message that clears an alarm is not retained, so the remote
+      // broker would keep the raised alarm forever.
       retain: retain && !topic.name.startsWith(ALARMS_PREFIX),
       properties,
       expirySeconds,

@@ -1,7 +1,9 @@
 /**
- * What one connection knows of the topics whose messages the other broker refuses in a PUBACK. The machine sets a refused job aside,
- * makes its topic wait, and has the rule of blame. A connection sees more than the machine: that a later message of the same topic was
- * accepted, and that a topic is refused as a whole.
+ * Tracks, for one bridge connection, the topics whose messages the remote broker rejects in a PUBACK.
+ *
+ * The state machine defers a rejected job, blocks its topic, and decides whether the failure counts as an
+ * attempt. The connection has two more facts for that decision: whether a later message of the same topic was
+ * accepted, and whether the whole topic is being rejected.
  */
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Job } from "../../../state-machine/consumers/consumer-view.js";
@@ -9,26 +11,38 @@ import type { Job } from "../../../state-machine/consumers/consumer-view.js";
 type Which = Pick<Job, "number" | "lane">;
 
 interface Refusal {
-  /** The topic's last refused job, and how many messages had been accepted when it was first refused. */
+  /**
+   * The number of the topic's most recently rejected job. `acceptedBefore` is how many messages the
+   * connection had delivered when that job was first rejected.
+   */
   job: number;
   acceptedBefore: number;
   isBlamed: boolean;
-  /** The jobs before it that were given up, in a row. */
+  /** The number of consecutive earlier jobs of this topic that became dead letters. */
   deaths: number;
-  /** Later jobs that were accepted. They go again only if an earlier one is accepted after them. */
+  /**
+   * The numbers of later jobs of this topic that the remote broker accepted. They are resent only if an
+   * earlier job is accepted after them.
+   */
   readonly arrived: Set<number>;
 }
 
-/** A message that was accepted longer ago says nothing about the other broker's present state. */
+/** How long an accepted message counts as evidence that the remote broker is working. */
 const PROOF_MS = 60_000;
-/** After so many dead letters in a row the topic itself is refused. Retrying each of its messages would let its backlog grow for ever. */
+/**
+ * The number of consecutive dead letters after which the whole topic is considered rejected. Its messages are
+ * then no longer retried, because retrying each of them would let the backlog grow without bound.
+ */
 const DEATHS_TO_BAR = 3;
-/** The oldest topics beyond this are forgotten, which leaves them to the machine's rule. */
+/**
+ * The maximum number of topics whose rejections are tracked. The oldest are evicted, and the state machine
+ * alone then decides whether their failures count as attempts.
+ */
 const TOPICS_MAX = 10_000;
 
 export class Refusals {
   readonly #clock: Clock;
-  /** By lane, least recent first. */
+  /** The rejection state of each topic, keyed by lane (topic id), least recently rejected first. */
   readonly #topics = new Map<number, Refusal>();
   #accepted = 0;
   #acceptedAtMs = 0;
@@ -41,7 +55,10 @@ export class Refusals {
     return this.#topics.size === 0;
   }
 
-  /** The other broker has accepted a message. `lane` is that of a job which it has accepted in its turn. */
+  /**
+   * Records that the remote broker accepted a message. Pass `lane` for a job that was accepted in order, to
+   * clear its topic's rejection state.
+   */
   accepted(lane?: number): void {
     this.#accepted += 1;
     if (this.isEmpty) return;
@@ -49,18 +66,21 @@ export class Refusals {
     if (lane !== undefined) this.#topics.delete(lane);
   }
 
-  /** The job was accepted behind a refused one of its topic. */
+  /** Records that a job was accepted although an earlier job of the same topic was rejected. */
   overtook({ number, lane }: Which): void {
     this.accepted();
     this.#topics.get(lane)?.arrived.add(number);
   }
 
-  /** Whether later jobs of the topic are at the other broker already. */
+  /** Returns whether the remote broker has already accepted jobs that follow the topic's rejected job. */
   isOvertaken(lane: number): boolean {
     return (this.#topics.get(lane)?.arrived.size ?? 0) > 0;
   }
 
-  /** For the oldest unfinished job of a topic: whether it is at the other broker already. It is asked once. */
+  /**
+   * Returns whether the remote broker has already accepted this job, which must be the oldest unfinished job
+   * of its topic. The call removes the record, so it returns true only once per job.
+   */
   hasArrived({ number, lane }: Which): boolean {
     const arrived = this.#topics.get(lane)?.arrived;
     if (arrived?.delete(number) !== true) return false;
@@ -68,7 +88,7 @@ export class Refusals {
     return true;
   }
 
-  /** Returns whether the job is to be given up without a retry. */
+  /** Records that a job was rejected, and returns whether it should become a dead letter without a retry. */
   refused({ number, lane }: Which): boolean {
     const first = { job: number, acceptedBefore: this.#accepted, isBlamed: false };
     const refusal = this.#topics.get(lane) ?? { ...first, deaths: 0, arrived: new Set() };
@@ -86,14 +106,20 @@ export class Refusals {
     return refusal.deaths >= DEATHS_TO_BAR && this.#hasProof();
   }
 
-  /** Whether the topic's last refusal spends an attempt, whatever the machine has seen. */
+  /**
+   * Returns whether the topic's latest rejection counts as a delivery attempt, regardless of what the state
+   * machine has seen. It counts if other messages have been accepted since, which rules out an outage.
+   */
   isToBlame(lane: number): boolean {
     const refusal = this.#topics.get(lane);
     if (refusal === undefined) return false;
     return refusal.arrived.size > 0 || (this.#accepted > refusal.acceptedBefore && this.#hasProof());
   }
 
-  /** Like `isToBlame`, and notes that the attempt is spent. */
+  /**
+   * Returns whether the topic's latest rejection counts as an attempt (see `isToBlame`), and records it if
+   * so.
+   */
   blame(lane: number): boolean {
     const refusal = this.isToBlame(lane) && this.#topics.get(lane);
     if (refusal) refusal.isBlamed = true;

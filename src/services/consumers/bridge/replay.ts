@@ -1,15 +1,22 @@
 /**
- * A subscription brings the other broker's retained messages, also those that this bridge has sent earlier. Such a copy would be an
- * echo, and would replace a newer value that has yet to go out.
+ * Detects the copies of retained messages that the remote broker sends when a bridge subscribes. They include
+ * messages that the bridge itself sent earlier. Storing such a copy would echo the message, and could
+ * overwrite a newer local value that has not been forwarded yet.
  */
 import { type Consumer, publisherOf, unsentFrom } from "../../../state-machine/consumers/consumer-view.js";
 import type { ConsumerParts } from "../parts.js";
 import type { LinkMessage, LinkTerms } from "./link.js";
 
-/** The copies come in a row. They are over after so long without one, and at the latest after the second time. */
+/**
+ * The idle time after which the remote broker is assumed to have finished resending its retained messages,
+ * which arrive back to back. `REPLAY_MS_MAX` limits the total time.
+ */
 const GAP_MS = 2_000;
 const REPLAY_MS_MAX = 60_000;
-/** A broker sends at least so many queued messages at once. If as many came before the SUBACK, more may be among the copies. */
+/**
+ * The minimum number of queued messages that a broker is assumed to send at once. If this many arrived before
+ * the SUBACK, more queued messages may be interleaved with the resent retained messages.
+ */
 export const QUEUED_AT_ONCE = 10;
 const QUEUED_KEPT_MAX = 1_024;
 
@@ -18,23 +25,35 @@ function isEqual(one: Uint8Array | undefined, other: Uint8Array): boolean {
 }
 
 export class Replay {
-  /** The other broker has brought a retained message that is here already, so it has not lost its data. */
+  /**
+   * Whether the remote broker has sent a retained message that is already stored here, which shows that it
+   * has not lost its data.
+   */
   hasKnownCopy = false;
-  /** The last message that was judged may be a copy of a retained one. */
+  /** Whether the message last passed to `judge` may be a resent copy of a retained message. */
   wasPerhapsCopy = false;
   readonly #parts: ConsumerParts;
   readonly #kind: LinkTerms["replay"];
-  /** When the connection began, the messages from the first of these positions to the second had not gone out. */
+  /**
+   * The first position that had not been forwarded when the connection began. The unsent range ends at
+   * `#head`.
+   */
   readonly #unsentFrom: number;
   readonly #head: number;
   readonly #beganMs: number;
   #lastMs: number;
-  /** The local topics whose first retained message has come. */
+  /** The local topics for which a retained message has already arrived on this connection. */
   readonly #seen = new Set<string>();
-  /** The newest retained payloads that the session had queued. They may not be committed yet when their copies come. */
+  /**
+   * The newest retained payload per topic among the messages queued in the remote session. They are cached
+   * because they may not be committed yet when the subscription delivers copies of them.
+   */
   readonly #queued = new Map<string, Uint8Array>();
   #queuedCount = 0;
-  /** A message has come that is neither a copy nor from the session's queue, so the row of copies is behind it. */
+  /**
+   * Whether a live message has arrived (neither a retained copy nor from the session's queue), which means
+   * that the remote broker has finished resending retained messages.
+   */
   #isLive = false;
 
   constructor(parts: ConsumerParts, kind: LinkTerms["replay"], consumer: Consumer) {
@@ -46,7 +65,11 @@ export class Replay {
     this.#lastMs = this.#beganMs;
   }
 
-  /** Takes every message that comes in. A "known" one is dropped, and a "plain" one is stored without its retain flag. */
+  /**
+   * Classifies an incoming message, and must be called for every one. A "known" message is dropped as a
+   * duplicate, a "plain" message is stored without the retain flag, and a "retained" message is stored with
+   * it.
+   */
   judge(consumer: Consumer, topic: string, message: LinkMessage): "known" | "plain" | "retained" {
     const { payload, retain } = message;
     const { machine, clock } = this.#parts;
@@ -67,13 +90,13 @@ export class Replay {
     const isCopy = this.#kind === "flagged";
     const goesOut = consumer.reads(topic);
     const ours = machine().retainedOf(topic, clock.nowMs());
-    // Without a retained message, the topic's newest one may be the one that cleared it.
+    // If the topic has no retained message, use its newest message, which may be the one that cleared it.
     const local = machine().topics.byName(topic);
     const position = ours?.position ?? local?.newestPosition ?? 0;
     const isWaiting = local !== undefined && position >= consumer.oldestOf(local.id);
-    // The other side may be answering what this connection has sent.
+    // Accept the message as new: it may be a reply to a message sent on this connection.
     if (goesOut && position > this.#head && !isCopy && !this.#queued.has(topic)) return "retained";
-    // No broker retains an empty message (MQTT-3.3.1-7), so a deletion is never a copy.
+    // An empty payload is never a resent copy, because brokers do not retain empty messages (MQTT-3.3.1-7).
     const mayBeKnown = mayBeCopy && payload.length > 0 && (goesOut || this.#queuedCount < QUEUED_AT_ONCE);
     if (mayBeKnown && isEqual(this.#queued.get(topic) ?? ours?.payload, payload)) {
       this.hasKnownCopy = true;

@@ -1,4 +1,7 @@
-/** A broker that has lost the bridge's session may have lost its retained messages too. These are the ones to send again. */
+/**
+ * Selects the retained messages to resend to a remote broker that has lost the bridge's session, and so may
+ * have lost its retained messages too.
+ */
 import { type Consumer, publisherOf, unsentFrom } from "../../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { ConsumerParts } from "../parts.js";
@@ -7,16 +10,20 @@ import type { TopicMap } from "./mapping.js";
 interface Place {
   readonly topic: string;
   readonly position: number;
-  /** It came in by the bridge. */
+  /** Whether the message was originally received through this bridge. */
   readonly isIncoming: boolean;
 }
 
 export class Resend {
   readonly #parts: ConsumerParts;
-  /** Newest first. */
+  /** The retained messages still to be resent, newest first. */
   #places: Place[];
 
-  /** Leaves out what has yet to go out as a job, and what came in after `head` or from another topic than it would go to. */
+  /**
+   * Collects the retained messages to resend. Excludes messages that will still be sent as regular jobs, and
+   * incoming messages that arrived after position `head` or would be sent to a different remote topic than
+   * they came from.
+   */
   constructor(parts: ConsumerParts, consumer: Consumer, topics: TopicMap, head: number) {
     const unsent = unsentFrom(consumer, Number.POSITIVE_INFINITY);
     const isDue = ({ topic, position, isIncoming }: Place): boolean =>
@@ -35,12 +42,18 @@ export class Resend {
       .reverse();
   }
 
-  /** A broker that still has its data lacks such a message only because it was deleted there. */
+  /**
+   * Excludes the messages that came from the remote broker. If that broker still has its data, it can only be
+   * missing them because they were deleted there.
+   */
   leaveOutIncoming(): void {
     this.#places = this.#places.filter(({ isIncoming }) => !isIncoming);
   }
 
-  /** The next one that is still its topic's retained message, so that none follows a newer value. */
+  /**
+   * Returns the next message to resend without removing it. Skips messages that are no longer their topic's
+   * retained message, so that an old value never follows a newer one.
+   */
   peek(consumer: Consumer): StoredMessage | undefined {
     const { machine, clock } = this.#parts;
     for (let place = this.#places.at(-1); place !== undefined; place = this.#places.at(-1)) {

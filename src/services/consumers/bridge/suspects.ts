@@ -1,7 +1,10 @@
 /**
- * In MQTT 3.1.1 a broker refuses a message by hanging up, and that message would hold up the bridge for ever. But a broker with a full
- * disk hangs up on all messages. So a message is a dead letter only if its last connection has delivered another. Otherwise it is set
- * aside, and the machine's rule of blame decides.
+ * Identifies messages that make the remote broker disconnect.
+ *
+ * An MQTT 3.1.1 broker rejects a message by closing the connection, so one bad message could block the bridge
+ * forever. However, a broker with a full disk disconnects on every message. A message therefore becomes a
+ * dead letter only if the last connection that it failed on delivered another message. Otherwise its job is
+ * deferred, and the state machine decides whether the failure counts as an attempt.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -10,13 +13,16 @@ import type { Consumer } from "../../../state-machine/consumers/consumer-view.js
 import type { Lease } from "../../../state-machine/effects.js";
 import { ackOf } from "../parts.js";
 
-/** A job before which another one is sent as a probe, and the number of earlier probes. */
+/**
+ * A request to send another job as a test (probe) ahead of `job`, which is suspected of causing disconnects.
+ * `probes` is the number of earlier probes for that job.
+ */
 export interface Probing {
   readonly job: number;
   readonly probes: number;
 }
 
-/** A connection that ended while one job was the only one without a PUBACK. */
+/** Describes a connection that closed while exactly one job was awaiting a PUBACK. */
 export interface HangUp {
   readonly lease: Lease;
   readonly lane: number;
@@ -24,7 +30,9 @@ export interface HangUp {
   readonly hasDelivered: boolean;
 }
 
-/** One lost connection says nothing about a message. */
+/**
+ * The minimum number of disconnects before a message is treated as their cause. A single one proves nothing.
+ */
 const ENDS_MIN = 2;
 const TOPICS_MAX = 10_000;
 
@@ -33,17 +41,26 @@ function attemptsOf({ settings }: Consumer): number {
 }
 
 export class Suspects {
-  /** The job on which the last connections ended. `untilProbe` counts the further ends before a probe goes ahead of it. */
+  /**
+   * The job that was in flight when the most recent connections closed. `untilProbe` is the number of further
+   * disconnects before another job is sent ahead of it as a test.
+   */
   #suspect = { job: 0, ends: 0, probes: 0, untilProbe: 0, wasProbed: false };
-  /** The topics that had such a dead letter. Their next suspects are set aside early, since a whole topic may be refused. */
+  /**
+   * The ids of topics in which a message became a dead letter for causing disconnects. Further suspected jobs
+   * of these topics are deferred early, because the whole topic may be rejected.
+   */
   readonly #topics = new Set<number>();
 
-  /** Whether the last suspect has attempts left. */
+  /** Returns whether the job suspected of causing disconnects has delivery attempts left. */
   hasAttempts(consumer: Consumer): boolean {
     return this.#suspect.ends < attemptsOf(consumer);
   }
 
-  /** Returns the job's answer, or `null` if it stays open. */
+  /**
+   * Records a disconnect with one job in flight. Returns the acknowledgement that fails the job or makes it a
+   * dead letter, or `null` if the job stays leased.
+   */
   endedOn(consumer: Consumer, hangUp: HangUp): Acknowledgement | null {
     const { lease, lane, hasDelivered } = hangUp;
     if (this.#suspect.job !== lease.number)
@@ -71,7 +88,10 @@ export class Suspects {
     return { ...ackOf(lease, "failed", reason), afterMs: isEarly ? limits.bridgePauseMsMax : null };
   }
 
-  /** For a new connection. After a probe that failed, the suspect has a connection to itself, in case the outage is over. */
+  /**
+   * Returns the probe (a test with another job) that a new connection should start with, or `null`. After a
+   * failed probe, the next connection tries the suspected job itself, in case the outage is over.
+   */
   toProbe(): Probing | null {
     const { job, probes, untilProbe, wasProbed } = this.#suspect;
     if (job === 0 || untilProbe > 0 || wasProbed) return null;

@@ -1,9 +1,11 @@
-/** Says in plain sentences what happened to a client, and what to do about it. Pure. */
+/** Pure functions that explain in plain language what happened to a client and how to fix it. */
 import { ERROR_CODES } from "../../../base/errors.js";
 import { hostOf } from "./events.js";
 import type { Advice, ClientEvent, ClientReport, ToldEvent } from "./shapes.js";
 
-/** By cause: the end of a sentence with "because", and the remedy. */
+/**
+ * Maps the cause of a client event to an explanation, which follows the word "because", and a suggested fix.
+ */
 const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   wrong_password: [
     "its password is wrong",
@@ -110,7 +112,7 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   ],
 };
 
-/** Several things have these codes, and only the detail tells which. */
+/** Causes that cover several different problems, so the event's `detail` is appended to the explanation. */
 const TOLD_BY_DETAIL: ReadonlySet<string> = new Set([
   "login_failed",
   "malformed_packet",
@@ -156,8 +158,9 @@ export function isRefusal(event: Pick<ClientEvent, "kind"> | null | undefined): 
 }
 
 /**
- * The event that explains a client's state: what was refused since `connectedAt`, or else why it is not connected.
- * `events` has the newest first.
+ * Returns the event that best explains a client's state. For a connected client, that is the latest rejection
+ * since `connectedAt`. Otherwise it is the reason why the client is not connected. `events` must be sorted
+ * newest first.
  */
 export function tellingEvent<Event extends ClientEvent>(
   events: readonly Event[],
@@ -168,14 +171,18 @@ export function tellingEvent<Event extends ClientEvent>(
   const refusal = latest.find((event) => isRefusal(event) && event.lastAt >= (connectedAt ?? 0)) ?? null;
   const [last = null] = latest;
   if (connectedAt !== null) return refusal;
-  // Repeats of a wrong password are throttled, which is not what has to be mended.
+  // Prefer the authentication failure: repeated wrong passwords are rate limited, but that is only a symptom.
   if (last?.kind === "connect_refused" && last.code === "rate_limited")
     return latest.find(({ code }) => code === "login_failed") ?? last;
-  // A script that publishes and leaves never learns that its message was refused.
+  // Prefer a rejection to a clean disconnect: a script that publishes and exits never learns that its message
+  // was rejected.
   return last?.code === "disconnected" && refusal?.kind !== "connect_refused" ? (refusal ?? last) : last;
 }
 
-/** A connected client is in a loop if it was thrown out this often, the last time and on average within `LOOP_MS`. */
+/**
+ * The number of disconnects with the same cause at which a client counts as being in a reconnect loop. The
+ * time since the last disconnect and the average interval must both be within `LOOP_MS`.
+ */
 const LOOP_COUNT = 3;
 const LOOP_MS = 5 * 60_000;
 
@@ -203,7 +210,7 @@ function loopOf(events: readonly ToldEvent[], nowMs: number): Advice | null {
 
 type Findings = Pick<ClientReport, "connection" | "session" | "events">;
 
-/** Answers "Why is my device not connecting?". */
+/** Determines a client's state and explains any problem, such as why a device is not connecting. */
 export function diagnose(
   { connection, session, events }: Findings,
   nowMs: number,

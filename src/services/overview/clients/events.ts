@@ -1,37 +1,54 @@
-/** The last arrivals, departures and refusals of each client of this node, in a fixed amount of memory. */
+/** Records the recent connects, disconnects and rejections of each client of this node, in bounded memory. */
 import type { Clock } from "../../../base/runtime/clock.js";
 import { type ClientName, clientKey } from "../report.js";
 import type { ClientEvent } from "./shapes.js";
 
-/** A protocol server must never put a password, or a name that could be one, into any field. */
+/**
+ * A client event as reported by a protocol server. No field may contain a password, or a user name that could
+ * be a misplaced password.
+ */
 export type Happening = Pick<ClientEvent, "kind"> & {
   readonly [Field in "code" | "cause" | "detail" | "topic"]?: string | undefined;
 };
 
-/** What is remembered of one client. */
+/** The recorded event history of one client. */
 export interface Trail extends Pick<ClientName, "id" | "edge"> {
   readonly named: boolean;
-  /** The newest first. */
+  /** The client's events, newest first. */
   readonly events: readonly ClientEvent[];
 }
 
 interface KeptTrail extends Trail {
   events: ClientEvent[];
-  /** The trails of one source take room from each other first. */
+  /**
+   * The client's origin: its host, with its user or failure cause. Eviction starts with the sources that use
+   * the most memory.
+   */
   source: string;
   bytes: number;
 }
 
-/** For each kind, so that refused messages do not push out the departures of their client. */
+/**
+ * The maximum number of events of each kind stored per client. The limit is per kind so that rejected
+ * publishes do not evict the client's disconnect events.
+ */
 export const EVENTS_PER_KIND_MAX = 5;
-/** Characters of an id, a detail or a topic. */
+/** The maximum stored length of a client id, event detail or topic, in characters. */
 const TEXT_LENGTH_MAX = 256;
-/** What the objects, the map's entry and the strings' headers take in the heap, without the characters. */
+/**
+ * The estimated heap overhead per client history and per event: objects, the map entry and string headers,
+ * excluding the characters.
+ */
 const TRAIL_BYTES = 320;
 const EVENT_BYTES = 200;
-/** A full shelf frees this share at once: the search for what goes is rare, and the memory in use stays level. */
+/**
+ * The fraction of a full cache that is evicted at once. This keeps eviction scans rare and memory usage
+ * steady.
+ */
 const FREED_SHARE = 1 / 32;
-/** Sources whose sizes differ by less than this share of a shelf count as equal. */
+/**
+ * The granularity, as a fraction of the cache size, at which eviction compares the memory usage of sources.
+ */
 const SOURCE_STEP_SHARE = 1 / 64;
 const STRANGERS_SHARE = 1 / 4;
 const BYTES_MAX = 24 * 1024 * 1024;
@@ -41,7 +58,10 @@ export function eventBytesWithin(heapBytes: number): number {
   return Math.min(BYTES_MAX, Math.floor(heapBytes * HEAP_SHARE));
 }
 
-/** A copy, because a slice would keep the whole text in memory. */
+/**
+ * Truncates `text` to `TEXT_LENGTH_MAX`. The result is copied, because a slice would keep the whole string
+ * alive.
+ */
 function shortened(text: string): string {
   return text.length <= TEXT_LENGTH_MAX ? text : Buffer.from(`${text.slice(0, TEXT_LENGTH_MAX)}…`).toString();
 }
@@ -54,7 +74,7 @@ export function hostOf(address: string): string {
   return address.slice(0, Math.max(0, address.lastIndexOf(":")));
 }
 
-/** Trails in the order of their last events, up to a number of bytes. */
+/** A cache of client event histories, limited in bytes and ordered by each client's latest event. */
 class Shelf {
   readonly trails = new Map<string, KeptTrail>();
   bytes = 0;
@@ -78,7 +98,10 @@ class Shelf {
     if (this.bytes > this.#bytesMax) this.#makeRoom();
   }
 
-  /** Forgets the oldest trails of the largest sources, so that a crowd from one address pushes out only itself. */
+  /**
+   * Evicts the oldest histories of the sources that use the most memory, so that a connection storm from one
+   * address evicts only its own entries.
+   */
   #makeRoom(): void {
     const newerBytes = new Map<string, number>();
     for (const { source, bytes } of this.trails.values())
@@ -100,7 +123,10 @@ class Shelf {
 
 export class ClientEvents {
   readonly #clock: Pick<Clock, "nowMs">;
-  /** Clients that were let in at least once. Ids that never were cannot take their room. */
+  /**
+   * The histories of clients that have connected successfully at least once. They have a separate cache so
+   * that unauthenticated clients cannot evict them.
+   */
   readonly #admitted: Shelf;
   readonly #strangers: Shelf;
 
@@ -110,20 +136,20 @@ export class ClientEvents {
     this.#strangers = new Shelf(bytesMax * STRANGERS_SHARE);
   }
 
-  /** An estimate of the heap in use. */
+  /** The estimated heap usage of the recorded events, in bytes. */
   get bytes(): number {
     return this.#admitted.bytes + this.#strangers.bytes;
   }
 
-  /** `client.address` has a port. */
+  /** Records an event for a client with a known id. `client.address` must include the port. */
   note(client: ClientName, happening: Happening): void {
-    // Only a refused id can be unprintable.
+    // Sanitize the client id only for rejected connections, since an accepted id is always printable.
     const id =
       happening.kind === "connect_refused" ? shortened(client.id.replace(/\p{Cc}/gu, "\ufffd")) : client.id;
     this.#add(id, true, client, hostOf(client.address), happening);
   }
 
-  /** For a client whose id is not known. `client.address` has no port. */
+  /** Records an event for a client whose id is unknown. `client.address` must not include a port. */
   noteNameless(client: Omit<ClientName, "id">, happening: Happening): void {
     const { user, address } = client;
     this.#add(user === "" ? address : `${user}@${address}`, false, client, address, happening);
@@ -145,7 +171,8 @@ export class ClientEvents {
     const trail = admitted ??
       this.#strangers.take(key) ?? { id, edge, named, events: [], source: "", bytes: 0 };
     const isAdmitted = named && happening.kind !== "connect_refused";
-    // A refusal under the id of an admitted client must not move that client into the crowd of its sender.
+    // Keep a known client's source when a connection with its id is rejected. Otherwise its history could be
+    // evicted along with the entries of the rejected sender.
     if (isAdmitted) trail.source = `${edge} ${host} ${user}`;
     else if (admitted === undefined) trail.source = `${host} ${happening.cause ?? happening.code}`;
     trail.events = withEvent(trail.events, this.#eventOf(client, happening), host);
@@ -162,7 +189,8 @@ export class ClientEvents {
       code,
       cause,
       detail: shortened(detail),
-      // The start of a filter may be readable where the whole is not, so a long one is left out.
+      // Omit a long topic instead of truncating it: a viewer may have permission to read the truncated filter
+      // but not the full one.
       topic: topic.length > TEXT_LENGTH_MAX ? "" : topic,
       user,
       address,
@@ -173,7 +201,10 @@ export class ClientEvents {
   }
 }
 
-/** A repeat from the same host takes over the count of the event that it repeats. */
+/**
+ * Returns `events` with `event` prepended. If it repeats an earlier event from the same host, it replaces
+ * that event and their counts are added.
+ */
 function withEvent(events: readonly ClientEvent[], event: ClientEvent, host: string): ClientEvent[] {
   const alike = events.filter(({ kind }) => kind === event.kind);
   const repeated = alike.find(

@@ -1,4 +1,4 @@
-/** Finds clients in the whole cluster: merges what the nodes know with the replicated sessions. */
+/** Finds clients across the cluster by merging each node's local information with the replicated sessions. */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Clock } from "../../../base/runtime/clock.js";
@@ -41,7 +41,7 @@ export interface FinderSources extends Omit<OwnSources, "nodeId"> {
 }
 
 type Name = Pick<ClientName, "id" | "edge">;
-/** Whether the login may be told this topic or filter. */
+/** Returns whether the requesting user is allowed to see this topic or filter. */
 type MayRead = (name: string) => boolean;
 
 const RECENT_MS = 15 * 60_000;
@@ -75,7 +75,8 @@ export class ClientFinder {
     const found = new Map<string, NodeRow>();
     for (const row of [...sessions, ...rowsByNode(first.answers)]) keepLatest(found, row);
     const candidates = [...found.values()].sort(orderOf(search));
-    // Another node may have seen a client later, in a way that did not match the search.
+    // Query all nodes again for the disconnected MQTT clients: another node may have more recent information
+    // that did not match the search.
     const unsure = candidates.filter(({ edge, state }) => edge === "mqtt" && state !== "connected");
     const ids = unsure.slice(0, search.limit).map(({ id }) => id);
     const second = await this.#rows.atAll(ids, ids.length === 0 ? [] : [...first.answers.keys()]);
@@ -100,7 +101,10 @@ export class ClientFinder {
     };
   }
 
-  /** Each node numbers its own streams, so `node` tells which one is meant. Without it all nodes are asked. */
+  /**
+   * Returns a detailed report on one client. SSE stream ids are unique only within a node, so `node` selects
+   * the node to query. If it is `undefined`, all nodes are queried.
+   */
   async report(name: Name, node: string | undefined, mayRead: MayRead): Promise<ClientReport> {
     const { clock, lags, links, sessionOf } = this.#sources;
     const asked = links.nodes().filter((process) => nodeOf(process) === (node ?? nodeOf(process)));
@@ -112,7 +116,7 @@ export class ClientFinder {
       .filter(({ connection }) => connection !== null)
       .sort((one, other) => (other.connection?.connectedAt ?? 0) - (one.connection?.connectedAt ?? 0));
     const connection = live?.connection ?? null;
-    // An HTTP publisher may reach several workers.
+    // Sum the rates of an HTTP publisher, whose requests may reach several worker processes of a node.
     for (const other of others)
       if (name.edge === "http" && connection !== null && other.connection?.node === connection.node)
         connection.rates = addedRates(connection.rates, other.connection.rates);
@@ -120,7 +124,8 @@ export class ClientFinder {
     const counted = stored?.owner === null ? (await lags.ofSessions([stored])).get(name.id) : connection;
     const { lag, lagExact, lagTrend } = counted ?? NO_LAG;
     const owner = stored?.owner?.node ?? null;
-    // The node of a connection knows of its end before the session does.
+    // Trust the owning node if it reports no connection: it sees a disconnect before the replicated session
+    // does.
     const isGone = connection === null && owner !== null && answers.has(owner);
     const session =
       stored === undefined || (isGone && !stored.isKept)
@@ -148,7 +153,7 @@ export class ClientFinder {
     };
   }
 
-  /** The sessions that are away, and those at nodes that did not answer. */
+  /** Returns search result rows for offline sessions and for sessions on nodes that did not respond. */
   async #sessionRows(search: Search, lags: LagTable, unanswered: readonly string[]): Promise<NodeRow[]> {
     const { meters, sessions, dateOf } = this.#sources;
     const rates = meters.rates(null);
@@ -183,7 +188,7 @@ function nodesOf(processes: readonly string[]): string[] {
   return [...new Set(processes.map(nodeOf))];
 }
 
-/** Equal for the events that one process would count as repeats. */
+/** Returns a key that is equal for events that a single process would merge as repeats. */
 function repeatKey({ kind, cause, topic, user, address }: ClientEvent): string {
   return JSON.stringify([kind, cause, topic, user, hostOf(address) || address]);
 }
@@ -193,7 +198,10 @@ function repeated(one: ClientEvent, other: ClientEvent): ClientEvent {
   return { ...latest, count: one.count + other.count, firstAt: Math.min(one.firstAt, other.firstAt) };
 }
 
-/** A client that tries again and again reaches all workers of a node, and each has counted its share. */
+/**
+ * Merges repeated events across the worker processes of each node. A client that keeps reconnecting reaches
+ * all workers, and each counts only the attempts that it saw.
+ */
 function eventsByNode(answers: ReadonlyMap<string, NodeClient>): { node: string; event: ClientEvent }[] {
   const found = new Map<string, { node: string; event: ClientEvent }>();
   for (const [process, { events }] of answers) {
@@ -207,7 +215,7 @@ function eventsByNode(answers: ReadonlyMap<string, NodeClient>): { node: string;
   return [...found.values()];
 }
 
-/** One row for each client and node, from the rows of the node's workers. */
+/** Merges the rows from each node's worker processes into one row per client and node. */
 function rowsByNode(answers: ReadonlyMap<string, readonly NodeRow[]>): Iterable<NodeRow> {
   const found = new Map<string, NodeRow>();
   for (const row of [...answers.values()].flat()) {
@@ -225,20 +233,29 @@ function rowsByNode(answers: ReadonlyMap<string, readonly NodeRow[]>): Iterable<
   return found.values();
 }
 
-/** A connection counts before an event, and an event before a bare session. */
+/**
+ * Returns whether `row` supersedes `known`. A live connection ranks above a row with an event, which ranks
+ * above a row with only a session. On a tie, the more recent row wins.
+ */
 function isLater(row: NodeRow, known: NodeRow): boolean {
   const weight = ({ state, event }: NodeRow): number => (state === "connected" ? 2 : event === null ? 0 : 1);
   return (weight(row) - weight(known) || row.since - known.since) >= 0;
 }
 
-/** An MQTT client is the same on every node. */
+/**
+ * Adds `row` to `rows` unless the client already has a more current row. An MQTT client has one row for the
+ * whole cluster, and other clients have one per node.
+ */
 function keepLatest(rows: Map<string, NodeRow>, row: NodeRow): void {
   const key = row.edge === "mqtt" ? clientKey(row) : `${clientKey(row)}\n${row.node}`;
   const known = rows.get(key);
   if (known === undefined || isLater(row, known)) rows.set(key, row);
 }
 
-/** The detail of a refused message or subscription may quote its topic. */
+/**
+ * Prepares an event for display by adding its node and advice. If the viewer may not read the event's topic,
+ * removes the topic and also the detail, which may quote it.
+ */
 function told(event: ClientEvent, node: string, mayRead: MayRead): ToldEvent {
   const isOfTopic = OF_TOPIC.has(event.kind);
   const shown = !isOfTopic || mayRead(event.topic || "#") ? event : { ...event, topic: "", detail: "" };
