@@ -1,4 +1,4 @@
-/** Alarm rules as requests write them and as answers show them. */
+/** Schemas and conversions for alarm rules in HTTP requests and responses. */
 import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
 import { formatDurationMs, readDuration } from "../../../config/units.js";
@@ -32,7 +32,7 @@ export const alarmBody = z
   })
   .meta({ id: "AlarmSettings" });
 
-/** Throws `invalid_request`. */
+/** Parses the duration in a request field, and returns milliseconds. Throws `invalid_request`. */
 export function durationMsOf(field: string, written: string): number {
   const ms = /^0+[a-z]*$/.test(written)
     ? 0
@@ -41,7 +41,7 @@ export function durationMsOf(field: string, written: string): number {
   return ms;
 }
 
-/** Throws `invalid_request`. */
+/** Validates a request body and converts it to the settings of an alarm rule. Throws `invalid_request`. */
 export function settingsOf(name: string, body: z.output<typeof alarmBody>): AlarmSettings {
   const { filter, silent = null, when = null, for: lasting = null, until, where } = body;
   if (silent === null && when === null)
@@ -109,7 +109,7 @@ type Clocks = Pick<Broker, "state" | "nowMs">;
 export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<typeof alarmSchema> {
   const { name, settings, criteria, counts, mutedUntilMs, watches } = rule;
   const { raised, unreadable } = counts;
-  // Under a rule about silence every topic waits.
+  // A `silent` rule has a running timer for every healthy topic, so do not report those topics as waiting.
   const waiting = criteria.when === null ? 0 : counts.waiting;
   const listed = new Set<Watch>();
   const list = (total: number, isWanted: (watch: Watch) => boolean): void => {

@@ -1,4 +1,7 @@
-/** /alarms: the rules that tell when a topic falls silent or has a wrong value. */
+/**
+ * The /alarms routes, which manage the rules that raise an alarm when a topic falls silent or has a bad
+ * value.
+ */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
@@ -30,7 +33,7 @@ import {
 } from "./alarm-json.js";
 import { type Survey, survey } from "./last-readings.js";
 
-/** One entry publishes the alarms of so many. */
+/** The number of topics per `watch-topics` command. This bounds the alarms that one log entry publishes. */
 const PAGE_TOPICS = 250;
 const NAMED_MAX = 100;
 const LISTED_MAX = 100_000;
@@ -67,7 +70,7 @@ function figuresOf(rule: AlarmRule, { broker }: RouteContext): Figures {
   return { topics: watched, raised, waiting, unreadable, raisedTopics };
 }
 
-/** Whether the silence or the condition had lasted long enough at that time. */
+/** Returns whether a topic's silence or alarm condition has lasted for the rule's duration at `nowMs`. */
 function isOverdue(
   { when, forMs }: AlarmSettings,
   { verdict, countedFromMs }: LastReading,
@@ -123,7 +126,7 @@ function warningsOf(
   ].filter((warning) => warning !== false);
 }
 
-/** Sets the rule, and then gives it the last readings of its topics. */
+/** Sets an alarm rule, then submits the last reading of each matching topic so that the rule watches it. */
 async function set(
   context: RouteContext,
   request: IncomingMessage,
@@ -131,7 +134,7 @@ async function set(
   settings: AlarmSettings,
 ): Promise<Survey> {
   await managed(context, request, { kind: "set-alarm", name, settings });
-  // Another request may have changed the rule again.
+  // Read the rule back, because a concurrent request may have changed it again.
   const { revision, settings: current } = ruleOf(context, name);
   const found = await survey(context, current);
   const { troubleMs } = context.broker.state.alarms;
@@ -196,7 +199,7 @@ export const alarmRoutes: readonly Route[] = [
     method: "PUT",
     path: "/alarms/:name",
     summary: "Adds an alarm rule, or replaces it whole; alarms are published to $alarms/NAME/TOPIC",
-    // Each request reads the last message of every topic that matches.
+    // Limit concurrency, because each request reads the last message of every matching topic.
     atOnce: 2,
     query: { dryRun: flag.describe("Only tells which alarms would be raised now.") },
     body: alarmBody,
@@ -209,7 +212,8 @@ export const alarmRoutes: readonly Route[] = [
       await context.cluster.readBarrier();
       const present = context.broker.state.alarms.get(name);
       const previous = present ? settingsJson(name, present.settings) : null;
-      // Setting a rule again changes nothing, and so does not bring back the topics that were forgotten.
+      // Skip a rule that is already set with the same settings. Repeating the request thus does not bring
+      // back the topics that were removed with /alarms/NAME/forget.
       const isSet = present?.isComplete === true && isSameSettings(present.settings, settings);
       let found: Survey = { readings: [], passedOver: 0 };
       if (!isSet) found = await (dryRun ? survey(context, settings) : set(context, request, name, settings));

@@ -1,4 +1,7 @@
-/** Judges the last message of each topic by a rule that is being set. The state machine sees only the messages that come later. */
+/**
+ * Evaluates the last message of each topic against an alarm rule that is being set. This is needed because
+ * the state machine only sees the messages that are published afterwards.
+ */
 
 import { FieldScanner } from "../../../base/fields/scanner.js";
 import { prefixRange } from "../../../base/topic-names/prefix-range.js";
@@ -10,9 +13,12 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { HttpContext } from "../context.js";
 
 export interface Survey {
-  /** Newest first. */
+  /** The last reading of each topic to watch, newest first. */
   readonly readings: readonly LastReading[];
-  /** The topics of a wildcard whose last message is another sensor's. They are not watched yet. */
+  /**
+   * The number of topics that match a wildcard filter but are not watched yet, because their last message
+   * does not meet the rule's `where` conditions.
+   */
   readonly passedOver: number;
 }
 
@@ -44,7 +50,10 @@ export async function survey({ broker, clock }: HttpContext, settings: AlarmSett
   return { readings: readings.sort((a, b) => b.countedFromMs - a.countedFromMs), passedOver };
 }
 
-/** An older retained message would tell of a state that is over. */
+/**
+ * Returns the newest message of a topic, if it is still stored. An older retained message is not used as a
+ * fallback, because its value is out of date.
+ */
 async function lastMessage(
   broker: HttpContext["broker"],
   { id, name, newestPosition }: TopicView,

@@ -1,11 +1,17 @@
-/** The fields of a bridge in requests and answers. What they must satisfy together is checked in protocols/bridge/destination.ts. */
+/**
+ * Schemas for the fields of an MQTT bridge in requests and responses. Constraints that span several fields
+ * are checked in protocols/bridge/destination.ts.
+ */
 import * as z from "zod";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable, utf8Bytes } from "../../../base/topic-names/topic-name.js";
 import { NOTIFICATIONS, PROTOCOLS } from "../../../services/consumers/bridge/bridge-settings.js";
 import { timestamp } from "../message/envelope.js";
 
-/** The longest string or binary value of MQTT (1.5.4, 1.5.6), and its longest keep-alive. */
+/**
+ * The maximum length in bytes of an MQTT string or binary value (MQTT 5.0, 1.5.4 and 1.5.6). It is also the
+ * maximum keep-alive in seconds.
+ */
 const MQTT_MAX = 65_535;
 const FALLBACKS_MAX = 16;
 const FILTERS_MAX = limits.consumerFiltersMax;
@@ -94,7 +100,10 @@ const fields = {
 
 type Nullish = { [Name in keyof typeof fields]: z.ZodOptional<z.ZodNullable<(typeof fields)[Name]>> };
 
-/** In a request `null` removes a field. In an answer it stands for one that is not set. */
+/**
+ * The bridge's fields, made optional and nullable. In a request, `null` removes a setting. In a response, it
+ * means that the setting is not set.
+ */
 export const bridgeFields = Object.fromEntries(
   Object.entries(fields).map(([name, schema]) => [name, schema.nullish()]),
 ) as Nullish;

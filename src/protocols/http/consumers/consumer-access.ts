@@ -9,7 +9,7 @@ import type { HttpContext } from "../context.js";
 
 type Context = Pick<HttpContext, "broker" | "cluster" | "consumers" | "gate">;
 
-/** The `params` of a path that begins with /consumers/:name. */
+/** The schema of the path parameters for routes under /consumers/:name. */
 export const consumerParams = {
   name: z
     .string()
@@ -22,7 +22,10 @@ export const consumerParams = {
 const WORKERS =
   "there is no such consumer, or the login is neither its user (`as`) nor one of its workers; an administrator can check that with `jangada consumer show`, and name the workers with `jangada consumer set --worker`";
 
-/** Unlike `mayPull`, this knows of expired logins and withdrawn keys. */
+/**
+ * Returns whether a client may pull from the consumer. Unlike `mayPull`, this also rejects expired
+ * credentials and tokens whose signing key was withdrawn.
+ */
 export function isWorker({ broker, gate }: Context, login: Login, { settings }: Consumer): boolean {
   return gate.admits(login) && mayPull(broker.state.access, login, settings);
 }
@@ -37,8 +40,9 @@ export function notFound(name: string): JangadaError {
 }
 
 /**
- * The consumer, if the login may pull from it. A client that cannot list consumers gets the same refusal for a missing one as for
- * a forbidden one, so that it cannot probe for names. `deed` follows "may not".
+ * Returns the named consumer if the client may pull from it, and throws otherwise. A client that may not list
+ * consumers gets the same error for a missing consumer as for a forbidden one, so it cannot probe for names.
+ * `deed` is the verb that follows "may not" in the error message.
  */
 export function consumerOfWorker(context: Context, login: Login, name: string, deed: string): Consumer {
   const consumer = context.consumers.byName(name);
@@ -48,7 +52,10 @@ export function consumerOfWorker(context: Context, login: Login, name: string, d
   throw refusal(login, `${deed} the consumer ${JSON.stringify(name)}`, WORKERS);
 }
 
-/** What a node that is behind may answer wrongly, when another node has just made or changed the consumer. */
+/**
+ * Error codes that a lagging node may return wrongly, just after a consumer was created or changed through
+ * another node.
+ */
 const DUE_TO_LAG: ReadonlySet<string> = new Set([
   "consumer_not_found",
   "consumer_pushed",
@@ -56,15 +63,22 @@ const DUE_TO_LAG: ReadonlySet<string> = new Set([
   "login_required",
 ]);
 
-/** As `consumerOfWorker`, for a consumer that workers pull from. */
+/**
+ * Returns the named pull consumer if the client may pull from it. Throws like `consumerOfWorker`, and throws
+ * `consumer_pushed` for a webhook or a bridge.
+ */
 export function pulledConsumer(context: Context, login: Login, name: string): Consumer {
   const consumer = consumerOfWorker(context, login, name, "pull from");
-  // An acknowledgement that reached the pushing node would pass for one of the pusher's own.
+  // Reject webhooks and bridges: the node that pushes them would mistake a client's acknowledgement for one
+  // of its own.
   if (consumer.settings.destination !== "") throw new JangadaError("consumer_pushed");
   return consumer;
 }
 
-/** Calls `use` with the consumer in the turn in which the right was checked. */
+/**
+ * Checks that the client may pull from the named consumer, and calls `use` in the same turn of the event
+ * loop, so the permission cannot change in between.
+ */
 export function asWorker<Result>(
   context: Context,
   login: Login,
@@ -74,7 +88,10 @@ export function asWorker<Result>(
   return despiteLag(context, () => use(pulledConsumer(context, login, name)));
 }
 
-/** A refusal of `attempt` counts only once this node has caught up. */
+/**
+ * Runs `attempt`. If it fails with an error that replication lag could explain, waits until this node has
+ * caught up and runs it once more.
+ */
 export async function despiteLag<Result>(context: Context, attempt: () => Promise<Result>): Promise<Result> {
   try {
     return await attempt();

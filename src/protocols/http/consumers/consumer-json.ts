@@ -1,4 +1,4 @@
-/** A consumer as the routes show it. */
+/** The JSON representation of a consumer in HTTP responses. */
 import * as z from "zod";
 import type { Login } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -17,7 +17,7 @@ import { bridgeFields, bridgeState } from "./bridge-fields.js";
 import { isWorker } from "./consumer-access.js";
 import { retryFields } from "./retries.js";
 
-/** Stands for a text that the client may not see. */
+/** The placeholder that replaces a value which the client may not see. */
 const HIDDEN = "***";
 
 const count = z.int().min(0);
@@ -99,7 +99,8 @@ export function consumerJson(
   const pushed = pushOf(settings.destination);
   const isOwn = isWorker(context, login, consumer);
   const { lag, lagExact } = lags.get(name) ?? NO_LAG;
-  // The path of an address may be a secret too, and an error may quote the address or a message.
+  // Show the error of a webhook or bridge only to administrators. It may quote a message or the destination
+  // URL, whose path can be a secret.
   const maySeeError = rights.isAdmin || (isOwn && pushed === null);
   const { calendar } = context.broker.state;
   return {
@@ -137,7 +138,7 @@ export function consumerJson(
   };
 }
 
-/** What administrators see of a destination. */
+/** Returns the webhook or bridge settings that administrators see, or `null` for a pull consumer. */
 function pushOf(destination: string): Pick<ShownDestination, "to" | "body"> | null {
   if (isBridge(destination)) return { ...describeBridge(readBridge(destination)), body: "payload" };
   return destination === "" ? null : describeDestination(destination);

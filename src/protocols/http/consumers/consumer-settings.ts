@@ -1,4 +1,4 @@
-/** The settings of a consumer as clients send them: their schemas, defaults and checks. */
+/** Schemas, defaults and validation for the consumer settings that clients send. */
 import * as z from "zod";
 import { isGroupName, isUserName } from "../../../base/access/check.js";
 import { overlap } from "../../../base/access/filters.js";
@@ -30,7 +30,9 @@ const RATE_MAX = 1_000_000;
 
 const PULLED = { order: "none", maxOpen: 1_000 } as const;
 const PUSHED = { order: "topic", maxOpen: 16 } as const;
-/** The one connection keeps the order. */
+/**
+ * The defaults for a bridge. It needs no per-topic ordering, because its single connection preserves order.
+ */
 const BRIDGED = { order: "none", maxOpen: 2_000 } as const;
 const DEFAULTS: ConsumerSettings = {
   ...PULLED,
@@ -50,7 +52,7 @@ const filters = z
   .optional()
   .describe("Only a bridge may have none; its filters are what goes out.");
 
-/** Webhooks and bridges both have these. */
+/** The fields that webhooks and bridges have in common. */
 const pushFields = {
   maxRate: z
     .number(`must be a number of messages a second, from ${RATE_MIN} to ${RATE_MAX}`)
@@ -151,7 +153,7 @@ type Given = z.output<typeof patchSchema>;
 
 export interface Settled {
   readonly settings: ConsumerSettings;
-  /** Set if one was made. */
+  /** The webhook's signing secret if this change generated one, otherwise `null`. */
   readonly secret: string | null;
 }
 
@@ -160,7 +162,10 @@ function defaultsOf(destination: string): Pick<ConsumerSettings, "order" | "maxO
   return isBridge(destination) ? BRIDGED : PUSHED;
 }
 
-/** PUT: what is not given has its default. Only the secrets and a bridge's client id come from `before`. */
+/**
+ * Returns a consumer's settings after a PUT, in which omitted fields get their defaults. Only the secrets and
+ * a bridge's client id are carried over from `before`.
+ */
 export function replaced(name: string, before: ConsumerSettings | undefined, given: Given): Settled {
   const { to = null, body = isBrokerAddress(to ?? "") ? "payload" : "record" } = given;
   const kept = before?.destination ?? "";
@@ -180,7 +185,7 @@ export function replaced(name: string, before: ConsumerSettings | undefined, giv
   );
 }
 
-/** PATCH: what is not given stays. */
+/** Returns a consumer's settings after a PATCH, in which omitted fields keep their values from `before`. */
 export function patched(name: string, before: ConsumerSettings, given: Given): Settled {
   const isBridged = given.to === undefined ? isBridge(before.destination) : isBrokerAddress(given.to ?? "");
   const { destination, secret, filters } = isBridged ? asBridge(name, before, given) : asOther(before, given);
@@ -194,7 +199,8 @@ export function patched(name: string, before: ConsumerSettings, given: Given): S
   const settings: ConsumerSettings = {
     filters: [...new Set(filters)],
     user: given.as === undefined ? before.user : (given.as ?? ""),
-    // Defaults follow a change between pulling and pushing: an endpoint would else get 1,000 requests at once.
+    // When a consumer switches between pull and push, values that were at their default move to the new
+    // default. Otherwise a webhook endpoint would get 1,000 concurrent requests.
     order: given.order ?? (before.order === was.order || isBridged ? is.order : before.order),
     maxOpen: given.maxOpen ?? (before.maxOpen === was.maxOpen ? is.maxOpen : before.maxOpen),
     ackWaitMs: given.ackWaitSeconds === undefined ? before.ackWaitMs : millisecondsOf(given.ackWaitSeconds),
@@ -219,7 +225,8 @@ function asBridge(name: string, before: ConsumerSettings, given: Given): Course 
   const earlier = isBridge(before.destination) ? readBridge(before.destination) : null;
   const bridge = makeBridge(name, given, earlier);
   const mapped = mappedFilters(bridge.mappings, "out");
-  // Stored filters, and those that a client has read and sends back, include the mappings' own.
+  // Separate the consumer's own filters from those derived from mappings. The stored list contains both, and
+  // so does a list that a client has read and sends back.
   const ofMappings = given.filters === undefined ? mappedFilters(earlier?.mappings ?? [], "out") : mapped;
   const own = (given.filters ?? before.filters).filter((filter) => !ofMappings.includes(filter));
   checkTopics(own, bridge);
@@ -261,7 +268,10 @@ function destinationOf(before: string, given: Given): { destination: string; sec
   return { destination: "", secret: null };
 }
 
-/** A member of an older release would push without these settings, and nobody would notice. */
+/**
+ * Throws `upgrade_pending` if the request uses a setting that the cluster version does not support yet. A
+ * member on an older release would silently push without that setting.
+ */
 export function assertKnown(behaviour: number, given: Given): void {
   const asked = {
     ...given,
@@ -275,13 +285,20 @@ export function assertKnown(behaviour: number, given: Given): void {
     );
 }
 
-/** A member of an older release cannot read the flag. Retries that differ from the defaults count as given without it. */
+/**
+ * Removes the `hasOwnRetries` flag from the settings while older members may be unable to decode it. Retry
+ * settings that differ from the defaults count as explicitly set even without the flag.
+ */
 export function storable(behaviour: number, settings: ConsumerSettings): ConsumerSettings {
   const { hasOwnRetries: _flag, ...older } = settings;
   return behaviour < SET_ASIDE_SINCE ? older : settings;
 }
 
-/** A consumer whose user can read nothing of a filter would wait for those messages for ever. A bridge would drop all that it may not write. */
+/**
+ * Throws `invalid_request` if the consumer's user may read no topic of one of its filters, or may write no
+ * topic of a bridge's incoming filter. The consumer would wait forever for those messages, and the bridge
+ * would drop them.
+ */
 export function assertRights(
   access: AccessRules,
   { user, filters: all, destination }: ConsumerSettings,
@@ -301,14 +318,19 @@ export function assertRights(
   throw invalid(`as: ${JSON.stringify(user)} may ${right} nothing of ${JSON.stringify(barred)}: ${remedy}`);
 }
 
-/** The whole addresses, which must not be shown: `to`, and then a bridge's fallbacks. */
+/**
+ * Returns a destination's URLs: `to`, followed by a bridge's fallbacks. They are unmasked and may contain
+ * secrets, so they must not be shown.
+ */
 export function addressesOf(destination: string): readonly string[] {
   if (!isBridge(destination)) return destination === "" ? [] : [urlOf(destination)];
   const { url, fallbacks } = readBridge(destination);
   return [url, ...fallbacks];
 }
 
-/** The position after which a consumer goes on. Throws `invalid_cursor`. */
+/**
+ * Converts a `from` or `seek` value to the position after which the consumer reads. Throws `invalid_cursor`.
+ */
 export function positionOf(broker: Broker, field: "from" | "seek", given: string): number {
   if (given === "earliest") return 0;
   if (given === "latest") return SEEK_LATEST;
@@ -323,10 +345,16 @@ export function positionOf(broker: Broker, field: "from" | "seek", given: string
   }
 }
 
-/** Secrets, and texts that are long and may have a key pasted into them. */
+/**
+ * Fields that are masked in the audit log: secrets, and certificates, which are long and may have a private
+ * key pasted into them.
+ */
 const UNLOGGED: ReadonlySet<string> = new Set(["password", "key", "cert", "ca"]);
 
-/** For the audit log. Of an address it has only the origin, because many services put a token into the path. */
+/**
+ * Describes the fields of a consumer change for the audit log. URLs are reduced to their origin, because many
+ * services put a token in the path.
+ */
 export function wordsOfChange(
   given: z.output<typeof putSchema> | Given,
   { destination }: ConsumerSettings,

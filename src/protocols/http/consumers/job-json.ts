@@ -1,4 +1,4 @@
-/** A failing job or a dead letter as the routes show it. */
+/** The JSON representation of a failing job or a dead letter in HTTP responses. */
 import * as z from "zod";
 import type { Broker } from "../../../replica/broker.js";
 import type { FailedJob } from "../../../services/consumers/failed-jobs.js";
@@ -32,7 +32,8 @@ export type JobJson = z.output<typeof jobSchema>;
 
 function previewOf(payload: Uint8Array): string | null {
   try {
-    // As a stream, the decoder leaves out a character that the cut has split.
+    // Decode a truncated payload in streaming mode, which omits an incomplete last character instead of
+    // throwing.
     const stream = payload.length > PREVIEW_BYTES;
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(
       payload.subarray(0, PREVIEW_BYTES),

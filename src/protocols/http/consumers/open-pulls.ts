@@ -1,4 +1,7 @@
-/** The pulls that this server is serving. Each ends when its client leaves, its right ends or the node stops. */
+/**
+ * Tracks the pull requests in progress on this server. A pull is cancelled when its client disconnects or
+ * loses its permission, or when the node stops.
+ */
 import type { ServerResponse } from "node:http";
 import type { Login } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
@@ -8,7 +11,10 @@ import type { Consumer } from "../../../state-machine/consumers/consumer-view.js
 import type { HttpContext } from "../context.js";
 import { consumerOfWorker, isWorker } from "./consumer-access.js";
 
-/** A record without its payload and properties is about this long, and JSON makes those about so much longer. */
+/**
+ * Constants for estimating a response's size: the approximate bytes of a JSON record without its payload and
+ * properties, and the factor by which JSON encoding enlarges those two.
+ */
 const RECORD_BYTES = 200;
 const JSON_GROWTH = 1.5;
 
@@ -28,7 +34,8 @@ export class OpenPulls {
     context.gate.onChange((isTouched) => {
       for (const { name, login, pull } of this.#open) {
         if (!isTouched(login)) continue;
-        // A new limit counts the pulls that wait already, also at the node's other processes.
+        // Refresh the user's limits, so that a new limit counts the pulls that are already waiting, including
+        // those in the node's other processes.
         context.gate.usage.of(login.user, context.gate.rightsOf(login).limits);
         const consumer = context.consumers.byName(name);
         if (consumer !== undefined && !isWorker(context, login, consumer)) pull.cancel();
@@ -36,7 +43,10 @@ export class OpenPulls {
     });
   }
 
-  /** The caller has checked the right, and answers with the messages. They are given back unless `response` is written whole, with 200. */
+  /**
+   * Leases messages for one pull request. The caller must have checked the permission, and must send the
+   * messages. The leases are released unless `response` is written completely with status 200.
+   */
   async pull(
     response: ServerResponse,
     consumer: Consumer,
@@ -47,7 +57,8 @@ export class OpenPulls {
     const { limits } = gate.rightsOf(login);
     if (asked.waitMs === 0 || !gate.usage.mustAsk(limits, "connections"))
       return this.#pull(response, consumer, login, asked);
-    // The consumer or the right may end while the node is asked.
+    // Look the consumer up again after the node-wide quota check: it may be deleted, or the permission
+    // revoked, while the check is in progress.
     return gate.usage.withRoom(login.user, limits, { connections: 1, subscriptions: 0 }, () =>
       this.#pull(response, consumerOfWorker(this.#context, login, consumer.name, "pull from"), login, asked),
     );
@@ -78,7 +89,8 @@ export class OpenPulls {
     try {
       const deliveries = await pull.deliveries;
       try {
-        // A pull that was cancelled for its right must not look like one that found nothing.
+        // Check the permission again, so that a pull cancelled by a revocation fails instead of looking
+        // empty.
         consumerOfWorker(this.#context, login, consumer.name, "pull from");
       } catch (error) {
         this.#release(consumer, deliveries);
@@ -94,7 +106,10 @@ export class OpenPulls {
     }
   }
 
-  /** Answers all pulls at once, without messages, and closes their connections so that the workers turn to another node. */
+  /**
+   * Completes all pulls immediately with no messages, and closes their connections so that the workers move
+   * to another node.
+   */
   endAll(): void {
     for (const { response, pull } of this.#open) {
       response.shouldKeepAlive = false;
@@ -102,7 +117,10 @@ export class OpenPulls {
     }
   }
 
-  /** Throws `quota_exceeded`. */
+  /**
+   * Counts a waiting pull against the user's connection limit, and returns a function that undoes this.
+   * Throws `quota_exceeded`.
+   */
   #takePlace(login: Login): Cancel {
     const { gate } = this.#context;
     const account = gate.usage.of(login.user, gate.rightsOf(login).limits);
@@ -117,14 +135,14 @@ export class OpenPulls {
     };
   }
 
-  /** If this fails, the leases end by their time. */
+  /** Releases the leases of undelivered messages. A failure is ignored, because the leases expire anyway. */
   #release(consumer: Consumer, deliveries: readonly Delivery[]): void {
     const answers = deliveries.map(({ receipt }) => ({ receipt, outcome: "release" as const }));
     this.#context.consumers.ack(consumer, answers).catch(() => undefined);
   }
 }
 
-/** Calls `failed` unless the response is written whole, with 200. */
+/** Calls `failed` unless the response is written completely with status 200. */
 function unlessWritten(response: ServerResponse, failed: () => void): void {
   const { socket } = response;
   if (response.destroyed || socket === null) {
@@ -132,7 +150,7 @@ function unlessWritten(response: ServerResponse, failed: () => void): void {
     return;
   }
   response.once("close", failed).once("finish", () => {
-    // Node also reports the end of a response whose connection broke while it was being written.
+    // Check the socket too, because Node also emits `finish` when the connection broke during the write.
     if (response.statusCode === 200 && !socket.destroyed && socket.errored === null)
       response.off("close", failed);
   });

@@ -51,7 +51,10 @@ export const retryFields = {
 
 export type GivenRetries = z.output<z.ZodObject<typeof retryFields>>;
 
-/** `null` gives a field its default, and a missing one stays. */
+/**
+ * Applies a request's retry fields to the current retry settings. `null` resets a field to its default, and
+ * an omitted field keeps its value.
+ */
 export function retriesOf(
   before: Retries,
   given: GivenRetries,
@@ -77,7 +80,11 @@ export function retriesOf(
   };
 }
 
-/** A client that knows nothing of `ownRetries` may read a consumer and write both fields back. That is no choice of theirs. */
+/**
+ * Returns whether a request only repeats the consumer's current `maxAttempts` and `backoffSeconds`. A client
+ * that is unaware of `ownRetries` may read both and write them back, which must not mark them as explicitly
+ * set.
+ */
 export function isEcho(before: Retries | undefined, { maxAttempts, backoffSeconds }: GivenRetries): boolean {
   if (before === undefined || before.hasOwnRetries === true || !maxAttempts || !backoffSeconds) return false;
   return (

@@ -1,4 +1,4 @@
-/** The parameter `before`, with which history and series end in the past. */
+/** Parses the `before` query parameter, which sets the end of a history or time series range. */
 import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
 import type { Warn } from "../../../config/units.js";
@@ -8,7 +8,7 @@ import { type Past, SINCE_RULE, sinceOf, startOfPast, timeMsOf } from "../../pas
 import { isLost } from "../consistency.js";
 
 const BEFORE_RULE = `an event id, now, ${SINCE_RULE}`;
-/** Tells an event id from a date, whose third part has two digits. */
+/** Matches an event id but not a date such as 2025-01-31, whose third part has only two digits. */
 const EVENT_ID = /^\d+-\d+-[a-z\d]{4}$/;
 
 export const beforeParameter = z
@@ -16,24 +16,31 @@ export const beforeParameter = z
   .optional()
   .describe(`Only messages before this, which is not included: ${BEFORE_RULE}.`);
 
-/** Where a range ends. */
+/** The end of a history range, given as a time or as an event id. */
 export interface End {
-  /** As a link to another page repeats it. A duration has become a time, so that the end stays where it is. */
+  /**
+   * The `before` value to use in links to other pages. A relative duration is converted to an absolute time,
+   * so that the end does not move between pages.
+   */
   readonly text: string;
-  /** Infinity unless the end is a time. */
+  /** The exclusive end time in milliseconds since 1970, or `Infinity` if the end was not given as a time. */
   readonly beforeMs: number;
-  /** Infinity unless the end is an event id. */
+  /** The last position in the range, or `Infinity` if the end was not given as an event id. */
   readonly through: number;
 }
 
-/** `null` without the parameter. Throws `invalid_request` or `invalid_cursor`. */
+/**
+ * Parses the `before` parameter, and returns `null` if it is absent. Throws `invalid_request` or
+ * `invalid_cursor`.
+ */
 export function endOf(broker: Broker, text: string | undefined, past: Past | null, warn: Warn): End | null {
   if (text === undefined) return null;
   const open: End = { text, beforeMs: Number.POSITIVE_INFINITY, through: Number.POSITIVE_INFINITY };
   if (text === "now") return open;
   if (EVENT_ID.test(text)) {
     const position = broker.positionOf(text);
-    // An id that a restore has lost leads to the last message that is older.
+    // If the id's message was lost in a restore, the id already resolves to the last older message, so
+    // include that position.
     return { ...open, through: isLost(text, position) ? position : Math.max(0, position - 1) };
   }
   const nowMs = broker.dateMs();
@@ -45,7 +52,7 @@ export function endOf(broker: Broker, text: string | undefined, past: Past | nul
   return { ...open, text: String(beforeMs), beforeMs };
 }
 
-/** The last position of the range, which is at most `head`. */
+/** Resolves the end of a range to the range's last position, which is at most `head`. */
 export async function throughOf(
   context: { readonly broker: Broker },
   response: { readonly destroyed: boolean },

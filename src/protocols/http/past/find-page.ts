@@ -12,24 +12,30 @@ import { assertWanted } from "./past-reads.js";
 import type { Source } from "./source.js";
 
 export interface PageQuery {
-  /** Counts where `past` is `null`. */
+  /** The position after which the page starts. It applies only if `past` is `null`. */
   readonly after: number;
   readonly past: Past | null;
   readonly end: End | null;
   readonly limit: number;
-  /** If the messages of `past` do not fit into the page, it has the newest of them. */
+  /** Whether the client pages backwards. If so, the newest messages are kept when not all fit in the page. */
   readonly isBackward: boolean;
 }
 
 export interface FoundPage extends ReadPage {
-  /** The end of the range. A stream from there repeats nothing of the last page, and misses nothing. */
+  /**
+   * The last position of the range. A stream that starts after it continues from the last page without
+   * duplicates or gaps.
+   */
   readonly through: number;
   readonly isLast: boolean;
-  /** The page was counted back from `end`, and there are messages before it. */
+  /** Whether the page was counted backwards from the end of the range, and older messages exist. */
   readonly hasOlder: boolean;
 }
 
-/** JSON writes a control character as six. */
+/**
+ * The maximum message bytes in a page that is read backwards. It is a sixth of the limit on the response
+ * text, because JSON escapes a control character as six characters.
+ */
 const BACKWARD_BYTES_MAX = limits.historyTextBytesMax / 6;
 
 export function findPage(
@@ -42,7 +48,8 @@ export function findPage(
     source,
     end: query.end,
     read: (from) => pageOf(context, response, from, query),
-    // A reader with a cursor is told of the gap.
+    // A request with an `after` cursor needs no second read, because its response reports removed messages as
+    // a gap.
     isEmpty: ({ messages, isLast }) =>
       messages.length === 0 && isLast && query.after === 0 && query.past?.last !== 0,
   });
@@ -78,7 +85,7 @@ async function pageOf(
     const trimmedThrough = after < through ? Math.min(page.trimmedThrough, through) : 0;
     return { messages, next: page.next, trimmedThrough, through, isLast: isWhole(page), hasOlder };
   };
-  // Pages that are read at the same time are all in memory.
+  // Reserve memory before reading a page, because all concurrently read pages are in memory at once.
   const inRoom = <Page>(make: () => Promise<Page>): Promise<Page> =>
     context.answers.make(response, source.pageBytes, make);
 
@@ -91,7 +98,9 @@ async function pageOf(
   return inRoom(() => read(start, limit, through).then(found));
 }
 
-/** At least one, if there is any. */
+/**
+ * Returns the newest messages that fit in `BACKWARD_BYTES_MAX`, and at least one unless the list is empty.
+ */
 function newestThatFit(messages: readonly StoredMessage[]): readonly StoredMessage[] {
   let bytes = 0;
   const excess = messages.findLastIndex((message) => {

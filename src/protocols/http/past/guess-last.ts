@@ -1,23 +1,30 @@
 /**
- * Reads a topic's last messages about once. A search for their beginning reads them all, and the page would read them again.
- * Most devices publish at a steady pace, so the newest few messages tell where the others begin.
+ * Reads the last N messages of a topic in about one pass. Searching for the first of them would read them
+ * all, and building the page would read them again. Most devices publish at a steady rate, so the start
+ * position is instead extrapolated from the newest few messages.
  */
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { bodyBytes } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
 
-/** Fewer messages are found as quickly by the search. */
+/**
+ * The minimum number of requested messages for which the start position is estimated. For fewer messages, an
+ * exact search is just as fast.
+ */
 export const GUESSED_MIN = 100;
 const SAMPLE_MESSAGES = 16;
 
 interface Reader {
-  /** The position before the last so many messages up to `through`. */
+  /** Returns the position just before the newest `last` messages at or below `through`. */
   search(last: number, through: number): Promise<number>;
   read(after: number, limit: number, through: number): Promise<ReadPage>;
 }
 
-/** Exactly the `last` newest messages up to `through`; `null` if the guess was far off, or they do not fit into a page. */
+/**
+ * Returns exactly the newest `last` messages at or below `through`, by estimating where they start. Returns
+ * `null` if the estimate was far off, or the messages do not fit in a page.
+ */
 export async function guessLast(
   { search, read }: Reader,
   last: number,
@@ -26,7 +33,8 @@ export async function guessLast(
   const distance = (through - (await search(SAMPLE_MESSAGES, through))) / (SAMPLE_MESSAGES - 1);
   const guess = Math.max(0, Math.floor(through - last * distance));
   const newer = await read(guess, 2 * last, through).catch((error: unknown) => {
-    // The guess may have reached damaged messages that were not asked for.
+    // Fall back to the exact search: the estimated range may include damaged messages that were not
+    // requested.
     if (error instanceof JangadaError && error.code === "not_ready") return null;
     throw error;
   });

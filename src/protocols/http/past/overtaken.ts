@@ -1,6 +1,8 @@
 /**
- * A read ends at the position at which it began. Until it is done, retention may remove all its messages to make room for newer
- * ones, most of all on an edge whose member is ahead. The reader would then be told that a topic is empty which never was.
+ * Retries a history read that raced with retention. A read stops at the position that was newest when it
+ * began. While it runs, retention may remove all of its messages to free space for newer ones, especially on
+ * an edge that lags behind its member. Without a retry, the client would see an empty topic that was never
+ * empty.
  */
 import type { Broker } from "../../../replica/broker.js";
 import type { End } from "./before.js";
@@ -10,11 +12,14 @@ export interface Reading<Result> {
   readonly source: Source;
   readonly end: End | null;
   read(source: Source): Promise<Result>;
-  /** Whether the result has neither messages nor a word of a gap. */
+  /** Returns whether the result has no messages and reports no gap. */
   isEmpty(result: Result): boolean;
 }
 
-/** Reads once more if nothing was found, and the range has got new messages meanwhile. Rounds of retention are seconds apart. */
+/**
+ * Runs `read`, and repeats it once if it found nothing while new messages arrived in the range. One retry is
+ * enough, because retention runs are seconds apart.
+ */
 export async function readAgainIfOvertaken<Result>(
   broker: Pick<Broker, "head" | "dateMs">,
   { source, end, read, isEmpty }: Reading<Result>,

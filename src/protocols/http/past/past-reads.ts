@@ -1,6 +1,6 @@
 /**
- * Makes the readers of history and series yield to live traffic. While many messages are published, one page is read at a
- * time, so a turn of the event loop has a step of one reader and not of all.
+ * Gives live traffic priority over history and time series reads. While the publish rate is high, pages are
+ * read one at a time, so each turn of the event loop does work for only one reader.
  */
 import type { ServerResponse } from "node:http";
 import { invalid } from "../../../base/errors.js";
@@ -9,12 +9,18 @@ import type { Clock } from "../../../base/runtime/clock.js";
 import type { Broker } from "../../../replica/broker.js";
 import { RequestQueue } from "../request-queue.js";
 
-/** Messages a second. Below this, readers take no turns. */
+/** The publish rate, in messages per second, below which history reads run without queueing. */
 const QUIET_RATE = 50;
 const RATE_WINDOW_MS = 100;
-/** A page that takes longer may wait for a repair or for a member, and must not hold up all the others. */
+/**
+ * The maximum time for which one page read blocks the queue. A slower read may be waiting for a repair or for
+ * a member, and must not delay all the others.
+ */
 const TURN_MS_MAX = 100;
-/** A crowd of web pages that each ask for a few messages must be served during a flood too. */
+/**
+ * The time after which a request for a small page bypasses the queue. Many browsers that each ask for a few
+ * messages must be served even under heavy publish load.
+ */
 const SMALL_PAGE_WAIT_MS = 1_000;
 
 export class PastReads {
@@ -29,7 +35,10 @@ export class PastReads {
     this.#turns = new RequestQueue(clock, atOnce, { restShare: 0 });
   }
 
-  /** `limit` is the most messages that `read` asks for. Rejects if the client has left, or a large page gets no turn in time. */
+  /**
+   * Runs `read`, queueing it first if the publish rate is high. `limit` is the maximum number of messages
+   * that it reads. Rejects if the client has disconnected, or if a large page times out in the queue.
+   */
   async run<Page>(
     user: string,
     response: ServerResponse,
@@ -51,7 +60,9 @@ export class PastReads {
     return new Promise((resolve) => void work.then(this.#clock.after(ms, resolve)).then(resolve));
   }
 
-  /** Only readers take samples, so a node without them runs no timer for this. */
+  /**
+   * Returns the recent publish rate in messages per second. It is sampled on demand, so no timer is needed.
+   */
   #rate(): number {
     const head = this.#broker.head;
     const atMs = this.#clock.monotonicMs();
@@ -63,7 +74,7 @@ export class PastReads {
   }
 }
 
-/** Ends the work for a client that has left. */
+/** Throws if the client has disconnected, in order to abort the work on its request. */
 export function assertWanted(response: { readonly destroyed: boolean }): void {
   if (response.destroyed) throw invalid("the client left before the answer");
 }

@@ -1,4 +1,7 @@
-/** Reads one line of a series from the broker, and says what its reader should know of the messages that gave no point. */
+/**
+ * Reads one time series (one field of one topic) from the broker, with counts and warnings about the messages
+ * that were left out.
+ */
 
 import type { ServerResponse } from "node:http";
 import { systemScheduler } from "../../../../common/scheduler.js";
@@ -25,7 +28,7 @@ export interface SeriesCall {
   readonly asked: Asked;
   readonly past: Past | null;
   readonly end: End | null;
-  /** The date at which the request came. */
+  /** The time at which the request arrived, in milliseconds since 1970. */
   readonly nowMs: number;
 }
 
@@ -44,13 +47,13 @@ export interface LineQuery {
   readonly topic: TopicView;
   readonly source: Source;
   readonly path: FieldPath;
-  /** For a step that the node chooses. */
+  /** The minimum step, which applies when the request leaves the choice of step to the node. */
   readonly leastStepMs: number;
 }
 
 export interface FoundLine {
   readonly stepMs: number;
-  /** The end of the range in the stream. */
+  /** The last stream position in the range that was read. */
   readonly through: number;
   readonly line: SeriesLine;
 }
@@ -85,7 +88,7 @@ export async function readLine(
       const read = () => broker.messages.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
       return inTurn(() => answers.make(response, source.pageBytes, read));
     },
-    // It takes no turn, because it hardly uses this thread.
+    // A scan bypasses the queue of history reads, because it does almost no work on this thread.
     scan(after, upTo, plan) {
       assertWanted(response);
       return broker.messages.scan(
@@ -99,7 +102,8 @@ export async function readLine(
   };
   const beforeMs = end?.beforeMs ?? Number.POSITIVE_INFINITY;
   const isStored = selection.time === "stored";
-  // A reading of the range may have been stored at any later time.
+  // With device timestamps, read beyond the end of the range: a reading that was taken within the range may
+  // have been stored at any later time.
   const readsOn = isByTime && Number.isFinite(beforeMs) && !isStored;
   const plan = {
     ...{ ...asked, selection, sinceMs, beforeMs, leastStepMs, after },

@@ -1,4 +1,4 @@
-/** What a request for a series asks, apart from its topics and fields. */
+/** Parses the query parameters of a time series request, other than its topics and fields. */
 import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
 import {
@@ -24,9 +24,12 @@ import { beforeParameter } from "./before.js";
 const STEP_RULE = "a duration with a unit, such as 10s, 5m, 1h, 1d or 1mo";
 const CONDITIONS_MAX = 8;
 const MONTHS_MAX = 1_200;
-/** As `time`, it leaves the property out. */
+/** The value of `?time=` that selects the storage time and ignores the `jangada-time` user property. */
 const STORED = "(stored)";
-/** Pages send `time` with the clock or a random number to get past caches. */
+/**
+ * Matches `?time=` values to ignore, because web pages send a timestamp or random number there to bypass
+ * caches.
+ */
 const CACHE_BUSTER = /^(?:[\d.]{6,})?$/;
 
 export const seriesQuery = {
@@ -63,7 +66,10 @@ export const seriesQuery = {
 
 export interface Asked {
   readonly kind: Kind;
-  /** The request has a parameter that an older node would ignore, so the answer names its kind. */
+  /**
+   * Whether the request has a parameter that an older node would ignore. If so, the response includes `kind`,
+   * which shows that the node understood the request.
+   */
   readonly isNew: boolean;
   readonly hasSum: boolean;
   readonly holdMs: number;
@@ -72,7 +78,7 @@ export interface Asked {
   readonly selection: Omit<Selection, "path">;
 }
 
-/** Throws `invalid_request`. */
+/** Validates the query of a time series request and returns its options. Throws `invalid_request`. */
 export function askedOf(query: ValuesOf<typeof seriesQuery>, warn: Warn): Asked {
   const { kind = "reading", zone, where = [], hold, sum = false, expired = false } = query;
   const time = CACHE_BUSTER.test(query.time ?? "") ? undefined : query.time;
@@ -95,7 +101,10 @@ export function askedOf(query: ValuesOf<typeof seriesQuery>, warn: Warn): Asked 
   };
 }
 
-/** Throws `invalid_request`. */
+/**
+ * Parses `?field=`. An absent field gives the empty path, meaning the whole payload. Throws
+ * `invalid_request`.
+ */
 export function fieldPathOf(text: string | undefined): FieldPath {
   if (text === undefined) return [];
   return parseField(text, (cause) =>
@@ -116,7 +125,10 @@ function conditionOf(text: string): Condition {
   );
 }
 
-/** Without a zone a year has always been 365 days. */
+/**
+ * Parses `?step=`. Years are calendar years only with a time zone. Without one, a year is 365 days, for
+ * backward compatibility.
+ */
 function stepOf(text: string, hasZone: boolean): Step {
   const [, count, unit] = /^\s*(\d+)\s*(?:(mo|mon|months?)|y|years?)\s*$/i.exec(text) ?? [];
   if (count !== undefined && (unit !== undefined || hasZone)) {

@@ -1,4 +1,4 @@
-/** What a page of history or a series reads from: one topic, or filters. */
+/** The source of messages for a history page or a time series: either one topic or a set of filters. */
 import type { ReadPage } from "../../../store/message-store.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 
@@ -6,11 +6,14 @@ export interface Source {
   readonly filters: FilterSet;
   /** The newest position of the stream when the request began. */
   readonly head: number;
-  /** No message of the source lies above this position. */
+  /** An upper bound on the positions of the source's messages. */
   readonly newest: number;
-  /** The room that a page needs in memory. */
+  /** The estimated memory that one page needs, in bytes. */
   readonly pageBytes: number;
   read(after: number, limit: number, through: number): Promise<ReadPage>;
-  /** The same source with the messages that have come since. Throws `topic_not_found` for a topic that is gone. */
+  /**
+   * Returns a copy of this source that includes the messages published since it was created. Throws
+   * `topic_not_found` if the topic was deleted.
+   */
   renewed(): Source;
 }

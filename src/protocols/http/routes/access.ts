@@ -1,4 +1,7 @@
-/** /access: all rules as one document, and grants, limits and issuers one by one. */
+/**
+ * The /access routes, which manage all access rules as one document, or individual grants, limits and
+ * issuers.
+ */
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -33,21 +36,27 @@ import { entryLimit } from "../request/json-body.js";
 import { flag } from "../request/query.js";
 import { count, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
-/** The change that gives the cluster its key for cookies and tickets, if it has none. */
+/**
+ * Returns the change that creates the cluster's signing key for cookies and tickets, unless the key exists.
+ */
 export function missingKey({ broker }: HttpContext): readonly AccessChange[] {
   return broker.state.access.key === "" ? [{ op: "set-key", key: newSigningKey() }] : [];
 }
 
 export const closedFlag = z.boolean().describe("This request closed the cluster to clients without a login.");
 
-/** Commits all changes or none. `closed` says whether they closed the cluster. */
+/**
+ * Commits access changes atomically. In the result, `closed` is true if they made the cluster start requiring
+ * authentication.
+ */
 export async function commit(
   context: HttpContext,
   request: IncomingMessage,
   changes: readonly AccessChange[],
 ): Promise<{ readonly closed: boolean }> {
   const { audit, broker } = context;
-  // Each step takes tenths of a second for a large document, and heartbeats have to get through in between.
+  // Yield between steps so that heartbeats get through: each step takes tenths of a second for a large
+  // document.
   await systemScheduler.nextTurn();
   assertValid(changes);
   if (changes.length === 0) return { closed: false };
@@ -68,7 +77,10 @@ function warningsOf(changes: readonly AccessChange[]): { warnings?: string[] } {
   return warnings.length === 0 ? {} : { warnings };
 }
 
-/** Reads of the rules wait for a leader. */
+/**
+ * The errors of routes that read access rules. They include `no_leader`, because these reads wait for a
+ * leader.
+ */
 const READ_ERRORS = ["invalid_request", "no_leader"] as const;
 
 const differenceSchema = z
@@ -437,7 +449,7 @@ const issuerRoutes: readonly Route[] = [
     summary: "Trusts the tokens whose `iss` is the name",
     requires: "admin",
     query: { name: z.string().min(1).describe("The issuer's name, as its tokens have it in `iss`.") },
-    // The settings are checked by `checkIssuer`.
+    // Accept any object here, because `checkIssuer` validates the settings.
     body: z
       .looseObject({})
       .describe(

@@ -1,4 +1,7 @@
-/** POST /backup. Not a GET: a browser then always reveals a web page by `Origin`, and no link or cache can ask for it. */
+/**
+ * POST /backup streams a backup. It uses POST because browsers then always send `Origin`, which identifies
+ * requests from web pages, and because no link or cache can trigger a POST.
+ */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { FastifyReply } from "fastify";
 import { asError } from "../../../../common/errors.js";
@@ -46,7 +49,10 @@ export const backupRoute: Route = route({
   },
 });
 
-/** The guard has passed a read barrier, so every write that was acknowledged before the request is applied. */
+/**
+ * Streams a backup to the client. The route guard has already passed a read barrier, so the backup includes
+ * every write that was acknowledged before the request.
+ */
 async function sendBackup(
   context: HttpContext,
   request: IncomingMessage,
@@ -57,7 +63,8 @@ async function sendBackup(
   try {
     await context.ofMember().backup(broker.eventId(broker.head), async (bytes) => {
       if (!reply.sent) {
-        // Checked once the state is pinned: the first user may have been added meanwhile.
+        // Check for secrets only now that the backup's state is fixed, because the first user may have been
+        // added since the request arrived.
         if (isStranger && broker.state.access.key !== "")
           throw new JangadaError("login_required", NO_STRANGERS);
         if (isStranger && hasExposedSecrets(context, request))
@@ -76,7 +83,11 @@ async function sendBackup(
   }
 }
 
-/** The same nodes take a destination only from the local administrator. */
+/**
+ * Returns whether the request came through a port that other machines can reach, and the state contains a
+ * webhook or bridge. Without authentication, only the local administrator may set those on such a node, so
+ * the same rule applies to reading their secrets.
+ */
 function hasExposedSecrets(context: HttpContext, request: IncomingMessage): boolean {
   return (
     isExposed(context, request) &&
@@ -84,7 +95,10 @@ function hasExposedSecrets(context: HttpContext, request: IncomingMessage): bool
   );
 }
 
-/** Resolves when the system has taken the bytes. */
+/**
+ * Writes a chunk of the backup, and resolves when the operating system has accepted it. Rejects if the client
+ * disconnects or stops reading.
+ */
 function send({ clock }: HttpContext, response: ServerResponse, bytes: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     const end = (failure?: string): void => {

@@ -1,4 +1,7 @@
-/** DELETE /delayed/all. Messages go by ordinary commands in small steps, so other commands pass between them. */
+/**
+ * DELETE /delayed/all cancels delayed messages in bulk. It submits ordinary commands in small batches, so
+ * that other commands can run in between.
+ */
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -26,12 +29,15 @@ export const selectionQuery = {
 };
 
 export interface Selection {
-  /** The one topic to look at; `null` for all. */
+  /** The only topic to search, or `null` to search all topics. */
   readonly topic: string | null;
   has(waiting: DelayedView): boolean;
 }
 
-/** Throws `invalid_filter`, or a refusal for a login that may not learn which user has delayed a message. */
+/**
+ * Returns the selector for the delayed messages that match the `topic` and `user` parameters. Throws
+ * `invalid_filter`, or an authorization error if the client names another user without permission to monitor.
+ */
 export function selectionOf(
   { gate }: HttpContext,
   login: Login,
@@ -101,7 +107,8 @@ export const clearDelayedRoute: Route = route({
     const end = audit.begin(request, login);
     const cancelled = new Sum();
     try {
-      // Later messages stay, or a busy publisher could keep this request going for ever.
+      // Skip messages that were added after the count, or a busy publisher could keep this request running
+      // forever.
       await cancelAll(
         context,
         request,
@@ -119,7 +126,7 @@ export const clearDelayedRoute: Route = route({
   },
 });
 
-/** A forgotten parameter would cancel everything. */
+/** Requires a `topic` or `user` parameter, so that forgetting it does not cancel every delayed message. */
 function assertSelects({ url = "" }: IncomingMessage): void {
   if (!new Query(url).names().some((name) => name === "topic" || name === "user"))
     throw invalid("this route needs ?topic=FILTER, ?user=NAME or both; write # as %23");
@@ -153,7 +160,7 @@ async function cancel(
   cancelled: Sum,
 ): Promise<void> {
   const { topic, key, dueMs } = waiting;
-  // Its key may stand for another message by now.
+  // Skip a message that is no longer pending, because its key may now belong to another message.
   if (dueMs === 0) return;
   try {
     await submitted(context, { kind: "cancel-delay", topic, key }, login);

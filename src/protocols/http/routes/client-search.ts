@@ -1,4 +1,4 @@
-/** Clients of the whole cluster: the search, and the report on one of them. */
+/** Routes that search for clients across the whole cluster, and report on a single client. */
 import * as z from "zod";
 import { clientList, clientReport, ORDERS, STATES } from "../../../services/overview/clients/shapes.js";
 import { nodeOf } from "../../../state-machine/effects.js";

@@ -1,4 +1,4 @@
-/** /clients: this node's connections of all protocols. */
+/** The /clients routes, which list this node's connections of all protocols and disconnect clients. */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
@@ -33,7 +33,7 @@ const clientSchema = z
     ...lagFields,
     behind: z.boolean(),
   })
-  // A client that oapi-codegen makes has this name itself.
+  // Rename the type for Go, because oapi-codegen already generates a type called `Client`.
   .meta({ id: "Client", "x-go-name": "ConnectedClient" });
 
 const unanswered = z
@@ -52,7 +52,10 @@ async function pageByKey(
   return pageOf(keys, limit, (key) => key);
 }
 
-/** Ends a stream. The id of an edge's or a worker's stream tells where it is. */
+/**
+ * Closes an event stream, and returns whether it existed. If the stream is on an edge or a worker, its id
+ * identifies that process.
+ */
 async function disconnectStream(
   context: RouteContext,
   id: string,
@@ -71,18 +74,18 @@ async function disconnectStream(
   return isEnded;
 }
 
-/** Ends an MQTT client's connection. False when there is none on any node. */
+/** Disconnects an MQTT client. Returns false if the client is not connected to any node. */
 async function disconnectMqtt(
   context: RouteContext,
   request: IncomingMessage,
   clientId: string,
 ): Promise<boolean> {
-  // Without such a client here, `kick` would end a stream of the same id.
+  // Do not call `kick` if the id belongs only to an event stream here, because it would close that stream.
   const mayKick =
     !context.streams.has(clientId) ||
     context.monitoring.clients().some(({ id, edge }) => id === clientId && edge === "mqtt");
   if (mayKick && context.monitoring.kick(clientId)) return true;
-  // A worker of this node can be reached without a leader too.
+  // Try this node's worker processes first, because they can be reached without a leader.
   const { broker } = context;
   const { nodeClients } = context.monitoring;
   const owner = broker.state.sessions.byClientId(clientId)?.owner?.node ?? "";
@@ -118,7 +121,7 @@ export const clientRoutes: readonly Route[] = [
       const rights = await rightsOf(context, request);
       const processes = nodeClients.processes();
       const asked = processes.size;
-      // The plain list is of connections, each of which can be disconnected.
+      // Without `sort`, omit HTTP publishers, so that every row is a connection that can be disconnected.
       const { rows, next } =
         sort === undefined || sort === "id"
           ? await pageByKey(nodeClients, query, sort === "id", processes)
@@ -156,7 +159,8 @@ export const clientRoutes: readonly Route[] = [
     answer: NO_CONTENT,
     errors: ["not_found", ...WRITE_ERRORS],
     async handle({ params: { id }, query: { edge, node }, request }, context) {
-      // The stream comes first: the node chose its id, and an MQTT client may choose the same one to shield it.
+      // Try the event stream first. The node assigns stream ids, and an MQTT client could otherwise protect a
+      // stream from disconnection by choosing the same id.
       const isEnded =
         (edge !== "mqtt" && (await disconnectStream(context, id, node))) ||
         (edge !== "sse" && (await disconnectMqtt(context, request, id)));

@@ -1,4 +1,7 @@
-/** /cluster: status, membership and leadership. Any node answers, and forwards changes to the leader. */
+/**
+ * The /cluster routes: status, membership and leadership. Any node serves them, and forwards changes to the
+ * leader.
+ */
 
 import * as z from "zod";
 import { splitPeer } from "../../../config/peer-address.js";
@@ -8,9 +11,12 @@ import { timestamp } from "../message/envelope.js";
 import { count, type Route, route, UNLIMITED } from "./route.js";
 
 const MEMBER_ID = /^[1-9][0-9]{0,14}$/;
-/** A tag is a few hexadecimal digits; the limit keeps long client input out of the log. */
+/**
+ * The maximum length of the tag that identifies a data directory. Real tags are a few hexadecimal digits; the
+ * limit keeps long client input out of the log.
+ */
 const TAG_LENGTH_MAX = 64;
-/** Membership changes go through the log. */
+/** The errors that any membership change can return, because it is committed through the Raft log. */
 const CHANGE_ERRORS = ["no_leader", "shutting_down", "disk_full", "outcome_unknown"] as const;
 
 const memberId = z

@@ -1,4 +1,7 @@
-/** /consumers: lists, makes, changes and removes consumers. The routes of workers are in pull.ts. */
+/**
+ * The /consumers routes, which list, create, update and delete consumers. The routes for workers are in
+ * pull.ts.
+ */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
@@ -32,7 +35,9 @@ import { count, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 const GRACE_SECONDS = 86_400;
 const GRACE_SECONDS_MAX = 365 * GRACE_SECONDS;
-/** How often a change is tried while other requests change the same consumer. */
+/**
+ * The maximum number of attempts at an update that conflicts with concurrent updates of the same consumer.
+ */
 const TRIES_MAX = 8;
 const ONLY_LOCAL =
   "this node asks for no login and listens beyond loopback, so only the local administrator may set a webhook or a bridge: run `jangada consumer` on the node's machine, or add a user first";
@@ -45,7 +50,11 @@ function existing(consumer: Consumer | undefined, name: string): Consumer {
   return consumer;
 }
 
-/** Otherwise any client that reaches an open node could make it call addresses inside its network, or learn a secret. */
+/**
+ * Throws unless the client may set the new webhook or bridge destination, and its URLs are allowed. Without
+ * this check, any client of a node without authentication could make it call internal addresses, or learn a
+ * secret.
+ */
 async function assertMaySet(
   context: HttpContext,
   request: IncomingMessage,
@@ -61,7 +70,10 @@ async function assertMaySet(
     if (!known.includes(url)) await context.checkDestination(url, at === 0 ? "to" : `fallbacks.${at - 1}`);
 }
 
-/** Submits the change that `make` derives from the consumer, and derives it anew if another change came first. The guard has passed a read barrier. */
+/**
+ * Submits the change that `make` computes from the current consumer, and recomputes it if a concurrent change
+ * was committed first. The route guard has already passed a read barrier.
+ */
 async function change<Made extends Change>(
   context: HttpContext,
   request: IncomingMessage,
@@ -92,7 +104,7 @@ async function change<Made extends Change>(
   }
 }
 
-/** The answer to a change. */
+/** Returns the response to a consumer update: the consumer, with its secret if one was just generated. */
 async function changed(
   context: HttpContext,
   request: IncomingMessage,
@@ -150,7 +162,7 @@ export const consumerRoutes: readonly Route[] = [
           ? existing(context.consumers.byName(name), name)
           : consumerOfWorker(context, login, name, "see");
       const lags = await context.monitoring.overview.lags.ofConsumers([find()]);
-      // The right may have ended while the lag was counted.
+      // Call `find` again, because the permission may have been revoked while the lag was being counted.
       return consumerJson(context, login, find(), lags);
     },
   }),
@@ -221,7 +233,8 @@ export const consumerRoutes: readonly Route[] = [
         const { settings, secret } = patched(name, existing(before, name).settings, body);
         audit.note(request, wordsOfChange(body, settings));
         assertKnownToAll(broker.state.behaviour, settings.destination);
-        // A consumer whose user has lost a grant can still be paused or moved.
+        // Check the user's permissions only if the user or the topics change, so that a consumer whose user
+        // has lost a grant can still be paused or repositioned.
         if ([body.as, body.filters, body.in, body.mappings].some((field) => field !== undefined))
           assertRights(broker.state.access, settings);
         const seek = body.seek === undefined ? null : positionOf(broker, "seek", body.seek);

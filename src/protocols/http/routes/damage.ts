@@ -1,4 +1,4 @@
-/** The damaged files of the member that answers. */
+/** The /damage routes, which report and handle damaged files on the member that serves the request. */
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { damagedFile, damageReport } from "../../../services/overview/damage.js";
@@ -63,7 +63,8 @@ export const damageRoutes: readonly Route[] = [
     errors: ["give_up_refused", "upgrade_pending", "no_leader"],
     handle({ body: { nodeId, path, messages }, request }, { audit, ofMember }) {
       audit.note(request, [`give up ${messages} messages of ${path} at node ${nodeId}`]);
-      // Behind a load balancer, another node may have a file of the same name.
+      // Check the node id: a load balancer may send the request to another node that has a file of the same
+      // name.
       if (nodeId !== ofMember().damage.report().nodeId)
         throw new JangadaError("give_up_refused", "this is another node: use the damaged node's own address");
       return ofMember().damage.giveUp(path, messages);

@@ -1,4 +1,4 @@
-/** /delayed: the delayed messages that wait. */
+/** The /delayed routes, which list and cancel pending delayed messages. */
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
@@ -17,7 +17,10 @@ import { clearDelayedRoute, type Selection, selectionOf, selectionQuery } from "
 import { count, NO_CONTENT, positive, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
 
 type Place = Pick<DelayedView, "dueMs" | "number">;
-/** The due time is a copy, because that of the original changes if it is published during the walk. */
+/**
+ * A delayed message with its sort key. The due time is copied, because the original changes if the message is
+ * published during the scan.
+ */
 type Found = Place & { readonly waiting: DelayedView };
 
 const PLACE = /^\d{1,15}\/\d{1,15}$/;
@@ -55,7 +58,10 @@ function placeOf(cursor: string | undefined): Place {
   return { dueMs, number };
 }
 
-/** The first `limit` waiting publishes after a place, of the topics that the login may read or write. */
+/**
+ * Returns the first `limit` delayed messages that sort after `after` by due time, in topics that the client
+ * may read or write.
+ */
 async function firstAfter(
   { broker, gate }: RouteContext,
   login: Login,
@@ -111,7 +117,7 @@ export const delayedRoutes: readonly Route[] = [
         limit: limit + 1,
       });
       const { rows, next } = pageOf(found, limit, ({ dueMs, number }) => `${dueMs}/${number}`);
-      // The rights may have changed during the walk.
+      // Check the permissions again, because they may have changed during the scan.
       const rights = context.gate.rightsOf(login);
       const delayed = rows
         .filter(({ waiting: { topic } }) => rights.mayWrite(topic) || rights.mayRead(topic))

@@ -1,4 +1,7 @@
-/** DELETE /topics?prefix=. Topics go by ordinary commands in small steps, so other commands pass between them. */
+/**
+ * DELETE /topics?prefix= deletes topics in bulk. It submits ordinary commands in small batches, so that other
+ * commands can run in between.
+ */
 
 import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
@@ -14,7 +17,10 @@ import { count, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const LISTED_PER_STEP = 1_000;
 const DELETED_PER_STEP = 500;
-/** A checkpoint writes all deletions since the last in one turn; this keeps them to a few thousand. */
+/**
+ * The pause between batches of deletions. A checkpoint writes all deletions since the previous checkpoint in
+ * one turn of the event loop, and the pause limits them to a few thousand.
+ */
 const STEP_PAUSE_MS = 40;
 const NAMES_SHOWN = 10;
 
@@ -24,7 +30,7 @@ export const deleteTopicsRoute: Route = route({
   operationId: "deleteTopics",
   method: "DELETE",
   path: "/topics",
-  // Each request holds a list of all its topics.
+  // Limit concurrency, because each request holds all matching topics in memory.
   atOnce: 2,
   tag: "topics",
   summary: "Deletes all topics whose names start with a prefix; after a failure some may be left",
@@ -59,7 +65,8 @@ export const deleteTopicsRoute: Route = route({
     const topics = await topicsWith(broker, prefix);
     const all = `${topics.length} topics with the prefix ${JSON.stringify(prefix)}`;
     audit.note(request, [`${preview ? "preview" : "delete"} ${all}`]);
-    // Topics that have ended are not in the list, but their payloads may still be in dead letters.
+    // Add a wildcard deletion for the prefix. It covers topics that no longer exist, whose payloads may still
+    // be in dead letters.
     const names = [...topics.map(({ name }) => name), prefix + ANY_SUFFIX];
     for (let done = 0; !preview && done < names.length; done += DELETED_PER_STEP) {
       if (done > 0) await wait(STEP_PAUSE_MS);

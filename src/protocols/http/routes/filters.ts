@@ -1,4 +1,7 @@
-/** Routes that read the stored or the retained messages of filters, in pages and within the reader's rights. */
+/**
+ * Routes that page through the stored or retained messages matching topic filters, limited to what the client
+ * may read.
+ */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { limits } from "../../../base/limits/limits.js";
@@ -33,13 +36,19 @@ export const topicsParameter = z
 const messagesQuery = { topic: topicsParameter, ...historyQuery };
 const retainedQuery = { topic: topicsParameter, ...pageQuery, consistency };
 
-/** The link to the next page, up to its cursor. It is only a query, which resolves correctly behind any proxy (RFC 3986, 5.2.2). */
+/**
+ * Returns the start of a link to another page, to which the caller appends the cursor. The link is only a
+ * query string, so it resolves correctly behind any proxy (RFC 3986, 5.2.2).
+ */
 function placeOf({ asked }: FilterSet): string {
-  // Proxies have little room for headers, and a slash may stand as it is (RFC 3986, 3.4).
+  // Leave slashes unescaped (RFC 3986, 3.4) to keep the link short, because proxies limit header sizes.
   return `?${asked.map(({ filter }) => `topic=${encodeURIComponent(filter).replaceAll("%2F", "/")}&`).join("")}`;
 }
 
-/** Reads the readable part of the filters, and reads again if a right was revoked meanwhile. Throws the refusal as a stream does. */
+/**
+ * Calls `read` with the part of the filters that the client may read, and repeats the call if a permission
+ * was revoked meanwhile. Throws the same authorization errors as opening a stream.
+ */
 export async function withinRights<Result>(
   { gate, guard }: HttpContext,
   request: IncomingMessage,
@@ -87,7 +96,8 @@ async function retained(
   const filters = filtersOf(query.topic);
   const after = keyOfCursor(query.cursor, isStoredName);
   await awaitConsistency(context, query);
-  // Taken before the read, so that a stream from this position has every change that the page lacks.
+  // Take the position before the read, so that a stream started from it gets every change that the page
+  // lacks.
   const position = positionHeader(context);
   const { messages, hasMore } = await withinRights(context, request, filters, (readable) =>
     broker.messages.retainedPage({ filters: readable, after, limit: query.limit }),
@@ -107,7 +117,8 @@ async function retained(
 const BOTH_ROUTES = {
   method: "GET",
   tag: "messages",
-  // The handlers narrow the filters.
+  // No topic permission is required here, because the handlers restrict the filters to what the client may
+  // read.
   requires: "admission",
   before: (request: IncomingMessage) => void acceptedType(request),
 } as const;

@@ -1,6 +1,7 @@
 /**
- * Holds every route to the requirement that it declares. A request is checked before its body is read, and again after its waits: a management act
- * just before it is done, a read just before it is answered.
+ * Enforces the access requirement that each route declares. A request is authorized before its body is read,
+ * and again after any waiting: a management operation just before it runs, and a read just before the
+ * response is sent.
  */
 import type { FastifyInstance, FastifyRequest, RouteOptions } from "fastify";
 import { NO_LOGIN } from "../../../base/access/model.js";
@@ -16,9 +17,9 @@ import { storedNameOf } from "../request/topic-path.js";
 declare module "fastify" {
   interface FastifyContextConfig {
     readonly requires?: Requirement;
-    /** The route takes the request away from fastify and asks the guard itself. */
+    /** Whether the route takes over the request from Fastify and does its own authorization. */
     readonly guardsItself?: boolean;
-    /** An edge passes the request on to its member. */
+    /** Whether an edge forwards this route's requests to its member. */
     readonly isPassedOn?: boolean;
   }
 }
@@ -27,7 +28,7 @@ type Handler = RouteOptions["handler"];
 
 const JOINING_NODE: Actor = { user: "", issuer: "", by: "cluster-secret" };
 
-/** The acts that an open node writes to its audit log too. */
+/** Matches the paths whose operations are written to the audit log even on a node without authentication. */
 const ALWAYS_AUDITED = /^\/(?:access|backup|consumers|retention)/;
 
 function isManagement(requirement: Requirement): boolean {
@@ -71,10 +72,10 @@ async function check(
 function managing(context: HttpContext, { handler, url }: RouteOptions, requirement: Requirement): Handler {
   return async function (request, reply) {
     if (context.gate.isOpen && !ALWAYS_AUDITED.test(url)) return handler.call(this, request, reply);
-    // A node that is behind must neither obey a dismissed administrator nor show old rules.
+    // Catch up first, so that a lagging node neither accepts a removed administrator nor returns stale rules.
     await context.cluster.readBarrier();
     const actor = await check(context, request, requirement);
-    // Of the reads only the export is an act: it has the password hashes.
+    // Reads are not audited, except for the export of the access rules, which contains password hashes.
     if (isReading(request.method) && url !== "/access") return handler.call(this, request, reply);
     const end = context.audit.begin(request.raw, actor);
     try {
@@ -93,7 +94,8 @@ function reading(context: HttpContext, { handler }: RouteOptions, requirement: R
     try {
       return await handler.call(this, request, reply);
     } finally {
-      // Also in place of an error, which may tell whether a topic exists. A stream has answered already and is watched from then on.
+      // Authorize again even if the handler threw, because its error may reveal whether a topic exists. Skip
+      // streams, which have already responded and are monitored for revocations from then on.
       if (!context.gate.isOpen && !reply.sent) {
         reply.raw.setHeader("Cache-Control", "no-store");
         await check(context, request, requirement);
@@ -102,7 +104,10 @@ function reading(context: HttpContext, { handler }: RouteOptions, requirement: R
   };
 }
 
-/** The member checks again and writes the audit line. It may be open while this edge is not, so the edge must check too. */
+/**
+ * Wraps a handler that forwards from an edge to its member with an authorization check. The member checks
+ * again and writes the audit log, but it may allow unauthenticated access while this edge does not.
+ */
 function passing(context: HttpContext, { handler }: RouteOptions, requirement: Requirement): Handler {
   return async function (request, reply) {
     if (!context.gate.isOpen) await check(context, request, requirement);
@@ -110,7 +115,10 @@ function passing(context: HttpContext, { handler }: RouteOptions, requirement: R
   };
 }
 
-/** Guards all routes that are added from here on. Adding one without a requirement throws `FatalError`. */
+/**
+ * Adds authorization to all routes that are registered after this call. Registering a route that declares no
+ * requirement throws `FatalError`.
+ */
 export function guardRoutes(app: FastifyInstance, context: HttpContext): void {
   app.addHook("onRoute", (route) => {
     const { requires, guardsItself = false, isPassedOn = false } = route.config ?? {};
@@ -123,7 +131,8 @@ export function guardRoutes(app: FastifyInstance, context: HttpContext): void {
         const hasTicket = isTicketAddress(request.raw);
         if (context.gate.isOpen && !hasTicket) return done();
         reply.raw.setHeader("Cache-Control", "no-store");
-        // The proof of a joining node covers the body, which is not read yet.
+        // Authenticate a joining node later, because its proof covers the request body, which has not been
+        // read yet.
         if (isJoining(request, requires)) return done();
         const checked = hasTicket ? redeemTicket(context, request.raw) : check(context, request, requires);
         checked.then(() => done(), done);

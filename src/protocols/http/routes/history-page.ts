@@ -1,4 +1,7 @@
-/** A page of history, of a topic or of filters: what a request asks for, and the answer as JSON or NDJSON. */
+/**
+ * Parses a request for a page of history, of one topic or of filters, and writes the response as JSON or
+ * NDJSON.
+ */
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply } from "fastify";
 import * as z from "zod";
@@ -26,21 +29,29 @@ import { topicNamed } from "./topics.js";
 
 export const JSON_TYPE = "application/json";
 
-/** A page, with the ids around it. */
+/** A page of messages, with the cursors of the neighbouring pages. */
 interface HistoryPage {
   readonly messages: readonly StoredMessage[];
-  /** Where the next page begins; `null` when this one reaches the newest message. */
+  /** The cursor of the next page, or `null` if this is the last page. */
   readonly next: string | null;
-  /** The same, if the page has to end early with this message; `null` for a page that must stay whole. */
+  /**
+   * Returns the cursor of the next page if the size limit cuts this page off after `last`. It is `null` for a
+   * page that must not be cut.
+   */
   readonly nextAfter: ((last: StoredMessage) => string) | null;
-  /** Only with `before`: where the page of older messages ends, and its link. */
+  /**
+   * The `before` value and the link for the page of older messages. Present only if the request has `before`.
+   */
   readonly previous?: { readonly id: string; readonly link: string } | null;
   readonly linkTo: (next: string) => string;
-  /** Messages after the given id that retention trimmed, or a restore lost: the same notice that a stream gives. */
+  /**
+   * The range of messages after the requested id that retention removed or a restore lost, if any. Streams
+   * report a gap in the same form.
+   */
   readonly gap: { readonly after: string; readonly resumedAt: string } | null;
 }
 
-/** Describes the text of `pageText`. */
+/** The OpenAPI schema of the JSON that `pageText` writes by hand. */
 const historyPageSchema = z
   .object({
     messages: z.array(envelopeSchema),
@@ -55,7 +66,7 @@ const historyPageSchema = z
   })
   .meta({ id: "HistoryPage" });
 
-/** Sets the type and the link, and returns the body. */
+/** Sets the `Content-Type` and `Link` headers for a page of messages, and returns the response body. */
 export function pageText(
   { broker }: HttpContext,
   reply: FastifyReply,
@@ -86,10 +97,13 @@ export function pageText(
   return text.whole();
 }
 
-/** How much larger than its payloads a page may be: JSON has quotes escaped, and bytes that are no text as base64. */
+/**
+ * The estimated ratio of a page's JSON size to its payload size. JSON escapes quotes, and binary payloads are
+ * encoded as base64.
+ */
 const JSON_GROWTH = 1.5;
 
-/** Estimated size of a page; the real size is counted when it is sent. */
+/** Returns the estimated size of a page in bytes. The actual size is counted when the page is sent. */
 export function pageBytes(
   { payloadBytesMax }: HttpContext,
   limit: number,
@@ -98,10 +112,13 @@ export function pageBytes(
   return JSON_GROWTH * Math.min(storedBytes, limits.historyBytesMax, limit * payloadBytesMax);
 }
 
-/** `topic` must be of this turn of the event loop, so that its newest position goes with the head. */
+/**
+ * Returns a source that reads one topic's history. `topic` must have been looked up in this turn of the event
+ * loop, so that its newest position is consistent with `broker.head`.
+ */
 export function topicSource(context: HttpContext, topic: TopicView, limit: number): Source {
   const { broker } = context;
-  // An edge counts no messages, so it must expect a full page.
+  // An edge does not track how much a topic has stored, so it must assume a full page.
   const storedBytes = topic.messages === 0 && topic.newestPosition > 0 ? undefined : topic.bytes;
   return {
     filters: new FilterSet([{ filter: topic.name, qos: 0 }]),
@@ -146,7 +163,10 @@ interface Asked extends PageQuery {
   readonly query: ValuesOf<typeof historyQuery>;
 }
 
-/** Throws `invalid_cursor` for an id that this node does not know, or not yet. */
+/**
+ * Parses a request for a page of history. Throws `invalid_cursor` for an event id that this node does not
+ * know, or has not applied yet.
+ */
 export function askedOf(
   broker: Broker,
   { request, query }: { readonly request: IncomingMessage; readonly query: Asked["query"] },
@@ -158,7 +178,8 @@ export function askedOf(
   const isByLast = last !== undefined && last > 0 && written.one("limit") === undefined;
   const isBackward = before !== undefined && after === undefined && given === null;
   const begin: Past | null = isBackward ? { last: limit, since: { atMs: 0 } } : given;
-  // `after` is stronger, so that a client may add it to the address of its first page.
+  // `after` overrides `since` and `last`, so a client can page by appending it to the URL of its first
+  // request.
   const past = after === undefined ? begin : null;
   return {
     type: acceptedType(request),
@@ -171,7 +192,10 @@ export function askedOf(
   };
 }
 
-/** Sets the headers and returns the body. `place` is the link to another page, up to the parameters of its range. */
+/**
+ * Sets the headers of a history response and returns its body. `place` is the start of the links to other
+ * pages, to which the range parameters are appended.
+ */
 export function answerWith(
   context: HttpContext,
   reply: FastifyReply,

@@ -17,7 +17,10 @@ import {
 import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
 import { topicNamed } from "./topics.js";
 
-/** With the topic in the query, the link is only a query, which resolves correctly behind any proxy (RFC 3986, 5.2.2). */
+/**
+ * Returns the start of a link to another page. If the request names the topic in its query, the link is only
+ * a query string, so it resolves correctly behind any proxy (RFC 3986, 5.2.2).
+ */
 function placeOf(request: IncomingMessage): string {
   const url = request.url ?? "";
   const topic = new Query(url).one("topic");

@@ -1,4 +1,4 @@
-/** /consumers/NAME/...: lists the jobs that have failed, and redrives or discards them. */
+/** Routes under /consumers/NAME that list failed jobs, and redrive or discard them. */
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
@@ -23,7 +23,7 @@ import { type AskedPage, cursorOfKey, keyOfCursor, nextCursor, pageQuery } from 
 import { type Call, count, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
-/** As JSON a job may have 20 KB. */
+/** The maximum number of jobs per page. It is low because one job can take 20 KB as JSON. */
 const PAGE_JOBS_MAX = 200;
 const ACT_ERRORS = ["consumer_not_found", "upgrade_pending", ...WRITE_ERRORS] as const;
 
@@ -82,7 +82,7 @@ function steering(action: "redrive" | "discard", summary: string): Route {
     tag: "consumers",
     summary,
     requires: "admin",
-    // A search holds a page of letters.
+    // Limit concurrency, because searching for the job holds a page of dead letters in memory.
     atOnce: limits.httpReadsAtOnce,
     params: jobParams,
     answer: { status: 200, description: "The job, as it was before.", body: jobSchema },
@@ -103,7 +103,7 @@ function steering(action: "redrive" | "discard", summary: string): Route {
         if (found.job === null || !(error instanceof JangadaError && error.code === "job_not_found"))
           throw error;
       }
-      // The job may have become a dead letter meanwhile.
+      // Look the job up again and retry, because it may have become a dead letter meanwhile.
       return steer(await findJob(search, call.params.id));
     },
   });
@@ -141,7 +141,8 @@ export const jobRoutes: readonly Route[] = [
       const login = await loginOf(context, call.request);
       const assertRight = (): void => assertMet(context.gate, login, "read", deadTopicOf(call.params.name));
       assertRight();
-      // The right may end while the letters are read.
+      // Check the permission again afterwards, because it may be revoked while the dead letters are being
+      // read.
       return listed(context, call, deadPage).finally(assertRight);
     },
   }),

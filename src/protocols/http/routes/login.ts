@@ -1,4 +1,7 @@
-/** /login and /logout: a client asks for its own rights, and a browser trades a password or a token for a cookie. */
+/**
+ * The /login and /logout routes. A client can query its own permissions, and a browser can exchange a
+ * password or a token for a cookie.
+ */
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -36,7 +39,10 @@ const LOGIN = {
 };
 const LOGIN_ERRORS = ["invalid_request", "login_failed", "rate_limited", "overloaded"] as const;
 
-/** No refusal, since such a page may only want to check a password. An open node says it too, where the page is written. */
+/**
+ * The warning for a login from a cross-site page. The request is not rejected, because the page may only want
+ * to verify a password. A node without authentication warns too, so the problem shows up during development.
+ */
 const CROSS_SITE = {
   warning:
     "this page is of another site, so the browser will not send the login cookie: send Authorization with each fetch, and give EventSource a ticket from POST /tickets",
@@ -55,7 +61,10 @@ function loginJson(
   return isCrossSite(request) ? { ...json, ...CROSS_SITE } : json;
 }
 
-/** Otherwise any page could log its visitor out, or in as another user. */
+/**
+ * Rejects requests from origins that may not use cookies. Otherwise any web page could log its visitor out,
+ * or log them in as another user.
+ */
 function assertTakesCookies({ headers }: IncomingMessage, { cors, gate }: HttpContext): void {
   if (gate.isOpen || cors.takesCookies(headers)) return;
   const detail =
@@ -75,22 +84,23 @@ async function logIn(
     const { user, password } = credentials;
     return await guard.verify({ kind: "password", user, password: Buffer.from(password) }, address);
   } catch (error) {
-    // Without the name: people type their password into that field.
+    // Omit the user name from the audit log, because people sometimes type their password into that field.
     if (isRefusal(error)) audit.refused(request, NO_LOGIN, error.code);
     throw error;
   }
 }
 
-/** Ends the request's cookie in the whole cluster, since a copy of it may exist. */
+/** Revokes the request's cookie across the cluster, because a copy of it may exist. */
 async function logOut(context: HttpContext, { headers }: IncomingMessage): Promise<void> {
   const { access, behaviour } = context.broker.state;
   const login = readCookie(cookieValue(headers.cookie ?? "", cookieName(access.key)) ?? "", access.key);
-  // A member of an older release could not read the command.
+  // Skip the revocation if there is no valid cookie, or if older members could not decode the command.
   if (login?.cookie === undefined || behaviour < REVOCATIONS_SINCE) return;
   const { user, cookie, expiresAtMs } = login;
   if (expiresAtMs <= context.gate.nowMs() || access.logouts.has(login)) return;
   const result = await new Promise<CommandResult>((resolve) => {
-    // A client that gave up waiting would keep its cookie. The command goes on.
+    // Limit the wait, because a client that times out never gets the response that clears its cookie. The
+    // command itself is not cancelled.
     const cancel = context.clock.after(limits.logoutWaitMs, () =>
       resolve({ kind: "failed", code: "outcome_unknown" }),
     );
@@ -138,7 +148,7 @@ export const loginRoutes: readonly Route[] = [
       reply.header("Cache-Control", "no-store");
       const login = await logIn(context, request, body);
       if (gate.isOpen) return loginJson(context, request, login);
-      // A cookie cannot be traded for a new one, or a login would never expire.
+      // Require a password or a token. If a cookie could be exchanged for a new one, it would never expire.
       if (login.user === "" || !(body || request.headers.authorization))
         throw new JangadaError("login_required", "send {user, password} as JSON, or an Authorization header");
       const { value, expiresAtMs } = gate.authenticator.cookieOf(login);
@@ -162,7 +172,7 @@ export const loginRoutes: readonly Route[] = [
     errors: ["invalid_request", ...WRITE_ERRORS],
     before: assertTakesCookies,
     async handle({ request, reply }, context) {
-      // On the raw response, so that a refusal removes the cookie too.
+      // Set the header on the raw response, so that an error response also clears the cookie.
       reply.raw.setHeader(
         "Set-Cookie",
         setCookie(request, cookieName(context.broker.state.access.key), "", 0),

@@ -22,17 +22,19 @@ type JsonSchema = z.core.JSONSchema.JSONSchema;
 /** The named schemas that the document has used so far. */
 type Components = Record<string, JsonSchema>;
 
-/** Fits one object of zod's output to the document, and to what generators of clients make of it. */
+/** Adjusts one JSON Schema object from zod in place, to suit the OpenAPI document and client generators. */
 function tidy(schema: JsonSchema): void {
   const types = [schema.type].flat();
-  // Without a format, generators for Go and Java take 32 bits, which hold no time in milliseconds.
+  // Declare 64-bit formats. Go and Java generators default to 32 bits, too few for a timestamp in
+  // milliseconds.
   if (types.includes("number")) schema.format = "double";
   else if (types.includes("integer") && (schema.maximum ?? Number.POSITIVE_INFINITY) >= 2 ** 31)
     schema.format = "int64";
-  // zod gives every integer the bounds of JavaScript's numbers.
+  // Remove the safe-integer bounds that zod adds to every integer.
   if (schema.minimum === Number.MIN_SAFE_INTEGER) delete schema.minimum;
   if (schema.maximum === Number.MAX_SAFE_INTEGER) delete schema.maximum;
-  // openapi-python-client cannot read `items: false`, and oapi-codegen ignores `prefixItems`. `maxItems` ends the tuple.
+  // Describe tuples with `items` and `maxItems`, because openapi-python-client cannot read `items: false` and
+  // oapi-codegen ignores `prefixItems`.
   if (schema.prefixItems !== undefined) {
     const [first = {}, ...others] = schema.prefixItems;
     schema.items = others.every((other) => isDeepStrictEqual(other, first)) ? first : {};
@@ -40,7 +42,8 @@ function tidy(schema: JsonSchema): void {
   }
   if (schema.type === "object" && schema.properties !== undefined) {
     schema.required ??= [];
-    // oapi-codegen would send null for each field that its caller leaves out, and null removes a setting or a password.
+    // Mark optional nullable fields with `x-omitempty`. Otherwise oapi-codegen sends null for each omitted
+    // field, and null removes a setting or a password.
     for (const [name, field] of Object.entries(schema.properties as Record<string, JsonSchema>))
       if (!schema.required.includes(name) && isNullable(field)) field["x-omitempty"] = true;
   }
@@ -106,7 +109,10 @@ function responseOf({ description, body, headers }: Answer, components: Componen
   };
 }
 
-/** The route's own errors, and those of the checks before it: see `originProblem`, `guardRoutes` and `route`. */
+/**
+ * Returns a route's own error codes, plus those of the checks that run before its handler (see
+ * `originProblem`, `guardRoutes` and `route`).
+ */
 function errorsOf({ errors = [], method, requires, params, query, body }: Operation): readonly ErrorCode[] {
   const codes: ErrorCode[] = [...errors, "misdirected_request"];
   if (!isReading(method)) codes.push("forbidden", "invalid_request");
@@ -117,7 +123,7 @@ function errorsOf({ errors = [], method, requires, params, query, body }: Operat
   return codes;
 }
 
-/** Such as `NotFound`. */
+/** Returns the name of an HTTP status without spaces, such as `NotFound` for 404. */
 const nameOfStatus = (status: number): string => STATUS_CODES[status]?.replaceAll(" ", "") ?? `${status}`;
 
 function problemReference(code: ErrorCode): [number, object] {
@@ -125,7 +131,10 @@ function problemReference(code: ErrorCode): [number, object] {
   return [status, { $ref: `#/components/responses/${nameOfStatus(status)}` }];
 }
 
-/** The response of an error's status names all codes that have this status. */
+/**
+ * Returns one shared OpenAPI response per error status, whose description lists the error codes with that
+ * status.
+ */
 function problemResponses(components: Components): object {
   const content = contentOf({ [PROBLEM_TYPE]: problemSchema }, components);
   return Object.fromEntries(
@@ -169,7 +178,10 @@ function describe(operation: Operation, components: Components): Described {
   };
 }
 
-/** A name that stands in the path, or else in the query of a second path: see `withTopicInPath` and `withIdInPath`. */
+/**
+ * A path parameter that can also be passed in the query of an alternative path, such as `/topic?topic=a` for
+ * `/topics/a`. See `withTopicInPath` and `withIdInPath`.
+ */
 interface Spelling {
   readonly inPath: string;
   readonly inQuery: string;
@@ -189,7 +201,7 @@ const SPELLINGS: readonly Spelling[] = [
 ];
 
 function withNameInQuery(operation: Described, { name, description }: Spelling): Described {
-  // A slash may stand as it is (RFC 3986, 3.4).
+  // Set `allowReserved`, because a slash needs no escaping in a query (RFC 3986, 3.4).
   const inQuery = {
     name,
     in: "query",
@@ -234,9 +246,10 @@ export function openApiText(operations: readonly Operation[]): string {
       description: DESCRIPTION,
       license: { name: "Apache-2.0", identifier: "Apache-2.0" },
     },
-    // Beside the document, wherever a proxy has put both (OpenAPI 3.1, 4.8.5).
+    // Use a server URL relative to this document, so it works under any proxy prefix (OpenAPI 3.1, 4.8.5).
     servers: [{ url: "." }],
-    // The empty one stands for an open node, for grants to @everyone, and for the cookie of POST /login.
+    // The empty requirement covers nodes without authentication, grants to @everyone, and the cookie from
+    // POST /login.
     security: [{ password: [] }, { token: [] }, {}],
     paths: pathsOf(operations, schemas),
     components: {

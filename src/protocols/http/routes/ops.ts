@@ -31,12 +31,12 @@ const nodeSchema = z
   .meta({ id: "Node" });
 
 const overviewSchema = shapes.overview.meta({ id: "Overview" });
-// These stand several times in it.
+// Name the schemas that occur several times in the overview, so that OpenAPI defines each only once.
 overviewSchema.shape.now.register(z.globalRegistry, { id: "OverviewPoint" });
 overviewSchema.shape.slow.element.register(z.globalRegistry, { id: "OverviewClient" });
 
 export const operatorRoutes: readonly Route[] = [
-  // It needs no leader, because it matters most when there is none.
+  // The overview works without a leader, because operators need it most when there is none.
   route({
     operationId: "overview",
     method: "GET",
@@ -90,7 +90,7 @@ export const operatorRoutes: readonly Route[] = [
     },
     errors: ["not_ready"],
     async handle(_call, context) {
-      // A worker speaks for its node's disk, but an edge does not speak for its member's.
+      // A worker process reports its node's disk state, but an edge does not report its member's.
       const ofNode = context.member?.isWorker === false ? null : await context.monitoring.memberFacts();
       const readiness = context.broker.readiness();
       const disk = ofNode?.disk ?? null;

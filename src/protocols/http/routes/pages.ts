@@ -1,6 +1,6 @@
 /**
- * The pages of the node itself: the dashboard at / with the files that it is made of. They are read once, at the start, so that no
- * request names a file on the disk.
+ * Serves the node's built-in web pages: the dashboard at / and its assets. The files are read once at
+ * startup, so a request path is never used to access the disk.
  */
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -19,7 +19,7 @@ const TYPES: Readonly<Record<string, string>> = {
   ".mjs": "text/javascript; charset=utf-8",
 };
 
-/** One file, ready to be sent. */
+/** A static file in memory, with its URL path and response headers. */
 interface Page {
   readonly path: string;
   readonly bytes: Buffer;
@@ -53,7 +53,7 @@ function pageOf(directory: string, file: string): Page {
     bytes,
     headers: {
       "Content-Type": TYPES[extname(file)] ?? "application/octet-stream",
-      // Revalidated each time; the ETag changes only with an upgrade.
+      // Browsers must revalidate on every use. The ETag changes only when the node is upgraded.
       "Cache-Control": "no-cache",
       ETag: `"${hashOf(bytes)}"`,
       ...(isHtml
@@ -82,18 +82,21 @@ function send(page: Page | undefined, request: FastifyRequest, reply: FastifyRep
   else reply.headers(page.headers).send(page.bytes);
 }
 
-/** Adds the routes of the pages. Returns the paths of all files: none where the pages were not built. */
+/**
+ * Registers the routes for the built-in web pages. Returns the URL paths of all their files, or no paths if
+ * the pages were not built.
+ */
 export function addPageRoutes(app: FastifyInstance): Iterable<string> {
   const byPath = new Map(pages().map((page) => [page.path, page]));
   const options = () => ({ config: { requires: "nothing" } }) as const;
-  // One route for all assets, because fastify compiles code for each route at every start.
+  // Use one route for all assets, because Fastify compiles code for each route at startup.
   app.get<{ Params: { "*": string } }>(`${ASSETS}*`, options(), (request, reply) =>
     send(byPath.get(ASSETS + request.params["*"]), request, reply),
   );
   for (const [path, page] of byPath) {
     if (path.startsWith(ASSETS)) continue;
     app.get(path, options(), (request, reply) => send(page, request, reply));
-    // Pages load their files by relative URLs, which a trailing slash would break.
+    // Redirect to the path without a trailing slash, which would break the page's relative URLs.
     if (path !== "/") app.get(`${path}/`, options(), (_request, reply) => reply.redirect(`..${path}`, 308));
   }
   return byPath.keys();

@@ -1,4 +1,7 @@
-/** /presence/clients: whether the cluster keeps `$clients/ID` for each MQTT client. */
+/**
+ * The /presence/clients routes, which control whether each MQTT client's connection state is published to
+ * `$clients/ID`.
+ */
 import * as z from "zod";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { managed } from "../context.js";

@@ -1,4 +1,4 @@
-/** The routes of workers: they pull a consumer's messages and acknowledge them. */
+/** The routes with which workers pull a consumer's messages and acknowledge them. */
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -31,7 +31,7 @@ const wait = z
   .default(0)
   .describe("Seconds to wait for the first message. A unit works too: `500ms`, `1m`.");
 
-/** Describes the text of `pulledJson`. */
+/** The OpenAPI schema of the JSON that `pulledJson` writes by hand. */
 const pulledSchema = z
   .object({
     messages: z.array(
@@ -139,7 +139,7 @@ export const pullRoutes: readonly Route[] = [
       max: z.int().min(1).max(limits.pullMessagesMax).default(1).describe("The most jobs in the answer."),
       wait,
     },
-    // Settings in a body would be ignored without a word.
+    // Reject any field in the body, because options sent there would be silently ignored.
     body: z.strictObject({}, "a pull has its settings in the query, such as ?max=100&wait=30").optional(),
     answer: {
       status: 200,
@@ -169,7 +169,7 @@ export const pullRoutes: readonly Route[] = [
     params: consumerParams,
     body: ackSchema,
     bodyBytesMax: limits.ackBodyBytesMax,
-    // The body itself is an object too.
+    // Allow one object per receipt, plus one for the enclosing body.
     bodyEntries: () => ({ max: limits.acksMax + 1, refusal: tooManyReceipts }),
     answer: {
       status: 200,

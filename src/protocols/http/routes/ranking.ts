@@ -1,6 +1,7 @@
 /**
- * Pages of a list that is sorted by a changing figure, highest first. The figures of the first page are kept for the later
- * ones, so that no row repeats or is skipped. A cursor that outlives them, or comes from another node, goes on by new figures.
+ * Paginates a list that is sorted by a changing statistic, highest first. The values measured for the first
+ * page are cached for later pages, so that no row is repeated or skipped. If they have expired, or the cursor
+ * comes from another node, paging continues with fresh values.
  */
 
 import { randomUUID } from "node:crypto";
@@ -10,12 +11,12 @@ import type { Clock } from "../../../base/runtime/clock.js";
 import { Leaders } from "../../../services/overview/leaders.js";
 import { type AskedPage, keyOfCursor, type Page, pageOf } from "../request/query.js";
 
-/** Calls `visit` with each row's key and its figure, a whole number. */
+/** A function that calls `visit` with each row's key and the integer value to sort it by. */
 type Measure = (visit: (key: string, value: number) => void) => Promise<void>;
 
 type Place = { readonly key: string; readonly value: number };
 
-/** Columns, 16 bytes a row. */
+/** The keys and sort values of all rows, stored as parallel arrays so that a row takes only 16 bytes. */
 type Figures = { readonly keys: string[]; readonly values: number[] };
 
 const CURSOR = /^([\da-f-]{36}) (\d{1,16}) (.*)$/s;
@@ -26,7 +27,7 @@ function inOrder(one: Place, other: Place): number {
   return other.value - one.value || Number(one.key > other.key) - Number(one.key < other.key);
 }
 
-// The figures that several lists show and sort by.
+// Schemas of the statistics that several lists return and sort by.
 
 export const rate = z.number().describe("Per second, over the last 5 to 10 seconds.");
 export const lagFields = {
@@ -35,14 +36,16 @@ export const lagFields = {
   lagTrend: z.number().nullable().describe("Growth in messages a second; null while unknown."),
 };
 
-/** The parameter `?sort=`: the list's own order first, then its figures. */
+/**
+ * Returns the schema of `?sort=`. `orders` has the list's default order first, then its sortable statistics.
+ */
 export function sortBy<const Order extends string>(orders: readonly Order[]): z.ZodType<Order | undefined> {
   return z.enum(orders).optional().describe("A figure sorts highest first, across pages.");
 }
 
 export class Ranking {
   readonly #clock: Clock;
-  /** By the tag in their cursors, the least recently used first. */
+  /** The cached sort values, keyed by the random tag in their page cursors, least recently used first. */
   readonly #kept = new Map<string, Figures>();
   #cancelExpiry = (): void => undefined;
 
@@ -50,7 +53,10 @@ export class Ranking {
     this.#clock = clock;
   }
 
-  /** The keys of the requested page, among those that are `shown`. Throws `invalid_request`. */
+  /**
+   * Returns the keys on the requested page, skipping those that `shown` rejects. Throws `invalid_request` for
+   * a malformed cursor.
+   */
   async page(
     { cursor, limit }: AskedPage,
     measure: Measure,

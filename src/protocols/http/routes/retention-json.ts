@@ -1,4 +1,4 @@
-/** Retention rules as requests write them and as answers show them. */
+/** Schemas and conversions for retention rules in HTTP requests and responses. */
 
 import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
@@ -29,7 +29,10 @@ export const ruleBody = z
   })
   .meta({ id: "RetentionLimits", description: "A limit that is left out or null does not apply." });
 
-/** An age that could be meant otherwise is refused, since one that is too short removes messages for good. */
+/**
+ * Parses a maximum age into milliseconds. An ambiguous duration is rejected, because an age that is too short
+ * deletes messages permanently.
+ */
 function ageMsOf(age: string): number {
   if (/^for ?ever$/i.test(age)) return Number.POSITIVE_INFINITY;
   const ageMs = readDuration(age, {}, refuseAmbiguous(`age: ${age}`));
@@ -43,7 +46,10 @@ function bytesOf(size: string | number): number {
   return bytes;
 }
 
-/** Throws `invalid_request` for a limit that cannot be read. The machine checks whether the limits go together. */
+/**
+ * Converts a request body to a retention rule. Throws `invalid_request` if a limit cannot be parsed. The
+ * state machine checks whether the combination of limits is valid.
+ */
 export function ruleOf(filter: string, body: z.output<typeof ruleBody>): RetentionRule {
   const { age = null, ageMs = null, bytes = null, last, whenFull } = body;
   const writtenMs = age === null ? undefined : ageMsOf(age);

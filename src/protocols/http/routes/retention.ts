@@ -1,4 +1,7 @@
-/** Retention rules: set, list, remove, and explain what holds for a topic. */
+/**
+ * The /retention routes, which set, list and remove retention rules, and explain which limits apply to a
+ * topic.
+ */
 
 import * as z from "zod";
 import { RULE_STATES } from "../../../services/overview/report.js";
@@ -49,7 +52,10 @@ const listedRule = ruleSchema
   })
   .meta({ id: "ListedRetentionRule" });
 
-/** curl and browsers cut `logs/#` off at the `#`, and what is left is a valid filter too. */
+/**
+ * The warning for a filter that may have lost its `#`. curl and browsers treat the `#` of `logs/#` as a URL
+ * fragment, and the remaining `logs/` is also a valid filter.
+ */
 const ENDS_IN_SLASH =
   "The filter ends in a slash, so it matches only topics that do. If a # was to follow, write it as %23 in the address.";
 
@@ -79,7 +85,7 @@ async function carryOut(
 
 const BOTH_CHANGES = {
   path: "/retention",
-  // Each request surveys all topics.
+  // Limit concurrency, because each request scans all topics.
   atOnce: 2,
   tag: "topics",
   requires: "admin",
@@ -141,7 +147,8 @@ export const retentionRoutes: readonly Route[] = [
       carryOut(call, context, { kind: "remove-retention", filter: call.query.filter }),
   }),
 
-  // Not a dry run of PATCH /topic, which an older node behind the same address would carry out.
+  // The preview is a separate route, not a dry-run flag on PATCH /topic: an older node behind the same
+  // address would ignore the flag and apply the change.
   route({
     operationId: "previewTopicRetention",
     method: "GET",

@@ -1,6 +1,7 @@
 /**
- * How a route is declared. One declaration validates and types the handler's input, types its answer, describes the route
- * in /openapi.json and names the parameters that it knows. To add a route, add an entry to a list of this folder:
+ * Defines how routes are declared. One declaration validates and types the handler's input, types its
+ * response, describes the route in /openapi.json, and lists the parameters that it accepts. To add a route,
+ * add an entry to one of the route lists in this folder:
  *
  *     route({
  *       operationId: "countTopics",
@@ -10,18 +11,25 @@
  *       summary: "Counts topics",
  *       requires: "monitor",
  *       query: { prefix: z.string().default("") },
- *       answer: { status: 200, description: "The number.", body: z.object({ count: z.int() }).meta({ id: "TopicCount" }) },
- *       handle: ({ query }, { broker }) => ({ count: broker.topics.page(query.prefix, null, Infinity).length }),
+ *       answer: {
+ *         status: 200,
+ *         description: "The number of topics.",
+ *         body: z.object({ count: z.int() }).meta({ id: "TopicCount" }),
+ *       },
+ *       handle: ({ query }, { broker }) => ({
+ *         count: broker.topics.page(query.prefix, null, Infinity).length,
+ *       }),
  *     })
  *
- * A request is checked in this order: `requires`, `assertRights`, what the route does not declare, `before`, path, query, body. A new
- * list is named in server/app.ts.
+ * Register a new list in server/app.ts. A request is checked in this order: `requires`, `assertRights`,
+ * undeclared input, `before`, path, query, body.
  *
- * A route that is no GET refuses the parameters, the conditional headers and the body that it does not declare (unheeded.ts).
- * Its body is made of `z.strictObject`, for the same reason.
+ * Routes other than GET reject the parameters, conditional headers and body that they do not declare (see
+ * `assertHeeded`), because the client may have meant them to restrict the change. For the same reason, their
+ * body schemas use `z.strictObject`.
  *
- * A route's memory is bounded without its doing: its body is measured before it is parsed, reads and large bodies take turns, and
- * a large answer is written outside the heap.
+ * A route's memory use is bounded automatically: the body is measured before it is parsed, reads and large
+ * bodies are queued, and a large response is built outside the JavaScript heap.
  */
 
 import type { IncomingMessage } from "node:http";
@@ -55,15 +63,21 @@ export interface RouteContext extends HttpContext {
   readonly rankings: Readonly<Record<"topics" | "sessions" | "clients", Ranking>>;
   readonly tree: { readonly selections: Selections; readonly values: LastValues };
   readonly backups: { running: number };
-  /** Each route has its own, unless its `atOnce` is unlimited. */
+  /** The queue that limits this route's concurrent requests, or `null` if its `atOnce` is unlimited. */
   readonly turns: RequestQueue | null;
-  /** Large bodies are worked on one at a time. Acknowledgements must not wait behind an import until their leases end. */
+  /**
+   * The queues that process large request bodies one at a time. Administrators have their own, so that
+   * acknowledgements do not wait behind an import until their leases expire.
+   */
   readonly largeBodies: Readonly<Record<"ofAdmins" | "ofOthers", RequestQueue>>;
   readonly pastReads: PastReads;
-  /** A series holds its points in memory for as long as it reads. */
+  /**
+   * The queue that limits concurrent time series requests, each of which holds its points in memory while it
+   * reads.
+   */
   readonly seriesTurns: RequestQueue;
   readonly seriesCache: RunCache;
-  /** The text of /openapi.json. */
+  /** Returns the text of /openapi.json. */
   readonly openApi: () => string;
 }
 
@@ -84,7 +98,7 @@ export interface Answer<Body extends Content | undefined = Content | undefined> 
 export interface Operation {
   readonly operationId: string;
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
-  /** `:name` stands for one segment, which `params` describes. */
+  /** The URL path. `:name` is a placeholder for one segment, which `params` describes. */
   readonly path: string;
   readonly tag:
     | "topics"
@@ -98,30 +112,37 @@ export interface Operation {
     | "operations";
   readonly summary: string;
   readonly requires: Requirement;
-  /** The route needs only what an edge has. An edge passes the others on to its member. */
+  /** Whether an edge serves this route from its own state. Edges forward other routes to their member. */
   readonly isAnsweredByEdges?: boolean;
   readonly params?: Fields;
   readonly query?: Fields;
   /**
-   * Of the parameters that it does not know, the route refuses only those whose names narrow, guard or rehearse. This is for the
-   * everyday requests of devices and workers, which may carry parameters of their own.
+   * Whether the route tolerates unknown query parameters, except those whose names suggest a restriction, a
+   * precondition or a dry run. Set this for the routine requests of devices and workers, which may add
+   * parameters of their own.
    */
   readonly isLenient?: boolean;
-  /** The handler reads them, and must obey each condition among them. */
+  /**
+   * The request headers that the route supports. The handler reads them itself, and must honour every
+   * conditional header listed here.
+   */
   readonly headers?: Fields;
-  /** With `.optional()` a request may have no body. */
+  /** The schema of the request body. With `.optional()`, the body may be omitted. */
   readonly body?: Content;
-  /** In place of `limits.managementBodyBytesMax`. */
+  /** The maximum size of the request body. Defaults to `limits.managementBodyBytesMax`. */
   readonly bodyBytesMax?: number;
   readonly answers: readonly Answer[];
-  /** The route's own errors. Those of its requirement and of malformed input are added in /openapi.json. */
+  /** The error codes specific to this route. /openapi.json adds the authorization and validation errors. */
   readonly errors?: readonly ErrorCode[];
 }
 
-/** Management routes come from `route`. Streams write `serve` by hand, and their schemas only describe them. */
+/**
+ * An operation with its handler. Management routes are built by `route`. Stream routes implement `serve`
+ * directly, so their schemas are only documentation and validate nothing.
+ */
 export interface Route extends Operation {
   readonly atOnce?: number;
-  /** Checks a right that `requires` cannot express, before the body is read. */
+  /** Checks a permission that `requires` cannot express. It runs before the request body is read. */
   assertRights?(request: IncomingMessage, context: RouteContext): Promise<void>;
   serve(request: FastifyRequest, reply: FastifyReply, context: RouteContext): Promise<unknown>;
 }
@@ -139,11 +160,16 @@ type DeepReadonly<Value> = Value extends object
   ? { readonly [Key in keyof Value]: DeepReadonly<Value[Key]> }
   : Value;
 
-/** A value that fits the schema of an answer. Answers are checked by the compiler, not at run time. */
+/**
+ * The type of a value that matches a response schema. Responses are checked by the compiler, not at run time.
+ */
 export type Json<Schema extends z.ZodType> =
   Schema extends z.ZodType<infer Value> ? DeepReadonly<Value> : never;
 
-/** A handler returns JSON as a value. For a body by media type it returns the text, or has written the response itself. */
+/**
+ * The return type of a handler. For a JSON schema, the handler returns the value. For a body declared by
+ * media type, it returns the serialized body, or nothing if it wrote the response itself.
+ */
 // biome-ignore lint/suspicious/noConfusingVoidType: a handler without a return statement has this type.
 type Result<Body> = Body extends z.ZodType ? Json<Body> : Body extends undefined ? void : Text | void;
 type Text = string | Buffer;
@@ -155,19 +181,19 @@ interface Declaration<
   Sent extends Content | undefined,
 > extends Omit<Route, "answers" | "serve"> {
   /**
-   * How many requests are handled at a time. By default `limits.httpReadsAtOnce` for a GET that needs a right, since its answer may
-   * grow with the state, and otherwise `UNLIMITED`.
+   * The maximum number of concurrent requests. Defaults to `limits.httpReadsAtOnce` for a GET that requires
+   * authorization, because its response may grow with the state, and to `UNLIMITED` otherwise.
    */
   readonly atOnce?: number;
-  /** In place of `limits.bodyEntriesMax`. */
+  /** Returns the limit on the number of entries in the JSON body. Defaults to `limits.bodyEntriesMax`. */
   bodyEntries?(): EntryLimit;
   readonly params?: Params;
   readonly query?: Query;
   readonly body?: Body;
   readonly answer: Answer<Sent>;
-  /** Answers with another status, which the handler sets. */
+  /** Alternative responses with other status codes. The handler sets those codes itself. */
   readonly otherAnswers?: readonly Answer<Sent>[];
-  /** A check of the route's own that comes before the validation of its input. */
+  /** A route-specific check that runs before the request's input is validated. */
   before?(request: IncomingMessage, context: RouteContext): void | Promise<void>;
   handle(
     call: Call<Params, Query, z.output<Body>>,
@@ -175,12 +201,15 @@ interface Declaration<
   ): NoInfer<Result<Sent> | Promise<Result<Sent>>>;
 }
 
-/** The `atOnce` of a route that mostly waits, and whose answer is small or has its room reserved by `AnswerBudget.make`. */
+/**
+ * The `atOnce` value that disables a route's concurrency limit. Use it for a route that mostly waits, and
+ * whose response is small or has its memory reserved by `AnswerBudget.make`.
+ */
 export const UNLIMITED = Number.POSITIVE_INFINITY;
 
 export const JSON_ANSWER_TYPE = "application/json; charset=utf-8";
 
-/** Runs `work` when it has a turn of each. */
+/** Runs `work` once the request has acquired a slot in each of the given queues. */
 async function inTurn(
   context: RouteContext,
   reply: FastifyReply,
@@ -232,11 +261,13 @@ export function route<
       };
       const turns = [context.turns, isLarge(request.body) ? largeBodies : null].filter((it) => it !== null);
       if (turns.length === 0) return work();
-      // Requests that wait for a leader must not keep local reads from their turns. With a cursor the handler
-      // waits, because only it can refuse a bad one first.
+      // Wait for the leader before queueing, so that waiting requests do not occupy slots that local reads
+      // could use. With a cursor, the handler waits instead, because only it can reject an invalid cursor
+      // first.
       if (!("cursor" in call.query && call.query["cursor"])) await awaitConsistency(context, call.query);
       return inTurn(context, reply, turns, async () => {
-        // The right may have ended during the wait. The guard checks the other requirements after the handler.
+        // Check the admin permission again, because it may have been revoked while the request was queued.
+        // The guard rechecks other requirements after the handler.
         if (requires === "admin" && !gate.isOpen)
           await guard.admit(request.raw, (login) => assertMet(gate, login, requires));
         const result = await asJob(job, Promise.resolve(work()));
@@ -250,7 +281,7 @@ export function route<
 
 export const NO_CONTENT: Answer<undefined> = { status: 204, description: "Done; no body." };
 
-/** The errors of any request that goes through the log. */
+/** The errors that any request can return if it writes to the Raft log. */
 export const WRITE_ERRORS: readonly ErrorCode[] = [
   "not_ready",
   "no_leader",
@@ -265,7 +296,10 @@ export const count = z.int().min(0);
 export const positive = z.int().min(1);
 export const binary = z.string().meta({ format: "binary" });
 
-/** Any bytes, of any media type. openapi-python-client knows bytes only by the first of these two. */
+/**
+ * Returns the content declaration for a binary body of any media type. It also lists
+ * `application/octet-stream`, the only type that openapi-python-client treats as bytes.
+ */
 export function anyBytes(description: string): Readonly<Record<string, z.ZodType>> {
   const schema = binary.describe(description);
   return { "application/octet-stream": schema, "*/*": schema };

@@ -1,4 +1,7 @@
-/** The routes that sum up topics' numbers by steps of time, so that a chart needs one small answer. */
+/**
+ * The time series routes, which aggregate topics' numeric values into time steps so that a chart needs only
+ * one small response.
+ */
 
 import * as z from "zod";
 import { WHOLE } from "../../../../common/fields.js";
@@ -99,7 +102,10 @@ function typeOf({ query: { format }, request }: AnyCall): string {
   throw new JangadaError("not_acceptable", `Accept has neither ${JSON_TYPE} nor ${CSV_TYPE}`);
 }
 
-/** Refuses too many points before anything is read, if the request tells how long its range is. */
+/**
+ * Parses a time series request. If the length of its range is known, a request for too many points is
+ * rejected before any message is read.
+ */
 async function callOf({ query, request, reply }: AnyCall, context: RouteContext): Promise<SeriesCall> {
   const { broker } = context;
   const warn = context.warnings.to(reply.raw);
@@ -119,7 +125,10 @@ function spanOf({ past, end, nowMs }: SeriesCall): readonly [firstMs: number, la
   return isByTime ? [sinceMs, end === null ? nowMs : Math.min(nowMs, end.beforeMs - 1)] : null;
 }
 
-/** `null` if the topic is deleted meanwhile: the part that was read before would pass for the whole. */
+/**
+ * Reads the time series of one field of a topic. Returns `null` if the topic does not exist or is deleted
+ * during the read, because a partial result would look complete.
+ */
 async function lineOf(
   call: SeriesCall,
   name: string,
@@ -177,7 +186,10 @@ async function series(
   return text.whole();
 }
 
-/** In order. Throws `invalid_request` for more than `most`. */
+/**
+ * Returns the sorted names of the topics that the filters select. Throws `invalid_request` for more than
+ * `most`.
+ */
 async function topicsOf({ context, user }: SeriesCall, readable: FilterSet, most: number): Promise<string[]> {
   const filters = readable.filters.map(({ filter }) => filter);
   const names = new Set(readable.asked.map(({ filter }) => filter).filter((filter) => !isWildcard(filter)));
@@ -201,7 +213,10 @@ interface Listed {
   readonly skipped: number;
 }
 
-/** All lines have one step. If the node chooses it, and a line needs a longer one than those before it, the list begins again. */
+/**
+ * Reads and serializes a time series for each topic and field, all with the same step. If the node chooses
+ * the step and a series needs a longer one than the earlier series, the list is rebuilt with that step.
+ */
 async function listOf(
   call: SeriesCall,
   names: readonly string[],
@@ -257,7 +272,7 @@ async function seriesList(
 
 const BOTH_ROUTES = {
   method: "GET",
-  // The handlers take a turn once the request has proved valid.
+  // The handlers limit concurrency themselves, after they have validated the request.
   atOnce: UNLIMITED,
   tag: "messages",
 } as const;
@@ -295,7 +310,8 @@ export const seriesRoutes: readonly Route[] = [
     operationId: "seriesList",
     path: "/series",
     summary: `A series for each readable topic of filters, and each field; at most ${LINES_MAX}`,
-    // The handler narrows the filters.
+    // No topic permission is required here, because the handler restricts the filters to what the client may
+    // read.
     requires: "admission",
     query: listQuery,
     answer: {

@@ -1,4 +1,4 @@
-/** /sessions: the MQTT sessions of the whole group, connected or not. */
+/** The /sessions routes, which list, show and delete the cluster's MQTT sessions, connected or not. */
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
@@ -78,7 +78,7 @@ function sessionJson(lags: LagTable, session: Session, dates: Dates): Json<typeo
   };
 }
 
-/** A subscription as it was asked for. */
+/** Returns the JSON of a subscription as the client requested it, including any `$share/` prefix. */
 function filterJson(subscription: SessionSubscription): Json<typeof filterSchema> {
   const { filter, share, qos, noLocal, retainAsPublished, retainHandling, subscriptionId } = subscription;
   const name = share === "" ? filter : `$share/${share}/${filter}`;
@@ -128,7 +128,8 @@ export const sessionRoutes: readonly Route[] = [
       const { rows, next } = await (isByLag ? pageByLag : pageByAge)(context, query);
       const counted = await context.monitoring.overview.lags.ofSessions(rows);
       const sessions = rows.map((session) => sessionJson(counted, session, context.broker.state.calendar));
-      // A page is counted later and more exactly than the whole list.
+      // Sort the page again, because its lags were counted later and more precisely than those of the whole
+      // list.
       return { sessions: isByLag ? sessions.sort((one, other) => other.lag - one.lag) : sessions, next };
     },
   }),

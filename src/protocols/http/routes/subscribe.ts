@@ -1,4 +1,7 @@
-/** GET /topics/:topic/stream and GET /stream: checks the rights of a request (stream-plan.ts reads it), and opens the stream. */
+/**
+ * GET /topics/:topic/stream and GET /stream authorize a request and open an event stream. The request is
+ * parsed in stream-plan.ts.
+ */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
 import type { Login } from "../../../base/access/model.js";
@@ -27,17 +30,23 @@ import { streamHeaders } from "../stream/streams.js";
 import type { Route, RouteContext } from "./route.js";
 import { topicNamed } from "./topics.js";
 
-/** Without auto-creation a stream of a missing topic could wait for ever, so it is refused. */
+/**
+ * Throws `topic_not_found` for a missing topic if auto-creation is off, because the stream could wait
+ * forever.
+ */
 async function assertTopicsExist(context: HttpContext, filters: FilterSet): Promise<void> {
   if (context.autoCreate) return;
   for (const { filter } of filters.filters) {
-    // The topic of dead letters comes with the first of them, whatever the setting.
+    // Exempt dead-letter topics: the first dead letter creates them even if auto-creation is off.
     if (!isWildcard(filter) && consumerOfDeadTopic(filter) === null)
       await caughtUp(context, () => topicNamed(context.broker, filter));
   }
 }
 
-/** A stream needs no leader: a browser that is refused one gives up for good. */
+/**
+ * Throws `not_ready` if this node cannot serve reads. A missing leader is no reason to reject a stream,
+ * because a browser's `EventSource` never reconnects after an error response.
+ */
 function assertReadable({ broker }: HttpContext): void {
   const readiness = broker.readiness();
   if (!readiness.ready && !readiness.canRead) throw new JangadaError("not_ready", readiness.reason);
@@ -48,7 +57,10 @@ const NO_FOREIGN_PRESENCE =
 const APPLIED_HEADER = "Jangada-Applied";
 const APPLIED = /(?<=[?&])(?:last|since|presence|until)(?==)/g;
 
-/** An older node ignores these parameters without a sign. By this header a client knows that they were followed. */
+/**
+ * Adds the `Jangada-Applied` header, which confirms the request's `last`, `since`, `presence` and `until`
+ * parameters. Clients need it because older nodes silently ignore those parameters.
+ */
 function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders {
   const names = url?.match(APPLIED);
   if (!names) return headers;
@@ -60,17 +72,25 @@ function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders
   };
 }
 
-/** Runs `judge` with the login of the request, as `Guard.admit` does. */
+/**
+ * A function that authenticates the request and calls `judge` with the client's identity, like `Guard.admit`.
+ */
 type Admit = <Result>(judge: (login: Login) => Result) => Promise<Result>;
 
-/** The readable part of the plan's filters. Throws the refusal unless the login may read them and hold the presence. */
+/**
+ * Returns the part of the stream's filters that the client may read. Throws an authorization error if the
+ * client may not read them, or may not write the presence topic.
+ */
 function permitted({ gate }: HttpContext, login: Login, { filters, presence }: StreamPlan): FilterSet {
   const readable = readableFilters(gate, login, filters);
   if (presence !== null) assertMet(gate, login, "write", presence.topic);
   return readable;
 }
 
-/** Whether the reader of a stream with `until=end` has its last message. Without a suffix on its id, the message itself tells. */
+/**
+ * Returns whether a client that resumes a stream with `until=end` has already received the final message. If
+ * its event id has no suffix that says so, the message at that id is checked for the end mark.
+ */
 async function hasEnded(
   { broker }: HttpContext,
   { end, start, lostId }: StreamPlan,
@@ -79,14 +99,17 @@ async function hasEnded(
   if (end !== "unknown" || typeof start !== "number" || lostId !== undefined) return end === "reached";
   const message =
     (await broker.messages.matchAt(readable, start)) ??
-    // A retained message outlives the history of its topic.
+    // Fall back to retained messages, which remain after retention has removed a topic's history.
     (broker.messages.trimmedThrough(readable, start - 1) === 0
       ? undefined
       : broker.messages.retained(readable).find(({ position }) => position === start));
   return message !== undefined && marksOf(message.properties).end;
 }
 
-/** A reader that has no event yet resumes from this header, so it must not lie beyond a start that the reader does not know. */
+/**
+ * Returns the position header of a stream response. A client that has received no event yet resumes from it.
+ * So if the server determined the start, the header has that start rather than the newest position.
+ */
 function placeHeader(
   { broker }: HttpContext,
   { start, isStartFound, end }: StreamPlan,
@@ -104,7 +127,8 @@ async function open(
   const { guard, streamFormats } = context;
   assertReadable(context);
   const subject = subjectOf(request.raw.url ?? "", single);
-  // A presence writes, and any page can make a browser send this GET.
+  // Reject a presence from an untrusted origin unless it has a ticket. A presence publishes a message, and
+  // any web page can make a browser send this GET.
   if (
     subject.presence !== null &&
     !isTicketAddress(request.raw) &&
@@ -116,13 +140,14 @@ async function open(
   const plan = await caughtUp(context, () =>
     streamPlanOf(context, streamFormats, request.raw, subject, warn),
   );
-  // Before the client may learn whether a topic exists.
+  // Authorize first, so that an unauthorized client cannot learn whether a topic exists.
   const { readable, head, user } = await admit((login) => ({
     user: login.user,
     readable: permitted(context, login, plan),
     head: streamHeaders(plan.format, login),
   }));
-  // WHATWG HTML, 9.2.3: the one answer after which a browser neither reconnects nor logs a failure. Caches may keep a 204.
+  // Respond to a finished stream with 204, the only status after which a browser neither reconnects nor logs
+  // an error (WHATWG HTML, 9.2.3). Set `no-store`, because a 204 is cacheable.
   if (plan.end !== null && (await hasEnded(context, plan, readable)))
     return reply.code(204).header("Cache-Control", "no-store").send();
   if (request.method === "HEAD") return reply.headers({ ...positionHeader(context), ...head }).send();
@@ -136,7 +161,10 @@ async function open(
   return reply.hijack();
 }
 
-/** An arrival is a publish of its user. A further tab or a reconnect publishes nothing, and is free. Throws `rate_limited`. */
+/**
+ * Counts a new presence as one publish against the user's rate limit. Another tab or a reconnect publishes
+ * nothing, so it is not counted. Throws `rate_limited`.
+ */
 function chargeArrival({ broker }: HttpContext, account: Account, { topic, info }: PresenceRequest): void {
   if (!hasRates(account.limits) || broker.messages.retained(topic).length > 0) return;
   if (!account.mayPublish()) {
@@ -146,7 +174,10 @@ function chargeArrival({ broker }: HttpContext, account: Account, { topic, info 
   account.publish(1, Buffer.byteLength(info ?? ""));
 }
 
-/** The reply is unsent until the stream is open, so a failure here can be answered with a problem. */
+/**
+ * Registers the stream's presence, if any, and opens the stream. Nothing is sent until the stream is open, so
+ * a failure can still produce an error response.
+ */
 async function begin(
   reply: FastifyReply,
   context: RouteContext,
@@ -170,10 +201,12 @@ async function begin(
     admit((login) => withRoomForStream(gate, login, asked.filters, () => work(login)));
   const wanted = asked.presence;
   if (wanted === null) return void (await admitWithRoom((login) => openAs(login, asked, null)));
-  // Others may answer the arrival before the stream is open, so it starts before the arrival.
+  // Fix the start position before publishing the presence, because other clients may react to the presence
+  // before the stream is open.
   const plan = asked.start === "live" ? startingAfter(asked, broker.head) : asked;
   const presence = await admitWithRoom((login) => {
-    // A stream that its user has no room for must not show as present, so it takes its place before it waits.
+    // Reserve the user's quota before waiting for the presence, so that a stream over the limit never appears
+    // as present.
     const filters = permitted(context, login, plan);
     const account = accountWithRoom(gate, login, filters);
     chargeArrival(context, account, wanted);
@@ -190,13 +223,13 @@ async function begin(
   }
 }
 
-/** Describes the parameters that `streamPlanOf` reads. */
+/** The OpenAPI schemas of the query parameters that `streamPlanOf` parses. */
 const streamQuery = {
   lastEventId: z
     .string()
     .optional()
     .describe("Starts after this event id. The Last-Event-ID header is stronger."),
-  // In Go both would be `LastEventId`.
+  // The alias needs its own Go name, because both spellings would become `LastEventId` in generated code.
   last_event_id: z
     .string()
     .optional()

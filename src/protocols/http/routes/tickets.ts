@@ -1,4 +1,7 @@
-/** POST /tickets: trades a login for the address of one stream, which a page of any site can open with `EventSource`. */
+/**
+ * POST /tickets exchanges credentials for the signed URL of one stream, which a page on any site can open
+ * with `EventSource`.
+ */
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { loginLimits } from "../../../base/limits/limits.js";
@@ -61,7 +64,11 @@ function scopeOf({ topics, presence }: z.output<typeof requestSchema>): TicketSc
   return { topics: [...new Set(topics)], ...texts };
 }
 
-/** A member of an older release would refuse the address, and a browser then gives up. An open cluster gets its key with its first ticket. */
+/**
+ * Prepares the cluster for issuing a ticket, by creating the signing key if it has none yet. Throws
+ * `upgrade_pending` unless all members support tickets: an older member would reject the URL, and the browser
+ * would not retry.
+ */
 async function prepareCluster(context: HttpContext): Promise<void> {
   const { broker, guard } = context;
   if (broker.state.behaviour < TICKETS_SINCE) await guard.catchUp();

@@ -1,4 +1,4 @@
-/** Topics as resources: create, list, show, change retention, delete. */
+/** The /topics routes, which create, list, show and delete topics, and change their retention. */
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { isStoredName } from "../../../base/topic-names/topic-name.js";
@@ -49,7 +49,7 @@ function topicJson({ broker, meters, ofMember }: HttpContext, topic: TopicView):
   };
 }
 
-/** A topic by name. Throws `topic_not_found`. */
+/** Returns the topic with the given name. Throws `topic_not_found`. */
 export function topicNamed(broker: Broker, name: string): TopicView {
   const topic = broker.topics.get(name);
   if (topic === undefined) throw new JangadaError("topic_not_found");
@@ -66,7 +66,7 @@ export const topicRoutes: readonly Route[] = [
     requires: "admin",
     isLenient: true,
     body: z
-      // The handler checks the name, because a bad one has an error code of its own.
+      // The handler validates the name, not the schema, because an invalid name has its own error code.
       .strictObject({ name: z.string().meta({ minLength: 1 }), retention: retentionSchema.optional() })
       .meta({ id: "NewTopic" }),
     answer: {

@@ -1,4 +1,4 @@
-/** The topics as a tree with their last values, in pages of rows, and a search over their names. */
+/** GET /tree lists the topics as a paginated tree with their last values, or searches their names. */
 import * as z from "zod";
 import type { Rights } from "../../../base/access/rights.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -13,11 +13,11 @@ import { keyOfRights } from "../tree/selections.js";
 import { count, type Json, type Route, type RouteContext, route } from "./route.js";
 
 const ROWS_MAX = 500;
-/** Far more rows than a node can have topics. */
+/** The maximum row offset, which is far above the number of topics that a node can hold. */
 const OFFSET_MAX = 2 ** 31;
 const NAMES_MAX = 500;
 const UNFOLD_MAX = 1_000;
-/** Each read may hold a payload of the largest size. */
+/** The number of rows whose last values are read concurrently. Each read may hold a maximum-size payload. */
 const READS_AT_ONCE = 8;
 
 const names = (parameter: string): z.ZodType<string[]> =>
@@ -146,7 +146,7 @@ export const treeRoutes: readonly Route[] = [
       for (;;) {
         const rights = (await rightsOf(context, request))();
         const page = await treePage(context, rights, query);
-        // A grant may have been revoked while the page was made.
+        // Rebuild the page if the client's read permissions changed while it was being built.
         if (keyOfRights((await rightsOf(context, request))()) === keyOfRights(rights)) return page;
       }
     },

@@ -1,6 +1,7 @@
 /**
- * What narrows, guards or rehearses a change is obeyed or refused. A route obeys what it declares, and this refuses the rest:
- * `DELETE /topics/heat?before=30d` would otherwise delete the whole topic.
+ * Rejects undeclared input on requests that change state. A parameter, header or body may be meant as a
+ * restriction, a precondition or a dry run, so it must not be ignored: `DELETE /topics/heat?before=30d` would
+ * delete the whole topic.
  */
 import { invalid } from "../../../base/errors.js";
 import { isGuardName, isRehearsalName, versionIn } from "../../version-rules.js";
@@ -11,20 +12,34 @@ import { decodeSegment, pathOf } from "../request/topic-path.js";
 import { isCacheBuster, nearestParameter, undeclaredIn } from "../request/unknown-parameters.js";
 import type { Operation } from "./route.js";
 
-/** RFC 9110 (13.1.3, 13.1.5) has the two exceptions ignored on a write, and some libraries send the first as a cache buster. */
+/**
+ * Matches conditional and dry-run headers, except `If-Modified-Since` and `If-Range`. RFC 9110 (13.1.3,
+ * 13.1.5) requires ignoring those two on a write, and some libraries send the first as a cache buster.
+ */
 const GUARD_HEADER = /^(?:x-|jangada-)?(?:if(?!-modified-since$|-range$)(?:-|$)|dry-?run$)/;
 
-/** Meant for a proxy or a log on the way, or for the form of the answer. */
+/**
+ * Matches query parameters that are safe to ignore, because they are meant for a proxy or a log, or only
+ * affect the response format.
+ */
 const ASIDE =
   /^(?:utm_.*|(?:access|auth)?[-_]?token|api[-_]?key|(?:request|trace|correlation)[-_]?id|consistency|pretty|format|lang|locale|reason|comment|api[-_]?version)$/i;
 
-/** Other systems ask for one of these before they do what these routes do anyway. Set to false, they would guard the change. */
+/**
+ * Matches confirmations such as `force=true`, which other APIs require and which are safe to ignore here. A
+ * false value does not match, because the client would expect it to prevent the change.
+ */
 const CONSENT = /^(?:force|yes|confirm(?:ed)?)=(?:true|yes|1|)$/i;
 
-/** The cache busters that are written without a value. Others, such as the T of `?prefix=AT&T`, may be the rest of a name. */
+/**
+ * Matches cache-busting parameters that have no value. Other parameters without a value may come from an
+ * unescaped `&`, such as the `T` in `?prefix=AT&T`.
+ */
 const BARE_BUSTER = /^(?:\d{6,}|0\.\d+)$|cache|bust/i;
 
-/** Many clients send one of these with every request. */
+/**
+ * Matches bodies that count as empty, such as `{}` and `null`, which many clients send with every request.
+ */
 const NO_BODY = /^\s*(?:\{\s*\}|null|""|)\s*$/;
 
 const NAME_LENGTH_MAX = 40;
@@ -33,7 +48,10 @@ function refuse(cause: string, remedy: string): never {
   throw invalid(`${cause}, so nothing was changed: ${remedy}`);
 }
 
-/** Throws `invalid_request`. `body` is that of a route that has read it. */
+/**
+ * Throws `invalid_request` if a request that changes state has a header, parameter or body that the route
+ * would unsafely ignore. Pass `body` if it has already been read.
+ */
 export function assertHeeded(request: RequestHead, operation: Operation, body?: unknown): void {
   if (isReading(operation.method)) return;
   assertHeaders(request, operation);
@@ -44,7 +62,10 @@ export function assertHeeded(request: RequestHead, operation: Operation, body?: 
     refuse("this route reads no body", `send none; ${usageOf(operation)}`);
 }
 
-/** Many libraries send a key with every change, and most changes do no harm when they are repeated, so it is not refused. */
+/**
+ * Returns whether a write request has an `Idempotency-Key` that the route does not support. Such a request is
+ * not rejected, because many libraries send a key with every write and most writes are safe to repeat.
+ */
 export function ignoresKey({ headers }: RequestHead, operation: Operation): boolean {
   const isDeclared = operation.headers?.["Idempotency-Key"] !== undefined;
   return headers["idempotency-key"] !== undefined && !isDeclared && !isReading(operation.method);
@@ -60,9 +81,10 @@ function assertHeaders({ headers }: RequestHead, operation: Operation): void {
     if (!GUARD_HEADER.test(name)) continue;
     const declared = Object.keys(operation.headers ?? {}).filter((it) => GUARD_HEADER.test(it.toLowerCase()));
     if (declared.some((it) => it.toLowerCase() === name)) continue;
-    // Only what exists is removed.
+    // Allow `If-Match: *` on a DELETE, which only affects an existing resource anyway.
     if (name === "if-match" && headers[name] === "*" && operation.method === "DELETE") continue;
-    // If-Match takes its place (RFC 9110, 13.1.4), and is obeyed or refused itself.
+    // Ignore `If-Unmodified-Since` when `If-Match` overrides it (RFC 9110, 13.1.4). `If-Match` is checked
+    // separately.
     if (name === "if-unmodified-since" && (headers["if-match"] ?? "*") !== "*") continue;
     refuse(
       `this route cannot obey the header ${name.slice(0, NAME_LENGTH_MAX)}`,
@@ -97,15 +119,20 @@ function isWholeBuster(name: string, value: string | undefined, isFirst: boolean
 }
 
 function isGuard({ headers }: RequestHead, operation: Operation, name: string, value = ""): boolean {
-  // Another value is more likely the version of the sender's firmware.
+  // Treat `?version=` as a precondition only if its value is a message version. Any other value is probably
+  // the sender's firmware version.
   if (name === "version") return versionIn(value) !== null;
   if (name === "topic" || isGuardName(name)) return true;
-  // `?ttl=30` would make a lock without end.
+  // Reject a misnamed expiry on a conditional write: ignoring `?ttl=30` would create a lock that never
+  // expires.
   const isConditional = (headers["if-match"] ?? headers["if-none-match"]) !== undefined;
   return isConditional && nearestParameter(name, operation) === "expires";
 }
 
-/** A name of the path may stand in the query too, but `DELETE /topics/heat?topic=heat/old` means one of two topics. */
+/**
+ * Rejects a request whose query repeats a path parameter with a different value. For example,
+ * `DELETE /topics/heat?topic=heat/old` could mean either topic.
+ */
 function assertOneTarget({ url = "" }: RequestHead, { path, params = {} }: Operation): void {
   for (const name of Object.keys(params)) {
     const inPath = decodeSegment(pathOf(url).split("/")[path.split("/").indexOf(`:${name}`)] ?? "");

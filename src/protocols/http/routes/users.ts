@@ -1,4 +1,4 @@
-/** /access/users: the users one by one. */
+/** The /access/users routes, which list, add, update and remove individual users. */
 import * as z from "zod";
 import type { User } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
@@ -31,7 +31,10 @@ function userNamed({ broker }: HttpContext, name: string): User {
   return user;
 }
 
-/** `password` is there only if it was generated. */
+/**
+ * Hashes the chosen password; `null` means no password. If `chosen` is undefined, generates a password and
+ * returns it with its hash.
+ */
 async function hashOf(
   { gate }: HttpContext,
   chosen: string | null | undefined,
@@ -105,7 +108,7 @@ export const userRoutes: readonly Route[] = [
         blocked: false,
       } as const;
       const { closed } = await commit(context, request, [change]);
-      // The first user has joined @admins.
+      // Read the groups back, because the first user is added to @admins automatically.
       const { groups } = userNamed(context, name);
       context.audit.note(request, [wordsOf({ ...change, groups })]);
       return { name, groups, password, closed };
@@ -150,7 +153,8 @@ export const userRoutes: readonly Route[] = [
       if (generatePassword && password !== undefined)
         throw invalid("give either password or generatePassword");
       const secret = generatePassword || password !== undefined ? await hashOf(context, password) : undefined;
-      // The users of tokens have no record, and can be blocked all the same. On an open cluster a mistyped name would close it.
+      // The user must exist, except when blocking, because token users have no record. That exception does
+      // not apply to a cluster without authentication, where a mistyped name would turn authentication on.
       if (blocked !== true || !context.broker.state.access.isClosed) userNamed(context, name);
       const fields = {
         ...(secret === undefined ? {} : { password: secret.hash }),

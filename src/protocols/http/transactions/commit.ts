@@ -1,4 +1,4 @@
-/** Submits the transaction of a route, and counts its messages as those of any publish. */
+/** Submits a transaction for a route, and counts its messages in the publish metrics. */
 import type { FastifyReply } from "fastify";
 import type { Login } from "../../../base/access/model.js";
 import type { TransactionCommand, Write } from "../../../state-machine/command.js";
@@ -9,7 +9,10 @@ export function payloadBytesOf(writes: readonly Write[]): number {
   return writes.flatMap(({ messages }) => messages).reduce((bytes, { payload }) => bytes + payload.length, 0);
 }
 
-/** The caller must have checked the rights in this turn of the event loop. Each write has one message. */
+/**
+ * Submits a transaction and resolves with its result. The caller must have checked the permissions in this
+ * turn of the event loop. Each write must have exactly one message.
+ */
 export function commit(
   { broker, meters, metrics }: HttpContext,
   reply: FastifyReply,

@@ -1,4 +1,7 @@
-/** /pins: the charts of a user's dashboard. They are the retained message of a topic that only this route writes. */
+/**
+ * The /pins routes, which store the charts that a user has pinned on the dashboard. The pins are the retained
+ * message of a topic that only these routes write.
+ */
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
@@ -44,7 +47,8 @@ export const pinRoutes: readonly Route[] = [
     errors: ["upgrade_pending", "too_many_topics", "retained_full", ...WRITE_ERRORS],
     async handle({ body, request }, context) {
       const login = await loginOf(context, request);
-      // Visitors would share their pins, and change them for each other.
+      // Reject anonymous clients, because they would all share one set of pins and overwrite each other's
+      // changes.
       if (login.user === "" && !context.gate.isOpen) throw refusal(login, "keep pins on the node");
       if (context.broker.state.behaviour < PINS_SINCE) throw new JangadaError("upgrade_pending");
       const payload = Buffer.from(JSON.stringify(body.pins));

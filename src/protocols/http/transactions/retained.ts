@@ -43,14 +43,20 @@ function retainedOf(broker: Broker, topic: string): StoredMessage | undefined {
   return broker.messages.retained(topic)[0];
 }
 
-/** A cache may send the ETag of anything, so a read refuses none. */
+/**
+ * Returns whether `If-None-Match` matches the message's event id. Malformed ETags are not an error, because a
+ * cache may send an ETag from any source.
+ */
 function isKnownTo({ headers }: IncomingMessage, id: string): boolean {
   const current = JSON.stringify(versionIn(id));
   const known = headers["if-none-match"]?.split(",") ?? [];
   return known.some((one) => one === "*" || JSON.stringify(versionIn(one)) === current);
 }
 
-/** The machine checks the JSON again. This check keeps a bad patch out of the log. */
+/**
+ * Throws unless the body is a valid JSON Merge Patch within the size limit. The state machine validates it
+ * again; this check keeps invalid patches out of the Raft log.
+ */
 function assertPatch({ payloadBytesMax }: RouteContext, { headers }: IncomingMessage, body: Buffer): void {
   if (body.length > payloadBytesMax)
     throw new JangadaError(
@@ -58,7 +64,8 @@ function assertPatch({ payloadBytesMax }: RouteContext, { headers }: IncomingMes
       `a patch is at most ${payloadBytesMax} bytes (--max-payload-bytes)`,
     );
   try {
-    // Any value but an object replaces the whole document, which a list of RFC 6902 must not do.
+    // Accept a non-object patch only with the merge-patch content type. It replaces the whole document, which
+    // must not happen when a client sends a JSON Patch array (RFC 6902) by mistake.
     if (typeof readPatch(body) !== "string" || headers["content-type"]?.toLowerCase().startsWith(PATCH_TYPE))
       return;
   } catch (error) {
@@ -100,7 +107,10 @@ function patchCommand(
   );
 }
 
-/** The patch is committed, so a message that cannot be read any more leaves the record without its payload, and is no error. */
+/**
+ * Returns the JSON record of the message that a patch produced. If the message can no longer be read, the
+ * record has no payload. That is not an error, because the patch is already committed.
+ */
 async function recordOf(
   broker: Broker,
   { topic, firstPosition, firstOffset, timestampMs }: Published,
@@ -128,7 +138,8 @@ async function patch(
   if (target.delay !== null) throw invalid("a patch cannot be delayed");
   const payload = Buffer.isBuffer(body) ? body : Buffer.alloc(0);
   const login = await loginOf(context, raw);
-  // The whole result is stored and delivered, so that is what the patch costs.
+  // Charge the rate limit for the existing payload as well as the patch, because the whole result is stored
+  // and delivered.
   const bytes = payload.length + (retainedOf(broker, target.name)?.payload.length ?? 0);
   await withinRate(context, login, 1, bytes);
   const work = async (): Promise<string> => {
@@ -157,7 +168,10 @@ const READ = {
 } as const;
 const READ_HEADERS = { ...versionHeader, ...positionHeaderSchema, ...answeredPropertySchemas };
 
-/** Sets the headers that both forms of the message have. Gives no message if the client has this version. */
+/**
+ * Returns a topic's retained message, and sets the headers common to the JSON and raw responses. If the
+ * client already has this version, sets status 304 and returns `undefined`.
+ */
 async function read(
   { params: { topic }, query, request, reply }: Call<typeof READ.params, typeof READ.query>,
   context: RouteContext,
@@ -169,7 +183,7 @@ async function read(
   const message = retainedOf(broker, topic);
   if (message === undefined) throw new JangadaError("retained_not_found");
   const id = broker.eventId(message.position);
-  // Some proxies keep any answer that has an ETag.
+  // Set `no-store`, because some proxies cache any response that has an ETag.
   reply.headers({ ETag: `"${id}"`, "Cache-Control": "no-store" });
   if (isKnownTo(request, id)) return void reply.code(304);
   reply.headers(propertyHeaders(message));

@@ -1,4 +1,6 @@
-/** The body of POST /transactions, and the parts of a command that it stands for. */
+/**
+ * Defines the body of POST /transactions, and converts it to the conditions, writes and jobs of a command.
+ */
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -84,7 +86,10 @@ export interface Parts {
 
 type Idempotency = PublishCommand["idempotency"];
 
-/** Programs publish the records that they have read, and a copy that began to expire with its original would be lost. */
+/**
+ * The message for an ignored `expiresAt`. The field is ignored because programs republish records that they
+ * have read, and a copy that expired with its original would be lost.
+ */
 const NO_EXPIRY = '"expiresAt" sets no expiry: give "expires" in seconds, or leave it out';
 
 export function tooManyParts(): JangadaError {
@@ -92,7 +97,10 @@ export function tooManyParts(): JangadaError {
   return new JangadaError("batch_too_large", `a transaction has at most ${most}; send several`);
 }
 
-/** Throws a `JangadaError` that names the faulty part. */
+/**
+ * Converts a transaction body to its conditions, writes and completed jobs. Throws a `JangadaError` that
+ * names the invalid item.
+ */
 export async function partsOf(
   context: HttpContext,
   request: IncomingMessage,
@@ -101,7 +109,8 @@ export async function partsOf(
   warn: Warn,
 ): Promise<Parts> {
   const conditions = await each("if", body.if, (it) => ("topic" in it ? versionConditionOf(it) : jobOf(it)));
-  // Each delayed message without a key needs another one, and the same again at a repeat.
+  // Append the index to the idempotency key. A delayed message without its own key then gets one that is
+  // unique within the transaction, and the same on a retry.
   const writes = await each("publish", body.publish, (it, nth) =>
     writeOf(
       context,
@@ -128,7 +137,7 @@ async function each<Item extends object, Part>(
   if (items && items.length > limits.transactionPartsMax) throw tooManyParts();
   const parts: Part[] = [];
   for (const [nth, item] of (items ?? []).entries()) {
-    // Finding the first time of a cron expression can take a millisecond.
+    // Yield if necessary, because computing the first occurrence of a cron expression can take a millisecond.
     if ("cron" in item && systemScheduler.isDue()) await systemScheduler.nextTurn("requests");
     try {
       parts.push(read(item, nth));
@@ -189,7 +198,10 @@ function withFieldNames(text: string): string {
   return text.replaceAll(/\?(\w+)=/g, '"$1"');
 }
 
-/** The fields have the names and the rules of a publish's parameters. */
+/**
+ * Parses the delay or schedule of a message in a transaction, or returns `null` if it has none. The fields
+ * have the same names and rules as the query parameters of a publish.
+ */
 function delayIn(given: Readonly<Record<string, unknown>>, warn: Warn): Delay | null {
   try {
     const delay = delayOf({ one: (name) => given[name]?.toString() }, warn);

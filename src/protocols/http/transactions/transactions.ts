@@ -1,4 +1,4 @@
-/** POST /transactions: conditions, publishes and finished jobs as one command. */
+/** POST /transactions checks conditions, publishes messages and completes jobs in one atomic command. */
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -36,18 +36,25 @@ const committed = z
   })
   .meta({ id: "Committed" });
 
-/** The topics are known only from the body, and only a login that may publish can make the node read a large one. */
+/**
+ * Authorizes a transaction before its body is read. The topics are not known yet, so this only ensures that a
+ * client without any write permission cannot make the node read a large body.
+ */
 function assertMaySend({ gate }: HttpContext, login: Login, { headers }: IncomingMessage): void {
   if (gate.rightsOf(login).write.length > 0) return;
   const bytesMax = limits.managementBodyBytesMax;
   const isSmall = Number(headers["content-length"]) <= bytesMax && headers["content-encoding"] === undefined;
-  // A worker that its consumer names needs no grant to finish a job and to reply.
+  // Allow small bodies, because a worker that is listed in a consumer's settings needs no grant to complete a
+  // job and send a reply.
   if (isSmall && gate.admits(login)) return;
   const remedy = `that needs a grant to write, or a login and an uncompressed body with a Content-Length of at most ${bytesMax}`;
   throw refusal(login, "send this transaction", remedy);
 }
 
-/** Checks every right, and throws the first refusal. */
+/**
+ * Builds the transaction command, checking the permission for each part. Throws the first authorization
+ * error.
+ */
 function commandOf(
   context: HttpContext,
   login: Login,
@@ -56,7 +63,8 @@ function commandOf(
 ): TransactionCommand {
   const { gate } = context;
   const heldJob = ({ name, receipt: { tag, consumer, number, lease } }: NamedJob): HeldJob => {
-    // The receipt of another consumer must fail, because the login may have no right there. No consumer has the number 0.
+    // A receipt from a different consumer must fail, because the client may have no permission for that
+    // consumer. Give it consumer number 0, which never exists.
     const isOwn = pulledConsumer(context, login, name).number === consumer;
     return { tag, consumer: isOwn ? consumer : 0, job: number, lease };
   };
@@ -132,7 +140,7 @@ export const transactionRoute: Route = route({
   ],
   async assertRights(request, context) {
     await context.guard.admit(request, (login) => assertMaySend(context, login, request));
-    // Here a request that waits for its rate holds neither a body nor a turn.
+    // Wait for the rate limit here, while the request holds neither a body in memory nor a queue slot.
     await withinRate(context, await loginOf(context, request), 1, 0);
   },
   async handle({ body, request, reply }, context) {

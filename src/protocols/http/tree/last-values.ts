@@ -1,4 +1,6 @@
-/** The last value of a topic, as a short preview: its newest kept message, or else its retained one. */
+/**
+ * Builds a short preview of a topic's last value: its newest stored message, or else its retained message.
+ */
 
 import { isUtf8 } from "node:buffer";
 import * as z from "zod";
@@ -14,7 +16,7 @@ import { PreviewFields, previewFieldsSchema } from "./preview-fields.js";
 
 const TEXT_BYTES_MAX = 160;
 const HEX_BYTES_MAX = 16;
-/** The rows of many open dashboards, in a few megabytes. */
+/** The maximum number of cached previews. This covers the rows of many open dashboards in a few megabytes. */
 const KEPT_MAX = 2_000;
 const CONTROL = /[^\P{Cc}\t\n\r]/u;
 
@@ -52,7 +54,8 @@ async function messagesOf(read: () => Promise<ReadPage>): Promise<readonly Store
   try {
     return (await read()).messages;
   } catch (error) {
-    // A node that is paused by a full disk reads no history. Its operator needs the tree then, to find what to delete.
+    // Return no messages instead of failing. A node that is paused by a full disk cannot read history, but
+    // its operator needs the topic tree to find what to delete.
     if (error instanceof JangadaError && error.code === "not_ready") return [];
     throw error;
   }
@@ -60,7 +63,9 @@ async function messagesOf(read: () => Promise<ReadPage>): Promise<readonly Store
 
 export class LastValues {
   readonly #broker: Reads;
-  /** By position, so that a quiet topic's message is not read from the disk again each second. */
+  /**
+   * Previews cached by message position, so that an idle topic's message is not read from disk every second.
+   */
   readonly #kept = new Map<number, { readonly preview: Preview; readonly expiresAtMs: number }>();
   readonly #fields = new PreviewFields((...wanted) => messagesOf(() => this.#readEarlier(...wanted)));
 
@@ -77,7 +82,7 @@ export class LastValues {
     return { retained: true, value: newest ?? (await this.#previewOf(topic, retained)) };
   }
 
-  /** `null` when it was trimmed or has expired. */
+  /** Returns the preview of a topic's newest message, or `null` if retention removed it or it has expired. */
   async #newest(topic: TopicView): Promise<Preview | null> {
     const { messages, newestPosition } = topic;
     if (messages === 0) return null;
@@ -115,7 +120,7 @@ export class LastValues {
       bytes,
     };
     let end = Math.min(bytes, TEXT_BYTES_MAX);
-    // A character has up to three bytes after its first, each of the form 10xxxxxx.
+    // Move back to a character boundary. A UTF-8 character has up to three continuation bytes (10xxxxxx).
     while (end > TEXT_BYTES_MAX - 3 && ((payload[end] ?? 0) & 0xc0) === 0x80) end -= 1;
     const start = payload.subarray(0, end);
     const text = isUtf8(start) ? start.toString() : null;

@@ -1,15 +1,15 @@
 /**
- * The rows of a tree in which some branches are unfolded, numbered from top to bottom. Only unfolded branches are visited, so a
- * page from the middle of a long branch costs as little as the first.
+ * Flattens a partly expanded topic tree into rows, numbered from top to bottom. Only expanded branches are
+ * visited, so a page from the middle of a long branch is as cheap as the first page.
  */
 import { firstIndex } from "../../../../common/search.js";
 import type { Entry, Selection } from "./selection.js";
 
 export interface Row extends Entry {
-  /** The name without that of the branch above. */
+  /** The row's name without the prefix of its parent branch. */
   readonly label: string;
   readonly depth: number;
-  /** The place among the children of the branch above, and their number. */
+  /** The row's index among its parent's children. `siblings` is the number of those children. */
   readonly place: number;
   readonly siblings: number;
   readonly isOpen: boolean;
@@ -18,26 +18,29 @@ export interface Row extends Entry {
 export interface Outline {
   readonly rowCount: number;
   rows(offset: number, limit: number): Row[];
-  /** The number of the row with this name, or else of the nearest one. */
+  /** Returns the offset of the row with this name, or of the nearest row if there is none. */
   offsetOf(name: string): number;
 }
 
 export interface Folding {
-  /** These are unfolded, with the branches above them. */
+  /** The names of the branches to expand, together with their ancestors. */
   readonly open: readonly string[];
-  /** These stay folded in any case. */
+  /** The names of the branches that stay collapsed, regardless of the other options. */
   readonly closed: ReadonlySet<string>;
-  /** Branches at the top are unfolded whole, in their order, as long as they have no more topics than this together. */
+  /**
+   * The number of topics to reveal automatically. Top-level branches are fully expanded, in order, as long as
+   * their combined topic count stays within this number.
+   */
   readonly unfold: number;
 }
 
-/** An unfolded branch. */
+/** An expanded branch of the topic tree. */
 class Branch implements Outline {
   readonly #selection: Selection;
   readonly #prefix: string;
   readonly #depth: number;
   readonly #children: readonly number[];
-  /** By their place among the children, in ascending order. */
+  /** The expanded child branches, keyed by their index among the children, in ascending order. */
   readonly #open: ReadonlyMap<number, Branch>;
   readonly rowCount: number;
 
@@ -83,7 +86,7 @@ class Branch implements Outline {
     return offset;
   }
 
-  /** The child whose row, or one beneath it, has this number. */
+  /** Returns the index of the child whose subtree contains the row at `offset`. */
   #placeAt(offset: number): number {
     let skipped = 0;
     for (const [at, { rowCount }] of this.#open) {
@@ -109,28 +112,35 @@ class Branch implements Outline {
 }
 
 interface Place {
-  /** What the names of the branch's topics begin with. */
+  /** The prefix that all topic names in the branch share. */
   readonly prefix: string;
   readonly depth: number;
 }
 
 const sizeOf = ({ beneath }: Entry): number => beneath.end - beneath.start;
 
-/** How devices describe themselves to Home Assistant, under any prefix, and how Tasmota does. */
+/**
+ * Matches the discovery topics in which devices describe themselves: those of Home Assistant, under any
+ * prefix, and those of Tasmota.
+ */
 const DISCOVERY_TOPIC = /\/config$|^tasmota\/discovery\//;
 const DISCOVERY = { topicsMin: 8, share: 0.9 } as const;
 
-/** A house has several such topics for each device, and they would push its values off the screen. */
+/**
+ * Returns whether a branch holds device discovery topics. Such a branch is not expanded automatically,
+ * because each device has several of them and they would push the actual values off the screen.
+ */
 function isDiscovery({ topics }: Selection, entry: Entry): boolean {
   const { length } = topics
     .slice(entry.beneath.start, entry.beneath.end)
     .filter(({ name }) => DISCOVERY_TOPIC.test(name));
-  // Some devices publish their states under Home Assistant's prefix too.
+  // Skip the ratio check under Home Assistant's default prefix, because some devices publish their states
+  // there too.
   const isUsualPrefix = `${entry.name}/`.startsWith("homeassistant/");
   return length >= DISCOVERY.topicsMin && (isUsualPrefix || length >= DISCOVERY.share * sizeOf(entry));
 }
 
-/** The tree beneath `prefix`, which is empty or ends with a slash. */
+/** Builds the outline of the topic tree under `prefix`, which is empty or ends with a slash. */
 export async function outlineOf(
   selection: Selection,
   prefix: string,
@@ -146,10 +156,12 @@ export async function outlineOf(
   for (const place of [...places].filter((at) => at < children.length).sort((a, b) => a - b)) {
     const child = selection.childAt(children[place] ?? 0, prefix);
     const size = sizeOf(child);
-    // The node's own topics are seldom what a reader came for.
+    // Do not automatically expand system topics (starting with `$`), which are rarely what the user is
+    // looking for.
     const isOffered = folding.unfold > 0 && !(prefix === "" && child.name.startsWith("$"));
     const isWhole = isOffered && size <= room && !isDiscovery(selection, child);
-    // A folded branch takes its room too, or folding one would unfold another.
+    // Count the branch even if the user has collapsed it. Otherwise collapsing one branch would expand
+    // another.
     if (isWhole) room -= size;
     const stem = `${child.name}/`;
     const isWanted = wanted.some((name) => `${name}/`.startsWith(stem));
@@ -161,7 +173,7 @@ export async function outlineOf(
   return new Branch(selection, { prefix, depth }, children, open);
 }
 
-/** Topics as a flat list, each under its whole name. */
+/** Returns an outline that shows a range of topics as a flat list, each labelled with its full name. */
 export function listOf({ topics }: Selection, { start, end }: Entry["beneath"]): Outline {
   const rowCount = end - start;
   const beneath = { start, end: start };

@@ -1,4 +1,4 @@
-/** The fields of a JSON payload that its preview shows, with those that change first. */
+/** Chooses the fields of a JSON payload to show in its preview. Fields whose values change come first. */
 
 import * as z from "zod";
 import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
@@ -13,9 +13,15 @@ const PAYLOAD_BYTES_MAX = 4_096;
 const FIELDS_MAX = 6;
 const PATH_CHARACTERS_MAX = 80;
 const VALUE_START = /^.{0,40}/su;
-/** Read when a topic is first shown. After that, each message is compared with the one that was shown before. */
+/**
+ * The number of earlier messages that are read to find changing fields when a topic is first previewed. After
+ * that, each message is compared with the previously previewed one.
+ */
 const EARLIER_MESSAGES = 8;
-/** With a payload each, they take a few megabytes at most. */
+/**
+ * The maximum number of topics in the cache. Each holds one payload, so the cache takes a few megabytes at
+ * most.
+ */
 const TOPICS_MAX = 1_000;
 
 export const previewFieldsSchema = z
@@ -32,14 +38,14 @@ export const previewFieldsSchema = z
 
 type Shown = z.output<typeof previewFieldsSchema>;
 
-/** Up to `count` of a topic's messages before a position. */
+/** A function that reads up to `count` of a topic's messages before `position`. */
 export type ReadEarlier = (
   topic: TopicView,
   position: number,
   count: number,
 ) => Promise<readonly StoredMessage[]>;
 
-/** "" unless the payload may be a small JSON object. */
+/** Returns the payload as text if it looks like a small JSON object, and an empty string otherwise. */
 function objectTextOf({ payload }: StoredMessage): string {
   const text = payload.length > PAYLOAD_BYTES_MAX ? "" : asBuffer(payload).toString();
   return /^\s*\{/.test(text) ? text : "";
@@ -52,7 +58,7 @@ function shortened(value: string): string {
 
 export class PreviewFields {
   readonly #readEarlier: ReadEarlier;
-  /** By the topic's id. */
+  /** The most recently previewed message of each topic, keyed by topic id. */
   readonly #seen = new Map<
     number,
     { readonly position: number; readonly text: string; readonly shown: Shown }
@@ -73,7 +79,8 @@ export class PreviewFields {
     for (const earlier of seen === undefined ? await this.#earlierTexts(topic, position) : [seen.text])
       payloads.push(await this.#parse(earlier));
     const changing = changingPaths(payloads);
-    // Otherwise the fields would swap places whenever a reading repeats.
+    // Keep a field marked as changing once it has changed. Otherwise the fields would be reordered whenever a
+    // value repeats.
     for (const { path, changes } of seen?.shown ?? []) if (changes) changing.add(path);
     const paths = [...fields.keys()].filter(({ length }) => length <= PATH_CHARACTERS_MAX);
     const shown = byInterest(paths, changing)

@@ -1,36 +1,39 @@
 /**
- * Topics in name order, read as a tree. The topics beneath a branch are neighbours in that order, so two binary searches count
- * them, and the tree needs no memory or upkeep of its own.
+ * Presents a list of topics, sorted by name, as a tree. The topics under a branch are adjacent in the list,
+ * so two binary searches count them and no tree structure has to be stored or maintained.
  */
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { firstIndex, firstIndexFrom } from "../../../../common/search.js";
 import type { ListedTopic } from "../../../replica/broker.js";
 
-/** Adding one number costs less than asking the scheduler. */
+/** The number of counts to add up between scheduler checks. A check costs more than one addition. */
 const SUMS_PER_STEP = 5_000;
-/** The children of a smaller branch are found again for each request. */
+/**
+ * The minimum number of children for which a branch's child list is cached. Smaller lists are recomputed for
+ * each request.
+ */
 const KEPT_CHILDREN_MIN = 1_000;
 
-/** Places in the list of topics: from `start`, and below `end`. */
+/** A range of indexes in the sorted topic list, from `start` (inclusive) to `end` (exclusive). */
 export interface Range {
   readonly start: number;
   readonly end: number;
 }
 
-/** A topic, a branch, or both. */
+/** A node of the topic tree. It is a topic, a branch with topics under it, or both. */
 export interface Entry {
   readonly name: string;
   readonly topic: ListedTopic | undefined;
   readonly beneath: Range;
 }
 
-/** The topics whose names begin with `prefix`. */
+/** Returns the index range of the topics whose names begin with `prefix`. */
 export function rangeOf(topics: readonly ListedTopic[], prefix: string): Range {
   const start = firstIndex(topics, ({ name }) => name >= prefix);
   return { start, end: firstIndexFrom(topics, start, ({ name }) => !name.startsWith(prefix)) };
 }
 
-/** The name up to the end of the level that begins at `from`. */
+/** Returns the topic name up to the end of the level that begins at index `from`. */
 function throughLevel(name: string, from: number): string {
   const slash = name.indexOf("/", from);
   return slash === -1 ? name : name.slice(0, slash);
@@ -47,12 +50,15 @@ export class Selection {
     this.#steps = steps;
   }
 
-  /** The work that would have to be repeated without this object. */
+  /** The number of steps spent on computing this selection, which measures the cost of rebuilding it. */
   get steps(): number {
     return this.#steps;
   }
 
-  /** For each child of the branch whose topics begin with `prefix`, the place of one of its topics; in the order of the children. */
+  /**
+   * Returns the children of the branch at `prefix`, sorted by name. Each child is represented by the index of
+   * one of its topics.
+   */
   async children(prefix: string): Promise<readonly number[]> {
     const kept = this.#children.get(prefix);
     if (kept !== undefined) return kept;
@@ -66,7 +72,8 @@ export class Selection {
         children.push(at);
         last = child;
       } else if (child !== last) {
-        // "a/x" comes after "a-b", but the child "a" comes before it.
+        // Insert a child that appears out of order: the topic "a/x" sorts after "a-b", but the child "a"
+        // sorts before it.
         const { place, isThere } = this.placeOf(children, prefix, child);
         if (!isThere) children.splice(place, 0, at);
       }
@@ -82,7 +89,10 @@ export class Selection {
     return children;
   }
 
-  /** Where the child that leads to `name` is among `children`, or would be. */
+  /**
+   * Returns the index in `children` of the child that leads to `name`, or its insertion point if there is
+   * none.
+   */
   placeOf(
     children: readonly number[],
     prefix: string,
@@ -95,7 +105,10 @@ export class Selection {
     return { place, isThere: at !== undefined && childAt(at) === wanted };
   }
 
-  /** The child that holds the topic at a place. A level that is no topic and has a single child is joined with that child. */
+  /**
+   * Returns the child of the branch at `prefix` that contains the topic at index `at`. A level that is not a
+   * topic and has only one child is merged with that child.
+   */
   childAt(at: number, prefix: string): Entry {
     const child = this.entry(throughLevel(this.#nameAt(at), prefix.length));
     if (child.topic !== undefined) return child;
@@ -104,7 +117,8 @@ export class Selection {
     let { name } = child;
     while (name !== first && last.startsWith(`${throughLevel(first, name.length + 1)}/`)) {
       const longer = throughLevel(first, name.length + 1);
-      // Between the topic "a" and "a/x" there may be "a-b", which is another child.
+      // Stop merging if there is a second child: a sibling such as "a-b" can sort between the topics "a" and
+      // "a/x".
       if (longer === first && this.entry(longer).beneath.start !== child.beneath.start + 1) break;
       name = longer;
     }
@@ -120,7 +134,10 @@ export class Selection {
     };
   }
 
-  /** The messages that were ever published to the entry and beneath it. Summing them here keeps a publish free of counting. */
+  /**
+   * Returns the number of messages ever published to an entry and the topics under it. The sum is computed on
+   * demand, so that publishing does not have to update per-branch counters.
+   */
   async published({ topic, beneath }: Entry): Promise<number> {
     let sum = topic?.nextOffset ?? 0;
     for (let from = beneath.start; from < beneath.end; from += SUMS_PER_STEP) {

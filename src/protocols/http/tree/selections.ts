@@ -1,4 +1,7 @@
-/** Selects the topics that a reader may read and searches for. A selection that took much work is kept for the next request. */
+/**
+ * Selects the topics that match a search and that the client may read. Expensive selections are cached for
+ * later requests.
+ */
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Rights } from "../../../base/access/rights.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
@@ -7,11 +10,16 @@ import type { Broker, ListedTopic } from "../../../replica/broker.js";
 import { rangeOf, Selection } from "./selection.js";
 
 const KEPT_MAX = 8;
-/** After this time without a request all are forgotten, since they keep deleted topics in memory. */
+/**
+ * The idle time after which all cached selections are dropped, because they keep deleted topics in memory.
+ */
 const KEPT_MS = 15_000;
-/** Less work than this is repeated whenever a topic was created or deleted. */
+/** The cost, in steps, below which a selection is always recomputed after a topic was created or deleted. */
 const CHEAP_STEPS = 10_000;
-/** More work may be reused for a millisecond for so many steps: 200,000 names for 4 s, which is about 1% of a core. */
+/**
+ * An expensive selection may be served stale for one millisecond per this many steps of its cost. For
+ * example, a scan of 200,000 names is reused for 4 s, which limits rescanning to about 1% of a CPU core.
+ */
 const STEPS_PER_STALE_MS = 50;
 
 interface Kept {
@@ -20,10 +28,13 @@ interface Kept {
   readonly madeAtMs: number;
 }
 
-/** Equal for rights that may read the same topics. */
+/** Returns a cache key that is equal for clients with the same read permissions. */
 export const keyOfRights = ({ isAdmin, read }: Rights): string => (isAdmin ? "\n" : read.join("\n"));
 
-/** A filter matches as in a subscription. Otherwise each word must be a part of the name, in upper or lower case. */
+/**
+ * Returns a predicate that matches topic names against a search. A wildcard filter matches as in a
+ * subscription. Otherwise the name must contain every word of the search, ignoring case.
+ */
 function matcherOf(search: string): (name: string) => boolean {
   if (isWildcard(search) && isTopicFilter(search)) return (name) => filterMatches(search, name);
   const words = [...new Set(search.toLowerCase().split(" "))].filter((word) => word !== "");
@@ -39,7 +50,8 @@ async function select(all: readonly ListedTopic[], rights: Rights, search: strin
   const matches = matcherOf(search);
   const topics: ListedTopic[] = [];
   let steps = 0;
-  // A device that may read its own topics does not pay for those of the fleet.
+  // Scan only the prefixes that the client may read, so that a client with few readable topics does not cause
+  // a scan of all topics.
   for (const stem of rights.isAdmin ? [""] : stemsOf(rights.read, "")) {
     const { start, end } = rangeOf(all, stem);
     for (let at = start; at < end; at += 1) {
@@ -55,7 +67,7 @@ async function select(all: readonly ListedTopic[], rights: Rights, search: strin
 export class Selections {
   readonly #topics: Pick<Broker["topics"], "inOrder">;
   readonly #clock: Clock;
-  /** The least recently used first. */
+  /** The cached selections, keyed by permissions and search text, least recently used first. */
   readonly #kept = new Map<string, Kept>();
   #cancelExpiry: Cancel = () => undefined;
 
@@ -64,7 +76,10 @@ export class Selections {
     this.#clock = clock;
   }
 
-  /** With `mayBeStale`, a large selection may miss the topics that were created or deleted in the last seconds. */
+  /**
+   * Returns the readable topics that match `search`. With `mayBeStale`, a large selection may not reflect the
+   * topics that were created or deleted in the last few seconds.
+   */
   async of(rights: Rights, search: string, mayBeStale: boolean): Promise<Selection> {
     const key = JSON.stringify([keyOfRights(rights), search]);
     let kept = this.#kept.get(key);
@@ -84,7 +99,8 @@ export class Selections {
   #keep(key: string, kept: Kept): void {
     this.#kept.delete(key);
     if (this.#kept.size === KEPT_MAX) {
-      // Many readers of a few topics each must not push out the selection of a large tree.
+      // Evict a cheap selection first, so that many clients with few topics do not evict the selection of a
+      // large tree.
       const cheap = [...this.#kept].find(([, { selection }]) => selection.steps < CHEAP_STEPS);
       const [oldest = ""] = this.#kept.keys();
       this.#kept.delete(cheap?.[0] ?? oldest);
