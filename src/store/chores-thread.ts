@@ -1,6 +1,8 @@
 /**
- * Runs a store's jobs in a thread that lives only while it has work. Packing fills a heap with buffers, and in the heap of the clients
- * each full collection that follows would mark all of those too.
+ * Runs the message store's maintenance tasks in a worker thread that exists only while it has work.
+ *
+ * Compression allocates many buffers, which triggers full garbage collections. In the main thread, each of
+ * those collections would also have to mark the objects of all connected clients.
  */
 
 import { Worker } from "node:worker_threads";
@@ -12,22 +14,28 @@ import { type ChoreKind, type Chores, choresInLine, type Job, type Result } from
 import type { Failure, Order, Report } from "./chores-worker.js";
 
 export interface ChoresThreadOptions {
-  /** The text of chores-worker.ts as one script. */
+  /** The source code that the thread runs: chores-worker.ts, bundled into one script. */
   readonly program: string;
   readonly onDied: (error: Error) => void;
 }
 
-/** Files are checked and packed in series, which should share one thread. */
+/**
+ * How long an idle thread is kept. Files are verified and compressed one after another, and those tasks
+ * should reuse one thread.
+ */
 const IDLE_MS = 1_000;
-/** A job that has ended so many threads runs in line, as it must where no thread can start. */
+/**
+ * The number of times a task is tried in a worker thread. If the thread dies or fails to start each time, the
+ * task runs in the calling thread instead.
+ */
 const ATTEMPTS = 3;
-/** The default grows with the machine's memory. */
+/** The size limit of the thread's young generation. V8's default would grow with the machine's memory. */
 const YOUNG_GENERATION_MIB = 12;
 const DIED = Symbol();
 
 export class ChoresThread {
   readonly #options: ChoresThreadOptions;
-  /** By the number of a job. `null` tells it that its thread has ended. */
+  /** The callbacks that wait for each task's next report, by task id. They get `null` if the thread exits. */
   readonly #listeners = new Map<number, (report: Report | null) => void>();
   #worker: Worker | null = null;
   #idle: NodeJS.Timeout | undefined;
@@ -64,7 +72,8 @@ export class ChoresThread {
     try {
       for (let next = order; ; next = { id, goesOn: givenUp === undefined }) {
         const report = worker === this.#worker ? await this.#exchange(worker, next) : null;
-        // Only now has the job closed its files.
+        // Report a cancellation only after the thread has responded, because the task has closed its files by
+        // then.
         if (givenUp !== undefined) throw givenUp;
         if (report === null) return DIED;
         if ("result" in report) return report.result;
@@ -83,7 +92,7 @@ export class ChoresThread {
   }
 
   #start(): Worker {
-    // Without the process's options, so that modules preloaded for the node do not run here.
+    // Do not inherit the process's options, so that modules preloaded for the node do not run in this thread.
     const worker = new Worker(this.#options.program, {
       name: "chores",
       eval: true,
@@ -94,7 +103,8 @@ export class ChoresThread {
     let cause = new Error("the thread was ended");
     worker.on("message", (report: Report) => this.#listeners.get(report.id)?.(report));
     worker.on("error", (error) => (cause = asError(error)));
-    // Until then it may still write to the files that a repetition opens.
+    // Retry tasks only after the thread has exited. Until then it may still write to the files that a retry
+    // would open.
     worker.on("exit", () => {
       if (worker !== this.#worker) return;
       this.#worker = null;

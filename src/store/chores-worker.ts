@@ -1,4 +1,7 @@
-/** The program of the chores' thread. Its jobs take turns, so that a short one does not wait for the packing of a file. */
+/**
+ * The entry point of the maintenance thread. Tasks are interleaved, so that a short task does not wait for a
+ * whole file to be compressed.
+ */
 
 import { getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
@@ -14,7 +17,7 @@ export type Order =
   | { readonly id: number; readonly kind: ChoreKind; readonly job: Job<ChoreKind> }
   | { readonly id: number; readonly goesOn: boolean };
 
-/** A thread's message would drop the `code` of an error, and its class. */
+/** An error as plain fields. Posting an `Error` between threads would lose its `code` and its class. */
 export interface Failure {
   readonly message: string;
   readonly isFatal: boolean;
@@ -26,9 +29,15 @@ export type Report =
   | { readonly id: number; readonly result: unknown }
   | { readonly id: number; readonly failure: Failure };
 
-/** A job asks whether it may go on after so many bytes: a few milliseconds of work. */
+/**
+ * The number of bytes that a task processes before it asks the main thread whether to continue. This is a few
+ * milliseconds of work.
+ */
 const STEP_BYTES = 512 * 1024;
-/** On a core that is never idle, this leaves the chores a quarter of it: retention waits for them. */
+/**
+ * The increase of the thread's nice value. On a saturated core, maintenance still gets a quarter of the CPU,
+ * which it needs because retention waits for it.
+ */
 const NICENESS = 5;
 
 const run = choresInLine({ disk: nodeDisk, scheduler: systemScheduler });
@@ -48,7 +57,7 @@ async function work(id: number, kind: ChoreKind, job: Job<ChoreKind>): Promise<v
       if (stepBytes >= STEP_BYTES) await endStep();
     });
     await endStep();
-    // The arrays of a result are moved, not copied.
+    // Transfer the result's typed arrays to the main thread instead of copying them.
     const arrays = Object.values(result ?? {}).filter((value) => ArrayBuffer.isView(value));
     parentPort?.postMessage(
       { id, result } satisfies Report,
@@ -63,10 +72,11 @@ async function work(id: number, kind: ChoreKind, job: Job<ChoreKind>): Promise<v
 }
 
 try {
-  // Only Linux has a priority for each thread. Elsewhere this would lower that of the whole node.
+  // Lower the priority only on Linux, where it is per thread. Elsewhere the call would affect the whole
+  // process.
   if (process.platform === "linux") setPriority(Math.min(19, getPriority() + NICENESS));
 } catch {
-  // A sandbox may forbid the call, and the jobs do not depend on it.
+  // Ignore the error: a sandbox may forbid changing the priority, and the tasks work without it.
 }
 guardMemory(systemClock, containerBytes());
 parentPort?.on("message", (order: Order) => {

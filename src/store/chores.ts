@@ -1,6 +1,9 @@
 /**
- * Port: the long jobs on a store's files. A job gets plain values and names of files, and gives temporary files or an answer, so
- * it can run in another thread (chores-thread.ts), and can be repeated. The store alone decides, and puts files in their place.
+ * The interface for long-running maintenance tasks on the message store's files.
+ *
+ * A task takes plain values and file names, and produces temporary files or a result. It can therefore run in
+ * another thread (chores-thread.ts) and be retried. Only the store makes decisions and renames files into
+ * place.
  */
 
 import type { Pace } from "../../common/disk.js";
@@ -25,14 +28,17 @@ export type ChoreKind = keyof typeof JOBS;
 export type Job<Kind extends ChoreKind> = Parameters<(typeof JOBS)[Kind]>[1];
 export type Result<Kind extends ChoreKind> = Awaited<ReturnType<(typeof JOBS)[Kind]>>;
 
-/** A job that is given a `pace` waits for it between its steps, and ends with its rejection. */
+/**
+ * Runs a maintenance task and returns its result. If `pace` is given, the task awaits it between steps, and
+ * aborts if it rejects.
+ */
 export type Chores = <Kind extends ChoreKind>(
   kind: Kind,
   job: Job<Kind>,
   pace?: Pace,
 ) => Promise<Result<Kind>>;
 
-/** Runs the jobs in the caller's thread. */
+/** Returns a runner that executes maintenance tasks in the caller's thread. */
 export function choresInLine(ports: StorePorts): Chores {
   const jobs: {
     [Kind in ChoreKind]: (ports: StorePorts, job: Job<Kind>, pace: Pace) => Promise<Result<Kind>>;

@@ -1,4 +1,4 @@
-/** What is left of a dead letter once its message's topic is deleted. */
+/** The reason that a dead letter shows after the topic of its original message was deleted. */
 
 import { ANY_SUFFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import { EXPIRY, ORIGIN } from "../state-machine/consumers/consumer-view.js";
@@ -8,14 +8,18 @@ import { buildMessageProperties, readMessageProperties } from "../state-machine/
 const ERASED = "its topic was deleted, so its payload is erased";
 
 /**
- * The names of deleted topics, each with the newest position at its deletion. A later topic of that name keeps its
- * letters. A name that ends in `ANY_SUFFIX` stands for all topics with that prefix.
+ * Maps the name of each deleted topic to the newest stream position at its deletion, so that a later topic
+ * with the same name keeps its dead letters. A name that ends in `ANY_SUFFIX` stands for all topics with that
+ * prefix.
  */
 export type DeletedNames = ReadonlyMap<string, number>;
 
 /**
- * The letter without its content if that came from one of these topics, also by way of other letters; otherwise the letter itself.
- * What it stands for has expired, so a redrive skips it. The reason goes too, because a worker may quote the payload there.
+ * Returns a dead letter without its content if the content came from a deleted topic, directly or through
+ * other dead letters. Any other message is returned unchanged.
+ *
+ * The original message is marked as expired, so that a redrive skips it. The failure reason is replaced too,
+ * because a worker may have quoted the payload in it.
  */
 export function unlessErased(letter: StoredMessage, deleted: DeletedNames): StoredMessage {
   if (!letter.topic.name.startsWith(DEAD_PREFIX)) return letter;
@@ -34,7 +38,7 @@ export function unlessErased(letter: StoredMessage, deleted: DeletedNames): Stor
   return letter;
 }
 
-/** The newest position at which the topic was deleted, by its name or by a prefix; 0 if it never was. */
+/** Returns the newest position at which the topic was deleted, by name or by prefix, or 0 if it never was. */
 function deletedThrough(topic: string, deleted: DeletedNames): number {
   let through = deleted.get(topic) ?? 0;
   for (let length = 1; length <= topic.length; length += 1)

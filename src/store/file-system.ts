@@ -1,4 +1,7 @@
-/** The file system under a data directory: its free space, and whether it has the features that a node uses. */
+/**
+ * Inspects the file system of a data directory: its free space, and its support for the features that a node
+ * uses.
+ */
 import { execFile } from "node:child_process";
 import type { StatsFs } from "node:fs";
 import { link, mkdtemp, open, rm, statfs } from "node:fs/promises";
@@ -10,18 +13,21 @@ import { FatalError } from "../base/errors.js";
 
 const run = promisify(execFile);
 
-/** Room on a disk, in bytes. */
+/** The free and total space of a disk. */
 export interface DiskSpace {
   readonly freeBytes: number;
   readonly totalBytes: number;
 }
 
 const USUAL_BLOCK_BYTES = 4_096;
-/** With less than this free, a write that failed is taken to have failed for lack of room. */
+/** A failed write is attributed to a full disk if fewer than this many bytes are free. */
 const FREE_BYTES_MIN = 1024 * 1024;
 const blockBytesByPath = new Map<string, Promise<number>>();
 
-/** The room on the disk of a path; `null` when the system does not say. */
+/**
+ * Returns the free and total space of the disk that contains `path`, or `null` if the system does not report
+ * it.
+ */
 export async function diskSpace(path: string): Promise<DiskSpace | null> {
   const stats = await statfs(path).catch(() => null);
   // A FUSE file system without statfs reports zeros.
@@ -30,15 +36,18 @@ export async function diskSpace(path: string): Promise<DiskSpace | null> {
   return { freeBytes: stats.bavail * unit, totalBytes: stats.blocks * unit };
 }
 
-/** Whether lack of room explains a failed write. */
+/** Returns whether the disk has so little free space that this explains a failed write. */
 export async function isFull(path: string): Promise<boolean> {
   const space = await diskSpace(path);
   return space !== null && space.freeBytes < FREE_BYTES_MIN;
 }
 
 /**
- * Linux counts blocks in `frsize`; `bsize` is the best transfer size, 256 times as much on a bind mount from a Mac. Older Node versions
- * lack `frsize`, so stat(1) is asked, once for each path. macOS itself counts in `bsize`.
+ * Returns the size in bytes of the blocks that `statfs` counts.
+ *
+ * macOS counts in `bsize`, and Linux in `frsize`. On Linux, `bsize` is the preferred transfer size, which is
+ * 256 times larger on a bind mount from a Mac. Older Node versions lack `frsize`, so this runs stat(1), once
+ * per path.
  */
 async function blockBytes(path: string, { bsize, frsize }: StatsFs & { frsize?: number }): Promise<number> {
   if (process.platform !== "linux") return bsize;
@@ -53,7 +62,7 @@ async function blockBytes(path: string, { bsize, frsize }: StatsFs & { frsize?: 
   return (await asked) || bsize;
 }
 
-/** Linux file systems that have every feature, by their type in statfs. */
+/** The `statfs` type numbers of the Linux file systems that are known to support everything a node uses. */
 const COMPLETE = {
   ext: 0xef53,
   xfs: 0x5846_5342,
@@ -64,8 +73,9 @@ const COMPLETE = {
 };
 
 /**
- * Tries the features in a scratch directory. Gives a sentence for each missing one that a node can do without. Throws `FatalError`
- * `directory_unusable` for one that it needs, and `disk_full`; system errors as they are.
+ * Tests the file system's features in a temporary directory, and returns a warning for each optional feature
+ * that is missing. Throws `FatalError` `directory_unusable` if a required feature is missing, or `disk_full`.
+ * System errors are passed on unchanged.
  */
 export async function fileSystemWarnings(directory: string): Promise<readonly string[]> {
   const type = (await statfs(directory).catch(() => null))?.type ?? 0;
@@ -106,18 +116,21 @@ async function syncsFile(path: string): Promise<boolean> {
   }
 }
 
-/** Writes through the file and reads back through the map. */
+/** A script that tests LMDB by writing a value to its file and reading it back through the memory map. */
 const LMDB_PROBE = `
   const store = require(process.argv[1]).open({ path: process.argv[2], noSubdir: false, overlappingSync: false });
   store.putSync("key", 1);
   process.exit(store.get("key") === 1 ? 0 : 1);`;
 
-/** In a child process, because lmdb-js 3.5 crashes with SIGSEGV when it cannot map or lock its files. */
+/**
+ * Returns whether LMDB works in the directory. The test runs in a child process, because lmdb-js 3.5 crashes
+ * with SIGSEGV when it cannot map or lock its files.
+ */
 async function opensLmdb(directory: string): Promise<boolean> {
   const lmdb = Module.createRequire(import.meta.url).resolve("lmdb");
   return run(process.execPath, ["-e", LMDB_PROBE, lmdb, directory]).then(
     () => true,
-    // A child that could not be started says nothing against the file system.
+    // Pass the test if the child process could not be spawned, since that is not a fault of the file system.
     (error: NodeJS.ErrnoException) => error.syscall !== undefined,
   );
 }

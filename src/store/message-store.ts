@@ -1,4 +1,7 @@
-/** Port: the stored messages, written behind the log and read by cursor. segment-store.ts implements it. */
+/**
+ * The interface of the message store. Messages are written to it asynchronously, after they are in the Raft
+ * log, and are read by cursor. segment-store.ts implements it.
+ */
 
 import { JangadaError } from "../base/errors.js";
 import type { RetentionRule } from "../state-machine/command.js";
@@ -7,37 +10,48 @@ import type { DeletedNames } from "./erased-letters.js";
 import type { Repairs } from "./repairs.js";
 import type { ScanPlan, Summed } from "./series/scan.js";
 
-/** A place up to which everything appended is durable; after a restart the store is cut back to the mark it is opened with. */
+/**
+ * A point in the message store up to which all appended messages are durable. After a restart, the store is
+ * truncated to the mark that it is opened with.
+ */
 export interface StoreMark {
   /** Number of the segment that was written last, from 1; 0 in an empty store. */
   readonly segment: number;
-  /** Bytes of that segment which are durable. */
+  /** The number of durable bytes in the last segment. */
   readonly bytes: number;
-  /** Position of the last message covered; 0 when there is none. */
+  /** The position of the last durable message, or 0 if there is none. */
   readonly position: number;
 }
 
-/** Which topics a read is about: a few by id, or a test on each (used when a wildcard matches many). */
+/** The topics to read: a short list of ids, or a predicate for a wildcard that matches many topics. */
 export type TopicSelection =
   | { readonly ids: readonly number[] }
   | {
       readonly accepts: (topicId: number) => boolean;
-      /** The filters that `accepts` tests, from which an edge's member makes the same test. */
+      /**
+       * The topic filters that `accepts` tests. An edge sends them to its member, which builds the same
+       * predicate.
+       */
       readonly filters?: readonly string[];
     };
 
 export interface ReadQuery {
   readonly topics: TopicSelection;
-  /** Messages above this position. */
+  /** The position after which the read starts. */
   readonly after: number;
-  /** ... and up to this one; beyond the newest message it stands for the newest. */
+  /**
+   * The last position to read, inclusive. A value beyond the newest message reads up to the newest message.
+   */
   readonly through: number;
   readonly messagesMax: number;
-  /** Stops once this many bytes of payloads and properties are gathered (at least one message is given). */
+  /**
+   * The page ends once its payloads and properties reach this many bytes. The first message is always
+   * included.
+   */
   readonly bytesMax: number;
   /**
-   * The reader is a persistent session that was offline, and drops QoS 0 messages. The store may leave them
-   * out, and need not report their removal as a gap.
+   * Whether the reader is a persistent session that was offline, and so discards QoS 0 messages. The store
+   * may omit those messages, and need not report their removal as a gap.
    */
   readonly isBacklog?: boolean;
 }
@@ -47,65 +61,81 @@ export interface ScanQuery extends Pick<ReadQuery, "after" | "through"> {
 }
 
 export interface ReadPage {
-  /** In position order. */
+  /** The messages that were read, in position order. */
   readonly messages: readonly StoredMessage[];
-  /** Every matching message up to here is in this page or was before it: the next page's `after`. */
+  /**
+   * The `after` of the next page. Every matching message up to this position is in this page or precedes it.
+   */
   readonly next: number;
   /**
-   * The highest position above `after` at which a matching message was trimmed or given up; 0 for none. The reader must be told of this
-   * gap. Messages that other topics still keep below it are returned as usual.
+   * The highest position above `after` at which a matching message was trimmed or lost to damage, or 0 if
+   * there is none. The reader must be notified of this gap. Older messages that other topics still store are
+   * returned as usual.
    */
   readonly trimmedThrough: number;
-  /** An estimate of the messages that were left out because of `isBacklog`. */
+  /** The estimated number of QoS 0 messages that were omitted because the query set `isBacklog`. */
   readonly skipped?: number;
 }
 
-/** Asks for the `last` newest kept messages up to `through` that are from `sinceMs` or later. */
+/**
+ * A history query for the newest `last` stored messages that have a position up to `through` and a timestamp
+ * of `sinceMs` or later.
+ */
 export interface PastQuery {
   readonly topics: TopicSelection;
   readonly through: number;
-  /** May be Infinity. */
+  /** The number of most recent messages to find. May be Infinity. */
   readonly last: number;
   readonly sinceMs: number;
   /** Messages that have expired by this time do not count. */
   readonly nowMs: number;
-  /** Once this is false, the search may end with any position. */
+  /** Returns false to cancel the search, whose result is then arbitrary. */
   readonly isWanted?: () => boolean;
 }
 
 export interface TopicStats {
   readonly messages: number;
   readonly bytes: number;
-  /** 0 when the topic holds none. */
+  /** The position of the topic's oldest stored message, or 0 if it has none. */
   readonly firstPosition: number;
 }
 
 /**
- * Gives the position above which a session, share or consumer needs a topic's messages of a QoS; Infinity
- * when none does. 1 stands for QoS 2 as well. Whoever needs those of QoS 0 also needs the others.
+ * Returns the position above which a session, shared subscription or consumer still needs a topic's messages
+ * of the given QoS, or Infinity if none does. A `qos` of 1 also covers QoS 2. A reader that needs the QoS 0
+ * messages needs the others too.
  */
 export type HoldAbove = (topicId: number, qos: 0 | 1) => number;
 
-/** The bytes that stay only for sessions, shares and consumers, by topic and by span of positions. */
+/**
+ * A table of the bytes that are kept beyond retention only because sessions, shared subscriptions or
+ * consumers need them. It has a row for each topic and a column for each span of positions.
+ */
 export interface HeldTable {
   readonly topicIds: readonly number[];
-  /** The last position of each span, rising. */
+  /** The last position of each span (table column), in ascending order. */
   readonly ends: readonly number[];
-  /** A row of spans for each topic. */
+  /** The byte counts in row-major order, with one row per topic and one column per span of positions. */
   readonly bytes: Float64Array;
-  /** The topics whose held messages are known to have only QoS 0. */
+  /** The ids of the topics in which all messages kept beyond retention are known to have QoS 0. */
   readonly qos0Topics?: ReadonlySet<number>;
 }
 
-/** The age and the payload bytes in force for a topic. */
+/** The retention limits that apply to a topic, by message age, payload bytes and message count. */
 export interface TopicLimits {
   readonly ageMs: number;
   readonly bytes: number;
-  /** Messages. */
+  /** The number of most recent messages to keep. */
   readonly last?: number | undefined;
-  /** The other topics under the same limit on bytes lose messages first. */
+  /**
+   * Whether the topic is evicted last: unprotected topics under the same byte limit lose their messages
+   * first.
+   */
   readonly isProtected?: boolean;
-  /** The store measures the topics of one rule together, and keeps them within its budget if it has one. */
+  /**
+   * The retention rule that covers the topic. The store measures all topics of a rule together, and keeps
+   * them within the rule's disk budget if it has one.
+   */
   readonly rule?: RetentionRule | undefined;
 }
 
@@ -117,84 +147,135 @@ export interface EarlyRemoval {
   readonly bytes: number;
 }
 
-/** What the topics of a rule keep, without the messages that stay only for sessions. */
+/** Statistics on the messages stored under one retention rule, excluding those kept only for sessions. */
 export interface RuleFigures {
   topics: number;
   messages: number;
   diskBytes: number;
   oldestMs: number;
-  /** Its budget or the node's limit removes messages in this round. */
+  /**
+   * Whether the rule's disk budget or the node's byte limit evicts messages of this rule in this retention
+   * round.
+   */
   isCut: boolean;
 }
 
-/** What a round would do. */
+/** The result of a retention dry run: what a round would keep and remove. */
 export interface Survey {
-  /** By filter. A rule that has had no messages may be missing. */
+  /**
+   * The statistics of each retention rule, by topic filter. A rule that has had no messages may be missing.
+   */
   readonly rules: ReadonlyMap<string, Readonly<RuleFigures>>;
-  /** By topic id, the messages and payload bytes that would go. */
+  /** The number of messages and payload bytes that would be removed, by topic id. */
   readonly trims: ReadonlyMap<number, { readonly messages: number; readonly bytes: number }>;
 }
 
 export interface RetentionLimits {
-  /** The timestamp before which messages are older than this age, which may be Infinity. */
+  /** Returns the timestamp before which messages are older than `ageMs`. The age may be Infinity. */
   readonly cutoffOf: (ageMs: number) => number;
-  /** The limit on live bytes on disk outside budgets. See retention/eviction.ts. */
+  /**
+   * The node's limit on the disk bytes of live messages, excluding topics whose retention rule has its own
+   * budget. See retention/eviction.ts.
+   */
   readonly bytesMax: number;
-  /** `null` for a topic that is gone. */
+  /** Returns the retention limits of a topic, or `null` if the topic no longer exists. */
   readonly topic: (topicId: number) => TopicLimits | null;
-  /** In the first limits of a survey, allows it to leave out all other topics, and `bytesMax`. */
+  /**
+   * The topics that a retention dry run is about. If this is set in the first limits passed to `survey`, the
+   * dry run may ignore all other topics and `bytesMax`.
+   */
   readonly topicIds?: readonly number[] | undefined;
-  /** The limit on held bytes beyond `bytesMax`. Defaults to 0. */
+  /**
+   * The number of bytes beyond `bytesMax` that may be kept for sessions, shared subscriptions and consumers.
+   * Defaults to 0.
+   */
   readonly heldBytesMax?: number;
-  /** As in `RewritePolicy`. Only a packed copy can leave out the QoS 0 messages among held ones. */
+  /**
+   * Whether segments may be compressed, as in `RewritePolicy`. Only a rewrite that compresses can remove QoS
+   * 0 messages from among the messages that sessions still need.
+   */
   readonly mayPack?: boolean;
   /**
-   * Called after `holds` when too much is held. Gives each cell a whole number that does not rise along a row. The highest are
-   * dropped first, and of equal ones the oldest. By default all are equal.
+   * Ranks the messages kept for sessions and consumers when they exceed their byte limit. Called after
+   * `holds`.
+   *
+   * Returns an integer rank for each cell of the table; ranks must not increase along a row. The highest rank
+   * is dropped first, and the oldest cell among equal ranks. By default all ranks are equal.
    */
   readonly rankHeld?: (table: HeldTable) => Promise<Float64Array>;
 }
 
-/** Everything that one round of retention needs. */
+/** The limits and callbacks for one round of retention. */
 export interface RetentionPolicy extends RetentionLimits {
-  /** All members know behaviour 5: until the next round, files may get ranges of dropped segments and very sparse groups. */
+  /**
+   * Whether all members support cluster version 5. If so, files written until the next round may use its
+   * formats: ranges of dropped segments, and very sparse message groups.
+   */
   readonly isSparseKnown?: boolean;
-  /** Leaves out `bytesMax` and the budgets. */
+  /**
+   * Whether to apply only the per-topic limits, and ignore `bytesMax` and the disk budgets of retention
+   * rules.
+   */
   readonly isByTopicOnly?: boolean;
-  /** Asked at the end of a round. A topic whose rule has changed since `topic` was asked loses nothing. */
+  /**
+   * Returns a topic's current retention rule. Called at the end of a round, so that a topic whose rule
+   * changed during the round is not trimmed.
+   */
   readonly ruleNow?: (topicId: number) => RetentionRule | undefined;
-  /** Called at the end of a round, unless `isByTopicOnly`. */
+  /**
+   * Receives the statistics of each retention rule at the end of a round. Not called if `isByTopicOnly` is
+   * set.
+   */
   readonly onMeasured?: (rules: Survey["rules"]) => void;
-  /** Called at most once a round, with the messages that `bytesMax` or a budget removed within their topics' limits. */
+  /**
+   * Receives the counts of messages that `bytesMax` or a rule's disk budget evicted although they were within
+   * their topics' own limits. Called at most once per round.
+   */
   readonly onEarly?: (removals: readonly EarlyRemoval[]) => void;
   /**
-   * Called at most once a round, with the position up to which each topic would be trimmed. Returns the holds on these topics. The
-   * round trims nothing that it did not ask about.
+   * Finds out which of the messages about to be trimmed are still needed by sessions or consumers. Called at
+   * most once per round, with the position up to which each topic id would be trimmed. The round never trims
+   * beyond those positions.
    */
   readonly holds?: (wouldGo: ReadonlyMap<number, number>) => Promise<HoldAbove>;
 }
 
-/** The held messages that a round of retention had to drop. */
+/** The messages that a retention round had to drop although sessions or consumers still needed them. */
 export interface RetentionOutcome {
-  /** An upper bound. */
+  /** An upper bound on the number of messages that were dropped while still needed. */
   readonly lostMessages: number;
-  /** By topic id, the highest position lost. */
+  /** The highest position that was dropped while still needed, by topic id. */
   readonly lost: ReadonlyMap<number, number>;
 }
 
-/** Limits for one round of rewriting. */
+/** The limits and callbacks for one round of rewriting segments, which compacts and compresses them. */
 export interface RewritePolicy {
-  /** About the most that the round writes. Replaced files give no room back while a snapshot links them. */
+  /**
+   * The free disk space that the round may use, as an approximate limit on the bytes written. Replaced files
+   * free no space while a snapshot has hard links to them.
+   */
   readonly roomBytes: number;
-  /** While the files take more than this, smaller gains are worth a rewrite. */
+  /**
+   * The node's byte limit. While the files exceed it, a segment is rewritten even if that frees less space
+   * than is normally required.
+   */
   readonly bytesMax: number;
-  /** Commits a mark from a new `sync`, then runs `work` with it. Neither `hold` nor `open` may be called during `work`. */
+  /**
+   * Takes a checkpoint that commits the mark of a new `sync`, then runs `work` with that mark. Neither `hold`
+   * nor `open` may be called during `work`.
+   */
   readonly atCheckpoint: <T>(work: (mark: StoreMark) => Promise<T>) => Promise<T>;
-  /** All members can read packed segments, which may reach them in a snapshot. */
+  /**
+   * Whether segments may be compressed. All members must support the format, because a snapshot may send them
+   * these files.
+   */
   readonly mayPack?: boolean;
-  /** Once this is false, the packing that is under way is given up. */
+  /** Returns false to cancel the compression in progress. */
   readonly isWanted?: () => boolean;
-  /** A damaged segment stays as it is. Called once for each since the store was opened. */
+  /**
+   * Called when a segment cannot be rewritten because it is damaged, once per segment since the store was
+   * opened.
+   */
   readonly onDamaged?: (error: Error) => void;
 }
 
@@ -203,7 +284,10 @@ export interface RewriteOutcome {
   readonly writtenBytes: number;
 }
 
-/** The files with these positions are to lose the messages of all deleted topics, and the dead letters from those in `deleted`. */
+/**
+ * A request to erase data from the files that cover a range of positions: the messages of all deleted topics,
+ * and the content of dead letters that came from the topics in `deleted`.
+ */
 export interface Erasure {
   readonly after: number;
   readonly through: number;
@@ -211,30 +295,35 @@ export interface Erasure {
 }
 
 export interface ErasureStep {
-  /** The next step's `after`. */
+  /** The position up to which the erasure is complete. Pass it as `after` in the next step. */
   readonly erasedThrough: number;
-  /** Why the next file stays as it is for now. */
+  /** The reason why the next file cannot be rewritten yet. "room" means too little free disk space. */
   readonly obstacle?: "busy" | "damage" | "room";
 }
 
-/** Bytes of message files as of the last round, by the reason they stay. */
+/**
+ * The bytes of the message files as of the last round, broken down by the reason why they are still on disk.
+ */
 export interface HeldBytes {
-  /** Within the node's retention. */
+  /** The bytes kept by the node's default retention. */
   readonly retention: number;
-  /** Within the retention of protected topics, which have their own or a rule without a budget. */
+  /**
+   * The bytes kept by protected topics, which have their own retention settings or a rule without a disk
+   * budget.
+   */
   readonly topic: number;
-  /** Within the budgets of rules. */
+  /** The bytes kept within the disk budgets of retention rules. */
   readonly rule: number;
-  /** Past retention, but needed by kept sessions or shares. */
+  /** The bytes that are beyond retention, but still needed by persistent sessions or shared subscriptions. */
   readonly sessions: number;
-  /** Trimmed or deleted, in files that are not rewritten yet. */
+  /** The bytes of trimmed or deleted messages in files that have not been rewritten yet. */
   readonly dead: number;
 }
 
 export interface StoreFigures {
-  /** The part of the bytes on disk that is packed. */
+  /** The bytes on disk of compressed segments and their indexes. */
   readonly packedBytes: number;
-  /** The memory of indexes and inflated messages that are kept for readers of the past. */
+  /** The memory used by the indexes and decompressed messages that are cached for history reads. */
   readonly cacheBytes: number;
 }
 
@@ -251,7 +340,10 @@ export interface MessageStore {
    */
   open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void>;
 
-  /** Takes applied messages, contiguous positions above everything before. Synchronous; written to disk behind. */
+  /**
+   * Appends applied messages, whose positions must be contiguous and follow the newest stored message.
+   * Returns at once; the messages are written to disk in the background.
+   */
   append(messages: readonly StoredMessage[]): void;
 
   /** Resolves when everything appended before the call is durable, with its mark. Rejects with `disk_full` or `disk_failed`. */
@@ -263,13 +355,21 @@ export interface MessageStore {
   /** The same as `read` when everything asked for is still in memory, else `null`. Never touches the disk. */
   readRecent(query: ReadQuery): ReadPage | null;
 
-  /** Reads by cursor. Pages on with `next` until it reaches `through`. */
+  /**
+   * Reads one page of messages. To continue, pass the page's `next` as `after` until it reaches `through`.
+   */
   read(query: ReadQuery): Promise<ReadPage>;
 
-  /** Sums up the topic's next pages as a chore. Gives none if they are few or cannot be read that way: the caller then reads one. */
+  /**
+   * Aggregates the topic's next pages for a time series, in a maintenance task. Returns an empty array if
+   * there is little data or it cannot be scanned. The caller then reads a page with `read`.
+   */
   scan?(query: ScanQuery, plan: ScanPlan): Promise<readonly Summed[]>;
 
-  /** A position, at most `through`, from which a read gives the messages asked for, and apart from them only expired ones. */
+  /**
+   * Returns the position at which the requested history starts, at most `through`. Reading from there returns
+   * exactly the requested messages, plus any expired messages among them.
+   */
   startOfPast(query: PastQuery): Promise<number>;
 
   /** Estimates, without reading, the most bytes that `read` would return, apart from one message. */
@@ -278,54 +378,82 @@ export interface MessageStore {
   stats(topicId: number): TopicStats;
 
   /**
-   * The highest position above `after` (0) that was trimmed out of any of these topics; 0 when none was. Damaged messages that were
-   * given up count too, unless they all lie above `through`. See `ReadQuery` for `isBacklog`.
+   * Returns the highest position above `after` (default 0) that was trimmed from any of these topics, or 0 if
+   * there is none. A range of messages lost to damage counts too, unless it lies entirely above `through`.
+   * See `ReadQuery` for `isBacklog`.
    */
   trimmedThrough(topics: TopicSelection, after?: number, through?: number, isBacklog?: boolean): number;
 
-  /** A lower bound on the topic's QoS 0 messages above a position, without a read. Infinity stands for all. */
+  /**
+   * Returns a lower bound on the number of the topic's QoS 0 messages above `after`, without reading them.
+   * Infinity means that all of those messages have QoS 0.
+   */
   qos0Messages?(topicId: number, after: number): number;
 
   /**
-   * Called before `open`, this makes the store go on despite damage, and leave it to `repairs`. `onSuspect` is called when a read
-   * meets damage. The read is tried again after `repaired`, and then rejects with `not_ready`. A store without files has neither.
+   * Makes the store keep running when files are damaged, and leave them to `repairs`. Call it before `open`.
+   *
+   * A read that finds damage calls `onSuspect`, waits for `repaired`, and is retried once before it rejects
+   * with `not_ready`. A store without files has neither this method nor `repairs`.
    */
   tolerateDamage?(listener: DamageListener): void;
 
-  /** Another object after each `open`. */
+  /** The interface for finding and repairing damaged files. Each `open` replaces this object. */
   readonly repairs?: Repairs | undefined;
 
-  /** Applies the limits: hides the messages past them, and drops the segments that have no others. */
+  /**
+   * Runs one retention round: hides the messages beyond the limits, and deletes the segments that contain
+   * nothing else.
+   */
   retain(policy: RetentionPolicy): Promise<RetentionOutcome>;
 
-  /** Tries each of the limits on the same messages, and removes none. Those in force come last. Without `holds`, nothing is held. May give nothing. */
+  /**
+   * Does a retention dry run for each set of limits on the same messages, and removes nothing. The limits
+   * currently in force must come last. Without `holds`, no message counts as needed by a session. Returns an
+   * empty array if the dry run cannot be completed.
+   */
   survey(limits: readonly RetentionLimits[], holds?: RetentionPolicy["holds"]): Promise<readonly Survey[]>;
 
-  /** Packs segments, and frees the room of dead messages among live ones. One at a time; it ends early if `retain` drops segments. */
+  /**
+   * Compresses segments, and compacts those that mix removed and live messages. Calls must not overlap. The
+   * rewrite ends early if `retain` drops segments meanwhile.
+   */
   rewrite(policy: RewritePolicy): Promise<RewriteOutcome>;
 
-  /** Rewrites the next file that has something to erase, in turn with `rewrite`. A store without files lacks this. */
+  /**
+   * Rewrites the next file that contains data to erase. Must not overlap with `rewrite`. A store without
+   * files lacks this method.
+   */
   erase?(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep>;
 
-  /** Until the next call, readers get the dead letters from these topics as erased. The caller may change the map. */
+  /**
+   * Makes reads return the dead letters from these deleted topics without their content, until the next call.
+   * The caller may keep modifying the map.
+   */
   hideLetters?(deleted: DeletedNames): void;
 
-  /** A deletion or an unfinished rewrite left room to free, and no hold is in the way. */
+  /**
+   * Whether the next retention round should run early: a topic deletion or an unfinished rewrite left disk
+   * space to free, and no snapshot or backup is using the files.
+   */
   readonly wantsRound: boolean;
 
-  /** As of the last `rewrite`. */
+  /** The disk usage by the reason why the bytes are kept, as of the last `rewrite`. */
   readonly held: HeldBytes;
 
-  /** The topic was deleted: its messages are not read any more. */
+  /** Notifies the store that a topic was deleted, so that reads no longer return its messages. */
   forget(topicId: number): void;
 
-  /** Bytes on disk. */
+  /** Returns the total size of the message files on disk. */
   bytes(): number;
 
-  /** A store without files has none. */
+  /** Statistics on compression and caches. Absent in a store without files. */
   readonly figures?: StoreFigures;
 
-  /** Files that hold everything up to a mark, for a snapshot: each an append-only file and how much of it counts. */
+  /**
+   * Lists the files that a snapshot needs for all messages up to `mark`. The files are append-only, and
+   * `bytes` is the length of the part that belongs to the snapshot.
+   */
   files(mark: StoreMark): readonly { readonly name: string; readonly path: string; readonly bytes: number }[];
 
   /** Verifies a range of a file from `files` before it enters a snapshot. Rejects with `store_corrupt`, or as `tolerateDamage` says. */
@@ -336,7 +464,10 @@ export interface MessageStore {
     readonly bytes: number;
   }): Promise<void>;
 
-  /** Defers the removal and the rewriting of files while a snapshot links them. Returns the function that ends the hold. Throws once a write has failed. */
+  /**
+   * Defers deleting and rewriting files while a snapshot creates hard links to them. Returns a function that
+   * releases the hold. Throws if an earlier write has failed.
+   */
   hold(): () => void;
 
   /**
@@ -352,7 +483,10 @@ export interface MessageStore {
   close(): Promise<void>;
 }
 
-/** The answer to a reader of damaged messages. It names no path, because any client may get it. */
+/**
+ * Returns the error for a read of damaged messages. It contains no file path, because any client may receive
+ * it.
+ */
 export function messagesDamaged(cause?: unknown): JangadaError {
   const text =
     "stored messages on this node are damaged and not repaired yet: ask another node, or see jangada damage ls";
@@ -381,14 +515,17 @@ export class PageBuilder {
     return this.#query.bytesMax - this.#bytes;
   }
 
-  /** Adds the next message; false once the page is full with it. */
+  /** Adds the next message to the page. Returns false if the page is now full. */
   add(message: StoredMessage): boolean {
     this.#messages.push(message);
     this.#bytes += bodyBytes(message);
     return !this.full;
   }
 
-  /** `gap` is the position through which something was trimmed. */
+  /**
+   * Returns the finished page. `gap` is the highest trimmed position, which is reported only if it is above
+   * the query's `after`.
+   */
   finish(next: number, gap: number): ReadPage {
     return { messages: this.#messages, next, trimmedThrough: gap > this.#query.after ? gap : 0 };
   }

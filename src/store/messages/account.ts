@@ -1,18 +1,30 @@
-/** An account stands for the topics whose bytes count together. Equal accounts are one object, so that they can be keys. */
+/**
+ * Groups topics into accounts, whose bytes count together against a retention limit. Equal accounts are the
+ * same object, so that they can be map keys.
+ */
 import type { RetentionRule } from "../../state-machine/command.js";
 import type { TopicLimits } from "../message-store.js";
 
-/** See `TopicLimits`. */
+/**
+ * A set of topics whose disk usage counts together, because they have the same `rule` and `isProtected` in
+ * their `TopicLimits`.
+ */
 export interface Account {
   readonly rule: RetentionRule | undefined;
   readonly isProtected: boolean;
 }
 
-/** Ordinary and protected topics share the node's limit. Budgeted ones count against the bytes of their rule instead. */
+/**
+ * The classes of topics for retention. Ordinary and protected topics share the node's byte limit. Budgeted
+ * topics count against the byte limit of their retention rule instead.
+ */
 export const TIERS = ["protected", "budgeted", "ordinary"] as const;
 export type Tier = (typeof TIERS)[number];
 
-/** Ordinary topics keep this part of a limit even if protected ones fill it all, so that their readers can resume. */
+/**
+ * The fraction of a byte limit that unprotected topics keep even if protected topics fill the whole limit, so
+ * that their readers can still resume.
+ */
 const ORDINARY_SHARE_MIN = 1 / 10;
 
 export const ORDINARY: Account = { rule: undefined, isProtected: false };

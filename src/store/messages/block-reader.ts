@@ -16,7 +16,10 @@ import { isPiece, MESSAGE_PIECE, type OpenPiece, openPiece, PieceCursor, unpack 
 import type { SegmentHandle } from "./segment-catalog.js";
 import { corrupt } from "./segment-format.js";
 
-/** Bytes of a segment, in `room` if they fit there; throws `store_corrupt` when they are not there. */
+/**
+ * Reads a byte range of a segment, into the buffer `room` if it is large enough. Throws `store_corrupt` if
+ * the file is too short.
+ */
 export async function readBytes(
   handle: SegmentHandle,
   offset: number,
@@ -31,7 +34,10 @@ export async function readBytes(
   return scratch(bytes);
 }
 
-/** Gives a block's messages above `after` and up to `through`, oldest first. It may stop after `wanted` of them. */
+/**
+ * Passes a block's messages above `after` and up to `through` to `take`, oldest first. It may stop after
+ * `wanted` messages.
+ */
 export type Decode = (
   topic: TopicRef,
   after: number,
@@ -40,15 +46,18 @@ export type Decode = (
   wanted?: number,
 ) => void;
 
-/** What it takes to read the blocks whose rows are known. */
+/** The parts of an open segment that are needed to read blocks whose index entries are already known. */
 export interface BlockFile extends Pick<SegmentHandle, "path" | "reads" | "pieces"> {
   readonly index: { readonly isPacked: boolean };
 }
 
-/** Pieces that are read together. */
+/** The number of compressed pieces that are read concurrently. */
 const PIECES_AT_ONCE = 8;
 
-/** Reads blocks (in order of offset), checks them and hands each to `visit`. */
+/**
+ * Reads the blocks, verifies their checksums and passes each to `visit`. `blocks` must be sorted by file
+ * offset.
+ */
 export async function readBlocks(
   handle: BlockFile,
   blocks: readonly BlockEntry[],
@@ -96,7 +105,7 @@ async function readPiece(handle: BlockFile, block: BlockEntry): Promise<OpenPiec
   const cached = pieces?.get(block.offset);
   if (cached !== undefined) return cached;
   const bytes = await reads.read(block.offset, block.length);
-  // Another block of the same piece may have come first.
+  // Check the cache again: a concurrent read of another block may have decompressed the same piece.
   const piece = pieces?.get(block.offset) ?? openPiece(checked(handle, bytes, block), 0);
   pieces?.set(block.offset, piece);
   return piece;
@@ -119,7 +128,9 @@ function checked(handle: BlockFile, bytes: Buffer | undefined, block: BlockEntry
   throw doesNotCheck(handle, block);
 }
 
-/** Whether the block or piece with this header is the one that a row of the index means. */
+/**
+ * Returns whether the header `found`, read from a block or compressed piece, matches the index entry `row`.
+ */
 export function hasBlock(found: BlockEntry, row: BlockEntry): boolean {
   if (found.length !== row.length) return false;
   if (row.packed === undefined)
@@ -131,7 +142,10 @@ export function hasBlock(found: BlockEntry, row: BlockEntry): boolean {
   );
 }
 
-/** The group at `at`, and where each of its blocks begins, all of them checked. `offset` is where `from` begins in the segment. */
+/**
+ * Verifies the group of blocks at index `at` of the buffer `from`, and returns its header and the start of
+ * each block. `offset` is the buffer's offset in the segment file.
+ */
 export function openGroup(
   handle: SegmentHandle,
   from: Scratch,
@@ -144,7 +158,8 @@ export function openGroup(
   let block = at + GROUP_HEADER_BYTES;
   for (let i = 0; i < head.blocks; i += 1) {
     const isSound = isSoundBlock(from, block, Math.min(at + head.bytes, from.bytes.length));
-    // A reader would pass over the other kind, which it can meet only with the index of a replaced file.
+    // Also reject a block if it and the index disagree on compression, because a reader would silently skip
+    // it. This happens only with the index of a file that has been replaced.
     if (!isSound || isPiece(from.view.getUint32(block + 8, true)) !== handle.index.isPacked) {
       throw corrupt(handle.path, `the block at byte ${offset + block} does not check`);
     }
@@ -154,7 +169,7 @@ export function openGroup(
   return { head, blocks };
 }
 
-/** The messages of a block above `floor`, whose topic has no name. */
+/** Reads the messages of a block above the position `floor`. Their topic name is left empty. */
 export async function messagesAbove(
   handle: SegmentHandle,
   block: BlockEntry,
@@ -167,7 +182,10 @@ export async function messagesAbove(
   return messages;
 }
 
-/** The part of a block above `floor`. The block is read only if the floor lies within it. */
+/**
+ * Returns the index entry of a block, reduced to its messages above the position `floor`. Reads the block
+ * only if `floor` lies within it.
+ */
 export async function partAbove(
   handle: SegmentHandle,
   block: BlockEntry,

@@ -1,14 +1,20 @@
 /**
- * The format of stored messages. A group is a run of consecutive positions, stored as one block for each topic. A block is the unit
- * of reading: a header with a checksum, then its records, oldest first. After a rewrite, a group has positions without a message.
+ * The format of stored messages.
  *
- *     group   magic u32 | bytes u32 | crc u32 of the rest of this header | blocks u32 | first position f64 | positions u32 | 0 u32
- *     block   bytes u32 | crc u32 of all that follows | topic id u32 | records u32 | payload bytes u32 | span of positions u32 |
- *             first position f64 | first offset f64 | first timestamp f64 | newest timestamp f64 | records
- *     record  position step varint | flags u8 | payload bytes varint | [timestamp step] | [expiry] | [content type] | [publisher] |
- *             [properties] | payload
+ * A group is a range of consecutive positions, stored as one block per topic. A block is the unit of reading:
+ * a header with a checksum, then its records, oldest first. After a rewrite, a group may have positions
+ * without a message.
  *
- * A record omits timestamp, content type and publisher when they equal those of the previous record. The last two start out empty.
+ *     group   magic u32 | bytes u32 | crc u32 of the rest of this header | blocks u32 |
+ *             first position f64 | positions u32 | 0 u32
+ *     block   bytes u32 | crc u32 of all that follows | topic id u32 | records u32 | payload bytes u32 |
+ *             span of positions u32 | first position f64 | first offset f64 | first timestamp f64 |
+ *             newest timestamp f64 | records
+ *     record  position delta varint | flags u8 | payload bytes varint | [timestamp delta] | [expiry] |
+ *             [content type] | [publisher] | [properties] | payload
+ *
+ * A record omits the timestamp, content type and publisher when they equal those of the previous record. The
+ * content type and the publisher start out empty.
  */
 
 import { crc32 } from "node:zlib";
@@ -18,14 +24,14 @@ import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 
 export const GROUP_HEADER_BYTES = 32;
 export const BLOCK_HEADER_BYTES = 56;
-/** A block's row in the index of a segment that is not packed (sidecar.ts). */
+/** The size of one block's row in the index of an uncompressed segment (sidecar.ts). */
 export const ROW_BYTES = 40;
-/** Bytes of a record that are neither payload nor content type nor properties, at most: numbers and flags. */
+/** The maximum size of a record's numbers and flags, excluding its payload, content type and properties. */
 const RECORD_BYTES_MAX = 40;
-/** The further bytes of a record with a publisher or properties, at most. */
+/** The maximum additional overhead of a record that has a publisher or properties. */
 const RECORD_EXTRA_BYTES_MAX = 16;
 export const VARINT_BYTES_MAX = 8;
-/** UTF-8 takes at most three bytes for each of JavaScript's units. */
+/** UTF-8 needs at most three bytes for each UTF-16 code unit of a JavaScript string. */
 const UTF8_BYTES_PER_UNIT = 3;
 const GROUP_MAGIC = 0x5052_474a; // "JGRP"
 
@@ -37,7 +43,10 @@ export const FLAG_CONTENT_TYPE = 0b10_0000;
 export const FLAG_PUBLISHER = 0b100_0000;
 export const FLAG_PROPERTIES = 0b1000_0000;
 
-/** A buffer with its view: headers go through the view, records through the bytes. */
+/**
+ * A buffer and a `DataView` of the same memory. Headers are accessed through the view, and records through
+ * the buffer.
+ */
 export interface Scratch {
   readonly bytes: Buffer;
   readonly view: DataView;
@@ -54,7 +63,10 @@ export interface GroupHead {
   readonly lastPosition: number;
 }
 
-/** A block as the index knows it; `offset` counts from the start of the segment. */
+/**
+ * The index entry of a block, which stores consecutive messages of one topic. `offset` is the block's byte
+ * offset in the segment file.
+ */
 export interface BlockEntry {
   readonly topicId: number;
   readonly offset: number;
@@ -64,31 +76,39 @@ export interface BlockEntry {
   readonly firstPosition: number;
   readonly lastPosition: number;
   readonly newestTimestampMs: number;
-  /** Only in a packed segment, where `offset` and `length` are those of the piece that has the block. */
+  /**
+   * The block's sizes, set only in a compressed segment. `offset` and `length` then refer to the compressed
+   * piece that contains the block.
+   */
   readonly packed?: PackedFacts | undefined;
 }
 
 export interface PackedFacts {
-  /** Before compression. */
+  /** The size of the block's records before compression. */
   readonly recordBytes: number;
-  /** The block's share of the segment and its index. */
+  /** The bytes of the segment file and its index that are attributed to this block. */
   readonly diskBytes: number;
 }
 
-/** A packed block may span weeks, so it counts only with the part of its positions that lies above `floor`. */
+/**
+ * Returns the disk usage of a block, or 0 if it has no message above the position `floor`. A compressed block
+ * may span weeks, so it counts only in proportion to its positions above `floor`.
+ */
 export function diskBytesOf({ length, packed, firstPosition, lastPosition }: BlockEntry, floor = 0): number {
   if (lastPosition <= floor) return 0;
   if (packed === undefined) return length + ROW_BYTES;
   return packed.diskBytes * Math.min(1, (lastPosition - floor) / (lastPosition - firstPosition + 1));
 }
 
-/** The bytes that a message's record takes at most. */
+/** Returns an upper bound on the encoded size of a message's record, in bytes. */
 export function roomOf({ payload, contentType, publisher, properties }: StoredMessage): number {
   const extra = publisher !== 0 || properties.length > 0 ? properties.length + RECORD_EXTRA_BYTES_MAX : 0;
   return payload.length + contentType.length * UTF8_BYTES_PER_UNIT + RECORD_BYTES_MAX + extra;
 }
 
-/** Writes a number of up to 53 bits, 7 bits a byte, lowest first; gives the end. */
+/**
+ * Writes a number of up to 53 bits as a varint: 7 bits per byte, lowest bits first. Returns the end offset.
+ */
 export function writeVarint(bytes: Buffer, start: number, value: number): number {
   let rest = value;
   let at = start;
@@ -104,7 +124,7 @@ export function writeVarint(bytes: Buffer, start: number, value: number): number
   return at;
 }
 
-/** Reads varints and runs of bytes out of one block; never past its end. */
+/** Reads varints and byte ranges from one block, and throws if a read would pass the block's end. */
 export class RecordReader {
   readonly bytes: Buffer;
   readonly end: number;
@@ -157,7 +177,7 @@ function groupCrc(bytes: Buffer, at: number): number {
   return crc32(bytes.subarray(at + 12, at + GROUP_HEADER_BYTES), bytes.readUInt32LE(at + 4));
 }
 
-/** `null` when there is no sound group header at `at`. */
+/** Decodes the group header at `at`. Returns `null` if there is no valid header. */
 export function decodeGroupHeader(from: Scratch, at: number): GroupHead | null {
   const { bytes, view } = from;
   if (at + GROUP_HEADER_BYTES > bytes.length || view.getUint32(at, true) !== GROUP_MAGIC) return null;
@@ -172,8 +192,8 @@ export function decodeGroupHeader(from: Scratch, at: number): GroupHead | null {
 }
 
 /**
- * Writes one topic's messages of a group as a block; gives its end. `next` links each message to its topic's next one by
- * index (-1 ends); the caller has made room.
+ * Encodes one topic's messages as a block, and returns the end offset. `next` maps each message's index to
+ * that of the topic's next message, or to -1 for the last. The caller must ensure that `to` is large enough.
  */
 export function encodeBlock(
   to: Scratch,
@@ -262,7 +282,10 @@ export function sealBlock({ bytes, view }: Scratch, start: number, end: number, 
   view.setUint32(start + 4, crc32(bytes.subarray(start + 8, end)), true);
 }
 
-/** The header of the block at `at`, as the index entry of a block that stands at `offset` of its segment. */
+/**
+ * Decodes the block header at index `at` of the buffer into an index entry. `offset` is the block's offset in
+ * the segment file.
+ */
 export function decodeBlockEntry(from: Scratch, at: number, offset: number): BlockEntry {
   const { view } = from;
   const firstPosition = view.getFloat64(at + 24, true);
@@ -278,7 +301,7 @@ export function decodeBlockEntry(from: Scratch, at: number, offset: number): Blo
   };
 }
 
-/** The first message of the block at `at`, by its header. */
+/** Returns the position and timestamp of the first message of the block at `at`, from the block's header. */
 export function decodeBlockStart(
   { view }: Scratch,
   at: number,
@@ -286,7 +309,10 @@ export function decodeBlockStart(
   return { position: view.getFloat64(at + 24, true), timestampMs: view.getFloat64(at + 40, true) };
 }
 
-/** Whether a whole block stands at `at`, ends by `end`, its checksum holds, and its header can be that of a block. */
+/**
+ * Returns whether the block at `at` is intact: it ends at or before `end`, its checksum matches, and its
+ * header fields are plausible.
+ */
 export function isSoundBlock(from: Scratch, at: number, end: number): boolean {
   if (at + BLOCK_HEADER_BYTES > end) return false;
   const { bytes, view } = from;
@@ -308,7 +334,7 @@ export function isSoundBlock(from: Scratch, at: number, end: number): boolean {
   );
 }
 
-/** Whether the block at `at` has no position outside of those of its group. */
+/** Returns whether all positions of the block at `at` lie within the position range of its group. */
 export function isWithinGroup(from: Scratch, at: number, head: GroupHead): boolean {
   const { firstPosition, lastPosition } = decodeBlockEntry(from, at, at);
   return firstPosition >= head.firstPosition && lastPosition <= head.lastPosition;
@@ -318,7 +344,10 @@ function isWhole(value: number): boolean {
   return Number.isSafeInteger(value) && value >= 0;
 }
 
-/** Gives every message of a sound block above `after` and up to `through`, oldest first. Payloads are views of `from`. */
+/**
+ * Decodes a verified block, and passes each message above `after` and up to `through` to `take`, oldest
+ * first. Payloads are views of `from`.
+ */
 export function decodeBlock(
   from: Scratch,
   start: number,

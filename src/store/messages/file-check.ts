@@ -8,7 +8,10 @@ import { corrupt, parseStoreFileName, SEGMENT_HEADER_BYTES } from "./segment-for
 import { readBasePosition, walkGroups } from "./segment-walk.js";
 import { decodeTrims } from "./trims.js";
 
-/** A file of a snapshot and which of its bytes to read. */
+/**
+ * A store file that is about to enter a snapshot. The range from offset `from` up to offset `bytes` is
+ * verified.
+ */
 export interface CheckedFile {
   readonly name: string;
   readonly path: string;
@@ -16,7 +19,10 @@ export interface CheckedFile {
   readonly bytes: number;
 }
 
-/** Rejects with `FatalError` `store_corrupt` or a system error. */
+/**
+ * Verifies the checksums of a segment, index or trims file. Rejects with `FatalError` `store_corrupt` or a
+ * system error.
+ */
 export async function checkStoreFile(
   { disk }: { readonly disk: Disk },
   { name, path, from, bytes }: CheckedFile,

@@ -1,23 +1,32 @@
-/** Lists of holes, and the gaps that readers get for those that were given up. */
+/**
+ * Helpers for holes, which are ranges of missing messages. Holes that will not be repaired are reported to
+ * readers as gaps.
+ */
 
 import type { ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
 import { type Hole, UNKNOWN_TOPIC } from "../repairs.js";
 import type { TopicTable } from "./topic-table.js";
 
-/** False once retention or a deletion has removed all that is missing. */
+/**
+ * Returns whether a range of missing messages still matters. It does not once retention has trimmed the whole
+ * range or the topic is deleted.
+ */
 export function isLive(table: TopicTable, { topicId, through }: Hole): boolean {
   return topicId === UNKNOWN_TOPIC || through > (table.found(topicId)?.floor ?? through);
 }
 
 /**
- * The hole that stands for the QoS 0 messages which a rewrite has removed from a topic, up to a position.
- * Its count of 0 tells it from damage.
+ * Returns a `Hole` that records that a rewrite removed a topic's QoS 0 messages up to a position. Its message
+ * count of 0 distinguishes it from a hole caused by damage.
  */
 export function qos0Hole(topicId: number, through: number): Hole {
   return { topicId, after: 0, through, messages: 0 };
 }
 
-/** Keeps only the longest `qos0Hole` of each topic, and all other holes. */
+/**
+ * Removes redundant holes: of each topic's `qos0Hole` entries, only the longest is kept. Holes caused by
+ * damage are all kept.
+ */
 export function withoutCovered(holes: readonly Hole[]): Hole[] {
   const ends = new Map<number, number>();
   for (const { topicId, through, messages } of holes)
@@ -25,15 +34,23 @@ export function withoutCovered(holes: readonly Hole[]): Hole[] {
   return Array.from(ends, ([topicId, through]) => qos0Hole(topicId, through)).concat(holesFor(holes, true));
 }
 
-/** The holes that are gaps to a reader. The backlog of a persistent session misses no QoS 0 message. */
+/**
+ * Returns the holes (ranges of missing messages) to report to a reader as gaps. Removed QoS 0 messages are
+ * not a gap in a persistent session's backlog.
+ */
 export function holesFor(holes: readonly Hole[] = [], isBacklog = false): readonly Hole[] {
   return isBacklog ? holes.filter(({ messages }) => messages > 0) : holes;
 }
 
-/** Joins a topic's holes across neighbouring groups, so that a lost file has one for each topic instead of each block. */
+/**
+ * Collects ranges of missing messages, and merges those of one topic across adjacent groups. A lost file then
+ * has one hole per topic instead of one per block.
+ */
 export class HoleList {
   readonly #holes: Hole[] = [];
-  /** By topic, its place in `#holes`, since the last sound group. */
+  /**
+   * The index in `#holes` of the hole that can still be extended, by topic id. Cleared after an intact group.
+   */
   readonly #places = new Map<number, number>();
   #through = 0;
 
@@ -54,7 +71,7 @@ export class HoleList {
   }
 }
 
-/** The holes that may have had messages of these topics in a range. */
+/** Returns the holes that overlap a range of positions and may have contained messages of these topics. */
 export function holesIn(
   holes: readonly Hole[],
   topics: TopicSelection,
@@ -70,7 +87,10 @@ export function holesIn(
   });
 }
 
-/** A gap comes before the messages of its page, so a page ends where the next hole begins. `lost` is ordered by `after`. */
+/**
+ * Adds the ranges of lost messages to a page as a gap. A gap is reported before a page's messages, so the
+ * page is cut where the next lost range begins. `lost` must be sorted by `after`.
+ */
 export function withGaps(page: ReadPage, query: ReadQuery, lost: readonly Hole[] | undefined): ReadPage {
   if (!lost?.length || page.next <= query.after) return page;
   let { trimmedThrough } = page;

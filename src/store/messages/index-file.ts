@@ -1,4 +1,4 @@
-/** Writes the index of a finished segment under a temporary name. The caller puts it in place. */
+/** Writes the index of a finished segment under a temporary name. The caller renames it into place. */
 import { writeWhole } from "../../../common/disk.js";
 import { unlessDamaged } from "../../../common/errors.js";
 import type { StorePorts } from "./segment-catalog.js";
@@ -12,7 +12,7 @@ export interface IndexJob extends SealedFacts {
   readonly blocks: number;
 }
 
-/** Resolves with the size of the file. */
+/** Encodes a segment's index and writes it to `path`. Resolves with the size of the file. */
 export async function writeIndex(
   ports: StorePorts,
   path: string,
@@ -24,7 +24,10 @@ export async function writeIndex(
   return sidecar.length;
 }
 
-/** `writeIndex` from the segment's file alone. `null` if that is damaged: only the index in memory then says what it held. */
+/**
+ * Builds a segment's index by reading the segment file, and writes it like `writeIndex`. Returns `null` if
+ * the file is damaged, in which case only the in-memory index records what it contained.
+ */
 export async function indexSegment(ports: StorePorts, job: IndexJob): Promise<number | null> {
   const { segmentPath, bytes, basePosition } = job;
   const index = new GrowingIndex();

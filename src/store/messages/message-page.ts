@@ -1,21 +1,31 @@
 /**
- * A run of recent messages, outside the heap. As objects they would all reach V8's old generation and die there, and a busy node
- * would hold several times their memory as garbage. A page is used again, for the same reason.
+ * Stores a fixed number of recent messages outside the JavaScript heap.
+ *
+ * As objects, the messages would all be promoted to V8's old generation before becoming garbage, and a busy
+ * node would use several times their size. Pages are reused for the same reason.
  */
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
 import { roomOf } from "./block.js";
 
 export const PAGE_MESSAGES = 256;
-/** A larger message stays an object, which costs little beside its body. Its payload keeps its log buffer alive. */
+/**
+ * The largest message body that is copied into a page. A larger message is kept as an object, whose overhead
+ * is small relative to its body. Its payload keeps the log buffer that it points into alive.
+ */
 const COPIED_BYTES_MAX = 2_048;
 
-/** The numbers of every message, which can be read without making an object of it. */
+/**
+ * The indexes of the numeric fields stored for every message, which can be read without creating a message
+ * object.
+ */
 export const TIMESTAMP = 0;
 export const PAYLOAD_BYTES = 1;
 export const BODY_BYTES = 2;
-/** See `roomOf`. */
+/** The index of the field with the upper bound on the message's encoded size. See `roomOf`. */
 export const ROOM = 3;
-/** The position of the previous message of the same topic; 0 for none. */
+/**
+ * The index of the field with the position of the same topic's previous message, which is 0 if there is none.
+ */
 export const PREVIOUS = 4;
 export const QOS = 5;
 export type Figure =
@@ -26,7 +36,10 @@ export type Figure =
   | typeof PREVIOUS
   | typeof QOS;
 
-/** The further numbers of a copied message. `START` is the place of its payload in the page's bytes, and its properties follow. */
+/**
+ * The indexes of the fields stored only for messages that are copied into the page. `START` is the payload's
+ * offset in the page's buffer, and the properties follow the payload.
+ */
 const OFFSET = 6;
 const EXPIRY = 7;
 const PUBLISHER = 8;
@@ -39,14 +52,17 @@ const EMPTY: Buffer = Buffer.alloc(0);
 export class MessagePage {
   readonly #numbers = new Float64Array(PAGE_MESSAGES * NUMBERS);
   readonly #topics = new Array<TopicRef | undefined>(PAGE_MESSAGES).fill(undefined);
-  /** The content type of a copied message, or else the message. */
+  /**
+   * Each slot's content type if the message was copied into the page, or the message object if it was too
+   * large to copy.
+   */
   readonly #rests = new Array<string | StoredMessage | undefined>(PAGE_MESSAGES).fill(undefined);
   #bytes = EMPTY;
-  /** That of `#bytes`, whose getter is slow. */
+  /** A cached `#bytes.buffer`, because that getter is slow. */
   #memory = EMPTY.buffer;
   #used = 0;
 
-  /** Slots are set in rising order. Setting the first one empties the page. */
+  /** Stores a message in a slot. Slots must be set in ascending order, and setting slot 0 resets the page. */
   set(slot: number, message: StoredMessage): void {
     if (slot === 0) {
       if (2 * this.#used < this.#bytes.length) this.#bytes = EMPTY;
@@ -77,7 +93,10 @@ export class MessagePage {
     numbers[at + START] = start;
   }
 
-  /** Unless `isCopy`, the message's bytes change when the page is used again. */
+  /**
+   * Returns the message in a slot. Unless `isCopy` is set, its payload and properties are views that are
+   * overwritten when the page is reused.
+   */
   get(slot: number, position: number, isCopy: boolean): StoredMessage {
     const rest = this.#rests[slot];
     if (typeof rest !== "string") return rest as StoredMessage;
@@ -102,7 +121,10 @@ export class MessagePage {
     return this.#topics[slot] as TopicRef;
   }
 
-  /** All are whole numbers. Without `floor`, V8 boxes even small ones, and then changes the layout of every object that gets one. */
+  /**
+   * Returns a numeric field of the message in a slot. All fields are integers, but without `Math.floor` V8
+   * boxes even small values, and then changes the layout of every object that stores one.
+   */
   figure(slot: number, figure: number): number {
     return Math.floor(this.#numbers[slot * NUMBERS + figure] as number);
   }
@@ -111,7 +133,9 @@ export class MessagePage {
     this.#numbers[slot * NUMBERS + PREVIOUS] = previous;
   }
 
-  /** Lets go of the objects of a message that is not read any more. */
+  /**
+   * Clears the object references of a message that is no longer read, so that they can be garbage collected.
+   */
   release(slot: number): void {
     this.#topics[slot] = undefined;
     this.#rests[slot] = undefined;
@@ -123,7 +147,9 @@ export class MessagePage {
     return isCopy ? Buffer.from(view) : view;
   }
 
-  /** Makes room for the remaining messages too, if they are like those so far. */
+  /**
+   * Grows the page's buffer, with enough space for the remaining slots at the average message size so far.
+   */
   #grow(keptBytes: number, remaining: number): void {
     const wanted = (1.125 * this.#used * PAGE_MESSAGES) / (PAGE_MESSAGES - remaining);
     const grown = Buffer.allocUnsafeSlow(Math.ceil(wanted));

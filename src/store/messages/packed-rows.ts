@@ -1,15 +1,17 @@
 /**
- * The rows of a packed segment's index, in deflated pages. A page has one column after the other, and each number is a signed varint
- * that gives the step from the row before. Neighbouring topics lie in the same pieces, so most steps repeat.
+ * Encodes the index rows of a compressed segment as deflated pages.
  *
- *     topic id | piece's offset | piece's length | messages | payload bytes | first position | span of positions | newest timestamp |
- *     other bytes of the records | share of the piece
+ * A page is stored column by column. Each number is a signed varint with the delta from the previous row.
+ * Adjacent topics are stored in the same compressed pieces, so most deltas repeat. The columns are:
+ *
+ *     topic id | piece's offset | piece's length | messages | payload bytes | first position |
+ *     span of positions | newest timestamp | other bytes of the records | block's bytes of the piece
  */
 import { type BlockEntry, RecordReader, VARINT_BYTES_MAX, writeVarint } from "./block.js";
 import { deflate, inflate } from "./piece.js";
 
 export const ROWS_PER_PAGE = 256;
-/** About what a row takes in its page. */
+/** The approximate size of one index row after compression. */
 export const PACKED_ROW_BYTES = 8;
 
 const COLUMNS: readonly ((block: BlockEntry) => number)[] = [
@@ -36,7 +38,7 @@ export function encodePage(blocks: readonly BlockEntry[]): Buffer {
       previous += step;
     }
   }
-  // A copy, because zlib's result is a view of a far larger buffer.
+  // Copy the result, because zlib returns a view of a much larger buffer.
   return Buffer.from(deflate(bytes.subarray(0, at)));
 }
 
@@ -49,7 +51,10 @@ export class RowPage {
     this.#rows = rows;
   }
 
-  /** `null` when the bytes are not a page of so many rows. */
+  /**
+   * Decompresses a page of index rows. Returns `null` if the bytes are not a valid page with that number of
+   * rows.
+   */
   static decode(deflated: Buffer, rows: number): RowPage | null {
     const numbers = new Float64Array(rows * COLUMNS.length);
     const bytes = inflate(deflated, numbers.length * VARINT_BYTES_MAX);
@@ -66,7 +71,10 @@ export class RowPage {
     return new RowPage(numbers, rows);
   }
 
-  /** `diskBytesOf` turns the block's share of its piece into its share of both files. */
+  /**
+   * Returns the index entry in a row. `diskBytesOf` converts the block's compressed size into its disk usage
+   * across the segment and index files.
+   */
   entry(row: number, diskBytesOf: (share: number) => number): BlockEntry {
     const bytes = this.#at(4, row);
     const firstPosition = this.#at(5, row);

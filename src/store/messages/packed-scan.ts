@@ -1,6 +1,9 @@
 /**
- * Reads packed segments in the order of positions. That takes every piece of a group, so a range of the group is inflated and sorted
- * once, and kept for the next pages. Readers at many places get shorter ranges, so that they do not push each other's out.
+ * Reads compressed segments in position order.
+ *
+ * A compressed group is sorted by topic, so such a read needs every piece of the group. A range of positions
+ * is therefore decompressed and sorted once, and cached for the following pages. When readers are at many
+ * different positions, the ranges are shorter, so that they do not evict each other.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import { lowerBound } from "../../../common/search.js";
@@ -14,7 +17,7 @@ import type { Segment, SegmentHandle, StorePorts } from "./segment-catalog.js";
 import { corrupt } from "./segment-format.js";
 import type { TopicTable } from "./topic-table.js";
 
-/** Bounds the number of ranges, which are searched one by one. */
+/** The maximum number of decompressed ranges in the cache, which is searched linearly. */
 const RANGES_MAX = 256;
 
 interface Range {
@@ -23,22 +26,25 @@ interface Range {
   readonly through: number;
   readonly records: RecordTable;
   readonly rows: Uint32Array;
-  /** Its last reader has reached its end. */
+  /**
+   * Whether the most recent reader has reached the end of this range. Finished ranges are evicted from the
+   * cache first.
+   */
   isFinished: boolean;
 }
 
 export interface UnpackJob {
-  /** A checked group, and where in it the wanted pieces begin. */
+  /** The verified bytes of a compressed group. `offsets` are the starts of the pieces to decompress in it. */
   readonly group: Uint8Array;
   readonly offsets: readonly number[];
   readonly after: number;
   readonly through: number;
-  /** Estimates for the result. */
+  /** The estimated number of messages and bytes in the result, used to preallocate it. */
   readonly messages: number;
   readonly bytes: number;
 }
 
-/** With its rows in the order of positions. */
+/** A table of decompressed messages. `rows` lists its row numbers in position order. */
 export type Unpacked = RecordColumns & { readonly rows: Uint32Array };
 
 export async function unpackRange({ scheduler }: StorePorts, job: UnpackJob): Promise<Unpacked> {
@@ -58,11 +64,14 @@ export class PackedScan {
   readonly #table: TopicTable;
   readonly #bytesMax: number;
   readonly #scheduler: Scheduler;
-  /** `unpackRange` as a chore. */
+  /** Runs `unpackRange` as a maintenance task. */
   readonly #unpack: (job: UnpackJob) => Promise<Unpacked>;
-  /** Ranges are inflated one at a time, because each has a whole group in memory meanwhile. */
+  /**
+   * The queue that decompresses ranges one at a time, because each decompression holds a whole group in
+   * memory.
+   */
   #queue: Promise<unknown> = Promise.resolve();
-  /** The groups for which readers wait. */
+  /** The groups that are queued for decompression, keyed by segment number and group number. */
   readonly #awaited = new Set<string>();
 
   constructor(
@@ -78,7 +87,10 @@ export class PackedScan {
     this.cache = new ReadCache(bytesMax);
   }
 
-  /** Adds the messages of one range to the page, and gives the position that it has reached. */
+  /**
+   * Adds the messages of one decompressed range to the page, and returns the position that the read has
+   * reached.
+   */
   async take(
     { page, visibleAbove }: Reading,
     segment: Segment,
@@ -145,7 +157,8 @@ export class PackedScan {
     const bytes = pieces.reduce((sum, piece) => sum + contentBytesOf(from, piece.offset), 0);
     const parts = Math.ceil((bytes + messages * TABLE_ROW_BYTES) / this.#shareBytes());
     const width = Math.ceil((head.lastPosition - head.firstPosition + 1) / Math.max(1, parts));
-    // The range does not begin at the reader, so that it serves a search that goes backwards too.
+    // Align the range to a multiple of `width` instead of starting at the reader's position, so that it also
+    // serves a backward search.
     const after = wanted - ((wanted + 1 - head.firstPosition) % width);
     const through = Math.min(after + width, head.lastPosition);
     const { rows, ...columns } = await this.#unpack({
@@ -162,7 +175,10 @@ export class PackedScan {
     return range;
   }
 
-  /** Leaves room for one more place than are being read, so that the ranges shrink until every place has one. */
+  /**
+   * Returns the cache bytes that a new range may use. Space is left for one more range than are being read,
+   * so that ranges shrink until every reader's range fits.
+   */
   #shareBytes(): number {
     const others = this.cache.keys().filter(({ isFinished }) => !isFinished).length + this.#awaited.size;
     return this.#bytesMax / Math.min(RANGES_MAX, others + 2);

@@ -1,7 +1,9 @@
 /**
- * Finds where the last messages of some topics begin. It goes back from the topics' newest position in windows, each of which is one
- * page of the ordinary reader, so a window without these topics costs a look at the indexes. A window grows while it finds little and
- * is halved when it overflows: the number of reads follows the logarithm of the distance.
+ * Finds the position at which the last N messages of a set of topics begin.
+ *
+ * The search moves backwards from the topics' newest position in windows, and reads each window as one page.
+ * A window without these topics costs only an index lookup. The window grows while it finds few messages and
+ * is halved when it overflows the page, so the number of reads is logarithmic in the distance.
  */
 import { FairQueue } from "../../../common/fair-queue.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
@@ -14,7 +16,10 @@ import type { TopicState, TopicTable } from "./topic-table.js";
 
 const PAGE_MESSAGES_MAX = 2_000;
 const PAGE_BYTES_MAX = 1024 * 1024;
-/** Reads at once, over all searches: a crowd of new streams must not hold a page each. */
+/**
+ * The maximum number of concurrent reads across all searches, so that a burst of new streams does not hold
+ * one page each in memory.
+ */
 const READS_MAX = 16;
 
 interface Parts {
@@ -32,7 +37,7 @@ export class PastSearch {
     this.#parts = parts;
   }
 
-  /** See `MessageStore.startOfPast`. */
+  /** Returns the position at which the requested history starts. See `MessageStore.startOfPast`. */
   async start(query: PastQuery): Promise<number> {
     const { catalog, recent } = this.#parts;
     const { last, sinceMs } = query;
@@ -57,11 +62,12 @@ export class PastSearch {
     let missing = last;
     let expired = 0;
     while (missing > 0 && isWanted?.() !== false) {
-      // A predicate is tried on the newest messages first, until it is cheaper to try it on every topic.
+      // Resolve the topic predicate to a list once testing every topic is cheaper than testing more messages.
       if (states === null && "accepts" in topics && through - upper + window.width > table.size)
         states = await table.accepted(catalog.scheduler, topics.accepts, lowest);
       const newest = states === null ? upper : newestUpTo(states, upper);
-      // The width that a stretch without messages led to says nothing about the messages before it.
+      // Reset the window after skipping an empty range: the width that it grew to there does not suit the
+      // older messages.
       if (newest < upper) [upper, window] = [newest, new Window(missing)];
       if (upper <= lowest) break;
       const after = Math.max(lowest, upper - window.width);
@@ -86,23 +92,29 @@ export class PastSearch {
       }
       if (missing > 0 && catalog.scheduler.isDue()) await catalog.scheduler.nextTurn();
     }
-    // The search has skipped what the table did not know of.
+    // Fail if the searched range has damaged messages of unknown topics, because the search has skipped them.
     catalog.suspects.assertListed(missing > 0 ? lowest : start, through, unlisted);
     return start;
   }
 }
 
-/** The number of positions that the next read covers. */
+/** The adaptive window of the backward search: the number of positions that the next read covers. */
 class Window {
   width: number;
-  /** Where the last page that overflowed ended. A window that grew before it is there would overflow again. */
+  /**
+   * The position at which the last overflowing page ended. The window does not grow until the search reaches
+   * that position, because it would overflow again.
+   */
   #crowdedThrough = Number.POSITIVE_INFINITY;
 
   constructor(missing: number) {
     this.width = Math.min(missing, PAGE_MESSAGES_MAX);
   }
 
-  /** Takes an estimate, unless a page has overflowed and so shown that the messages are not spread evenly. */
+  /**
+   * Widens the window to an estimated width, unless an overflowing page has shown that the messages are
+   * unevenly spread.
+   */
   widenTo(width: number): void {
     if (!Number.isFinite(this.#crowdedThrough)) this.width = Math.max(this.width, Math.ceil(width));
   }
@@ -124,7 +136,10 @@ function isUnexpired({ expiresAtMs }: StoredMessage, nowMs: number): boolean {
   return expiresAtMs === 0 || expiresAtMs > nowMs;
 }
 
-/** The highest position up to `through` at which these topics may have a message; 0 for none. */
+/**
+ * Returns the highest position up to `through` at which these topics may have a message, or 0 if there is
+ * none.
+ */
 function newestUpTo(states: readonly TopicState[], through: number): number {
   let newest = 0;
   for (const { messages, firstPosition, lastPosition } of states)
@@ -132,7 +147,10 @@ function newestUpTo(states: readonly TopicState[], through: number): number {
   return Math.min(newest, through);
 }
 
-/** The positions from one message of these topics to the next if they are spread evenly; too few rather than too many. */
+/**
+ * Estimates the number of positions between consecutive messages of these topics, assuming that they are
+ * evenly spread. The estimate errs on the low side.
+ */
 function meanDistance(states: readonly TopicState[], through: number): number {
   let oldest = through;
   let count = 1;
@@ -144,7 +162,7 @@ function meanDistance(states: readonly TopicState[], through: number): number {
   return (through - oldest) / count;
 }
 
-/** The topics that may have a message in a window. */
+/** Selects the topics that may have a message above `after` and up to `through`. */
 function within(states: readonly TopicState[], after: number, through: number): TopicSelection {
   const ids: number[] = [];
   for (const { ref, firstPosition, lastPosition } of states)

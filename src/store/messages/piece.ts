@@ -1,16 +1,23 @@
 /**
- * The format of packed messages. A packed group has a long run of positions, sorted by topic and cut into pieces that are compressed
- * one by one. A piece has the header and the checksum of a block (block.ts), so whatever verifies, copies or salvages blocks serves
- * pieces too. Its topic id is `MESSAGE_PIECE` or `TIME_PIECE`, and the size of its content stands in place of the first offset.
+ * The format of compressed messages.
  *
- *     piece     block header | first topic id u32 | last topic id u32 | content, deflated unless that would not be shorter
+ * A compressed group covers a long range of positions. Its messages are sorted by topic and split into
+ * pieces, which are compressed separately. A piece has the header and checksum of a block (block.ts), so code
+ * that verifies, copies or salvages blocks also handles pieces. Its topic id is `MESSAGE_PIECE` or
+ * `TIME_PIECE`, and its first offset field holds the uncompressed size of its content.
+ *
+ *     piece     block header | first topic id u32 | last topic id u32 |
+ *               content, deflated unless that saves too little
  *     messages  bytes of the heads u32 | heads | records
- *     head      topic id step | messages | first offset | for each message: position step | time step | bytes of its record
+ *     head      topic id delta | messages | first offset |
+ *               for each message: position delta | time delta | bytes of its record
  *     record    flags u8 | [expiry] | [content type] | [publisher] | [properties] | payload
- *     times     position step | time step ...      one pair for each millisecond with a message, in the order of positions
+ *     times     position delta | time delta ...
+ *               one pair for each millisecond with a message, in position order
  *
- * Heads and times are varints. Each head stands for a block, and its steps begin at the piece's first position and time. The pieces
- * of times come first in their group: with them, a search for a time inflates no message.
+ * Heads and times are varints. Each head describes one block, and its deltas start from the piece's first
+ * position and time. Time pieces come first in their group. They allow a search by time without decompressing
+ * any message.
  */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { assertInvariant } from "../../base/errors.js";
@@ -39,14 +46,23 @@ export const MESSAGE_PIECE = 0xffff_fffe;
 export const TIME_PIECE = 0xffff_fffd;
 export const HEADS_AT = 4;
 const CONTENT_AT = BLOCK_HEADER_BYTES + 8;
-/** Above any message with its properties. */
+/** The limit on the decompressed size of a piece. It is larger than any message with its properties. */
 const CONTENT_BYTES_MAX = 64 * 1024 * 1024;
-/** Higher levels gain a few percent of readings, and take twice the time. */
+/**
+ * The zlib compression level. Higher levels save only a few percent on sensor readings, and take twice as
+ * long.
+ */
 const LEVEL = 4;
-/** A longer content is one message, which is compressed within one turn: at the fastest level, and only if a sample shrinks. */
+/**
+ * The size above which content is compressed at the fastest level, and only if a sample of it shrinks. Such
+ * content is a single message, which has to be compressed within one turn of the event loop.
+ */
 const LONG_BYTES = 64 * 1024;
 export const SAMPLE_BYTES = 8 * 1024;
-/** A smaller gain is not worth inflating at each read. */
+/**
+ * The highest ratio of compressed to original size at which data is stored compressed. A smaller saving is
+ * not worth decompressing on every read.
+ */
 export const DEFLATED_SHARE_MAX = 7 / 8;
 
 export function isPiece(topicId: number): boolean {
@@ -54,15 +70,16 @@ export function isPiece(topicId: number): boolean {
 }
 
 export function deflate(content: Buffer): Buffer {
-  // V8 starts a full garbage collection by the bytes of new buffers, and zlib's default is larger than a whole piece.
+  // Use a small output buffer. zlib's default is larger than a whole piece, and V8 triggers full garbage
+  // collections by the bytes of newly allocated buffers.
   const chunkSize = 1024 + (content.length >>> 2);
   return deflateRawSync(content, { chunkSize, level: content.length > LONG_BYTES ? 1 : LEVEL });
 }
 
-/** `null` unless the bytes inflate to `bytesMax` or less. */
+/** Decompresses the bytes. Returns `null` if they are invalid or the result would exceed `bytesMax`. */
 export function inflate(deflated: Buffer, bytesMax: number): Buffer | null {
   try {
-    // With room to spare, zlib needs no second buffer to find the end.
+    // Add some spare bytes to the output buffer, so that zlib needs no second buffer to detect the end.
     return inflateRawSync(deflated, { chunkSize: bytesMax + 64, maxOutputLength: bytesMax });
   } catch {
     return null;
@@ -92,7 +109,7 @@ export function encodePiece(
   return to.bytes;
 }
 
-/** The lowest and the highest topic id in a block or a piece; 0 for times. */
+/** Returns the lowest and highest topic id in a block or compressed piece. Both are 0 for a `TIME_PIECE`. */
 export function topicRangeOf(block: Buffer): readonly [number, number] {
   const topicId = block.readUInt32LE(8);
   if (!isPiece(topicId)) return [topicId, topicId];
@@ -107,11 +124,14 @@ export interface OpenPiece {
   readonly position: number;
   readonly timestampMs: number;
   readonly content: Buffer;
-  /** Where the last `seek` ended, just after a block of this topic. A pass over all topics goes on from there. */
+  /**
+   * The cursor state at which the last `seek` ended, just after a block of `topicId`. A seek to a higher
+   * topic id resumes there, which speeds up a pass over all topics.
+   */
   sought?: { readonly topicId: number; readonly headsAt: number; readonly end: number };
 }
 
-/** Inflates a piece whose checksum holds. Throws `FatalError` `store_corrupt`. */
+/** Decompresses a piece whose checksum has been verified. Throws `FatalError` `store_corrupt`. */
 export function openPiece(from: Scratch, at: number): OpenPiece {
   const { position, timestampMs } = decodeBlockStart(from, at);
   const stored = from.bytes.subarray(at + CONTENT_AT, at + from.view.getUint32(at, true));
@@ -122,7 +142,7 @@ export function openPiece(from: Scratch, at: number): OpenPiece {
   return { position, timestampMs, content };
 }
 
-/** A message whose record lies between `start` and `end` of `bytes`. */
+/** A message whose record is still encoded, in `bytes` from `start` to `end`. */
 export interface PackedMessage {
   readonly topicId: number;
   readonly position: number;
@@ -133,7 +153,7 @@ export interface PackedMessage {
   readonly end: number;
 }
 
-/** Steps through the messages of a piece, without an object for each. */
+/** Iterates over the messages of a decompressed piece without allocating an object for each. */
 export class PieceCursor implements PackedMessage {
   topicId = 0;
   position = 0;
@@ -142,7 +162,7 @@ export class PieceCursor implements PackedMessage {
   readonly bytes: Buffer;
   start = 0;
   end: number;
-  /** The further messages of this block. */
+  /** The number of messages remaining in the current block. */
   left = 0;
   readonly #piece: OpenPiece;
   readonly #heads: RecordReader;
@@ -154,7 +174,7 @@ export class PieceCursor implements PackedMessage {
     this.#heads = new RecordReader(this.bytes, HEADS_AT, this.end);
   }
 
-  /** Moves a new cursor past the lower topics. */
+  /** Advances a new cursor past all blocks whose topic id is lower than `topicId`. */
   seek(topicId: number): void {
     const piece = this.#piece;
     const heads = this.#heads;
@@ -191,7 +211,10 @@ export class PieceCursor implements PackedMessage {
   }
 }
 
-/** Gives the record's end. The caller has made `roomOf` the message. */
+/**
+ * Encodes a message's record at `start`, and returns the end offset. The buffer must have as many free bytes
+ * as `roomOf` returns for the message.
+ */
 export function writeRecord(bytes: Buffer, start: number, message: StoredMessage): number {
   const { expiresAtMs, contentType, publisher, properties, payload } = message;
   let flags = message.qos | (message.retain ? FLAG_RETAIN : 0);
@@ -220,12 +243,15 @@ export function writeRecord(bytes: Buffer, start: number, message: StoredMessage
   return at + payload.length;
 }
 
-/** Payload and properties are copies: views would let one waiting message keep megabytes of others in memory. */
+/**
+ * Decodes a record into a message. The payload and properties are copied, because with views one queued
+ * message could keep megabytes of other messages in memory.
+ */
 export function unpack(packed: PackedMessage, topic: TopicRef): StoredMessage {
   return messageOf(packed, topic, copyOf);
 }
 
-/** Like `unpack`, without copies: the caller must not keep the message. */
+/** Decodes a record like `unpack`, but without copying its bytes. The caller must not keep the message. */
 export function peek(packed: PackedMessage, topic: TopicRef): StoredMessage {
   return messageOf(packed, topic, viewOf);
 }
@@ -275,7 +301,7 @@ function payloadBytesOf({ bytes, start, end }: PackedMessage): number {
   return end - reader.at;
 }
 
-/** Gives the index entry of each block in a piece. */
+/** Calls `take` with the index entry and the oldest timestamp of each block in a decompressed piece. */
 export function eachPackedBlock(
   { offset, length }: BlockEntry,
   piece: OpenPiece,
@@ -305,7 +331,10 @@ export function eachPackedBlock(
   }
 }
 
-/** The first position in a piece of times that is from `timeMs` or later; Infinity for none. */
+/**
+ * Returns the first position in a `TIME_PIECE` whose timestamp is `timeMs` or later, or Infinity if there is
+ * none.
+ */
 export function positionSince({ position, timestampMs, content }: OpenPiece, timeMs: number): number {
   const reader = new RecordReader(content, 0, content.length);
   for (let [at, atMs] = [position, timestampMs]; reader.at < reader.end; ) {

@@ -8,7 +8,10 @@
 import { firstIndex } from "../../../common/search.js";
 import type { ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
 
-/** A run of this size is worth skipping, and is remembered after it has ended. This bounds the memory. */
+/**
+ * The size from which a run of QoS 0 messages is worth skipping, and is remembered after it has ended.
+ * Shorter runs are forgotten, which bounds the memory.
+ */
 const LONG_RUN_BYTES = 256 * 1024;
 
 interface Run {
@@ -29,23 +32,26 @@ export interface TopicQos {
   latestQos0Run: Run | null;
 }
 
-/** A query without the topics of these runs. */
+/**
+ * A read query from which the topics that are within a run of QoS 0 messages were removed, together with
+ * those runs.
+ */
 interface Skip {
   readonly query: ReadQuery;
   readonly runs: readonly Run[];
 }
 
 export class Qos0Runs {
-  /** The newest position when the store was opened. */
+  /** The position above which the QoS of messages is known: the newest position when the store was opened. */
   readonly knownAbove: number;
-  /** By topic id, oldest first. */
+  /** The runs of QoS 0 messages that have reached `LONG_RUN_BYTES`, by topic id and oldest first. */
   readonly #long = new Map<number, Run[]>();
 
   constructor(knownAbove: number) {
     this.knownAbove = knownAbove;
   }
 
-  /** Takes each appended message, in order. */
+  /** Records the QoS of an appended message. Must be called for every message, in position order. */
   add(topic: TopicQos, position: number, qos: number, bytes: number): void {
     if (qos > 0) {
       topic.qos0Above = position;
@@ -79,7 +85,10 @@ export class Qos0Runs {
     if (runs?.length === 0) this.#long.delete(topicId);
   }
 
-  /** The position up to which the topic's messages above `after` are known to have QoS 0; at least `after`. */
+  /**
+   * Returns the position up to which the topic's messages above `after` are known to have QoS 0. The result
+   * is at least `after`.
+   */
   endOfRun({ ref, latestQos0Run: latest }: TopicQos, after: number): number {
     const run = latest !== null && latest.after <= after ? latest : this.#longRunAt(ref.id, after);
     return Math.max(after, run?.last ?? 0);
@@ -89,7 +98,7 @@ export class Qos0Runs {
     return after < (latestQos0Run?.last ?? this.knownAbove);
   }
 
-  /** Counts the topic's messages in the known runs that lie wholly above a position. */
+  /** Counts the topic's messages in the known QoS 0 runs that lie entirely above a position. */
   countAbove({ ref, latestQos0Run: latest }: TopicQos, after: number): number {
     let count = latest !== null && latest.first > after ? latest.messages : 0;
     for (const run of this.#long.get(ref.id) ?? [])
@@ -98,8 +107,8 @@ export class Qos0Runs {
   }
 
   /**
-   * Takes the topics out of a query that begins within one of their long runs, and ends the query with the
-   * first of those runs.
+   * Removes from a query the topics that are within a long run of QoS 0 messages at the query's start. The
+   * returned query stops where the first of those runs ends.
    */
   skip(query: ReadQuery): Skip {
     const { topics, after } = query;
@@ -125,7 +134,10 @@ export class Qos0Runs {
   }
 }
 
-/** Adds `skipped` to the page of a query from `Qos0Runs.skip`. */
+/**
+ * Adds the estimated number of skipped QoS 0 messages to a page that was read with a query from
+ * `Qos0Runs.skip`.
+ */
 export function withSkipped(page: ReadPage, skip: Skip | null): ReadPage {
   if (skip === null) return page;
   let skipped = 0;
@@ -133,7 +145,10 @@ export function withSkipped(page: ReadPage, skip: Skip | null): ReadPage {
   return { ...page, skipped };
 }
 
-/** Counts a run's messages up to a position within or before it, as if they were evenly spread. */
+/**
+ * Estimates how many messages of a run lie at or below `position`, assuming that they are evenly spread.
+ * `position` must not be beyond the run's end.
+ */
 function countThrough({ first, last, messages }: Run, position: number): number {
   return Math.round((messages * Math.max(0, position - first + 1)) / (last - first + 1));
 }

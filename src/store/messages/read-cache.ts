@@ -1,4 +1,7 @@
-/** Keeps what readers of packed segments have inflated, up to a number of bytes and only while it is in use. */
+/**
+ * An LRU cache for data decompressed from segments. It is limited in bytes, and drops entries that are no
+ * longer used.
+ */
 
 interface Kept<Value> {
   value: Value | undefined;
@@ -9,7 +12,7 @@ interface Kept<Value> {
 export class ReadCache<Key, Value> {
   bytes = 0;
   readonly #bytesMax: number;
-  /** The least recently used first. */
+  /** The cache entries, least recently used first. */
   readonly #kept = new Map<Key, Kept<Value>>();
 
   constructor(bytesMax: number) {
@@ -29,7 +32,10 @@ export class ReadCache<Key, Value> {
     return kept.value;
   }
 
-  /** If room is short, the keys in `spare` go before the least recently used ones. */
+  /**
+   * Adds an entry. If the cache is full, the keys in `spare` are evicted before the least recently used
+   * entries.
+   */
   set(key: Key, value: Value, bytes: number, spare: readonly Key[] = []): void {
     this.#delete(key);
     for (const keys of [spare, this.#kept.keys()]) {
@@ -42,7 +48,7 @@ export class ReadCache<Key, Value> {
     this.bytes += bytes;
   }
 
-  /** Drops what has not been used since the last call. */
+  /** Evicts the entries that have not been used since the previous sweep. */
   sweep(): void {
     for (const [key, kept] of this.#kept) {
       if (kept.isUsed) kept.isUsed = false;
@@ -54,7 +60,8 @@ export class ReadCache<Key, Value> {
     const kept = this.#kept.get(key);
     if (kept === undefined) return;
     this.bytes -= kept.bytes;
-    // The map's former tables keep their entries alive until the next full collection.
+    // Clear the value explicitly, because the map's old hash tables keep their entries alive until the next
+    // full garbage collection.
     kept.value = undefined;
     this.#kept.delete(key);
   }

@@ -1,14 +1,19 @@
 /**
- * The newest messages in memory: they serve readers near the head and wait here to be written. Positions are contiguous, so a
- * position is an index.
+ * Buffers the newest messages in memory, for readers near the head of the stream and until they are written
+ * to disk. Positions are contiguous, so a position maps directly to a slot.
  */
 import { assertInvariant } from "../../base/errors.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
 import { BODY_BYTES, type Figure, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.js";
 
-/** The most that a message takes beside its body: as an object, with its view and its slot. */
+/**
+ * The maximum memory that a message uses in addition to its body: its object, its buffer view and its slot.
+ */
 export const MESSAGE_OVERHEAD_BYTES = 200;
-/** More than the pages of one write, which are evicted together. */
+/**
+ * The maximum number of empty pages kept for reuse. It exceeds the pages of one disk write, which are evicted
+ * together.
+ */
 const SPARE_PAGES_MAX = 128;
 const RESTING_BYTES_MAX = 1024 * 1024;
 
@@ -23,7 +28,10 @@ export class RecentMessages {
   #bytes = 0;
   #sweptAt = -1;
 
-  /** `bytesMax` counts `bodyBytes` and overhead; `lastPosition` is the position before the first message to come. */
+  /**
+   * Creates an empty buffer whose first message will follow `lastPosition`. `bytesMax` limits the messages'
+   * `bodyBytes` plus their overhead.
+   */
   constructor(bytesMax: number, lastPosition: number) {
     this.#bytesMax = bytesMax;
     this.#base = lastPosition + 1;
@@ -31,7 +39,7 @@ export class RecentMessages {
     this.#last = lastPosition;
   }
 
-  /** Position of the oldest message here; `lastPosition + 1` when there is none. */
+  /** The position of the oldest message in memory, or `lastPosition + 1` if there is none. */
   get firstPosition(): number {
     return this.#first;
   }
@@ -40,7 +48,7 @@ export class RecentMessages {
     return this.#last;
   }
 
-  /** Adds messages that follow `lastPosition`; gives their `bodyBytes`. */
+  /** Adds messages that follow `lastPosition`, and returns the sum of their `bodyBytes`. */
   append(messages: readonly StoredMessage[]): number {
     let bytes = 0;
     for (const message of messages) {
@@ -54,7 +62,7 @@ export class RecentMessages {
     return bytes;
   }
 
-  /** The message at a position from `firstPosition` to `lastPosition`. */
+  /** Returns the message at a position, which must be between `firstPosition` and `lastPosition`. */
   at(position: number): StoredMessage {
     return this.#pageOf(position).get(this.#slotOf(position), position, true);
   }
@@ -72,12 +80,18 @@ export class RecentMessages {
     return this.#pageOf(position).figure(this.#slotOf(position), figure);
   }
 
-  /** `previous` is the position of the topic's previous message, which may have been evicted. */
+  /**
+   * Links the message at `position` to the position of its topic's previous message, which may have been
+   * evicted.
+   */
   link(position: number, previous: number): void {
     this.#pageOf(position).link(this.#slotOf(position), previous);
   }
 
-  /** Any topic may have gained older messages, so no link may say that it has none on disk. */
+  /**
+   * Resets the links to previous messages so that readers of every topic also check the disk. After a repair,
+   * any topic may have regained older messages there.
+   */
   linkToDisk(): void {
     for (let at = this.#first; at <= this.#last; at += 1)
       this.link(at, Math.max(this.figureAt(at, PREVIOUS), this.#first - 1));
@@ -112,7 +126,10 @@ export class RecentMessages {
     }
   }
 
-  /** Keeps only the last few, unless messages have come since the last call. */
+  /**
+   * Frees memory when the node is idle: if no message has arrived since the previous call, evicts all but the
+   * newest few. Messages above `through` are always kept.
+   */
   sweep(through: number): void {
     if (this.#sweptAt === this.#last) {
       this.evict(through, Math.min(this.#bytesMax, RESTING_BYTES_MAX));

@@ -1,20 +1,29 @@
-/** Reads by cursor among the messages in memory: a few topics by their links, many by a scan. */
+/**
+ * Reads pages from the messages in memory. For a few topics it follows the links between each topic's
+ * messages, and for many topics it scans all messages.
+ */
 import { PageBuilder, type ReadPage, type ReadQuery, type TopicSelection } from "../message-store.js";
 import type { RecentMessages } from "./recent-messages.js";
 import type { TopicState, TopicTable } from "./topic-table.js";
 
-/** Following topic links beats a scan of memory for up to this many messages, and up to this fraction (1/n) of the range. */
+/**
+ * Following a topic's links is faster than scanning memory for up to `TRACED_MAX` messages, and for up to one
+ * in `TRACED_SHARE` positions of the range.
+ */
 const TRACED_MAX = 4_096;
 const TRACED_SHARE = 4;
 
-/** A read in progress. */
+/** The state of a page read in progress. */
 export interface Reading {
   /** The selected topics that have messages to read; `null` for a selection by predicate. */
   readonly waiting: readonly TopicState[] | null;
   /** The read covers the positions above `start`, up to `through`. */
   readonly start: number;
   readonly through: number;
-  /** Something was trimmed up to here; at or below the query's `after` there is no gap. */
+  /**
+   * The highest trimmed position of the selected topics. A value at or below the query's `after` means that
+   * there is no gap.
+   */
   readonly gap: number;
   readonly page: PageBuilder;
   readonly visibleAbove: (topicId: number) => number;
@@ -29,7 +38,7 @@ export class RecentReader {
     this.#recent = recent;
   }
 
-  /** A page from memory, `null` when a part of it would have to come from the disk. */
+  /** Reads a page from memory. Returns `null` if part of it would have to be read from disk. */
   read(query: ReadQuery): ReadPage | null {
     const reading = this.begin(query);
     const { start, through } = reading;
@@ -47,7 +56,10 @@ export class RecentReader {
     return { waiting, start, through, gap, page: new PageBuilder(query), visibleAbove: visible };
   }
 
-  /** The position just before the first possible message of these topics; `through` when they have none. */
+  /**
+   * Returns the position just before the first possible message of these topics, or `through` if they have
+   * none.
+   */
   skip(waiting: readonly TopicState[], after: number, through: number): number {
     let first = through + 1;
     for (const { firstPosition } of waiting) first = Math.min(first, Math.max(after + 1, firstPosition));
@@ -57,7 +69,10 @@ export class RecentReader {
     return this.#trace(waiting, start, through)?.isAll === true ? Math.min(inMemory, through) : start;
   }
 
-  /** The positions of these topics' messages in memory, and whether the disk has no others; `null` when a scan is as fast. */
+  /**
+   * Collects the positions of these topics' messages in memory by following their links. `isAll` is true if
+   * the disk has no further messages above `after`. Returns `null` if a scan would be as fast.
+   */
   #trace(
     waiting: readonly TopicState[],
     after: number,
@@ -67,7 +82,7 @@ export class RecentReader {
     const positions: number[] = [];
     let isAll = true;
     for (const { ref, floor, lastPosition } of waiting) {
-      // Deleted since the read began.
+      // Skip a topic that was deleted after the read began.
       if (this.#table.get(ref.id) === undefined) continue;
       const above = Math.max(after, floor);
       const older = this.#recent.trace(lastPosition, above, positions, foundMax);
@@ -101,7 +116,7 @@ export class RecentReader {
   }
 }
 
-/** The floor of a topic that is deleted or not selected. */
+/** The `visibleAbove` position of a deleted or unselected topic, which hides all of its messages. */
 export const NOTHING_VISIBLE = Number.POSITIVE_INFINITY;
 
 /** Maps a topic to the position above which this reader sees its messages. Caches `accepts`, which may match wildcards. */
@@ -122,7 +137,10 @@ function visibleAbove(topics: TopicSelection, table: TopicTable): (topicId: numb
   };
 }
 
-/** The distinct selected topics with messages above `after`; `null` for a selection by predicate. */
+/**
+ * Returns the distinct selected topics that have messages above `after`, or `null` for a selection by
+ * predicate.
+ */
 export function waitingTopics(
   topics: TopicSelection,
   table: TopicTable,

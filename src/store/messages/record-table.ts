@@ -1,14 +1,20 @@
-/** The messages of a packed group in memory, to be put in another order. They are columns outside the heap, and no objects. */
+/**
+ * Holds the messages of a compressed group in memory, so that they can be sorted by topic or by position.
+ * They are stored in typed arrays outside the heap, not as objects.
+ */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { roomOf } from "./block.js";
 import { type PackedMessage, writeRecord } from "./piece.js";
 
-/** Offset and time as doubles; topic id, position and the record's end in 32 bits; and a place in an order. */
+/**
+ * The memory per message in a `RecordTable`, excluding its record. The offset and the timestamp take 8 bytes
+ * each. The topic id, position, record end and sort index take 4 bytes each.
+ */
 export const TABLE_ROW_BYTES = 32;
 const DIGIT_BITS = 11;
 
-/** A table that is only read, as plain values that can move between threads. */
+/** The contents of a read-only `RecordTable`, as plain values that can be transferred between threads. */
 export interface RecordColumns {
   readonly basePosition: number;
   readonly bytes: Uint8Array;
@@ -26,7 +32,10 @@ export class RecordTable {
   #highestPosition = 0;
   #highestTopicId = 0;
 
-  /** Positions lie within 32 bits above `basePosition`. The table grows beyond the expected sizes. */
+  /**
+   * Creates a table with initial capacity for `messages` and `bytes`, which grows as needed. The distance of
+   * each position from `basePosition` must fit in 32 bits.
+   */
   constructor(basePosition: number, messages: number, bytes: number) {
     this.#basePosition = basePosition;
     this.#bytes = Buffer.allocUnsafeSlow(bytes);
@@ -92,7 +101,7 @@ export class RecordTable {
     return this.#start(row + 1) - this.#start(row);
   }
 
-  /** Gives the end of the copy. */
+  /** Copies a row's record into `to` at offset `at`, and returns the end offset. */
   copyRecord(row: number, to: Buffer, at: number): number {
     return at + this.#bytes.copy(to, at, this.#start(row), this.#start(row + 1));
   }
@@ -109,7 +118,10 @@ export class RecordTable {
     };
   }
 
-  /** The rows by position, each position once: a repair may get a message from two sources. */
+  /**
+   * Returns the row numbers sorted by position. Duplicates are removed, because a repair may get the same
+   * message from two sources.
+   */
   async byPosition(scheduler: Scheduler): Promise<Uint32Array> {
     const all = new Uint32Array(this.count);
     for (let row = 0; row < all.length; row += 1) all[row] = row;
@@ -124,12 +136,15 @@ export class RecordTable {
     return rows.subarray(0, count);
   }
 
-  /** Rows of one topic keep their order. `rows` is overwritten. */
+  /** Sorts row numbers by topic id, keeping the order within each topic. `rows` is overwritten. */
   byTopic(rows: Uint32Array, scheduler: Scheduler): Promise<Uint32Array> {
     return this.#sorted(rows, 0, this.#highestTopicId, scheduler);
   }
 
-  /** A radix sort, because a sort by comparisons would hold the event loop for tens of milliseconds. */
+  /**
+   * Sorts row numbers by topic id (`word` 0) or position (`word` 1). Uses a radix sort, because a comparison
+   * sort would block the event loop for tens of milliseconds.
+   */
   async #sorted(rows: Uint32Array, word: 0 | 1, highest: number, scheduler: Scheduler): Promise<Uint32Array> {
     let [from, to]: [Uint32Array, Uint32Array] = [rows, new Uint32Array(rows.length)];
     for (let shift = 0; 2 ** shift <= highest; shift += DIGIT_BITS) {
@@ -173,7 +188,7 @@ export class RecordTable {
   }
 }
 
-/** Rows with the same digit keep their order. Every third word is a row's key. */
+/** Runs one stable pass of a radix sort, from `from` into `to`. The sort key of a row is `words[3 * row]`. */
 function sortByDigit(words: Uint32Array, shift: number, from: Uint32Array, to: Uint32Array): void {
   const ends = new Uint32Array(2 ** DIGIT_BITS);
   const mask = ends.length - 1;

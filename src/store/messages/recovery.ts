@@ -1,7 +1,9 @@
 /**
- * Opens the segments at a mark: removes later data, verifies earlier data, rebuilds lost indexes and counts each topic's messages.
- * The trims file tells dropped segments from missing ones. In a store with repairs, a damaged segment is opened for what is sound
- * in it, and becomes a suspect.
+ * Recovers the segments at startup from a checkpoint's `StoreMark`: removes later data, verifies earlier
+ * data, rebuilds lost indexes and counts each topic's messages.
+ *
+ * The trims file distinguishes dropped segments from missing ones. If repairs are enabled, the intact parts
+ * of a damaged segment are opened, and the segment is queued for examination.
  */
 
 import {
@@ -51,7 +53,7 @@ import {
   withoutAbove,
 } from "./trims.js";
 
-/** The trims, with the number (0 for none) and size of their file. */
+/** The contents of the current trims file, with its file number (0 if there is no file) and its size. */
 export interface KeptTrims {
   readonly trims: Trims;
   readonly number: number;
@@ -63,7 +65,7 @@ export class Recovery {
   readonly #disk: Disk;
   readonly #mark: StoreMark;
   readonly #names: Record<StoreFileKind, Set<number>> = { seg: new Set(), idx: new Set(), trims: new Set() };
-  /** Of all topics, rising. */
+  /** The positions up to which the topics are trimmed, in ascending order. */
   #floors: Float64Array = NO_TRIMS.floors;
 
   constructor(catalog: SegmentCatalog, mark: StoreMark) {
@@ -72,7 +74,10 @@ export class Recovery {
     this.#mark = mark;
   }
 
-  /** Fills the catalog. Throws `FatalError` `store_corrupt` or `store_version`. */
+  /**
+   * Loads the segments on disk into the catalog, and returns the current trims file. Throws `FatalError`
+   * `store_corrupt` or `store_version`.
+   */
   async segments(): Promise<KeptTrims> {
     for (const name of await this.#disk.list(this.#catalog.directory)) {
       const parsed = parseStoreFileName(name);
@@ -105,7 +110,10 @@ export class Recovery {
     return finished;
   }
 
-  /** Takes the segments out of the catalog that a rewrite merged into this one just before a crash; returns their numbers. */
+  /**
+   * Removes from the catalog the segments that a rewrite merged into the given segment just before a crash,
+   * and returns their numbers.
+   */
   #takeCovered({ basePosition, lastPosition }: SealedSegment): number[] {
     const { sealed } = this.#catalog;
     const end = sealed.at(-1)?.lastPosition ?? 0;
@@ -114,7 +122,10 @@ export class Recovery {
     return first === -1 ? [] : sealed.splice(first).map(({ number }) => number);
   }
 
-  /** Counts each topic's messages above its floor. */
+  /**
+   * Counts each topic's untrimmed messages into `table`, and registers the damaged ranges whose topics are
+   * unknown.
+   */
   async count(table: TopicTable): Promise<void> {
     const catalog = this.#catalog;
     const { suspects } = catalog;
@@ -133,7 +144,10 @@ export class Recovery {
     }
   }
 
-  /** The newest list of trims, less the segments that will be written again, under the same numbers. */
+  /**
+   * Loads the newest trims file. Segments after the checkpoint are no longer listed as dropped, because log
+   * replay will write them again under the same numbers.
+   */
   async #trims(): Promise<KeptTrims> {
     const number = Math.max(0, ...this.#names.trims);
     if (number === 0) return { trims: NO_TRIMS, number, bytes: 0 };
@@ -183,7 +197,7 @@ export class Recovery {
       throw corrupt(this.#catalog.path(number, "seg"), "it does not go on where the one before it ends");
   }
 
-  /** Opens a segment that must be there, for `work`; closes it when that fails. */
+  /** Opens a segment that must exist, and runs `work` on it. Closes the file only if that fails. */
   async #opened<T>(
     number: number,
     mode: "read" | "update",
@@ -239,7 +253,11 @@ export class Recovery {
     }
   }
 
-  /** The rows of packed segments are most of a long past. A start reads those that it counts by, and leaves the others to the scrub. */
+  /**
+   * Returns whether startup has to verify the rows of an index. Compressed segments have most of the rows of
+   * a long history, so startup reads only those needed to count messages, and leaves the rest to the
+   * background scrub.
+   */
   #needsRows(index: SealedIndex): boolean {
     if (!index.isPacked || index.summary(UNKNOWN_TOPIC) !== undefined) return true;
     const { basePosition, lastPosition } = index.header;
@@ -261,13 +279,14 @@ export class Recovery {
     const index = new GrowingIndex();
     const path = this.#catalog.path(number, "seg");
     const lastPosition = await scanSegment(file, path, bytes, basePosition, index);
-    // A file that was cut between two groups checks, and its old index is all that says what is missing.
+    // Detect truncation by comparing with the old index or the next segment. A file that was cut between two
+    // groups still has valid checksums.
     if (
       this.#catalog.suspects.isRepairable &&
       lastPosition < (indexedThrough ?? (await this.#baseOf(number + 1)) ?? 0)
     )
       throw corrupt(path, "the segment is cut short");
-    // The segment may come from a peer's snapshot and not be synced yet.
+    // Sync the segment first, because it may come from a peer's snapshot and not be durable yet.
     await file.sync();
     const sidecar = await encodeSidecar(
       index,
@@ -278,7 +297,10 @@ export class Recovery {
     return sealedSegment({ number, basePosition, lastPosition }, bytes, sidecar.length, index);
   }
 
-  /** The position before a segment, by its header, its first group or its index; `null` if all are damaged. */
+  /**
+   * Returns the position before a segment's first message, taken from its header, its first group or its
+   * index. Returns `null` if all three are damaged.
+   */
   async #baseOf(number: number): Promise<number | null> {
     const path = this.#catalog.path(number, "seg");
     const file = await unlessDamaged(this.#disk.open(path, "read"));
@@ -295,7 +317,7 @@ export class Recovery {
     return (await unlessDamaged(this.#soundIndex(number)))?.header.basePosition ?? null;
   }
 
-  /** Like `#opened`, for a damaged segment. An empty file stands in for a missing one. */
+  /** Opens a damaged segment and runs `work` on it, like `#opened`. A missing file is created empty. */
   async #openedDamaged<T>(
     number: number,
     work: (file: DiskFile, basePosition: number) => Promise<T>,
@@ -312,10 +334,14 @@ export class Recovery {
     }
   }
 
-  /** Throws `error` again unless a repair can see to it, for which the segment's last position must be known. */
+  /**
+   * Opens the intact parts of a sealed segment that failed to open with `error`. Rethrows `error` unless the
+   * segment can be repaired, which requires its last position to be known.
+   */
   async #salvagedSealed(number: number, trims: Trims, error: unknown): Promise<SealedSegment> {
     if (!this.#catalog.suspects.note(number, error)) throw error;
-    // A read that has failed only once must not put the index of a rewritten file's predecessor to use.
+    // Retry first. After a transient read error, the code below could pair a rewritten file with the index of
+    // the file that it replaced.
     const again = await unlessDamaged(this.#sealed(number));
     if (again !== null) return again;
     const stored = await unlessDamaged(this.#soundIndex(number));
@@ -356,7 +382,10 @@ export class Recovery {
     });
   }
 
-  /** Cuts the mark's segment back to the mark, checks all of it, and makes it the active one. */
+  /**
+   * Truncates the checkpoint's last segment to its durable length, verifies it, and makes it the active
+   * segment.
+   */
   async #active(): Promise<void> {
     const { segment: number, bytes, position } = this.#mark;
     const path = this.#catalog.path(number, "seg");
@@ -379,7 +408,7 @@ export class Recovery {
   }
 }
 
-/** Adds the written messages above their floors to a table that has none. */
+/** Counts each topic's untrimmed messages on disk into `table`, whose counts must be zero. */
 export async function countMessages(catalog: SegmentCatalog, table: TopicTable): Promise<void> {
   const { active, sealed, suspects } = catalog;
   for (const segment of active === null ? sealed : [...sealed, active]) {
@@ -392,7 +421,7 @@ export async function countMessages(catalog: SegmentCatalog, table: TopicTable):
         }),
       ),
     );
-    // The indexes of the past would otherwise fill the cache at each start.
+    // Close the segment again, so that startup does not fill the cache with the indexes of old segments.
     catalog.reopen(segment.number);
   }
 }
@@ -419,7 +448,8 @@ async function countSegment(
     if (!isPreloaded) await index.preload();
     isPreloaded = true;
     for (const block of await index.blocks(topicId, state.floor, Number.POSITIVE_INFINITY)) {
-      // A packed block may span weeks, so the next round of retention has to look up the age of its oldest message.
+      // A compressed block may span weeks, so use the topic's oldest timestamp in the segment. The next
+      // retention round then looks up the real age of the oldest message.
       const timestampMs = index.isPacked ? summary.firstTimestampMs : block.newestTimestampMs;
       table.countBlock(state, await above(block, state.floor), timestampMs);
     }

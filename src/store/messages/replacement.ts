@@ -10,11 +10,14 @@ import { GrowingIndex } from "./segment-index.js";
 import { readBasePosition, scanSegment } from "./segment-walk.js";
 import { decodeTrims, isDropped } from "./trims.js";
 
-/** The directory in use, the staged one, and the old one during the swap. */
+/**
+ * The names of the message directories: the one in use, the one staged from a snapshot, and the old one
+ * during the swap.
+ */
 export const CURRENT = "messages";
 export const INCOMING = "messages.incoming";
 const OUTGOING = "messages.outgoing";
-/** Says that the incoming directory is complete. */
+/** The name of the marker file that shows that the staged directory is complete. */
 const COMPLETE = "complete";
 const READ_BYTES = 1024 * 1024;
 
@@ -24,7 +27,10 @@ export interface ReplacementSource {
   link(name: string, path: string): Promise<boolean>;
 }
 
-/** Writes the files aside, durably. Throws `FatalError` `store_corrupt` for a file that is not one of the store's. */
+/**
+ * Writes a snapshot's files durably to the staging directory. Throws `FatalError` `store_corrupt` for a file
+ * name that does not belong to the message store.
+ */
 export async function stageReplacement(
   disk: Disk,
   parent: string,
@@ -66,7 +72,10 @@ async function writeFile(
   }
 }
 
-/** Puts the directory that goes with the mark in its place, and clears the other away. */
+/**
+ * Completes or discards a staged snapshot: makes the message directory that matches `mark` the current one,
+ * and deletes the other.
+ */
 export async function settleReplacement(disk: Disk, parent: string, mark: StoreMark): Promise<void> {
   const path = (name: string): string => `${parent}/${name}`;
   const names = (await unlessMissing(disk.list(parent))) ?? [];
@@ -87,7 +96,10 @@ export async function settleReplacement(disk: Disk, parent: string, mark: StoreM
   await unlessMissing(disk.unlink(`${path(CURRENT)}/${COMPLETE}`));
 }
 
-/** Whether a directory of snapshot files, which are cut at the snapshot's mark, ends exactly at this one. */
+/**
+ * Returns whether the snapshot files in `directory` end exactly at `mark`. A snapshot's files are truncated
+ * to its own mark, so this identifies the snapshot.
+ */
 async function endsAt(disk: Disk, directory: string, mark: StoreMark): Promise<boolean> {
   let last = 0;
   let trims = 0;
@@ -97,7 +109,7 @@ async function endsAt(disk: Disk, directory: string, mark: StoreMark): Promise<b
     if (parsed?.kind === "trims") trims = Math.max(trims, parsed.number);
   }
   if (last === mark.segment) return last === 0 || (await segmentEndsAt(disk, directory, mark));
-  // The mark's segment may have been dropped as a whole.
+  // The segment that `mark` points to is absent. That is valid only if the trims file lists it as dropped.
   if (last > mark.segment || trims === 0) return false;
   const path = `${directory}/${storeFileName(trims, "trims")}`;
   return isDropped(decodeTrims(await readWhole(disk, path), path), mark.segment);

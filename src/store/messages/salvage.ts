@@ -1,6 +1,8 @@
 /**
- * Reads a segment that may be damaged, and tells its sound blocks from the others. The segment's index says exactly which blocks
- * are missing. Without one, the lengths in the file lead past the damage, and the missing messages have `UNKNOWN_TOPIC`.
+ * Reads a segment that may be damaged, and separates its intact blocks from the damaged ones.
+ *
+ * The segment's index shows exactly which blocks are missing. Without an index, the length fields in the file
+ * are used to skip the damage, and the missing messages get `UNKNOWN_TOPIC`.
  */
 
 import { type DiskFile, readFully } from "../../../common/disk.js";
@@ -24,14 +26,17 @@ import { GrowingIndex, type SegmentIndex } from "./segment-index.js";
 import { indexBlock } from "./segment-walk.js";
 import type { SealedFacts } from "./sidecar.js";
 
-/** Checked in one turn of the event loop. */
+/** The number of bytes that are read and verified in one turn of the event loop. */
 const READ_BYTES = 256 * 1024;
-/** A disk that fails a read has lost at least this much. */
+/** The smallest unit that a disk fails to read. A failed read is retried in units of this size. */
 const SECTOR_BYTES = 4_096;
-/** The rows of an index are loaded for this much of its segment at a time. */
+/** The number of segment bytes for which index rows are loaded at a time. */
 const LISTED_BYTES = 4 * 1024 * 1024;
 
-/** The first byte of a group, and the position before its first message. */
+/**
+ * The start of a group of messages: its byte offset in the segment, and the position before its first
+ * message.
+ */
 export interface Place {
   readonly offset: number;
   readonly after: number;
@@ -42,7 +47,10 @@ export interface SoundBlock {
   readonly bytes: Buffer;
 }
 
-/** One group, or several whose headers are lost. */
+/**
+ * A part of a segment with its intact and missing blocks. It covers one group, or several groups whose
+ * headers are damaged.
+ */
 export interface Extent extends Place {
   readonly end: number;
   readonly through: number;
@@ -59,7 +67,10 @@ export class Salvage {
   #window: { readonly offset: number; readonly bytes: Buffer } = { offset: 0, bytes: Buffer.alloc(0) };
   #listed = { offset: 0, end: 0, byGroup: new Map<number, BlockEntry[]>() };
 
-  /** `file` is `null` if it is missing. An active segment is read as far as it is written now. */
+  /**
+   * Creates a reader for one segment. `file` is `null` if the file is missing. An active segment is read only
+   * up to its current length.
+   */
   constructor(scheduler: Scheduler, file: DiskFile | null, facts: SealedFacts, index: SegmentIndex | null) {
     this.#scheduler = scheduler;
     this.#file = file;
@@ -67,7 +78,7 @@ export class Salvage {
     this.#index = index;
   }
 
-  /** Whether the header checks, and the file is not cut short. */
+  /** Returns whether the segment's header is intact and the file is not truncated. */
   async hasSoundEnds(): Promise<boolean> {
     const header = await this.#read(0, SEGMENT_HEADER_BYTES);
     const size = (await this.#file?.size()) ?? 0;
@@ -96,7 +107,10 @@ export class Salvage {
     return extent.isSound ? extent : ((await this.#byIndex(place)) ?? extent);
   }
 
-  /** An index that lists the missing blocks too, so that no reader passes them unawares. */
+  /**
+   * Builds an index of the segment that also lists the missing blocks, so that readers do not skip them
+   * silently.
+   */
   async index(onDamaged?: (extent: Extent) => void): Promise<GrowingIndex> {
     const index = new GrowingIndex();
     for await (const extent of this.extents()) {
@@ -125,7 +139,7 @@ export class Salvage {
     const missing: BlockEntry[] = [];
     let [block, blockAt]: [SoundBlock | null, number] = [null, -1];
     for (const entry of await this.#rowsOf(index, group, offset, end)) {
-      // A piece has many rows.
+      // Read each offset only once, because many index rows point to the same compressed piece.
       if (entry.offset !== blockAt)
         block = soundBlock(await this.#read(entry.offset, entry.length), entry.offset);
       blockAt = entry.offset;
@@ -168,7 +182,8 @@ export class Salvage {
     }
     const isFilled = at === bytes.length && found.length > 0;
     const firstBad = found.indexOf(null);
-    // A damaged length may lead into a payload, and a payload may look like a block.
+    // Trust the blocks after a damaged one only if the lengths fill the group exactly. A damaged length may
+    // point into a payload that looks like a block.
     const blocks = (isFilled || firstBad === -1 ? found : found.slice(0, firstBad)).filter(
       (it) => it !== null,
     );
@@ -187,7 +202,10 @@ export class Salvage {
     return firstPosition > after && lastPosition <= through && isPiece(topicId) === isPacked;
   }
 
-  /** The group after one without a header, or else the end of the segment. */
+  /**
+   * Searches for the next group after one whose header is damaged. Returns the end of the segment if there is
+   * none.
+   */
   async #nextGroup({ offset, after }: Place): Promise<Place> {
     const { bytes: end, lastPosition } = this.#facts;
     for (let from = offset + GROUP_HEADER_BYTES; from < end; ) {
@@ -198,7 +216,8 @@ export class Salvage {
         if (head === null || head.firstPosition <= after + 1) continue;
         const candidate = { offset: from + at, after: head.firstPosition - 1 };
         const reached = await this.#follow(candidate);
-        // A payload may look like a group too, but the segment's other groups do not continue it.
+        // Accept the candidate only if its chain of groups reaches the end of the segment, because a payload
+        // may look like a group header.
         if (reached.offset === end && reached.after === lastPosition) return candidate;
         at = Math.max(at, reached.offset - from - 1);
       }
@@ -207,7 +226,9 @@ export class Salvage {
     return { offset: Math.max(offset, end), after: lastPosition };
   }
 
-  /** The end of the groups whose headers continue each other. */
+  /**
+   * Follows the chain of valid, consecutive group headers that starts at `from`, and returns where it ends.
+   */
   async #follow(from: Place): Promise<Place> {
     for (let place = from; ; ) {
       const head = await this.#headAt(place.offset);
@@ -225,7 +246,10 @@ export class Salvage {
       : null;
   }
 
-  /** Bytes that are missing or that the disk cannot read come as zeros, which fail their checksum. */
+  /**
+   * Reads a byte range of the segment. Missing or unreadable bytes are returned as zeros, so that they fail
+   * their checksum.
+   */
   async #read(offset: number, length: number): Promise<Buffer> {
     const at = offset - this.#window.offset;
     if (at >= 0 && at + length <= this.#window.bytes.length)

@@ -1,6 +1,6 @@
 /**
- * The index of a sealed segment, read from its sidecar: topics and groups in memory, the rows of blocks fetched when a reader
- * wants them.
+ * The index of a sealed segment, read from its index file (sidecar.ts). The topics and groups are held in
+ * memory, and the rows that describe blocks are read on demand.
  */
 
 import { crc32 } from "node:zlib";
@@ -25,7 +25,7 @@ import {
   TOPIC_BYTES,
 } from "./sidecar.js";
 
-/** Rows of a topic are fetched this many at a time. */
+/** The maximum number of index rows fetched in one read. */
 const ROWS_PER_READ = 512;
 const PAGES_PER_READ = 64;
 
@@ -36,11 +36,11 @@ interface Topic extends TopicSummary {
 
 interface Rows {
   readonly count: number;
-  /** Throws `FatalError` `store_corrupt`. */
+  /** Decodes one of the fetched index rows. Throws `FatalError` `store_corrupt` if the row is damaged. */
   readonly entryAt: (row: number) => BlockEntry;
 }
 
-/** Shares of pieces, with what lists them in the index. */
+/** Returns the compressed size of some blocks plus the size of their rows and topic entries in the index. */
 function listedBytes(share: number, rows: number, topics: number): number {
   return share + rows * PACKED_ROW_BYTES + topics * TOPIC_BYTES;
 }
@@ -52,10 +52,16 @@ export class SealedIndex implements SegmentIndex {
   readonly #path: string;
   readonly #view: DataView;
   #rows: Buffer | null = null;
-  /** A pass over the topics finds the next one in the same page, and at the next place. */
+  /**
+   * The last decoded page of rows and, in `#place`, the index of the last visited topic. Both are cached,
+   * because a pass over all topics usually needs the same page and the next entry.
+   */
   #page: { readonly number: number; readonly rows: RowPage } | null = null;
   #place = 0;
-  /** Spreads the headers and times of a packed segment over its blocks. */
+  /**
+   * The factor that scales block sizes in a compressed segment, so that headers and timestamp pieces are
+   * included in the blocks' disk usage.
+   */
   readonly #scale: number;
 
   private constructor(file: DiskFile, path: string, header: SidecarHeader, table: Buffer) {
@@ -68,7 +74,10 @@ export class SealedIndex implements SegmentIndex {
     this.#scale = (header.segmentBytes + this.fileBytes) / Math.max(1, listed);
   }
 
-  /** Opens a sidecar; `null` when it is missing, cut short or does not check: it is then made again. */
+  /**
+   * Opens an index file. Returns `null` if it is missing, truncated or corrupt, in which case it has to be
+   * rebuilt.
+   */
   static async open(disk: Disk, path: string): Promise<SealedIndex | null> {
     const file = await unlessMissing(disk.open(path, "read"));
     if (file === null) return null;
@@ -80,7 +89,7 @@ export class SealedIndex implements SegmentIndex {
     return index;
   }
 
-  /** `open`, and then `verify`. */
+  /** Opens an index file like `open`, and verifies all of its rows. */
   static async verified(disk: Disk, path: string, pace?: Pace): Promise<SealedIndex | null> {
     const index = await SealedIndex.open(disk, path);
     try {
@@ -102,12 +111,12 @@ export class SealedIndex implements SegmentIndex {
     return isSoundSidecar(table) ? new SealedIndex(file, path, header, table) : null;
   }
 
-  /** Bytes in memory. */
+  /** The memory that the loaded index uses, in bytes. */
   get bytes(): number {
     return this.#view.byteLength;
   }
 
-  /** Bytes on disk. */
+  /** The size of the index file, in bytes. */
   get fileBytes(): number {
     return sidecarBytes(this.header);
   }
@@ -185,7 +194,7 @@ export class SealedIndex implements SegmentIndex {
     this.#rows = null;
   }
 
-  /** Reads every row. Rejects with `FatalError` `store_corrupt`. */
+  /** Verifies every row of the index. Rejects with `FatalError` `store_corrupt`. */
   async verify(pace?: Pace): Promise<void> {
     const { blocks } = this.header;
     await pace?.(this.bytes);
@@ -201,7 +210,10 @@ export class SealedIndex implements SegmentIndex {
     return this.#file.close();
   }
 
-  /** Binary search on disk for a row at most `ROWS_PER_READ` before the first one that reaches above `after`. */
+  /**
+   * Binary searches the topic's index rows on disk for the first block with messages above `after`. The
+   * returned row may be up to `ROWS_PER_READ` before that block's row.
+   */
   async #firstRowAbove(topic: Topic, after: number): Promise<number> {
     let low = 0;
     let high = topic.rows;
@@ -214,7 +226,10 @@ export class SealedIndex implements SegmentIndex {
     return low;
   }
 
-  /** The first of `wanted` rows, and as many more as one read gives. They belong to a topic that has `topicRows`. */
+  /**
+   * Fetches up to `wanted` index rows from `row` on, as many as fit in one read. `topicRows` is the total
+   * number of rows of their topic, over which the size of the topic's index entry is divided.
+   */
   async #read(row: number, wanted: number, topicRows = 1): Promise<Rows> {
     if (row + wanted > this.header.blocks) throw this.#damaged();
     if (this.isPacked) {
@@ -262,7 +277,9 @@ export class SealedIndex implements SegmentIndex {
     }
   }
 
-  /** `offset` counts from the first row. */
+  /**
+   * Reads bytes from the rows section of the index file. `offset` is relative to the start of that section.
+   */
   async #bytesAt(offset: number, length: number): Promise<Buffer> {
     if (length < 0 || offset + length > this.header.rowsBytes) throw this.#damaged();
     const bytes =
@@ -304,7 +321,7 @@ export class SealedIndex implements SegmentIndex {
     };
   }
 
-  /** The sum of one field over all topics. */
+  /** Returns the sum of a 32-bit field over all topic entries. `field` is its byte offset within an entry. */
   #sum(field: number): number {
     let sum = 0;
     for (let i = 0; i < this.header.topics; i += 1)

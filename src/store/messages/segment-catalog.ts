@@ -22,25 +22,31 @@ export interface StorePorts {
   readonly scheduler: Scheduler;
 }
 
-/** A segment that gets no more messages. */
+/** A finished segment file, to which no more messages are appended. */
 export interface SealedSegment {
   readonly kind: "sealed";
   readonly number: number;
-  /** The position before its first message. */
+  /** The position before the segment's first message. */
   readonly basePosition: number;
   readonly lastPosition: number;
   readonly bytes: number;
   readonly indexBytes: number;
   readonly isPacked: boolean;
-  /** The rows of its index, and the memory that its messages would take: both bound a merge of packed segments. */
+  /**
+   * The number of blocks in the segment and, in `unpackedBytes`, the memory of its decompressed messages.
+   * Both limit how many compressed segments are merged.
+   */
   readonly blocks: number;
   readonly unpackedBytes: number;
-  /** Unknown until a rewrite has taken samples. */
+  /** Whether compressing the segment would save enough space. Undefined until a rewrite has sampled it. */
   isWorthPacking?: boolean;
   readonly marks: TopicMarks;
-  /** A topic last seen with visible messages here. Retention checks it first, to keep the segment without opening it. */
+  /**
+   * A topic that had untrimmed messages in this segment when it was last checked. Retention tests this topic
+   * first, so that it can keep the segment without opening it.
+   */
   witness: { readonly topicId: number; readonly lastPosition: number } | null;
-  /** No rewrite is tried until it is repaired. */
+  /** Whether the segment is damaged. It is not rewritten until it has been repaired. */
   isDamaged?: boolean;
 }
 
@@ -83,27 +89,35 @@ export function sealedSegment(
   };
 }
 
-/** What it takes to open a sealed segment. */
+/** The fields that are needed to open a sealed segment. */
 type SealedName = Pick<SealedSegment, "kind" | "number">;
 
-/** With the index, if that is on disk. */
+/** Returns the size of a segment on disk, including its index file if it has one. */
 export function diskBytes(segment: Segment): number {
   return segment.bytes + (segment.kind === "sealed" ? segment.indexBytes : 0);
 }
 
-/** A rewrite replaced the segment before it was open: the reader looks its position up again. */
+/**
+ * Thrown when a rewrite replaced a segment before a reader could open it. The reader must look up its
+ * position again.
+ */
 export class SegmentReplaced extends Error {}
 
-/** The error for a reader or writer that outlives the store's files. */
+/**
+ * Returns the error for a read or write that continues after the store was closed or its files were replaced.
+ */
 export function storeClosed(): JangadaError {
   return new JangadaError("not_ready", "the messages are being replaced or closed; try again");
 }
 
 const OPEN_SEGMENTS_MAX = 48;
-/** For the next page, and the next topic of a pass. In a larger cache the pieces grow old, and cause full collections of the heap. */
+/**
+ * The size of the cache of decompressed pieces, which only has to serve a reader's next page or next topic.
+ * In a larger cache, pieces would reach V8's old generation and cause full garbage collections.
+ */
 const PIECE_CACHE_BYTES = 1024 * 1024;
 
-/** A packed segment's part of the store's cache of inflated pieces, by their offsets. */
+/** One compressed segment's view of the store-wide cache of decompressed pieces, keyed by file offset. */
 export interface PieceCache {
   readonly scheduler: Scheduler;
   get(offset: number): OpenPiece | undefined;
@@ -117,7 +131,7 @@ export class SegmentHandle {
   /** Coalesces the reads of single blocks. */
   readonly reads: SharedReads;
   readonly index: SegmentIndex;
-  /** Bytes of memory that its index takes. */
+  /** The memory that the segment's index uses, in bytes. */
   readonly indexBytes: number;
   readonly pieces: PieceCache | undefined;
   readonly #close: () => Promise<unknown>;
@@ -162,14 +176,14 @@ export class SegmentHandle {
     this.#closeWhenUnused();
   }
 
-  /** Waits for a close that has begun; does not wait for readers. */
+  /** Waits until the files are closed, if closing has begun. Does not wait for readers to finish. */
   async closed(): Promise<void> {
     await this.#closed;
   }
 
   #closeWhenUnused(): void {
     if (!this.#retired || this.#users > 0 || this.#closed !== null) return;
-    // A descriptor that was only read from, or synced before: closing it can lose nothing.
+    // Ignore errors on close. The file was only read or is already synced, so no data can be lost.
     this.#closed = this.#close().catch(() => undefined);
   }
 }
@@ -179,15 +193,18 @@ export class SegmentCatalog implements StorePorts {
   readonly disk: Disk;
   readonly suspects: Suspects;
   readonly scheduler: Scheduler;
-  /** Grows whenever a segment is dropped. */
+  /** A counter that increases whenever segments are dropped. */
   version = 0;
-  /** Oldest first. */
+  /** The sealed segments, oldest first. */
   sealed: SealedSegment[] = [];
   active: ActiveSegment | null = null;
-  /** By segment number, the least recently used first. */
+  /** The handles of open sealed segments by segment number, least recently used first. */
   readonly #open = new Map<number, Promise<SegmentHandle>>();
   readonly #opening = new Set<Promise<SegmentHandle>>();
-  /** Segments whose names may stand for other files, each with the end of its replacement. */
+  /**
+   * The segments that a rewrite is replacing or has replaced, whose file names may now refer to other files.
+   * Each promise resolves when the replacement is complete.
+   */
   readonly #replaced = new WeakMap<SealedName, Promise<void>>();
   /** Numbers of the segments that were read since the last `sweep`. */
   readonly #used = new Set<number>();
@@ -197,7 +214,10 @@ export class SegmentCatalog implements StorePorts {
   #openIndexBytes = 0;
   #isClosed = false;
 
-  /** `indexBytesMax` bounds the indexes of open segments: a table of 100,000 topics takes about 5 MiB. */
+  /**
+   * Creates an empty catalog. `indexBytesMax` limits the memory of the open segments' indexes. An index with
+   * 100,000 topics uses about 5 MiB.
+   */
   constructor(
     directory: string,
     disk: Disk,
@@ -216,17 +236,20 @@ export class SegmentCatalog implements StorePorts {
     return `${this.directory}/${storeFileName(number, kind)}`;
   }
 
-  /** Recovery removes files with such names. */
+  /**
+   * Returns the path under which a file is written before it is renamed into place. Recovery deletes such
+   * files at startup.
+   */
   temporaryPath(number: number, kind: "seg" | "idx"): string {
     return `${this.path(number, kind)}.tmp`;
   }
 
-  /** The segments with messages, oldest first. */
+  /** Returns the segments that contain messages, oldest first. */
   filled(): Segment[] {
     return this.between(0, Number.POSITIVE_INFINITY);
   }
 
-  /** The segments with positions above `after` and up to `through`, oldest first. */
+  /** Returns the segments with positions above `after` and up to `through`, oldest first. */
   between(after: number, through: number): Segment[] {
     const { sealed, active } = this;
     const found: Segment[] = sealed.slice(
@@ -238,9 +261,12 @@ export class SegmentCatalog implements StorePorts {
     return found;
   }
 
-  /** The oldest segment that reaches above `position`. Throws `JangadaError` `not_ready` once the catalog is closed. */
+  /**
+   * Returns the oldest segment that ends above `position`. Throws `JangadaError` `not_ready` once the catalog
+   * is closed.
+   */
   firstAbove(position: number): Segment | null {
-    // Otherwise a reader would mistake the empty catalog for dropped messages.
+    // Throw, because a closed catalog is empty and a reader would conclude that its messages were dropped.
     if (this.#isClosed) throw storeClosed();
     const place = lowerBound(this.sealed.length, (i) => (this.sealed[i]?.lastPosition ?? 0) > position);
     const sealed = this.sealed[place];
@@ -248,7 +274,7 @@ export class SegmentCatalog implements StorePorts {
     return this.active !== null && this.active.lastPosition > position ? this.active : null;
   }
 
-  /** Bytes of all segments and their indexes. */
+  /** Returns the total size of all segments and their indexes on disk. */
   bytes(): number {
     let bytes = this.active?.bytes ?? 0;
     for (const segment of this.sealed) bytes += diskBytes(segment);
@@ -256,8 +282,9 @@ export class SegmentCatalog implements StorePorts {
   }
 
   /**
-   * Opens the segment for `work`, which may read from it until it is done even if the segment is dropped meanwhile. Throws `JangadaError`
-   * `not_ready` when the catalog was closed before it was open, and `SegmentReplaced`.
+   * Opens the segment and runs `work`, which can keep reading even if the segment is dropped meanwhile.
+   * Throws `JangadaError` `not_ready` if the catalog is closed before the segment is open, or
+   * `SegmentReplaced` if a rewrite has replaced it.
    */
   async use<T>(segment: ActiveSegment | SealedName, work: (handle: SegmentHandle) => Promise<T>): Promise<T> {
     try {
@@ -297,10 +324,14 @@ export class SegmentCatalog implements StorePorts {
     this.version += 1;
   }
 
-  /** Puts a run's copy in its place, durably. Reads in progress keep the old files open, and new ones wait. */
+  /**
+   * Durably replaces the adjacent segments in `run` with their rewritten copy. Reads in progress keep the old
+   * files open, and new reads wait.
+   */
   async replace(run: readonly SealedSegment[], copy: SealedSegment): Promise<void> {
     const { number } = copy;
-    // An opening that overlapped the renames could pair the old index with the new file.
+    // Wait for segments that are being opened. Opening one during the renames could pair the old index with
+    // the new file.
     const renamed = Promise.allSettled(this.#opening).then(async () => {
       await this.disk.rename(this.temporaryPath(number, "seg"), this.path(number, "seg"));
       await this.disk.rename(this.temporaryPath(number, "idx"), this.path(number, "idx"));
@@ -317,18 +348,18 @@ export class SegmentCatalog implements StorePorts {
     for (const number of numbers) this.reopen(number);
   }
 
-  /** Makes the next reader open a sealed segment by its name again. */
+  /** Discards the cached handle of a sealed segment, so that the next reader opens its files again. */
   reopen(number: number): void {
     const opened = this.#open.get(number);
     if (opened !== undefined) this.#retire(number, opened);
   }
 
-  /** The memory of open indexes and inflated pieces. */
+  /** The memory used by open indexes and cached decompressed pieces, in bytes. */
   get cacheBytes(): number {
     return this.#openIndexBytes + this.#pieces.bytes;
   }
 
-  /** Closes the segments, and drops the pieces, that have not been read since the last call. */
+  /** Closes the segments and evicts the cached pieces that have not been read since the previous sweep. */
   sweep(): void {
     for (const [number, opened] of this.#open) if (!this.#used.has(number)) this.#retire(number, opened);
     this.#used.clear();
@@ -362,7 +393,7 @@ export class SegmentCatalog implements StorePorts {
       await index.close();
       throw error;
     });
-    // A rewrite gives a number to another file, so pieces are kept by the opening.
+    // Key the cache by open file, not by segment number: a rewrite reuses the number.
     const opening = this.#openings++;
     const close = (): Promise<unknown> => Promise.all([file.close(), index.close()]);
     const handle = new SegmentHandle(path, file, index, index.bytes, close, {
@@ -372,7 +403,8 @@ export class SegmentCatalog implements StorePorts {
         this.#pieces.set(`${opening} ${offset}`, piece, piece.content.buffer.byteLength),
     });
     if (this.#isClosed) {
-      // Another store's files may have these names by now.
+      // Discard the handle, because a snapshot may have put other files under these names since the catalog
+      // was closed.
       handle.retire();
       throw storeClosed();
     }
@@ -398,7 +430,10 @@ export class SegmentCatalog implements StorePorts {
   }
 }
 
-/** For scattered ids: at most one bit in eight is set, at one to two bytes a topic. */
+/**
+ * The bitmap size per topic when topic ids are scattered. At most one bit in eight is then set, at a cost of
+ * one to two bytes per topic.
+ */
 const BITS_PER_TOPIC = 8;
 
 /** A bitmap of the topics in a sealed segment, so that readers can skip it unopened. It has false positives but no false negatives. */
@@ -413,13 +448,14 @@ export class TopicMarks {
       this.#lowest = Math.min(this.#lowest, id);
       this.#highest = Math.max(this.#highest, id);
     }
-    // A fleet's ids are close together, and then one bit for each is exact.
+    // Use one bit per id if the ids are close together, as in a fleet of devices. The bitmap then has no
+    // false positives.
     const bits = Math.min(count * BITS_PER_TOPIC, this.#highest - this.#lowest + 1);
     this.#bits = new Uint8Array(2 ** Math.ceil(Math.log2(Math.max(8, bits))) / 8);
     for (const id of ids) this.#bits[this.#byteOf(id)] = this.#byte(id) | (1 << (id & 7));
   }
 
-  /** Bytes in memory. */
+  /** The memory that the bitmap uses, in bytes. */
   get bytes(): number {
     return this.#bits.length;
   }

@@ -15,25 +15,25 @@ export const SEGMENT_HEADER_BYTES = 40;
 const MAGIC = 0x4753_474a; // "JGSG"
 const PLAIN_VERSION = 1;
 const PACKED_VERSION = 2;
-/** The Raft group that the segment belongs to; there is one today. */
+/** The id of the Raft group that a segment belongs to. There is currently only one group. */
 const GROUP = 0;
 
-/** The head of a segment: its number, and the position before its first message. */
+/** The header of a segment file: its number, and the position before its first message. */
 export interface SegmentHeader {
   readonly number: number;
   readonly basePosition: number;
-  /** Its groups have pieces (piece.ts) in place of blocks. */
+  /** Whether the segment is compressed. Its groups then contain pieces (piece.ts) instead of blocks. */
   readonly isPacked?: boolean;
 }
 
 export type StoreFileKind = "seg" | "idx" | "trims";
 
-/** The file name of a segment, its index, or a trims file. */
+/** Returns the file name of a segment, an index or a trims file. */
 export function storeFileName(number: number, kind: StoreFileKind): string {
   return `${String(number).padStart(12, "0")}.${kind}`;
 }
 
-/** The reverse of `storeFileName`; `null` for a name that is none of ours. */
+/** Parses a name made by `storeFileName`. Returns `null` for any other name. */
 export function parseStoreFileName(
   name: string,
 ): { readonly number: number; readonly kind: StoreFileKind } | null {
@@ -67,12 +67,16 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   return bytes;
 }
 
-/** Throws `FatalError` `store_corrupt`, or `store_version` when a newer program wrote the file. */
+/**
+ * Decodes and verifies a segment's header. Throws `FatalError` `store_corrupt`, or `store_version` if a newer
+ * release wrote the file.
+ */
 export function decodeSegmentHeader(bytes: Buffer, path: string, number: number): SegmentHeader {
   if (bytes.length < SEGMENT_HEADER_BYTES || bytes.readUInt32LE(0) !== MAGIC) {
     throw corrupt(path, "this is not a message segment");
   }
-  // A newer program's header has its checksum in the same place: without it a flipped bit could pass for a newer format.
+  // Verify the checksum before the version, so that a flipped bit is not mistaken for a newer format. Newer
+  // formats keep the checksum in the same place.
   const whole = crc32(bytes.subarray(8, SEGMENT_HEADER_BYTES)) === bytes.readUInt32LE(4);
   const version = bytes.readUInt32LE(8);
   if (whole && version > PACKED_VERSION) {

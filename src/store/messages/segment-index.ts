@@ -8,14 +8,20 @@ import type { BlockEntry, GroupHead } from "./block.js";
 /** One topic's totals within a segment. */
 export interface TopicSummary {
   readonly messages: number;
-  /** Payload bytes. */
+  /** The total payload bytes of the topic's messages in the segment. */
   readonly bytes: number;
   readonly firstPosition: number;
   readonly lastPosition: number;
-  /** Newest timestamp of the topic's first block in the segment; the oldest, if the segment is packed. */
+  /**
+   * The newest timestamp in the topic's first block of the segment. In a compressed segment, it is that
+   * block's oldest timestamp.
+   */
   readonly firstTimestampMs: number;
   readonly newestTimestampMs: number;
-  /** Only in a packed segment: the sum of `diskBytesOf`. Those of all topics add up to the segment and its index. */
+  /**
+   * The topic's disk usage, as the sum of `diskBytesOf` over its blocks. Set only in a compressed segment,
+   * where the values of all topics add up to the size of the segment and its index.
+   */
   readonly diskBytes?: number | undefined;
 }
 
@@ -24,13 +30,19 @@ export interface SegmentIndex {
   readonly isPacked: boolean;
   readonly topicCount: number;
   readonly blockCount: number;
-  /** Of all topics. */
+  /** Returns the number of messages and payload bytes of all topics in the segment. */
   totals(): Pick<TopicSummary, "messages" | "bytes">;
   summary(topicId: number): TopicSummary | undefined;
-  /** The topic's blocks with messages above `after`, oldest first, until they hold `messagesMax` messages or there are no more. */
+  /**
+   * Returns the topic's blocks with messages above `after`, oldest first. Stops once they contain
+   * `messagesMax` messages.
+   */
   blocks(topicId: number, after: number, messagesMax: number): Promise<readonly BlockEntry[]>;
   readonly groupCount: number;
-  /** Number of the group that holds `position` (or the first above it); `groupCount` when all are below. */
+  /**
+   * Returns the number of the group that contains `position`, or of the first group above it. Returns
+   * `groupCount` if all groups are below it.
+   */
   groupAt(position: number): number;
   groupFirst(group: number): number;
   groupOffset(group: number): number;
@@ -39,14 +51,23 @@ export interface SegmentIndex {
   unload(): void;
 }
 
-/** A block's numbers of 32 bits: offset, length, messages, bytes, positions after its first, and 1 + its topic's previous block. */
+/**
+ * The number of 32-bit words stored per block: offset, length, messages, bytes, last position minus first
+ * position, and 1 + the number of the topic's previous block.
+ */
 const WORDS = 6;
-/** The system takes pages of this size back when they are freed. */
+/**
+ * The base-2 logarithm of the number of values in a page. Pages of this size are returned to the operating
+ * system when they are freed.
+ */
 const PAGE_BITS = 16;
 const FIRST_LENGTH = 256;
 const PAGE_MASK = 2 ** PAGE_BITS - 1;
 
-/** Numbers in pages. One array that doubles would leave as much garbage as it holds, and half of it would be unused. */
+/**
+ * A growable array of numbers, stored in pages. A single array that doubles would leave as much garbage as it
+ * holds, and up to half of it would be unused.
+ */
 class Column {
   readonly #pages: (Float64Array | Uint32Array)[] = [];
   readonly #Page: new (
@@ -81,13 +102,16 @@ class Column {
 
 export class GrowingIndex implements SegmentIndex {
   isPacked = false;
-  /** By topic, its place among the topics' rows: first block, last block, messages, bytes, first timestamp. */
+  /**
+   * Maps a topic id to the start of its five values in `#topics`: first block, last block, messages, bytes
+   * and first timestamp.
+   */
   readonly #places = new Map<number, number>();
   readonly #topics = new Column(Float64Array);
   readonly #words = new Column(Uint32Array);
   readonly #lastPositions = new Column(Float64Array);
   readonly #newestTimes = new Column(Float64Array);
-  /** For each block of a packed segment, its `PackedFacts`. */
+  /** The two `PackedFacts` values of each block, used only for a compressed segment. */
   readonly #packed = new Column(Float64Array);
   readonly #groupFirst = new Column(Float64Array);
   readonly #groupOffset = new Column(Float64Array);
@@ -131,7 +155,7 @@ export class GrowingIndex implements SegmentIndex {
     this.#newestTimes.push(block.newestTimestampMs);
     if (block.packed !== undefined) {
       this.isPacked = true;
-      // The rows of unknown topics have no such facts.
+      // Pad with zeros for earlier damaged blocks of unknown topics, which have no compressed sizes.
       while (this.#packed.length < 2 * number) this.#packed.push(0);
       this.#packed.push(block.packed.recordBytes);
       this.#packed.push(block.packed.diskBytes);
@@ -171,7 +195,10 @@ export class GrowingIndex implements SegmentIndex {
     };
   }
 
-  /** A topic's blocks with messages above `after`, oldest first. Goes back from the newest: most readers are near it. */
+  /**
+   * Returns a topic's blocks with messages above `after`, oldest first. Searches backwards from the newest
+   * block, because most readers are near it.
+   */
   blocksAbove(topicId: number, after: number): BlockEntry[] {
     const blocks: BlockEntry[] = [];
     const place = this.#places.get(topicId);

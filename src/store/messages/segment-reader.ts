@@ -15,14 +15,23 @@ import { diskError } from "./segment-format.js";
 import type { SegmentIndex } from "./segment-index.js";
 import type { TopicTable } from "./topic-table.js";
 
-/** Bytes of groups fetched in one read. */
+/** The maximum number of bytes fetched in one read when whole groups are scanned. */
 const GROUPS_BYTES = 512 * 1024;
-/** Only a rewritten group spans more positions. Its messages are sorted instead of placed by position. */
+/**
+ * The widest span of positions for which a group's messages are ordered in an array indexed by position. Only
+ * rewritten groups are wider, and their messages are sorted instead.
+ */
 const SLOTS_MAX = 8_192;
-/** A predicate is tried on at least this many positions, and is replaced by a list of fewer than this many topics. */
+/**
+ * A read by topic predicate first scans at least `LEG_MIN` positions. It then switches to a list of topics,
+ * if fewer than `LISTED_MAX` match.
+ */
 const LEG_MIN = 4_096;
 const LISTED_MAX = 4_096;
-/** A read that overlaps a trim is repeated, so that its messages and its gap are consistent. */
+/**
+ * The maximum number of attempts at a read. A read is retried if messages were trimmed meanwhile, so that its
+ * messages and its reported gap are consistent.
+ */
 const ATTEMPTS_MAX = 4;
 
 export class SegmentReader {
@@ -63,7 +72,7 @@ export class SegmentReader {
         );
         if (unlisted !== undefined && page.messages.length === 0) {
           this.#catalog.suspects.assertListed(query.after, query.through);
-          // It has been repaired during the read.
+          // Read again, because the damaged range was repaired during the read.
           return await this.read(query);
         }
         if (version === this.#version() || attempt === ATTEMPTS_MAX) return page;
@@ -84,8 +93,8 @@ export class SegmentReader {
     let reading = this.#inMemory.begin(query);
     const { through, page } = reading;
     let next = reading.start;
-    // A predicate is tried on the messages for about as long as it would take to try it on every topic. If the page is not full
-    // by then, few topics may be left, and their indexes lead past the rest of the store.
+    // Scan messages with the topic predicate for about as long as testing every topic would take. If the page
+    // is not full by then, few topics may match, and reading them by index skips the rest of the store.
     for (let leg = Math.max(LEG_MIN, this.#table.size); "accepts" in topics; leg *= 2) {
       next = await this.#take(reading, next, Math.min(through, next + leg));
       if (next >= through || page.full) break;
@@ -142,7 +151,10 @@ export class SegmentReader {
     return this.#takeGroups(reading, segment, handle, after, through);
   }
 
-  /** A few topics: their blocks by index, as many as the page can need. */
+  /**
+   * Reads a few topics from a segment through its index, fetching only as many blocks as the page can need.
+   * Returns the position reached.
+   */
   async #takeTopics(
     reading: Reading,
     handle: SegmentHandle,
@@ -163,7 +175,7 @@ export class SegmentReader {
         const above = Math.max(from, reading.visibleAbove(topicId));
         const before = messages.length;
         decode(state.ref, above, horizon, (message) => messages.push(message), wanted);
-        // This block alone fills the page, so the page ends here at the latest.
+        // If this block alone fills the page, the other blocks need not be decoded beyond that position.
         horizon = messages[before + wanted - 1]?.position ?? horizon;
       });
       if (ids.length > 1) messages.sort((a, b) => a.position - b.position);
@@ -178,7 +190,10 @@ export class SegmentReader {
     return next;
   }
 
-  /** Many topics: whole groups, in order of position. */
+  /**
+   * Reads many topics from a segment by scanning whole groups in position order. Returns the position
+   * reached.
+   */
   async #takeGroups(
     reading: Reading,
     segment: Segment,
@@ -243,7 +258,10 @@ export class SegmentReader {
   }
 }
 
-/** False when the topics' positions or the segment's bitmap rule out all of the reader's topics. */
+/**
+ * Returns whether the segment may contain any of the reader's topics, based on their position ranges and the
+ * segment's topic bitmap.
+ */
 function mayHave(segment: Segment, { waiting }: Reading): boolean {
   if (segment.kind === "active" || waiting === null) return true;
   return waiting.some(
@@ -256,17 +274,28 @@ function mayHave(segment: Segment, { waiting }: Reading): boolean {
 
 /* Selects the topics, positions and blocks that one read needs, and chooses between the index and a scan of the segment. */
 
-/** A wildcard is read by index if it selects at most the first number of topics, in a segment with at most the second. */
+/**
+ * A wildcard is read by index if it selects at most `TOPICS_BY_INDEX_MAX` topics, in a segment with at most
+ * `TOPICS_TRIED_MAX` topics.
+ */
 const TOPICS_BY_INDEX_MAX = 16;
 const TOPICS_TRIED_MAX = 2_048;
 /** One read by index costs about as much as scanning this many messages. */
 const OTHERS_PER_READ = 64;
-/** The same in bytes, for large messages. */
+/**
+ * One read by index costs about as much as scanning this many bytes. Used for segments with large messages.
+ */
 const BYTES_PER_READ = 16 * 1024;
-/** In a packed segment, each page inflates rows and a piece for each topic. */
+/**
+ * Reading one topic by index from a compressed segment costs about as much as scanning this many messages,
+ * because each page decompresses index rows and a piece for each topic.
+ */
 const OTHERS_PER_PACKED_TOPIC = 512;
 
-/** The topics to read by index; `null` when there are so many that reading everything is quicker. */
+/**
+ * Returns the ids of the topics to read by index, or `null` if there are so many that scanning the segment is
+ * faster.
+ */
 function topicsByIndex(
   { waiting, page, visibleAbove: visible }: Reading,
   segment: Segment,
@@ -301,7 +330,10 @@ function hasLargeBlocks({ bytes }: Segment, { blockCount }: SegmentIndex): boole
   return bytes > blockCount * BYTES_PER_READ;
 }
 
-/** Whether the other topics have such large messages that a scan costs more than reading these by index. */
+/**
+ * Returns whether reading the topics in `ids` by index is cheaper than a scan, because the segment's other
+ * topics have large messages.
+ */
 function savesBytes(
   segment: Segment,
   index: SegmentIndex,
@@ -322,8 +354,9 @@ function savesBytes(
 }
 
 /**
- * The blocks that the rest of the page needs, by offset, and the position up to which they are complete (`horizon`). They include a
- * message between `after` and the horizon, unless there is none up to `through`.
+ * Selects the blocks needed to fill the page, sorted by file offset. `horizon` is the position up to which
+ * they contain every matching message. They include at least one message between `after` and `horizon`,
+ * unless there is none up to `through`.
  */
 async function pick(
   reading: Reading,
@@ -358,7 +391,8 @@ async function pick(
     // An earlier page may have taken most of this block, so it does not count towards the limits.
     if (block.firstPosition <= after) continue;
     messages += block.messages;
-    // The whole length, because properties count too and `block.bytes` covers only payloads.
+    // Count the whole length, because properties count against the page's limit too and `block.bytes` covers
+    // only payloads.
     bytes += block.packed?.recordBytes ?? block.length;
   }
   const blocks = found.slice(0, count).sort((a, b) => a.offset - b.offset);

@@ -15,7 +15,7 @@ import { eachPackedBlock, isPiece, MESSAGE_PIECE, type OpenPiece, openPiece } fr
 import { corrupt, decodeSegmentHeader, SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment-format.js";
 import type { GrowingIndex } from "./segment-index.js";
 
-/** A segment is read and checked this much at a time, which takes a few milliseconds. */
+/** The number of bytes that are read and verified at a time, which takes a few milliseconds. */
 const READ_BYTES = 1024 * 1024;
 
 /** Checks a segment's header and returns the position before its first message. Throws as `decodeSegmentHeader` does. */
@@ -29,7 +29,10 @@ export async function readHeader(file: DiskFile, path: string, number: number): 
   return decodeSegmentHeader(head.subarray(0, got), path, number);
 }
 
-/** Adds a sound group, whose first byte is at `at` and stands at `offset` of its segment, to the index. */
+/**
+ * Adds a verified group and its blocks to the index. The group starts at `at` in the buffer, and at `offset`
+ * in the segment file.
+ */
 export function indexGroup(
   from: Scratch,
   at: number,
@@ -42,7 +45,10 @@ export function indexGroup(
   for (let i = 0; i < head.blocks; i += 1) block += indexBlock(from, block, offset + block - at, index);
 }
 
-/** Adds a sound block, or the blocks of a sound piece, and gives its length. */
+/**
+ * Adds a verified block, or all blocks of a verified compressed piece, to the index. Returns its length in
+ * bytes.
+ */
 export function indexBlock(
   from: Scratch,
   at: number,
@@ -60,7 +66,7 @@ export function indexBlock(
   return entry.length;
 }
 
-/** Whether the group's blocks fill it exactly and their checksums hold. */
+/** Returns whether the group's blocks fill it exactly and have valid checksums. */
 function isSoundGroup(from: Scratch, at: number, head: GroupHead): boolean {
   const end = at + head.bytes;
   let block = at + GROUP_HEADER_BYTES;
@@ -71,7 +77,7 @@ function isSoundGroup(from: Scratch, at: number, head: GroupHead): boolean {
   return block === end && head.blocks > 0;
 }
 
-/** Part of a segment, from a group's first byte to the end of one. */
+/** A byte range of a segment that starts and ends at group boundaries. */
 export interface GroupRange {
   readonly from: number;
   readonly to: number;
@@ -97,7 +103,10 @@ export async function scanSegment(
   return last ?? basePosition;
 }
 
-/** Reads groups and checks everything; gives the last position, `after` where there is none. Throws `FatalError` `store_corrupt`. */
+/**
+ * Reads and verifies the groups in a byte range, and calls `onGroup` for each. Returns the last position, or
+ * `after` if the range is empty. Throws `FatalError` `store_corrupt`.
+ */
 export async function walkGroups(
   file: DiskFile,
   path: string,

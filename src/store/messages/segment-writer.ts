@@ -32,12 +32,18 @@ import { indexGroup } from "./segment-walk.js";
 import type { TopicTable } from "./topic-table.js";
 
 const KIB = 1024;
-/** A write starts at the minimum and stops growing at the maximum; disks are most efficient in this range. */
+/**
+ * A write starts once `WRITE_BYTES_MIN` are pending, and accepts no more groups after `WRITE_BYTES_MAX`.
+ * Disks are most efficient in this range.
+ */
 const WRITE_BYTES_MIN = 256 * KIB;
 const WRITE_BYTES_MAX = 1024 * KIB;
-/** A group is about a reader's page: a wildcard reader decodes whole groups. */
+/**
+ * The size limit of a group of messages. It is about one page of a read, because a wildcard reader decodes
+ * whole groups.
+ */
 const GROUP_BYTES_MAX = 256 * KIB;
-/** The estimated size of a record beside its payload. */
+/** The estimated size of a stored record, excluding its payload. */
 const MESSAGE_BYTES = 24;
 
 export interface WriterOptions {
@@ -46,12 +52,15 @@ export interface WriterOptions {
   readonly recent: RecentMessages;
   readonly segmentBytes: number;
   readonly mark: StoreMark;
-  /** `indexSegment`, or `null` to have the index written from memory. */
+  /**
+   * Runs `indexSegment` as a maintenance task. If it resolves with `null`, the writer writes the index from
+   * memory instead.
+   */
   readonly indexAsChore: (job: IndexJob) => Promise<number | null>;
 }
 
 export class SegmentWriter {
-  /** An estimate, since the store was opened. */
+  /** The estimated number of bytes appended since the store was opened. */
   appendedBytes = 0;
   readonly #catalog: SegmentCatalog;
   readonly #table: TopicTable;
@@ -70,7 +79,10 @@ export class SegmentWriter {
   readonly #syncTargets: number[] = [];
   #writtenThrough: number;
   #mark: StoreMark;
-  /** The last segment that was written to and its bytes: it may be dropped, its number is not used again. */
+  /**
+   * The number and size of the last segment that was written to. It is tracked here because that segment may
+   * be dropped, and its number must not be reused.
+   */
   #end: { readonly segment: number; readonly bytes: number };
 
   constructor(options: WriterOptions) {
@@ -86,7 +98,7 @@ export class SegmentWriter {
     this.#encoder = new GroupEncoder(this.#recent, groupBytesMax);
   }
 
-  /** Everything up to here can be read from the disk. */
+  /** The position up to which all messages can be read from disk. */
   get writtenThrough(): number {
     return this.#writtenThrough;
   }
@@ -96,7 +108,9 @@ export class SegmentWriter {
     return this.#unwrittenBytes;
   }
 
-  /** Messages were added to the recent ones. */
+  /**
+   * Notifies the writer that messages were appended in memory. Starts a write once enough bytes are pending.
+   */
   appended(messages: number, bytes: number): void {
     this.appendedBytes += bytes + messages * MESSAGE_BYTES;
     this.#unwrittenBytes += bytes + messages * MESSAGE_BYTES;
@@ -108,7 +122,7 @@ export class SegmentWriter {
         await this.#writeSome();
       }
     });
-    // The failure is kept: the next sync gives it.
+    // Ignore the rejection here: the error is stored, and the next `sync` reports it.
     write.catch(() => undefined);
   }
 
@@ -137,7 +151,7 @@ export class SegmentWriter {
     return sync;
   }
 
-  /** Runs `work` with everything appended before the call written, and with no write until it is done. */
+  /** Writes all messages appended so far, then runs `work` while further writes are paused. */
   exclusive<T>(work: () => Promise<T>): Promise<T> {
     const target = this.#recent.lastPosition;
     return this.#turn("letting go of messages", async () => {
@@ -167,14 +181,17 @@ export class SegmentWriter {
     active.handle.retire();
   }
 
-  /** Seals the active segment and begins an empty one, so that the next mark lies beyond it. To be called within `exclusive`. */
+  /**
+   * Seals the active segment and starts an empty one, so that the next checkpoint's mark lies beyond the
+   * sealed segment. Must be called within `exclusive`.
+   */
   async roll(): Promise<void> {
     await this.seal();
     const { number, bytes } = await this.#segmentWithRoom(0);
     this.#end = { segment: number, bytes };
   }
 
-  /** Runs `work` on other files of the directory while writes go on; `close` waits for it. */
+  /** Runs `work` on other files of the directory, concurrently with message writes. `close` waits for it. */
   beside<T>(work: () => Promise<T>): Promise<T> {
     if (this.#isClosed) return Promise.reject(storeClosed());
     const done = this.#beside.then(work);
@@ -182,7 +199,7 @@ export class SegmentWriter {
     return done;
   }
 
-  /** The error that ended all writing. */
+  /** The disk error that has permanently stopped the writer, or `null` if there is none. */
   get failure(): FatalError | null {
     return this.#failure;
   }
@@ -218,12 +235,18 @@ export class SegmentWriter {
     while (this.#writtenThrough < position) await this.#writeSome();
   }
 
-  /** A sync that waits for its turn must not find more written than it was asked for. */
+  /**
+   * The highest position that may be written now. Writes stop at the target of the oldest pending sync, so
+   * that its mark covers no later message.
+   */
   get #writableThrough(): number {
     return this.#syncTargets[0] ?? this.#recent.lastPosition;
   }
 
-  /** One write of the waiting groups, limited by the room in the segment and by `WRITE_BYTES_MAX`. */
+  /**
+   * Writes pending messages in a single disk write, limited by the segment's remaining capacity and by
+   * `WRITE_BYTES_MAX`.
+   */
   async #writeSome(): Promise<void> {
     const last = this.#writableThrough;
     if (this.#writtenThrough === last) return;
@@ -262,7 +285,10 @@ export class SegmentWriter {
     this.#recent.evict(this.#writtenThrough);
   }
 
-  /** The active segment if a group of `bytes` still fits into it, else a new one. A segment takes at least one group. */
+  /**
+   * Returns the active segment if a group of `bytes` still fits into it, and otherwise starts a new segment.
+   * An empty segment accepts a group of any size.
+   */
   async #segmentWithRoom(bytes: number): Promise<ActiveSegment> {
     const active = this.#catalog.active;
     if (active !== null) {
@@ -289,7 +315,7 @@ export class SegmentWriter {
   }
 }
 
-/** A segment that is ready to be written behind its header. */
+/** Returns the state of an empty active segment, whose next write follows the file header. */
 export function newActiveSegment(
   number: number,
   basePosition: number,
@@ -309,23 +335,32 @@ export function newActiveSegment(
 }
 
 /**
- * Turns a run of recent messages into one group: sorts them by topic with a linked list of indexes (no object per message or
- * topic), then writes a block per topic. First `plan`, which says how much room is needed, then `encode`.
+ * Encodes consecutive recent messages as one group with a block per topic. It sorts them by topic with linked
+ * lists of indexes, to avoid an object per message or topic. Call `plan` first, which computes the buffer
+ * size needed, and then `encode`.
  */
 class GroupEncoder {
   readonly #recent: RecentMessages;
   readonly #bytesMax: number;
   #next = new Int32Array(1024);
-  /** Index of each topic's first and newest message in this group, and the topic's place in the two. */
+  /**
+   * The indexes of each topic's first message (`#heads`) and last message (`#tails`) in the planned group.
+   */
   #heads: number[] = [];
   #tails: number[] = [];
-  /** Replaced, not cleared: V8 links a cleared table to its successor, which then outlives the young generation too. */
+  /**
+   * Maps a topic id to its index in `#heads` and `#tails`. The map is replaced instead of cleared: V8 links a
+   * cleared hash table to its successor, which then survives the young generation too.
+   */
   #places = new Map<number, number>();
   #first = 0;
   #last = 0;
   #roomBytes = 0;
 
-  /** A group is closed once it has `bytesMax` bytes of records; a single message may be larger. */
+  /**
+   * Creates an encoder that ends a group once it has `bytesMax` bytes of records. A single message may be
+   * larger.
+   */
   constructor(recent: RecentMessages, bytesMax: number) {
     this.#recent = recent;
     this.#bytesMax = bytesMax;
@@ -336,12 +371,15 @@ class GroupEncoder {
     return this.#last;
   }
 
-  /** Bytes that the planned group takes at most. */
+  /** An upper bound on the encoded size of the planned group, in bytes. */
   get roomBytes(): number {
     return this.#roomBytes;
   }
 
-  /** Plans a group of the messages from `first` on, up to `last` at most; at least one message is in it. */
+  /**
+   * Plans a group that starts at position `first` and ends at or before `last`. It contains at least one
+   * message.
+   */
   plan(first: number, last: number): void {
     this.#places = new Map();
     this.#heads.length = 0;
@@ -364,7 +402,10 @@ class GroupEncoder {
     this.#roomBytes = GROUP_HEADER_BYTES + this.#heads.length * BLOCK_HEADER_BYTES + recordBytes;
   }
 
-  /** Appends a message to its topic's chain; gives the topic's place. */
+  /**
+   * Appends a message to its topic's linked list, and returns the topic's index in `#heads`. `place` is that
+   * index, or -1 for a new topic.
+   */
   #link(index: number, topicId: number, place: number): number {
     if (index >= this.#next.length) {
       const grown = new Int32Array(this.#next.length * 2);
@@ -383,7 +424,10 @@ class GroupEncoder {
     return place;
   }
 
-  /** Writes the planned group at `start`, where `roomBytes` are free; gives its end. */
+  /**
+   * Encodes the planned group at `start`, and returns the end offset. The buffer must have `roomBytes` free
+   * bytes there.
+   */
   encode(to: Scratch, start: number): number {
     const first = this.#first;
     const messageAt = (index: number): StoredMessage => this.#recent.peek(first + index);

@@ -1,4 +1,7 @@
-/** Sums up a long run of one topic's blocks as a chore, so that none of their messages reaches the serving thread. */
+/**
+ * Aggregates many blocks of one topic for a time series in a maintenance task, so that the main thread never
+ * handles their messages.
+ */
 import { limits } from "../../base/limits/limits.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { ScanQuery } from "../message-store.js";
@@ -9,7 +12,10 @@ import { peek } from "./piece.js";
 import type { SegmentCatalog, StorePorts } from "./segment-catalog.js";
 import { SharedReads } from "./shared-reads.js";
 
-/** One job has about so many messages, bytes or blocks at most. Each block is an object that is copied to the other thread. */
+/**
+ * The approximate limits on the size of one scan task. Blocks are limited too, because each is an object that
+ * is copied to the maintenance thread.
+ */
 const JOB_MAX = { messages: 50_000, bytes: 4 * 1024 * 1024, blocks: 2_000 } as const;
 const BLOCKS_PER_READ = 16;
 
@@ -22,7 +28,10 @@ export interface ScanJob extends ScanQuery {
 
 const bytesOf = ({ packed, length }: BlockEntry): number => packed?.recordBytes ?? length;
 
-/** The topic's next blocks, all from one file; `null` if they have less than `bytesMin`. */
+/**
+ * Returns the topic's next blocks to scan, all from one segment, or `null` if they total less than
+ * `bytesMin`.
+ */
 export async function nextBlocks(
   catalog: SegmentCatalog,
   { topicId, after, through }: ScanQuery,
@@ -45,7 +54,10 @@ export async function nextBlocks(
   return null;
 }
 
-/** Throws `store_corrupt` also if a rewrite has replaced the file. */
+/**
+ * Reads the task's blocks and aggregates their messages for a time series. Throws `store_corrupt` if the file
+ * is damaged, and also if a rewrite has replaced it.
+ */
 export async function scanBlocks({ disk, scheduler }: StorePorts, job: ScanJob): Promise<readonly Summed[]> {
   const file = await disk.open(job.path, "read");
   const source = { path: job.path, index: job, reads: new SharedReads(file), pieces: undefined };

@@ -4,12 +4,17 @@
  */
 import { type DiskFile, readFully } from "../../../common/disk.js";
 
-/** Requests within this gap share a read, up to the span: reading the gap costs about as much as another call. */
+/**
+ * Requests at most `GAP_BYTES_MAX` apart are merged into one read of up to `SPAN_BYTES_MAX`. Reading a gap of
+ * this size costs about as much as another call.
+ */
 const GAP_BYTES_MAX = 16 * 1024;
 const SPAN_BYTES_MAX = 256 * 1024;
 /** A result is copied if, as a view, it would keep more than this many times its size alive. */
 const HELD_MAX = 4;
-/** Reads under way: more would keep the log's syncs waiting in the thread pool. */
+/**
+ * The maximum number of concurrent reads of a file. More would delay the Raft log's syncs in the thread pool.
+ */
 const READS_AT_ONCE = 2;
 
 interface Wanted {
@@ -30,11 +35,12 @@ export class SharedReads {
     this.#file = file;
   }
 
-  /** The bytes from `offset` on, fewer where the file ends before. */
+  /** Reads `length` bytes at `offset`. Returns fewer if the file ends earlier. */
   read(offset: number, length: number): Promise<Buffer> {
     return new Promise((take, fail) => {
       this.#waiting.push({ offset, length, take, fail });
-      // Deferred, so that other requests of this turn can join.
+      // Start the read in a microtask, so that other requests made in this turn of the event loop can be
+      // merged with it.
       if (this.#underWay < READS_AT_ONCE) void Promise.resolve().then(() => this.#go());
     });
   }

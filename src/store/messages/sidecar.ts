@@ -1,18 +1,23 @@
 /**
- * The index of a sealed segment, in a file beside it: a header, the topics, the groups, and a row for each block, sorted by topic.
- * Topics and groups are loaded whole under one CRC. Rows are read on demand, so each has its own check. The index can be rebuilt
- * from the segment.
+ * The format of a sealed segment's index, which is stored in a sidecar file: a header, the topics, the
+ * groups, and a row for each block, sorted by topic.
  *
- *     header  magic | version | crc of header, table and groups | topics | groups | blocks | segment bytes | 0 (u32 each)
- *             segment number | base position | last position (f64)
- *     topic   id | messages | first row | rows | first position | last position (less base) | bytes | 0 | first, newest timestamp (f64)
- *     group   first position (less base) | offset
- *     row     topic id | offset | length | messages | bytes | first, last position (less base) | check | newest timestamp (f64)
+ * Topics and groups are loaded together under one CRC. Rows are read on demand, so each has its own checksum.
+ * The index can be rebuilt from the segment.
  *
- * Version 2 is the index of a packed segment. Its rows are in pages (packed-rows.ts), which are listed after the groups. The header
- * has the bytes of all pages in place of its 0, and a topic has its blocks' shares of their pieces there.
+ *     header  magic | version | crc of header, topics and groups | topics | groups | blocks |
+ *             segment bytes | 0 (u32 each) | segment number | base position | last position (f64 each)
+ *     topic   id | messages | first row | rows | first, last position (minus base) | bytes | 0 |
+ *             first, newest timestamp (f64)
+ *     group   first position (minus base) | offset
+ *     row     topic id | offset | length | messages | bytes | first, last position (minus base) |
+ *             checksum | newest timestamp (f64)
  *
- *     page    end, counted from the first page | crc
+ * Version 2 is the index of a compressed segment. Its rows are stored in pages (packed-rows.ts), which are
+ * listed after the groups. In place of the 0 fields, the header has the total size of the pages, and a topic
+ * has the compressed size of its blocks.
+ *
+ *     page    end offset, relative to the first page | crc
  */
 
 import { crc32 } from "node:zlib";
@@ -47,7 +52,10 @@ export function pageListOffset({ topics, groups }: Counts): number {
   return SIDECAR_HEADER_BYTES + topics * TOPIC_BYTES + groups * GROUP_BYTES;
 }
 
-/** Where the rows of blocks begin; the part before is loaded whole. */
+/**
+ * Returns the offset in the index file at which the block rows begin. Everything before it is loaded when the
+ * index is opened.
+ */
 export function rowsOffset(counts: Counts): number {
   return (
     pageListOffset(counts) + (counts.isPacked ? Math.ceil(counts.blocks / ROWS_PER_PAGE) * PAGE_BYTES : 0)
@@ -58,7 +66,10 @@ export function sidecarBytes(header: SidecarHeader): number {
   return rowsOffset(header) + header.rowsBytes;
 }
 
-/** `null` when the bytes are not a sidecar of this format. The CRC is checked by `isSoundSidecar`, on the whole of the first part. */
+/**
+ * Decodes the header of an index file, or returns `null` if the format is not recognised. `isSoundSidecar`
+ * verifies the CRC, which covers everything before the rows.
+ */
 export function decodeSidecarHeader(bytes: Buffer): SidecarHeader | null {
   if (bytes.length < SIDECAR_HEADER_BYTES) return null;
   const version = bytes.readUInt32LE(4);
@@ -80,12 +91,17 @@ function isCount(value: number | undefined): value is number {
   return Number.isSafeInteger(value) && (value ?? -1) >= 0;
 }
 
-/** `bytes` is all that stands before the rows. */
+/**
+ * Returns whether an index file's CRC is valid. `bytes` must be the whole part of the file before the rows.
+ */
 export function isSoundSidecar(bytes: Buffer): boolean {
   return crc32(bytes.subarray(12)) === bytes.readUInt32LE(8);
 }
 
-/** The check of a row: cheap, as every block is checked again by its own CRC; it only has to notice a damaged row. */
+/**
+ * Computes the checksum of an index row. A cheap hash suffices to detect a damaged row, because the block
+ * that it points to has its own CRC.
+ */
 function rowCheck(view: DataView, at: number): number {
   let check = 0x9e37_79b9;
   for (let i = 0; i < ROW_BYTES; i += 4) {
@@ -94,7 +110,7 @@ function rowCheck(view: DataView, at: number): number {
   return check >>> 0;
 }
 
-/** The row at `at`; `null` when it is damaged. */
+/** Decodes the index row at `at`. Returns `null` if it is damaged. */
 export function decodeRow(view: DataView, at: number, basePosition: number): BlockEntry | null {
   if (view.getUint32(at + 28, true) !== rowCheck(view, at)) return null;
   return {
@@ -121,7 +137,7 @@ function writeRow(view: DataView, at: number, block: BlockEntry, basePosition: n
   view.setUint32(at + 28, rowCheck(view, at), true);
 }
 
-/** Segment facts that the index itself does not have. */
+/** The metadata of a segment that its in-memory index does not contain. */
 export interface SealedFacts {
   readonly number: number;
   readonly bytes: number;

@@ -1,11 +1,19 @@
-/** The segments of an open store that wait to be examined, and the positions that no reader may pass. */
+/**
+ * Tracks the segments that are suspected of damage and wait to be examined, and the damaged ranges of
+ * positions that readers must not skip.
+ */
 import { asError, isDamage } from "../../../common/errors.js";
 import { corrupt } from "./segment-format.js";
 
-/** Segments count from 1, so this number stands for the trims file. */
+/**
+ * The number that stands for the trims file in sets of segment numbers. Real segments are numbered from 1.
+ */
 export const TRIMS = 0;
 
-/** Positions whose topics no index lists. The table lacks their messages, so a reader of any topic could miss some. */
+/**
+ * A damaged range of positions whose topics are unknown, because no index lists them. The topic table lacks
+ * these messages, so a reader of any topic could miss some.
+ */
 export interface Unlisted {
   readonly number: number;
   readonly path: string;
@@ -15,15 +23,24 @@ export interface Unlisted {
 
 export class Suspects {
   readonly numbers = new Set<number>();
-  /** The segments that are known to be damaged. More failed reads of them are no news. */
+  /**
+   * The numbers of the segments that are already known to be damaged. Further read errors in them are not
+   * reported again.
+   */
   confirmed: Pick<ReadonlySet<number>, "has"> = new Set();
   unlisted: Unlisted[] = [];
-  /** The segments for which the table's counts are wrong until they are repaired. */
+  /**
+   * The numbers of the damaged segments whose messages are counted wrongly in the topic table until they are
+   * repaired.
+   */
   readonly miscounted = new Set<number>();
   readonly #onSuspect: (() => void) | null;
   readonly #noted = new WeakSet<object>();
 
-  /** `null` for a store without repairs, in which damage is an error like any other. */
+  /**
+   * `onSuspect` is called for each newly suspected segment. Pass `null` for a store without repairs, which
+   * treats damage like any other error.
+   */
   constructor(onSuspect: (() => void) | null) {
     this.#onSuspect = onSuspect;
   }
@@ -38,7 +55,10 @@ export class Suspects {
     this.#onSuspect?.();
   }
 
-  /** Takes the error of a read. True if it points to damage that a repair will see to. */
+  /**
+   * Marks a segment as suspect if a read error indicates damage and repairs are enabled. Returns whether a
+   * repair will handle the error.
+   */
   note(number: number, error: unknown): boolean {
     if (!this.isRepairable || !isDamage(error)) return false;
     this.#noted.add(asError(error));
@@ -46,12 +66,15 @@ export class Suspects {
     return true;
   }
 
-  /** Whether `note` was true for this error or for its cause. */
+  /** Returns whether this error or its cause was recorded by `note` as damage that a repair will handle. */
   explains(error: unknown): boolean {
     return error instanceof Error && (this.#noted.has(error) || this.explains(error.cause));
   }
 
-  /** `null` if the read meets damage that a repair will see to. `number` names the segment of a read within `SegmentCatalog.use`. */
+  /**
+   * Returns the result of `read`, or `null` if it fails with damage that a repair will handle. Within a
+   * `SegmentCatalog.use` callback the error has not been recorded yet, so pass the segment's `number`.
+   */
   unlessDamaged<T>(read: Promise<T>, number?: number): Promise<T | null> {
     return read.catch((error: unknown) => {
       if (number === undefined ? this.explains(error) : this.note(number, error)) return null;
@@ -64,13 +87,16 @@ export class Suspects {
     return ranges.find((range) => Math.min(range.through, through) > Math.max(range.after, after));
   }
 
-  /** `assertListed` for all positions of a segment. */
+  /** Throws `FatalError` `store_corrupt` if the segment has damaged messages whose topics are unknown. */
   assertWhole(number: number): void {
     const ranges = this.unlisted.filter((range) => range.number === number);
     this.assertListed(0, Number.POSITIVE_INFINITY, ranges);
   }
 
-  /** Throws `FatalError` `store_corrupt`. */
+  /**
+   * Throws `FatalError` `store_corrupt` if the range of positions has damaged messages whose topics are
+   * unknown.
+   */
   assertListed(after: number, through: number, ranges = this.unlisted): void {
     const range = this.unlistedIn(after, through, ranges);
     if (range === undefined) return;

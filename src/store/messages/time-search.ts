@@ -1,6 +1,7 @@
 /**
- * Finds the position of a time. The log's time never moves backwards, so this is a binary search: in memory, or else over the
- * segments and then over the groups of one, by the header of a group's first block.
+ * Finds the stream position for a timestamp. Log time never moves backwards, so this is a binary search: in
+ * memory if possible, and otherwise over the segments and then over one segment's groups, using the header of
+ * each group's first block.
  */
 import { lowerBound } from "../../../common/search.js";
 import { JangadaError } from "../../base/errors.js";
@@ -18,10 +19,16 @@ import type { RecentMessages } from "./recent-messages.js";
 import { type Segment, type SegmentCatalog, type SegmentHandle, SegmentReplaced } from "./segment-catalog.js";
 import { corrupt, diskError } from "./segment-format.js";
 
-/** Only positions and times are looked at, and these count in deleted topics too. */
+/**
+ * A placeholder topic for decoding blocks. The search uses only positions and timestamps, including those of
+ * deleted topics.
+ */
 const ANY_TOPIC = { id: 0, name: "" };
 
-/** The position before the first stored message, of any topic, that is from `timeMs` or later; the newest if there is none. */
+/**
+ * Returns the position before the first stored message, of any topic, whose timestamp is `timeMs` or later.
+ * Returns the newest position if there is no such message.
+ */
 export async function positionBefore(
   catalog: SegmentCatalog,
   recent: RecentMessages,
@@ -31,12 +38,12 @@ export async function positionBefore(
   const count = lastPosition - firstPosition + 1;
   const older = lowerBound(count, (i) => recent.figureAt(firstPosition + i, TIMESTAMP) >= timeMs);
   if (older > 0) return firstPosition + older - 1;
-  // The messages up to `after` are older, and those above `through` are not.
+  // Loop invariant: messages up to `after` are older than `timeMs`, and messages above `through` are not.
   let after = 0;
   let through = firstPosition - 1;
-  /** The first segment that is known to begin with a message that is not older. */
+  /** The number of the first segment that is known to start at `timeMs` or later. */
   let later = Number.POSITIVE_INFINITY;
-  // The list is made anew at each step: retention and rewrites go on meanwhile.
+  // List the segments again at each step, because retention and rewrites may change them during the search.
   for (let first = catalog.firstAbove(after); first !== null; first = catalog.firstAbove(after)) {
     if (after >= through || first.basePosition >= through) break;
     const segments = catalog.between(after, through).filter(({ number }) => number < later);
@@ -65,14 +72,20 @@ export async function positionBefore(
   return through;
 }
 
-/** A segment's first message. Its block is not verified, but a position outside the segment would keep the search from ending. */
+/**
+ * Returns the position and timestamp of a segment's first message. The block's checksum is not verified, but
+ * a position outside the segment is rejected, because the search would never terminate.
+ */
 async function checkedStart(segment: Segment, handle: SegmentHandle): ReturnType<typeof startOf> {
   const start = await startOf(handle, 0);
   if (start.position > segment.basePosition && start.position <= segment.lastPosition) return start;
   throw corrupt(handle.path, "the first block does not check");
 }
 
-/** The first message of a group's first block, which need not be the group's oldest. */
+/**
+ * Returns the position and timestamp of the first message in a group's first block, which need not be the
+ * group's oldest message.
+ */
 async function startOf(
   handle: SegmentHandle,
   group: number,
@@ -82,12 +95,13 @@ async function startOf(
 }
 
 /**
- * The position of a segment's first message from `timeMs` or later; `null` for none. A damaged header leads the search to its own
+ * Returns the position of a segment's first message at `timeMs` or later, or `null` if there is none. The
+ * binary search reads unverified headers. A damaged header that misleads it makes it end at that header's
  * group, whose checksums are then verified.
  */
 async function firstSince(segment: Segment, handle: SegmentHandle, timeMs: number): Promise<number | null> {
   const { index } = handle;
-  // The active segment grows meanwhile.
+  // Capture the group count and the size together, because the active segment grows during the search.
   const count = index.groupCount;
   const end = segment.bytes;
   let low = 0;
