@@ -1,6 +1,7 @@
 /**
- * Keeps the replicated state in step with the connections of this process that hold a presence. A protocol server says when one comes and
- * goes; this repeats each command until it is committed, so that neither needs a leader at that moment.
+ * Synchronizes the replicated state with this process's connections that hold a presence (a retained message
+ * that lasts as long as a connection). Protocol servers report connects and disconnects. Each command is
+ * retried until it is committed, so neither event needs a leader to be available.
  */
 import { RateLimitedLog } from "../../common/rate-limited-log.js";
 import type { Login } from "../base/access/model.js";
@@ -12,26 +13,30 @@ import type { Broker } from "../replica/broker.js";
 export interface PresenceRequest {
   readonly topic: string;
   readonly info: string | null;
-  /** How long the presence outlasts this connection. */
+  /** How long the presence remains after this connection closes. */
   readonly graceMs: number;
 }
 
 export interface HoldRequest extends PresenceRequest {
-  /** The protocol server has checked its right to write the topic. */
+  /** The client's identity. The protocol server has already checked its permission to write to the topic. */
   readonly login: Login;
-  /** For grants with `%c`; "" for a stream. */
+  /** The MQTT client id, which is substituted for `%c` in grants, or "" for an SSE stream. */
   readonly clientId: string;
-  /** The right has ended, and the hold with it. The protocol server closes the connection. Never called before `hold` has returned. */
+  /**
+   * Called when the presence was released because the client lost its permission. The protocol server must
+   * then close the connection. Never called before `hold` has returned.
+   */
   readonly ended: () => void;
 }
 
 export interface Hold {
   /**
-   * The outcome of the first try: `null`, or why there is no room for the presence (`memory_full` and the like). It is also `null`
-   * when the cluster has no leader or is slow. Until `release`, tries go on in either case.
+   * Resolves with the error code if the first attempt to register the presence was rejected (`memory_full`,
+   * for example). Resolves with `null` on success, or if the cluster has no leader or is slow. Failed
+   * attempts are retried until `release` is called.
    */
   readonly refusal: Promise<ErrorCode | null>;
-  /** May be called more than once. */
+  /** Releases this connection's hold on the presence. Safe to call more than once. */
   release(): void;
 }
 
@@ -43,9 +48,12 @@ export interface PresencesOptions {
 }
 
 const RETRY_MS = 250;
-/** A refusal for lack of room lasts, and thousands of connections may have met it. */
+/**
+ * The retry delay after a presence was rejected for lack of capacity. It is long because that condition
+ * persists and may affect thousands of connections.
+ */
 const REFUSED_RETRY_MS = 5_000;
-/** How long `Hold.refusal` waits for the first try. */
+/** How long `Hold.refusal` waits for the result of the first attempt before resolving with `null`. */
 const FIRST_TRY_MS = 500;
 const PASSING: ReadonlySet<ErrorCode> = new Set([
   "no_leader",
@@ -61,11 +69,14 @@ export class Presences {
   readonly #log: RateLimitedLog;
   readonly #held = new Map<number, HoldRequest>();
   /**
-   * Holds that this node has refused each time, and that need no release. Streams come and go all through an outage, and their
-   * releases would pile up.
+   * The ids of the holds that this node rejected on every attempt, before proposing them to Raft. They need
+   * no release command. Those commands would otherwise pile up as streams open and close during an outage.
    */
   readonly #unproposed = new Set<number>();
-  /** By pause, the numbers whose last command failed. Each is held again or released again, as it is then. */
+  /**
+   * The ids of the holds whose last command failed, grouped by retry delay. A retry submits a hold or a
+   * release command, depending on whether the hold is still active.
+   */
   readonly #retries = new Map<number, { readonly holds: Set<number>; readonly cancel: Cancel }>();
   #lastHold = 0;
   #isStopped = false;
@@ -79,7 +90,7 @@ export class Presences {
     });
   }
 
-  /** The connections of this process that hold a presence. */
+  /** The number of this process's connections that hold a presence. */
   get size(): number {
     return this.#held.size;
   }
@@ -99,7 +110,10 @@ export class Presences {
     return { refusal, release: () => void this.#release(hold) };
   }
 
-  /** The group has released this process's holds because it took it for dead, or a snapshot may have hidden that. */
+  /**
+   * Registers all of this process's presences again. Called when the cluster has released them because it
+   * considered the process dead, or after installing a snapshot, which may include such a release.
+   */
   holdAgain(): void {
     for (const hold of this.#held.keys()) this.#submit(hold);
   }
@@ -126,13 +140,16 @@ export class Presences {
     this.#release(hold)?.ended();
   }
 
-  /** Submits the hold if it stands, else its release. A node's commands are applied in order, so the last one decides. */
+  /**
+   * Submits `hold-presence` if the hold is still active, and `release-presence` otherwise. A node's commands
+   * are applied in order, so the last command wins.
+   */
   #submit(hold: number, told: (refusal: ErrorCode | null) => void = () => undefined): void {
     const { broker, autoCreate } = this.#options;
     const request = this.#held.get(hold);
     if (request === undefined) {
       broker.submit({ kind: "release-presence", hold }, (result) => {
-        // Before the upgrade nothing is held.
+        // Do not retry on `upgrade_pending`: no presence can exist before the cluster is upgraded.
         if (result.kind === "failed" && result.code !== "upgrade_pending") this.#retry(hold, RETRY_MS);
       });
       return;

@@ -1,4 +1,6 @@
-/** The metrics of consumers. They follow from the replicated state, so all nodes report nearly the same. */
+/**
+ * Consumer metrics. They are derived from the replicated state, so all nodes report nearly the same values.
+ */
 
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
@@ -7,7 +9,10 @@ import { foremost, stateOf } from "./consumers.js";
 import { forScrapes, type Lags, type LagTable } from "./lags.js";
 import { CONSUMER_STATES } from "./report.js";
 
-/** So many consumers get series of their own, on every node. Beyond that, those in trouble and those with the most jobs do. */
+/**
+ * The maximum number of consumers for which a node exports individual time series. If there are more,
+ * unhealthy consumers and those with the most jobs are chosen.
+ */
 export const CONSUMERS_IN_METRICS = 200;
 
 type Figure = readonly [name: string, help: string, read: (consumer: Consumer) => number];
@@ -44,7 +49,8 @@ export function registerConsumerMetrics(
   clock: Clock,
 ): void {
   let chosen: readonly Consumer[] | null = null;
-  // The metrics of one scrape are read in one turn, and share the choice.
+  // Cache the chosen consumers for one event loop turn, so that all metrics of a scrape use the same
+  // selection.
   const named = (): readonly Consumer[] => {
     if (chosen === null)
       clock.soon(() => {
@@ -77,7 +83,8 @@ export function registerConsumerMetrics(
     async () => {
       const consumers = named();
       const table = await counted();
-      // Only a backlog needs the count, which may be an earlier scrape's.
+      // Use the counted lag, which may date from an earlier scrape, only if the consumer has a backlog or a
+      // redrive.
       return consumers.map(({ name, size, backlog, redrive }) => {
         const more = backlog === null && redrive === null ? 0 : (table.get(name)?.lag ?? 0);
         return [name, Math.max(size, more)] as const;

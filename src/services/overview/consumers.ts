@@ -1,4 +1,6 @@
-/** How consumers are doing: their states, their rows in the overview, and their problems. All of it follows from the replicated state. Pure. */
+/**
+ * Pure functions that derive consumer health from the replicated state: states, overview rows and problems.
+ */
 
 import { formatCount, formatSpan } from "../../../common/format.js";
 import { type Consumer, deadTopicOf, isBridge } from "../../state-machine/consumers/consumer-view.js";
@@ -7,9 +9,12 @@ import { Leaders } from "./leaders.js";
 import { HOUR_MS, problem, SLOW, trendOf } from "./problems.js";
 import type { CONSUMER_STATES, ConsumerRow, Lag, Problem } from "./report.js";
 
-/** So many consumers are named for each kind of problem: one outage may hit thousands. */
+/** The maximum number of consumers listed per kind of problem, since one outage may affect thousands. */
 const NAMED_MAX = 5;
-/** An endpoint that is down for longer is more than a restart. */
+/**
+ * The downtime after which an endpoint's outage is reported as critical, because it is too long for a
+ * restart.
+ */
 const DOWN_CRITICAL_MS = 600_000;
 
 export function stateOf({
@@ -22,7 +27,10 @@ export function stateOf({
   return downSinceMs === 0 ? "active" : "down";
 }
 
-/** The consumers that need attention most: those that are not active, then those with dead letters, then by `figure`, then the oldest. */
+/**
+ * Returns the `count` consumers that most need attention: inactive consumers first, then those with dead
+ * letters. Ties are broken by the highest `figure`, then by age, oldest first.
+ */
 export function foremost(
   consumers: Iterable<Consumer>,
   count: number,
@@ -49,11 +57,17 @@ export function consumerRows(consumers: readonly Consumer[], lags: LagTable, cou
 
 interface Asked {
   readonly nowMs: number;
-  /** Only administrators see the last error, which may quote an address or a message. */
+  /**
+   * Whether the viewer is an administrator. Only administrators see the last error, which may quote an
+   * address or a message.
+   */
   readonly isAdmin: boolean;
 }
 
-/** Of each kind, the problems of the consumers with the highest lag. */
+/**
+ * Yields the consumers' problems. For each kind of problem, only the consumers with the highest lag are
+ * listed.
+ */
 export function* consumerProblems(
   consumers: readonly Consumer[],
   lags: LagTable,
@@ -77,7 +91,11 @@ function behind(lag: Lag): string {
   return `${lag.lagExact ? "" : "about "}${formatCount(Math.round(lag.lag), "message")} behind${trendOf(lag)}`;
 }
 
-/** A worker or an endpoint wrote the text, and backticks in it would pass for a command of ours. */
+/**
+ * Returns a sentence quoting the consumer's last error, for administrators only. Backticks are replaced
+ * because the text comes from a worker or endpoint, and could otherwise look like a command that Jangada
+ * recommends.
+ */
 function lastErrorOf({ lastError }: Consumer, { nowMs, isAdmin }: Asked): string {
   if (lastError === null || !isAdmin) return "";
   const age = formatSpan(Math.max(1_000, nowMs - lastError.atMs));
@@ -144,7 +162,7 @@ const RULES: readonly Rule[] = [
   {
     applies: ({ isUnauthorized }) => isUnauthorized,
     describe({ name, settings }, lag) {
-      // Only a bridge can be without filters, and then it needs no other right than to write.
+      // A consumer without filters is an inbound-only bridge, which needs only write permission.
       const [does, right] = settings.filters.length === 0 ? ["writes", "write"] : ["reads", "read"];
       return problem("consumer_unauthorized", false, {
         cause: `Consumer ${name} ${does} as user ${settings.user}, who may ${right} none of its filters. It is ${behind(lag)}.`,
@@ -170,7 +188,7 @@ const RULES: readonly Rule[] = [
       }),
   },
   {
-    // A backlog that shrinks needs no operator.
+    // Do not report a shrinking backlog, which needs no action from the operator.
     applies: (consumer, { lag, lagTrend }) =>
       stateOf(consumer) === "active" && lag >= SLOW.messages && (lagTrend ?? 0) >= 0,
     describe: (consumer, lag) =>

@@ -1,4 +1,6 @@
-/** What a member tells operators of its damaged files: the shape of GET /damage, and the problems in the overview. */
+/**
+ * Reports a member's corrupt files to operators: the schema of GET /damage, and the problems in the overview.
+ */
 import * as z from "zod";
 import { HOUR_MS, problem, whole } from "./problems.js";
 import type { Problem } from "./report.js";
@@ -10,7 +12,7 @@ const hole = z.object({
   lastId: z.string(),
 });
 
-/** By the state of a damaged file, what an operator should know and do. */
+/** The explanation and advice shown to operators for each state of a corrupt file. */
 export const DAMAGE_ADVICE = {
   repairing: "The node is repairing it. Check the disk.",
   unanswered:
@@ -42,13 +44,16 @@ export const damageReport = z.object({
 export type DamagedFileRow = z.infer<typeof damagedFile>;
 export type DamageReport = z.infer<typeof damageReport>;
 
-/** Port: a member's self-repair, as the routes see it. */
+/** The interface through which the HTTP routes inspect and control a member's repair of corrupt files. */
 export interface DamageControl {
   readonly damagedFiles: number;
   report(): DamageReport;
-  /** Begins to read all files now. */
+  /** Starts checking all files for corruption now. */
   check(): void;
-  /** Gives up at most `messagesMax` messages of a file, and resolves with them. Rejects with `give_up_refused`, `upgrade_pending`. */
+  /**
+   * Permanently abandons a file's unreadable messages if there are at most `messagesMax`, and resolves with a
+   * description of them. Rejects with `give_up_refused` or `upgrade_pending`.
+   */
   giveUp(path: string, messagesMax: number): Promise<Pick<DamagedFileRow, "messages" | "holes">>;
 }
 

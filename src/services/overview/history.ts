@@ -1,4 +1,7 @@
-/** An hour of this node's rates and latencies, with those of its workers, from the differences of its metrics. */
+/**
+ * Records one hour of rates and latencies for this node and its workers, computed from changes in its
+ * metrics.
+ */
 import type { Clock } from "../../base/runtime/clock.js";
 import { LATENCY_BUCKETS } from "../../base/runtime/latencies.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
@@ -27,7 +30,7 @@ const COUNTERS = {
 };
 const TIMINGS = ["publish", "delivery", "log_append"] as const;
 
-/** The figures of this process. A histogram has a counter for each bucket, such as `publish 3`. */
+/** Reads this process's counters and gauges. Each histogram bucket becomes a counter, such as `publish 3`. */
 async function figuresOf({ metrics, clientCount }: HistorySources): Promise<Figures> {
   const counters: Record<string, number> = {};
   for (const [name, metric] of Object.entries(COUNTERS))
@@ -63,7 +66,7 @@ export class History {
     this.#older = this.#newer;
   }
 
-  /** To be called every `STEP_MS`. */
+  /** Records the next data point. Must be called every `STEP_MS`. */
   async step(): Promise<void> {
     this.#older = this.#newer;
     this.#newer = this.#totals();
@@ -72,7 +75,10 @@ export class History {
     if (this.#steps.length > POINTS_MAX) this.#steps.shift();
   }
 
-  /** Covers the same time as the rates of clients and topics. */
+  /**
+   * Returns the current rates and latencies, measured over the same window as the rates of clients and
+   * topics.
+   */
   async now(): Promise<Point> {
     return this.#between(...(await Promise.all([this.#older, this.#totals()])));
   }
@@ -81,7 +87,7 @@ export class History {
     return this.#steps.map(({ point }) => point).filter(({ at }) => at > atMs);
   }
 
-  /** Messages that sessions and shares lost to retention within the hour. */
+  /** The number of messages that sessions and shared subscriptions lost to retention in the last hour. */
   get lost(): number {
     return this.#steps.reduce((sum, { lost }) => sum + lost, 0);
   }
@@ -125,12 +131,15 @@ function memory(): Pick<Point, "memoryBytes" | "heapBytes"> {
     const { rss, heapUsed } = process.memoryUsage();
     return { memoryBytes: rss, heapBytes: heapUsed };
   } catch {
-    // Reading them takes a file descriptor, and there may be none left.
+    // Report zero: reading the memory usage needs a file descriptor, and none may be available.
     return { memoryBytes: 0, heapBytes: 0 };
   }
 }
 
-/** From the counts in a histogram's cumulative buckets, as exact as those; `null` without observations. */
+/**
+ * Estimates a latency quantile in milliseconds from a histogram's cumulative bucket counts, so its precision
+ * is limited by the buckets. Returns `null` if there are no observations.
+ */
 function quantileMs(upTo: (bucket: number) => number, share: number): number | null {
   const place = share * upTo(LATENCY_BUCKETS.length);
   if (place === 0) return null;

@@ -1,18 +1,27 @@
-/** Puts a question to every node and gathers the answers. Both are plain JSON, so any link between processes can carry them. */
+/**
+ * Sends a query to every node and collects the responses. Both are plain JSON, so they work over any
+ * transport between processes.
+ */
 import { isEdge, nodeOfWorker } from "../../state-machine/effects.js";
 
-/** Port: the way to the processes that serve clients, by the names that sessions have for them: members, edges and workers. */
+/**
+ * The transport for queries between the processes that serve clients: members, edges and workers. A process
+ * is addressed by the name that it has as a session owner.
+ */
 export interface NodeLinks {
   readonly self: () => string;
-  /** All that should answer, this one too. */
+  /** Returns the names of all processes that are expected to respond, including this process. */
   readonly nodes: () => readonly string[];
-  /** Answers the other nodes' questions of this name. */
+  /** Registers the handler for queries of this name from other nodes. */
   readonly serve: (name: string, answer: (question: unknown) => Promise<unknown>) => void;
-  /** Rejects for a node that is down, late, still starting, or of a release that does not know the question. */
+  /**
+   * Sends a query to a node. Rejects if the node is down, times out, is still starting, or runs a release
+   * that does not support the query.
+   */
   readonly ask: (node: string, name: string, question: unknown) => Promise<unknown>;
 }
 
-/** How an edge or a worker names the member that feeds it. */
+/** The node name with which an edge or worker addresses the cluster member that it replicates from. */
 export const MY_MEMBER = "member";
 
 export function roleOf(links: Pick<NodeLinks, "self">): "member" | "edge" | "worker" {
@@ -29,7 +38,10 @@ interface Shape<Value> {
   parse(value: unknown): Value;
 }
 
-/** The shapes check what comes from another node, which may run another release. */
+/**
+ * Defines a query between nodes. The schemas validate data from other nodes, which may run a different
+ * release.
+ */
 export interface QuestionKind<Question, Answer> {
   readonly name: string;
   readonly question: Shape<Question>;
@@ -37,7 +49,7 @@ export interface QuestionKind<Question, Answer> {
 }
 
 export interface Gathered<Answer> {
-  /** By node. */
+  /** The responses, keyed by node name. */
   readonly answers: ReadonlyMap<string, Answer>;
   readonly unanswered: readonly string[];
 }
@@ -47,7 +59,7 @@ export class Inquiry<Question, Answer> {
   readonly #kind: QuestionKind<Question, Answer>;
   readonly #answer: (question: Question) => Promise<Answer>;
 
-  /** From here on this node answers the question with `answer`. */
+  /** Creates the query and registers `answer` as this node's handler for it. */
   constructor(
     links: NodeLinks,
     kind: QuestionKind<Question, Answer>,
@@ -59,7 +71,7 @@ export class Inquiry<Question, Answer> {
     links.serve(kind.name, async (question) => answer(kind.question.parse(question)));
   }
 
-  /** `null` if the node gives no answer that can be read. */
+  /** Queries one node. Returns `null` if the node does not respond or its response is invalid. */
   async at(node: string, question: Question): Promise<Answer | null> {
     if (node === this.#links.self()) return this.#answer(question);
     return this.#links
@@ -68,7 +80,7 @@ export class Inquiry<Question, Answer> {
       .catch(() => null);
   }
 
-  /** Asks all at once, so the slowest node alone decides how long it takes. */
+  /** Queries the nodes in parallel, so the call takes only as long as the slowest node. */
   async atAll(question: Question, nodes = this.#links.nodes()): Promise<Gathered<Answer>> {
     const given = await Promise.all(
       nodes.map(async (node) => [node, await this.at(node, question)] as const),

@@ -1,4 +1,7 @@
-/** The lag of connections, sessions, shares and consumers, with its trend. It is counted on request only. */
+/**
+ * Computes the lag and its trend for connections, sessions, shared subscriptions and consumers, on demand
+ * only.
+ */
 
 import { systemScheduler } from "../../../common/scheduler.js";
 import { ALL_RIGHTS } from "../../base/access/rights.js";
@@ -16,10 +19,13 @@ import { throttled } from "./throttled.js";
 import { type Cursors, UnreadCounter, type UnreadSources } from "./unread.js";
 import { UnreadAtMember } from "./unread-at-member.js";
 
-/** A subscription; one without a range has always been in force. */
+/**
+ * A subscription with the range of positions in which it was active. Without a range, it has always been
+ * active.
+ */
 type Stretch = Filter & Partial<Pick<SessionSubscription, "share" | "since" | "until">>;
 
-/** The messages that a connection is owed. */
+/** Describes the messages that are still to be delivered to a connection or acknowledged by it. */
 export interface Backlog {
   readonly cursor: number;
   readonly subscriptions: readonly Stretch[];
@@ -27,18 +33,21 @@ export interface Backlog {
 }
 
 export interface Subscriber extends Metered {
-  /** `null` while the client is live and has acknowledged everything. */
+  /** Returns the client's pending messages, or `null` if it is caught up and has acknowledged everything. */
   backlog(): Backlog | null;
 }
 
-/** Readers without lag are left out. */
+/** The lag of each connection, session or consumer, keyed by its name. Entries without lag are omitted. */
 export type LagTable = ReadonlyMap<string, Lag>;
 
 export interface LagSources extends UnreadSources {
   readonly clients: () => readonly Subscriber[];
-  /** Without it, this process has the store. */
+  /** The transport to other processes. If omitted, this process must have the message store. */
   readonly links?: NodeLinks;
-  /** The `ofConnections` of a member, an edge or a worker, this one's too; `null` without an answer. */
+  /**
+   * Fetches the connection lags (`Lags.ofConnections`) of any member, edge or worker, including this process.
+   * Resolves with `null` if it does not respond.
+   */
   readonly connectionsAt: (node: string) => Promise<LagTable | null>;
 }
 
@@ -46,13 +55,22 @@ interface Reader {
   readonly key: string;
   readonly cursors: Cursors;
   readonly isOffline?: boolean;
-  /** Messages that count besides those above the cursors. */
+  /**
+   * The number of messages to add to the lag besides those after the cursors, such as unacknowledged
+   * messages.
+   */
   readonly more: number;
-  /** Messages a second that the reader takes; `null` when rates do not tell its trend. */
+  /**
+   * The reader's delivery rate in messages per second, or `null` if its lag trend cannot be derived from
+   * rates.
+   */
   readonly outflow: number | null;
 }
 
-/** The messages above the cursors are added to a consumer's lag, or taken from it. */
+/**
+ * One term of a consumer's lag: the number of messages after `cursors`, added or subtracted according to
+ * `sign`.
+ */
 interface Term {
   readonly name: string;
   readonly cursors: Cursors;
@@ -63,18 +81,18 @@ type Look = { readonly lag: number; readonly atMs: number };
 
 export const NO_LAG: Lag = { lag: 0, lagExact: true, lagTrend: 0 };
 
-/** A trend compares with an earlier look of an age between these. */
+/** The minimum and maximum age of the earlier sample from which a lag trend is computed. */
 const TREND_MS_MIN = 4_000;
 const TREND_MS_MAX = 60_000;
-/** The counter's reads are kept this long after the last question. */
+/** How long `UnreadCounter` caches the results of its store reads after the last lag query. */
 const READS_KEPT_MS = 600_000;
 
 export class Lags {
-  /** This node's connections, by `clientKey`. */
+  /** Returns the lag of this process's connections, keyed by `clientKey`. */
   readonly ofConnections: () => Promise<LagTable>;
-  /** By client id. */
+  /** Returns the lag of all sessions, keyed by client id. */
   readonly ofAllSessions: () => Promise<LagTable>;
-  /** By name. */
+  /** Returns the lag of all consumers, keyed by consumer name. */
   readonly ofAllConsumers: () => Promise<LagTable>;
   readonly #sources: LagSources;
   readonly #counter: UnreadCounter;
@@ -100,8 +118,8 @@ export class Lags {
   }
 
   /**
-   * By client id. A connected session has the lag of its connection, because the replicated cursor does not follow
-   * deliveries at QoS 0.
+   * Returns the lag of the given sessions, keyed by client id. A connected session reports the lag of its
+   * connection, because QoS 0 deliveries do not advance the replicated cursor.
    */
   async ofSessions(sessions: readonly Session[]): Promise<LagTable> {
     const nodes = new Set<string>();
@@ -125,7 +143,10 @@ export class Lags {
     return this.ofSessions(sessions.filter(({ owner }) => owner === null));
   }
 
-  /** By name: the jobs in each consumer's table, and the messages that have yet to enter it. */
+  /**
+   * Returns the lag of the given consumers, keyed by name. The lag is the number of jobs in the consumer's
+   * table plus the messages that have not been added to it yet.
+   */
   async ofConsumers(consumers: Iterable<Consumer>): Promise<LagTable> {
     const { machine } = this.#sources;
     const sums = new Map<string, { lag: number; lagExact: boolean }>();
@@ -148,7 +169,10 @@ export class Lags {
     return lags;
   }
 
-  /** By `$share/name/filter`: the messages that wait for a member with room. */
+  /**
+   * Returns the lag of each shared subscription, keyed by `$share/name/filter`. The lag is the number of
+   * messages waiting for a subscriber with free capacity.
+   */
   ofShares(): LagTable {
     const lags = new Map<string, Lag>();
     for (const { share, filter, backlog } of this.#sources.machine().shares.byNumber.values()) {
@@ -159,7 +183,7 @@ export class Lags {
     return lags;
   }
 
-  /** Frees the memory of questions that were not repeated. */
+  /** Evicts the cached reads and trend samples that have not been used recently. */
   step(): void {
     const nowMs = this.#sources.clock.monotonicMs();
     if (nowMs - this.#askedAtMs > READS_KEPT_MS) this.#counter.forget();
@@ -185,7 +209,7 @@ export class Lags {
 
   #readerOf(session: Session): Reader {
     const { clientId, live, inflight, owner, shared, subscriptions } = session;
-    // A subscription of QoS 0 gets no backlog when its client returns.
+    // Exclude QoS 0 subscriptions, which receive no backlog when the client reconnects.
     const owed = subscriptions.filter(({ qos }) => qos > 0);
     const open = inflight?.filter(({ source }) => source === 0).length ?? 0;
     const waiting = this.#waitingFor(session);
@@ -198,7 +222,7 @@ export class Lags {
     };
   }
 
-  /** Messages that wait in the session's shares. */
+  /** Returns the number of messages queued in the session's shared subscriptions. */
   #waitingFor(session: Session | undefined): number {
     const { shares } = this.#sources.machine();
     const subscriptions = session?.subscriptions ?? [];
@@ -212,7 +236,8 @@ export class Lags {
     await this.#countUnread(readers, ({ key, more, outflow }, { messages, isExact, inflow }) => {
       const lag = Math.max(0, messages + more);
       if (lag === 0 && isExact) return;
-      // The difference of two estimates is mostly their error.
+      // Compare with an earlier sample only if the lag is exact. The difference of two estimates is mostly
+      // noise.
       const seen = isExact ? this.#trend(key, lag) : null;
       const lagTrend = seen ?? (outflow === null ? null : rounded(inflow - outflow));
       lags.set(key, { lag, lagExact: isExact, lagTrend });
@@ -220,13 +245,16 @@ export class Lags {
     return lags;
   }
 
-  /** Growth a second since an earlier look; `null` without one. */
+  /**
+   * Records a lag sample and returns the change per second since an earlier sample, or `null` if there is
+   * none.
+   */
   #trend(key: string, lag: number): number | null {
     const atMs = this.#sources.clock.monotonicMs();
     let looks = this.#looks.get(key);
     if (looks === undefined || atMs - looks.newer.atMs >= TREND_MS_MIN) {
       looks = { older: looks?.newer ?? null, newer: { lag, atMs } };
-      // Keeps the map in the order of age.
+      // Delete and reinsert the entry to keep the map ordered by age.
       this.#looks.delete(key);
       this.#looks.set(key, looks);
     }
@@ -235,7 +263,10 @@ export class Lags {
   }
 }
 
-/** A replaced subscription keeps its backlog (MQTT-3.8.4-4); a removed one does not. */
+/**
+ * Returns, for each filter, the position after which its messages are unread. A replaced subscription keeps
+ * its backlog (MQTT-3.8.4-4), but a removed subscription does not.
+ */
 function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
   const cursors = new Map<string, number>();
   const goesOnAt = new Map<string, number>();
@@ -248,7 +279,7 @@ function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
   return cursors;
 }
 
-/** The topics with bookmarks that are counted for one consumer. */
+/** The maximum number of per-topic backlogs (bookmarks) that are counted in one consumer's lag. */
 const BOOKMARKS_MAX = 4_096;
 
 function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer): readonly Term[] {
@@ -259,11 +290,11 @@ function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer)
   const add = (sign: Term["sign"], filters: readonly string[], after: number): void =>
     void terms.push({ name, sign, cursors: new Map(filters.map((filter) => [filter, after])) });
   if (backlog !== null) {
-    // The whole backlog of a consumer without any right waits for a grant.
+    // Count the whole backlog of an unauthorized consumer, because it is preserved until access is granted.
     const rights = settings.user === "" || isUnauthorized ? ALL_RIGHTS : rightsOfUser(access, settings.user);
     const filters = settings.filters.flatMap((filter) => rights.within(filter) ?? filter);
     add(1, filters, backlog.after);
-    // A consumer is not given its own dead letters, unless they are redriven.
+    // Subtract the consumer's own dead letters, which it receives only when they are redriven.
     if (filters.some((filter) => filterMatches(filter, dead))) add(-1, [dead], backlog.after);
   }
   if (consumer.bookmarks.size > 0) {
@@ -283,11 +314,17 @@ function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer)
   return terms;
 }
 
-/** Scrapes never end, so they get about a hundredth of the node's time. */
+/**
+ * How long a slow count is reused for metric scrapes, as a multiple of the time that it took. Scrapes repeat
+ * forever, so they are limited to about 1% of the node's time.
+ */
 const SCRAPE_REST_FACTOR = 100;
 const PATIENCE_MS = 50;
 
-/** For a metric: a scrape starts the count, and gets the previous result if that takes long. */
+/**
+ * Wraps an expensive count for use in a metric. A scrape starts the count, but gets the previous result if
+ * the count does not finish quickly.
+ */
 export function forScrapes<Result>(
   clock: Clock,
   first: Result,
@@ -301,14 +338,17 @@ export function forScrapes<Result>(
   return async () => {
     await new Promise<void>((resolve) => {
       const cancel = clock.after(PATIENCE_MS, resolve);
-      // A failed read of the store must not cost the scrape its other metrics.
+      // Ignore errors, so that a failed store read does not fail the whole scrape.
       void recount().then(resolve, resolve).finally(cancel);
     });
     return latest;
   };
 }
 
-/** The highest lags as a metric. Offline sessions and shares are the cluster's, and are left to the members. */
+/**
+ * Registers the gauge for the highest lag of each kind of subscriber. Offline sessions and shared
+ * subscriptions are cluster-wide, so only members report them.
+ */
 export function registerLagGauge(metrics: Metrics, lags: Lags, clock: Clock, isMember: boolean): void {
   const worst = (table: LagTable): number => highest(table.values(), 1, ({ lag }) => lag)[0]?.lag ?? 0;
   const count = async (): Promise<[string, number][]> => {

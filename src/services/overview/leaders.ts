@@ -1,6 +1,8 @@
-/** The first few of very many items. */
+/** Selects the top N items from a large collection. */
 
-/** Keeps the first `count` of the offered items, without sorting all of them. */
+/**
+ * Keeps the first `count` items in sort order from all items passed to `offer`, without sorting all of them.
+ */
 export class Leaders<Item> {
   readonly #count: number;
   readonly #order: (one: Item, other: Item) => number;
@@ -24,7 +26,7 @@ export class Leaders<Item> {
   }
 }
 
-/** The items with the highest figures above 0, highest first. */
+/** Returns up to `count` items with the highest positive values of `figure`, in descending order. */
 export function highest<Item>(items: Iterable<Item>, count: number, figure: (item: Item) => number): Item[] {
   const leaders = new Leaders<Item>(count, (one, other) => figure(other) - figure(one));
   for (const item of items) if (figure(item) > 0) leaders.offer(item);

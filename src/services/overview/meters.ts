@@ -1,12 +1,15 @@
-/** Rates of single clients and topics. Only an active one has a meter, so idle ones cost neither memory nor time. */
+/**
+ * Measures message rates per client and per topic. Meters exist only for active clients and topics, so idle
+ * ones use no memory or CPU.
+ */
 import type { Clock } from "../../base/runtime/clock.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { ClientName, Rates } from "./report.js";
 
-/** Rates cover the running step and the one before it. */
+/** The sampling interval. Rates are averaged over the current interval and the previous one. */
 export const STEP_MS = 5_000;
 
-/** Counts since the start of the previous step. */
+/** Counts the messages and bytes of one client or topic since the start of the previous sampling interval. */
 export class Meter {
   messagesIn = 0;
   bytesIn = 0;
@@ -27,7 +30,10 @@ export class Meter {
     this.bytesOut += bytes;
   }
 
-  /** Forgets the previous step. False when no count is left. */
+  /**
+   * Starts a new sampling interval and drops the counts of the previous one. Returns false if no counts
+   * remain.
+   */
   step(): boolean {
     this.messagesIn -= this.#oldMessagesIn;
     this.bytesIn -= this.#oldBytesIn;
@@ -42,12 +48,15 @@ export class Meter {
 }
 
 export interface Metered extends Pick<ClientName, "id" | "edge"> {
-  /** `null` while the client is idle; set by `Meters`. */
+  /** The client's rate meter, or `null` while the client is idle. Managed by `Meters`. */
   meter: Meter | null;
   view(): ClientName;
 }
 
-/** HTTP has no client ids, and connections may last for one request: a publisher is a user at an address. */
+/**
+ * A client that publishes over HTTP. It is identified by user and address, because HTTP has no client ids and
+ * a connection may last for only one request.
+ */
 export interface HttpPublisher extends Metered {
   view(): ClientName & { readonly connectedAtMs: number };
 }
@@ -61,9 +70,12 @@ export function rounded(value: number): number {
 export class Meters {
   readonly clients = new Set<Metered>();
   readonly httpPublishers = new Map<string, HttpPublisher>();
-  /** By topic id. Every node applies every message, so these are the whole group's. */
+  /**
+   * The meters of active topics, keyed by topic id. They are cluster-wide, since every node applies every
+   * message.
+   */
   readonly topics = new Map<number, Meter>();
-  /** Messages of all topics since the start. */
+  /** The total number of messages published to all topics since this process started. */
   published = 0;
   readonly #clock: Clock;
   #stepAtMs: number;
@@ -109,7 +121,10 @@ export class Meters {
     }
   }
 
-  /** The time that the counts cover; at least a step, or a node's first message would be a flood. */
+  /**
+   * The period that the counts cover, in seconds. It is at least one sampling interval, because the first
+   * message after startup would otherwise show as a very high rate.
+   */
   get seconds(): number {
     return Math.max(STEP_MS, this.#clock.monotonicMs() - this.#countedSinceMs) / 1_000;
   }
@@ -129,7 +144,7 @@ export class Meters {
     return { messagesIn, bytesIn };
   }
 
-  /** To be called every `STEP_MS`. */
+  /** Starts a new sampling interval and removes the meters that are idle. Must be called every `STEP_MS`. */
   step(): void {
     this.#countedSinceMs = this.#stepAtMs;
     this.#stepAtMs = this.#clock.monotonicMs();

@@ -1,21 +1,39 @@
-/** GET /metrics of a node with workers, and of an edge. Both have the names and labels of a node without workers. */
+/**
+ * Produces the GET /metrics output for edges and for nodes with worker processes, using the same metric names
+ * and labels as a single-process node.
+ */
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import { type NodeLinks, roleOf } from "./inquiry.js";
 import { type Combine, combined, type Figures, type Numbers, WorkerTally } from "./worker-tally.js";
 
-/** An edge has no log and no store, and leads nothing. Its zeros would look like measurements. */
+/**
+ * Matches the metrics that only cluster members export. An edge has no log or store and is never the leader,
+ * so it would report misleading zeros.
+ */
 const OF_MEMBERS = /^jangada_(?:log_append|snapshots|raft_|session_messages_lost|consumer|bridge_)/;
-/** Every process counts the same events in these. All other counters and all histograms are summed. */
+/**
+ * Matches the counters in which every process counts the same events, so they must not be summed across
+ * workers. All other counters and all histograms are summed.
+ */
 const COUNTED_ALIKE =
   /^jangada_(?:wills|shared_messages_dropped|delayed_messages_due|wall_clock_jumps)_total/;
-/** A gauge that is in neither of the next two lists is that of the node's own process, as the replicated ones must be. */
+/**
+ * Matches the gauges that are summed across a node's processes. A gauge that matches neither this nor
+ * `HIGHEST` is taken from the main process only, as gauges of replicated state must be.
+ */
 const SUMMED =
   /^(?:jangada_(?:commands_pending|requests_waiting|topic_brokers|subscriptions|queued_|connections|user_)|process_(?:\w+_memory|heap)_bytes|nodejs_(?:heap|external|active))/;
-/** Each process has its own limit for these, so the worst one tells how near the trouble is. */
+/**
+ * Matches the gauges that report the maximum across a node's processes. Each process has its own limit, so
+ * the highest value shows how close the node is to reaching one.
+ */
 const HIGHEST =
   /^(?:jangada_(?:lag_messages|users_at_disk_quota|buffers_used_bytes|memory_used_bytes|memory_full)|process_open_fds|nodejs_eventloop)/;
-/** Each process names its highest users, and so does the node. */
+/**
+ * Matches the per-user metrics. Each process exports only its top users, and the merged list is truncated
+ * too.
+ */
 const BY_USER = /^jangada_user_/;
 const USERS_MAX = 100;
 
@@ -39,7 +57,10 @@ export class NodeMetrics {
     return workers === null ? own : { ...own, text: withWorkers(own.text, workers) };
   }
 
-  /** To be called every few seconds: a worker that dies takes with it what it has counted since it was last asked. */
+  /**
+   * Polls the workers' counters. Call this every few seconds, because a worker that crashes loses whatever it
+   * counted since the last poll.
+   */
   async step(): Promise<void> {
     await this.#tally.gather(false);
   }
@@ -50,7 +71,8 @@ export class NodeMetrics {
     const gauges = await read(
       (name, isGauge) => withGauges && isGauge && (SUMMED.test(name) || HIGHEST.test(name)),
     );
-    // The counters come last, because a gauge may take a while and a later answer must not have older totals.
+    // Read the counters last: gauges can be slow to read, and a later response must never contain older
+    // totals.
     const counters = await read(
       (name, isGauge) => !isGauge && !OF_MEMBERS.test(name) && !COUNTED_ALIKE.test(name),
     );
@@ -58,7 +80,7 @@ export class NodeMetrics {
   }
 }
 
-/** The values in a text of Prometheus's format, by their names with labels. */
+/** Parses Prometheus text format into values keyed by series (metric name plus labels). */
 function seriesOf(text: string): Numbers {
   const lines = text.split("\n").filter((line) => line !== "" && !line.startsWith("#"));
   const pairs = lines.map((line): [string, number] => {
@@ -68,7 +90,10 @@ function seriesOf(text: string): Numbers {
   return Object.fromEntries(pairs.filter(([, value]) => Number.isFinite(value)));
 }
 
-/** The node's own process has every metric, with its help and type, even if only the workers have series of it. */
+/**
+ * Merges the workers' values into the main process's Prometheus `text`. That text has the HELP and TYPE lines
+ * of every metric, even if only the workers have series for it.
+ */
 function withWorkers(text: string, { counters, gauges }: Figures): string {
   const more = [...Object.entries(counters), ...Object.entries(gauges)];
   const merged = text.split(/^(?=# HELP )/m).map((metric) => {

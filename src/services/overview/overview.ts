@@ -1,4 +1,7 @@
-/** Puts the overview together from the reports of all members, edges and workers. Without a request it only samples, once a step. */
+/**
+ * Builds the cluster overview from the reports of all members, edges and workers. Between requests, it only
+ * takes one sample per interval.
+ */
 
 import { systemScheduler } from "../../../common/scheduler.js";
 import type { MemoryUse } from "../../base/limits/limits.js";
@@ -37,11 +40,14 @@ export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
   readonly disks: () => ReadonlyMap<string, DiskUse>;
   readonly memories: () => readonly MemoryUse[];
-  /** Those of a member's services. */
+  /** Returns the overview sections contributed by a member's services. */
   readonly sections?: (mayRead: (name: string) => boolean) => readonly OverviewSection[];
-  /** The problems that only this node can see. */
+  /** Returns the problems that only this node can detect. */
   readonly ownProblems: (history: History) => Iterable<Problem>;
-  /** The `nodeReport` of a member, an edge or a worker, this one's too; `null` without an answer. */
+  /**
+   * Fetches the `nodeReport` of any member, edge or worker, including this process. Resolves with `null` if
+   * it does not respond.
+   */
   readonly reportAt: (node: string) => Promise<NodeReport | null>;
 }
 
@@ -62,14 +68,17 @@ export class Overview {
     this.#stoppedDelays = new StoppedDelays(sources.clock);
   }
 
-  /** To be called every `STEP_MS`. */
+  /** Samples the rates and history, and evicts old lag data. Must be called every `STEP_MS`. */
   step(): Promise<void> {
     this.#sources.meters.step();
     this.lags.step();
     return this.#history.step();
   }
 
-  /** `mayRead` decides which topics, shares and rules are named. */
+  /**
+   * Builds the cluster overview. `mayRead` decides which topics, shared subscriptions and rules the viewer
+   * may see.
+   */
   async report(
     sinceMs: number,
     mayRead: (name: string) => boolean,
@@ -135,7 +144,10 @@ export class Overview {
     };
   }
 
-  /** `now` and `clientCount` cover a member's workers, and the rest is of this process alone. */
+  /**
+   * Builds this process's part of the overview. `now` and `clientCount` include a member's workers, and the
+   * other fields cover only this process.
+   */
   async nodeReport(): Promise<NodeReport> {
     const { clients, meters, ownProblems } = this.#sources;
     const [lags, now] = await Promise.all([this.lags.ofConnections(), this.#history.now()]);
@@ -166,7 +178,7 @@ export class Overview {
     };
   }
 
-  /** Visits every topic with a number that orders the topics as the figure does. */
+  /** Calls `visit` for every topic with a value by which it can be sorted on the requested statistic. */
   measureTopics(figure: TopicFigure, visit: (name: string, value: number) => void): Promise<void> {
     const { machine, meters, store } = this.#sources;
     const isKept = figure === "messages" || figure === "bytes";
@@ -187,7 +199,10 @@ export class Overview {
   }
 }
 
-/** Every member reports the replicated ceilings, and several workers may have the same problem. The worst one stays. */
+/**
+ * Deduplicates problems, keeping the most severe. Every member reports the limits of the replicated state,
+ * and several workers may report the same problem.
+ */
 function distinct(problems: readonly Problem[]): Problem[] {
   const mildFirst = problems.toSorted(
     (one, other) => Number(one.severity === "critical") - Number(other.severity === "critical"),
@@ -195,7 +210,7 @@ function distinct(problems: readonly Problem[]): Problem[] {
   return [...new Map(mildFirst.map((it) => [`${it.kind} ${it.node} ${it.subject}`, it])).values()];
 }
 
-/** Puts the reports of workers into those of their nodes. */
+/** Merges each worker's report into the report of its node. */
 function reportsByNode(given: ReadonlyMap<string, NodeReport | null>): ReadonlyMap<string, NodeReport> {
   const byNode = new Map<string, NodeReport>();
   for (const [process, report] of given)
@@ -206,7 +221,7 @@ function reportsByNode(given: ReadonlyMap<string, NodeReport | null>): ReadonlyM
     if (report === null || whole === undefined) continue;
     const clients = new Map(whole.clients.map((row) => [clientKey(row), row]));
     for (const row of report.clients) {
-      // An HTTP publisher may reach several workers.
+      // Sum the rates of duplicate clients, since an HTTP publisher may reach several workers.
       const other = clients.get(clientKey(row));
       clients.set(clientKey(row), other ? { ...row, rates: addedRates(row.rates, other.rates) } : row);
     }

@@ -1,4 +1,7 @@
-/** The rules by which figures become problems, each with its cause and remedy. Pure. */
+/**
+ * Pure functions that turn statistics into the problems shown in the overview, each with a cause and a
+ * remedy.
+ */
 import {
   escaped,
   formatBytes,
@@ -13,16 +16,27 @@ import type { NodeStatus } from "../../replica/broker.js";
 import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
 import type { ClientRow, Lag, NodeReport, Problem } from "./report.js";
 
-/** The part of a ceiling, a disk or the memory above which its use is a problem. */
+/** The usage ratio of a limit, disk or memory above which a problem is reported. */
 const HIGH = 0.8;
-/** A flood is at least one of these a second, and so many times the average of all other clients. */
+/**
+ * The thresholds for reporting a client as flooding. Its messages or bytes per second must reach both the
+ * value given here and the average of all other clients multiplied by `times`.
+ */
 const FLOOD = { messagesIn: 500, bytesIn: 5 * 1024 * 1024, times: 10 };
-/** A reader is slow when it lags by so many messages, and by more than it takes in so many seconds. */
+/**
+ * The thresholds for reporting a subscriber as slow. Its lag must be at least `messages`, and at least the
+ * number of messages that it receives in `seconds`.
+ */
 export const SLOW = { messages: 1_000, seconds: 2 };
 export const HOUR_MS = 3_600_000;
-/** The kind of problem that only administrators see, as only they may read limits. */
+/**
+ * The problem kind for a user near a limit. It is shown only to administrators, as only they may read limits.
+ */
 export const USER_LIMIT = "user_limit";
-/** A smaller limit, such as one connection for a device, is meant to be used up. */
+/**
+ * The smallest per-user limit for which high usage is reported. Smaller limits, such as one connection per
+ * device, are expected to be fully used.
+ */
 const USER_LIMIT_MIN = 10;
 const USERS_NAMED_MAX = 5;
 const COUNTED = ["connections", "subscriptions"] as const;
@@ -33,7 +47,10 @@ export interface Ceiling {
   readonly used: number;
   readonly max: number;
   readonly remedy: string;
-  /** Equal on all nodes, so it is reported once. */
+  /**
+   * Whether the limit applies to replicated state. Its usage is then the same on all nodes and is reported
+   * once.
+   */
   readonly isReplicated?: boolean;
 }
 
@@ -82,7 +99,10 @@ export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iter
   }
 }
 
-/** `silent` are the processes that have not answered. The workers of a member that is among them need no word. */
+/**
+ * Yields a problem for each edge or worker in `silent`, the processes that did not respond. Workers are not
+ * reported if their member did not respond either.
+ */
 export function* silenceProblems(silent: readonly string[]): Iterable<Problem> {
   for (const name of silent.filter(isEdge)) {
     const node = nodeOfWorker(name);
@@ -102,7 +122,10 @@ export function* silenceProblems(silent: readonly string[]): Iterable<Problem> {
   }
 }
 
-/** Only the leader knows the progress of all members. */
+/**
+ * Yields a problem for each member that is catching up. Only the leader reports these, because only it knows
+ * the progress of all members.
+ */
 export function* returnProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<Problem> {
   for (const { id: node, catchUp } of nodeId === leaderId ? members : []) {
     if (catchUp === undefined) continue;
@@ -117,7 +140,10 @@ export function* returnProblems({ nodeId, leaderId, members }: NodeStatus): Iter
   }
 }
 
-/** It names no user, because readers of the overview need not be administrators. */
+/**
+ * Returns the problem for an exhausted disk quota. It omits the user's name, because the overview is also
+ * visible to non-administrators.
+ */
 export function diskQuotaProblem(node: string): Problem {
   return problem("disk_full", true, {
     node,
@@ -165,7 +191,9 @@ export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<Problem> {
   }
 }
 
-/** Each worker has ceilings of its own. */
+/**
+ * Yields a problem for each limit that `process` is close to or has reached. Each worker has its own limits.
+ */
 export function* ceilingProblems(process: string, ceilings: Iterable<Ceiling>): Iterable<Problem> {
   const node = nodeOf(process);
   const own = node === process ? `Node ${node}` : `A worker of node ${node}`;
@@ -177,14 +205,17 @@ export function* ceilingProblems(process: string, ceilings: Iterable<Ceiling>): 
   }
 }
 
-/** A user's use of one node. A limit of 0 is none. */
+/** A user's resource usage and limits on one node. A limit of 0 means unlimited. */
 export interface UserUse extends Record<Counted, number> {
   readonly user: string;
   readonly limits: Readonly<Record<Counted, number>>;
   readonly waitMs: number;
 }
 
-/** Names only a few users, because a fleet has one for each device. */
+/**
+ * Yields a problem for each user that is near a limit or is being throttled. Only a few users are listed,
+ * because a fleet may have one user per device.
+ */
 export function* userProblems(node: string, users: Iterable<UserUse>): Iterable<Problem> {
   let named = 0;
   for (const use of users) {
@@ -223,12 +254,18 @@ export function proxyProblem(node: string, sign: string): Problem {
   });
 }
 
-/** A failure shows for so long after the service has answered again. */
+/** How long a login service failure is still reported if later requests have succeeded. */
 const RECOVERED_MS = 60_000;
-/** One user whom the service stumbles over is no outage. */
+/**
+ * The number of consecutive login service failures that count as an outage. Fewer may be caused by a single
+ * user.
+ */
 const OUTAGE_FAILURES = 3;
 
-/** Without a later answer it shows for an hour: a node asks only when a client logs in. */
+/**
+ * Yields a problem if the login service has failed recently. If no request has succeeded since, the problem
+ * is reported for an hour, because the node contacts the service only when a client authenticates.
+ */
 export function* loginServiceProblems(
   node: string,
   trouble: { readonly reason: string; readonly ageMs: number; readonly inRow: number } | null,
@@ -256,7 +293,10 @@ export function trendOf({ lagTrend }: Lag): string {
   return `, ${whole(Math.abs(lagTrend))} ${lagTrend > 0 ? "more" : "fewer"} each second`;
 }
 
-/** A backtick in the name would end the command early, and a leading dash would make the name a flag. */
+/**
+ * Returns the `jangada user limit` command to suggest for a user. The name is escaped, because a backtick
+ * would end the displayed command early and a leading dash would be parsed as a flag.
+ */
 function limitCommand(user: string, flag: string): string {
   const name = quoted(user).replaceAll("`", () => `'${spelledOut("`")}'`);
   return `jangada user limit ${user.startsWith("-") ? `${flag} -- ${name}` : `${name} ${flag}`}`;
@@ -282,7 +322,10 @@ export function* floodProblems(reports: readonly NodeReport[]): Iterable<Problem
   }
 }
 
-/** A share whose filter the user may not read has the name "". */
+/**
+ * Yields a problem for each slow client and shared subscription. A shared subscription has the name "" if the
+ * viewer may not read its filter.
+ */
 export function* slowProblems(
   clients: readonly ClientRow[],
   shares: readonly (Lag & { name: string })[],
@@ -306,7 +349,10 @@ export function* slowProblems(
     });
 }
 
-/** The problem of a node that knows a leader, and cannot serve all the same (src/replica/contact-watch.ts). */
+/**
+ * Returns the problem for a node that knows the leader but still cannot serve clients (see
+ * src/replica/contact-watch.ts).
+ */
 export function cutOffProblem(node: string): Problem {
   return problem("cut_off", true, {
     node,

@@ -1,4 +1,6 @@
-/** The shapes of GET /overview. They check the answers of peers, and describe the route in /openapi.json. */
+/**
+ * The schemas of GET /overview. They validate responses from peers and document the route in /openapi.json.
+ */
 import * as z from "zod";
 
 export const rates = z
@@ -56,15 +58,16 @@ const nodeReport = z.object({
   build,
   now: point,
   problems: z.array(problem),
-  /** The leaders by each figure. */
+  /** The node's top clients by rate and by lag. */
   clients: z.array(clientRow),
-  /** With the HTTP publishers. */
+  /** The number of clients, including HTTP publishers. */
   clientCount: z.number(),
 });
 
 /**
- * "filling": at the rate so far, the budget will be full before the age is reached. "cut_short": in the last hour, the budget or the
- * node's limit removed messages that the rule asks to keep.
+ * The states of a retention rule. "filling" means that, at the rate so far, the rule's byte budget will fill
+ * up before its age limit is reached. "cut_short" means that in the last hour the budget or the node's limit
+ * removed messages that the rule would have kept.
  */
 export const RULE_STATES = ["ok", "filling", "cut_short", "refusing"] as const;
 
@@ -139,13 +142,13 @@ const overview = z.object({
 
 export const shapes = { overview };
 
-/** What nodes ask each other for the overview. The questions have no content. */
+/** The queries that nodes send each other to build the overview. They take no parameters. */
 export const overviewQuestions = {
   report: { name: "overview", question: z.undefined(), answer: nodeReport },
   lags: { name: "lags", question: z.undefined(), answer: z.array(z.tuple([z.string(), lag])) },
 };
 
-/** What a worker and an edge ask their member for `$SYS`. */
+/** The queries with which workers and edges fetch the data for `$SYS` topics from their member. */
 export const sysQuestions = {
   topics: { name: "sys-topics", question: z.undefined(), answer: z.array(z.tuple([z.string(), z.string()])) },
   stored: {
@@ -176,7 +179,10 @@ export function addedRates(one: Rates, other: Rates): Rates {
   };
 }
 
-/** Client ids have no control characters, so the separator is unambiguous. */
+/**
+ * Returns a unique key for a client from its id and protocol. The newline separator is unambiguous because
+ * client ids contain no control characters.
+ */
 export function clientKey({ id, edge }: Pick<ClientName, "id" | "edge">): string {
   return `${id}\n${edge}`;
 }

@@ -1,16 +1,19 @@
-/** The figures of a session that several routes show. */
+/** Session statistics that are shared by several routes. */
 import type { Session, SessionSubscription } from "../../state-machine/sessions/session-view.js";
 
 export const isStanding = ({ until }: SessionSubscription): boolean => until === Number.POSITIVE_INFINITY;
 
-/** The subscriptions in force, as the client wrote them. */
+/** Returns the session's active subscriptions, with each filter in the form that the client sent. */
 export function standingFilters({ subscriptions }: Session): { filter: string; qos: number }[] {
   return subscriptions
     .filter(isStanding)
     .map(({ filter, share, qos }) => ({ filter: share === "" ? filter : `$share/${share}/${filter}`, qos }));
 }
 
-/** Messages of shares, and of QoS 2 between PUBREC and PUBCOMP. */
+/**
+ * Returns the number of in-flight messages recorded in a session: deliveries of shared subscriptions, and QoS
+ * 2 messages between PUBREC and PUBCOMP.
+ */
 export function inFlightOf({ live, passes, inflight, shared }: Session): number {
   const own = new Set([0, ...passes.map(({ source }) => source)]);
   const persisted = inflight?.filter(({ source, received }) => received && own.has(source)).length ?? 0;

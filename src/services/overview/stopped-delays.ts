@@ -1,4 +1,7 @@
-/** The schedules and delayed messages that will be dropped when they are due. Their due times advance as usual, so nothing else shows it. */
+/**
+ * Finds the schedules and delayed messages that will be dropped when they are due. Their due times advance
+ * normally, so the problem is otherwise invisible.
+ */
 import { systemScheduler } from "../../../common/scheduler.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { type DelayedView, STOP_REASONS, type StopReason } from "../../state-machine/delays/delay-view.js";
@@ -6,7 +9,10 @@ import type { Machine } from "../../state-machine/machine.js";
 import { problem, whole } from "./problems.js";
 import type { Problem } from "./report.js";
 
-/** A million may wait, so all are looked at only after a change of the rules, or this often for deleted topics. */
+/**
+ * How long a scan of all delayed messages is cached, since there may be a million. A change to the access
+ * rules invalidates the cache immediately, and this interval catches deleted topics.
+ */
 const SEARCH_MS = 60_000;
 const TOPICS_NAMED_MAX = 5;
 

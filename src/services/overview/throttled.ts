@@ -1,10 +1,13 @@
-/** Keeps operators who repeat a costly question from taking the node's time. */
+/** Limits the CPU time that operators can consume by repeating an expensive query. */
 import type { Clock } from "../../base/runtime/clock.js";
 
-/** Work up to this long is repeated for every caller. */
+/** The duration up to which work is cheap enough that its result is not cached. */
 const CHEAP_MS = 50;
 
-/** Callers share a running `work`, and the result of a long one is reused for `factor` times its duration: by default it takes a fifth of the time at most. */
+/**
+ * Wraps `work` so that concurrent callers share one run. The result of a slow run is cached for about
+ * `factor` times its duration, so by default the work uses at most a fifth of the time.
+ */
 export function throttled<Result>(
   clock: Clock,
   work: () => Promise<Result>,

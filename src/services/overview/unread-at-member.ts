@@ -1,4 +1,7 @@
-/** Counting unread messages takes the store, so an edge or a worker has its member count for it. */
+/**
+ * Lets an edge or worker ask its member to count unread messages, because counting requires the message
+ * store.
+ */
 import * as z from "zod";
 import { Inquiry, MY_MEMBER, type NodeLinks } from "./inquiry.js";
 import type { Cursors, Unread, UnreadCounter } from "./unread.js";
@@ -14,16 +17,19 @@ type Reader = { readonly cursors: Cursors };
 
 const NOTHING: Unread = { messages: 0, isExact: true, inflow: 0 };
 const UNKNOWN: Unread = { messages: 0, isExact: false, inflow: 0 };
-/** Keeps a question far below the size of a frame. The readers beyond it are not counted. */
+/**
+ * The maximum total length of the filters in one query, which keeps it well below the frame size limit. The
+ * unread messages of subscribers that do not fit are not counted.
+ */
 const FILTER_LENGTHS_MAX = 2 * 1024 * 1024;
-/** What the number and the punctuation add to a filter. */
+/** The estimated number of characters that the cursor and JSON punctuation add to each filter in a query. */
 const CURSOR_LENGTH = 8;
 
 export class UnreadAtMember {
   readonly #inquiry: Inquiry<Question, Unread[]>;
   readonly #head: () => number;
 
-  /** From here on a member answers its edges with `count`. */
+  /** Registers `count` as the handler with which a member responds to its edges' queries. */
   constructor(links: NodeLinks, head: () => number, count: UnreadCounter["count"]) {
     this.#head = head;
     this.#inquiry = new Inquiry(links, kind, async (question) => {

@@ -1,7 +1,9 @@
 /**
- * Counts the kept messages above a cursor that filters match. A topic wholly above or below the cursor is counted from
- * memory. For any other, one read finds the offset of its first unread message, which holds until the cursor moves.
- * Very many topics are sampled, and reads end at a deadline; such a count is marked as an estimate.
+ * Counts the stored messages after a cursor that match a set of filters.
+ *
+ * A topic that lies entirely before or after the cursor is counted from memory. For any other topic, one read
+ * finds the offset of its first unread message, which stays valid until the cursor moves. Large sets of
+ * topics are sampled, and reads stop at a deadline. In both cases the count is marked as an estimate.
  */
 import { systemScheduler } from "../../../common/scheduler.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -13,7 +15,10 @@ import { FilterSet } from "../../topics/filter-set.js";
 import type { Meters } from "./meters.js";
 
 export interface UnreadSources {
-  /** A getter because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a function because installing a snapshot replaces the
+   * instance.
+   */
   readonly machine: () => Machine;
   readonly store: Pick<MessageStore, "stats" | "read" | "readRecent" | "qos0Messages">;
   readonly selection: (filters: FilterSet) => TopicSelection;
@@ -21,23 +26,26 @@ export interface UnreadSources {
   readonly clock: Clock;
 }
 
-/** By filter, the position above which its messages are unread. */
+/** Maps each topic filter to the position after which its messages are unread. */
 export type Cursors = ReadonlyMap<string, number>;
 
 export interface Unread {
   readonly messages: number;
   readonly isExact: boolean;
-  /** Messages a second that the topics with unread messages get. */
+  /** The total publish rate of the topics that have unread messages, in messages per second. */
   readonly inflow: number;
 }
 
-/** A topic that stands for `weight` topics like it. */
+/** A sampled topic that represents `weight` similar topics. */
 interface Picked {
   readonly topic: Topic;
   readonly weight: number;
 }
 
-/** The readers of one filter at a similar distance from the head: one sample of topics serves them all. */
+/**
+ * A group of readers with the same filter and a similar distance from the newest message. They share one
+ * sample of topics.
+ */
 interface Cohort {
   readonly filter: string;
   after: number;
@@ -48,31 +56,40 @@ interface Cohort {
 
 type Part = { readonly cohort: Cohort; readonly after: number };
 
-/** Topics in a cohort's sample: a share of the first number, within the other two. */
+/**
+ * The sampling budget for a group of similar readers. The number of topics sampled is this value divided by
+ * the number of readers, clamped between `PICKS_MIN` and `PICKS_MAX`.
+ */
 const PICKS_PER_COHORT = 65_536;
 const PICKS_MIN = 16;
 const PICKS_MAX = 1_024;
-/** After so many filters that are too wide for a search by name, one walk over all topics is cheaper. */
+/**
+ * The number of filters that may prove too broad for a lookup by topic name before lookups are abandoned.
+ * From then on, a single scan of all topics is cheaper.
+ */
 const WIDE_FILTERS_MAX = 16;
 const READING_MS = 500;
-/** About 100 bytes each. */
+/** The maximum number of cached offsets. Each takes about 100 bytes. */
 const OFFSETS_MAX = 250_000;
 
 export class UnreadCounter {
   readonly #sources: UnreadSources;
-  /** By topic id and cursor, the offset of the first unread message. */
+  /** Caches the offset of the first unread message, keyed by topic id and cursor. */
   readonly #offsets = new Map<string, number>();
 
   constructor(sources: UnreadSources) {
     this.#sources = sources;
   }
 
-  /** Frees the memory of past reads. */
+  /** Clears the offsets cached from earlier reads. */
   forget(): void {
     this.#offsets.clear();
   }
 
-  /** For an offline session, the messages that the store knows to have QoS 0 do not count. */
+  /**
+   * Counts each reader's unread messages and passes the result to `counted`. For an offline session, messages
+   * that the store knows to have QoS 0 are excluded.
+   */
   async count<Reader extends { readonly cursors: Cursors; readonly isOffline?: boolean }>(
     readers: readonly Reader[],
     counted: (reader: Reader, unread: Unread) => void,
@@ -88,7 +105,8 @@ export class UnreadCounter {
       await this.#sample(cohort, topics.get(cohort.filter) ?? []);
       if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
-    // A wide reader must not use up the time for reads that would make many narrow ones exact.
+    // Count readers with few topics first, so that one reader with many topics cannot use up the read time
+    // that would give all of them exact counts.
     const isWide = ({ cohort }: Part): boolean => cohort.picks.length > PICKS_MIN;
     const narrow = plans.filter(({ parts }) => !parts.some(isWide));
     const wide = plans.filter(({ parts }) => parts.some(isWide));
@@ -114,7 +132,7 @@ export class UnreadCounter {
     return parts;
   }
 
-  /** The topics of each filter. */
+  /** Returns the topics that match each cohort's filter, keyed by filter. */
   async #match(cohorts: Iterable<Cohort>): Promise<ReadonlyMap<string, readonly Topic[]>> {
     const machine = this.#sources.machine();
     const found = new Map<string, Topic[]>();
@@ -140,7 +158,10 @@ export class UnreadCounter {
     return found;
   }
 
-  /** Systematic sampling with probability proportional to size, so a large backlog is never left out. */
+  /**
+   * Chooses the topics to count for a cohort. Uses systematic sampling with probability proportional to size,
+   * so a topic with a large backlog is never omitted.
+   */
   async #sample(cohort: Cohort, topics: readonly Topic[]): Promise<void> {
     const picksMax = Math.max(PICKS_MIN, Math.min(PICKS_MAX, PICKS_PER_COHORT / cohort.readers));
     const unread = topics.filter(({ newestPosition }) => newestPosition > cohort.after);
@@ -170,7 +191,7 @@ export class UnreadCounter {
     let messages = 0;
     let inflow = 0;
     let isExact = !parts.some(({ cohort }) => cohort.isSampled);
-    // Of overlapping filters the one with the lowest cursor counts.
+    // Sort by cursor, so that a topic matched by several filters is counted from the lowest cursor.
     const ordered = [...parts].sort((one, other) => one.after - other.after);
     for (const { cohort, after } of ordered) {
       for (const { topic, weight } of cohort.picks) {
@@ -181,7 +202,8 @@ export class UnreadCounter {
         let count = this.#known(topic, after);
         if (count === null && reading.leftMs > 0) {
           const startMs = clock.monotonicMs();
-          // The overview must also answer while the store is damaged or being replaced.
+          // Fall back to an estimate on errors: the overview must work while the store is corrupt or being
+          // replaced.
           count = await this.#read(topic, after).catch(() => null);
           reading.leftMs -= clock.monotonicMs() - startMs;
           if (systemScheduler.isDue()) await systemScheduler.nextTurn();
@@ -195,12 +217,15 @@ export class UnreadCounter {
     return { messages: Math.min(positions, Math.round(messages)), isExact, inflow: inflow / meters.seconds };
   }
 
-  /** `null` when it takes a read. */
+  /**
+   * Returns the number of the topic's messages after position `after`, or `null` if that requires a store
+   * read.
+   */
   #known({ id, newestPosition, nextOffset }: Topic, after: number): number | null {
     if (newestPosition <= after) return 0;
     const { messages, firstPosition } = this.#sources.store.stats(id);
     if (messages === 0 || firstPosition > after) return messages;
-    // The first is read and the last is not.
+    // The cursor lies between the topic's only two messages, so exactly one is unread.
     if (messages === 2) return 1;
     const offset = this.#offsets.get(`${id} ${after}`);
     return offset === undefined ? null : nextOffset - offset;
@@ -217,7 +242,10 @@ export class UnreadCounter {
     return topic.nextOffset - first.offset;
   }
 
-  /** As if the topic's messages were spread evenly from its first to its newest. */
+  /**
+   * Estimates the number of the topic's messages after position `after`, assuming that they are evenly spread
+   * between its first and newest positions.
+   */
   #guess({ id, newestPosition }: Topic, after: number): number {
     const { messages, firstPosition } = this.#sources.store.stats(id);
     if (messages === 0 || firstPosition > after) return messages;

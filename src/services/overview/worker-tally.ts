@@ -1,4 +1,4 @@
-/** Adds up the figures of a node's workers. A node without workers asks nothing. */
+/** Aggregates statistics across a node's worker processes. A node without workers sends no queries. */
 import * as z from "zod";
 import type { Clock } from "../../base/runtime/clock.js";
 import { Inquiry, type NodeLinks, workersOf } from "./inquiry.js";
@@ -6,32 +6,41 @@ import { Inquiry, type NodeLinks, workersOf } from "./inquiry.js";
 export type Numbers = Readonly<Record<string, number>>;
 
 export interface Figures {
-  /** Totals since the start. Those of a worker that has ended go on counting, so that the node's never fall. */
+  /**
+   * Cumulative totals since startup. The totals of exited workers stay included, so a node's totals never
+   * decrease.
+   */
   readonly counters: Numbers;
-  /** Present values, which end with their worker. */
+  /** Current values. A worker's gauges are dropped when it exits. */
   readonly gauges: Numbers;
 }
 
-/** Makes one value of the values that two processes have for `key`. */
+/** Combines the values that two processes report for `key` into one value. */
 export type Combine = (one: number, other: number, key: string) => number;
 
 export interface TallyOptions {
   readonly links: NodeLinks;
   readonly clock: Clock;
-  /** The name of the question. */
+  /** The name under which the statistics query is sent between processes. */
   readonly name: string;
-  /** A worker's own figures. Without `withGauges`, the gauges are not used. */
+  /** Reads the statistics of this worker. If `withGauges` is false, the returned gauges are ignored. */
   readonly read: (withGauges: boolean) => Promise<Figures>;
-  /** For gauges; they are summed when it is left out. */
+  /** How to combine gauges across processes. Defaults to summing them. */
   readonly combine?: Combine;
 }
 
 const numbers = z.record(z.string(), z.number());
 const figures = z.object({ counters: numbers, gauges: numbers });
 
-/** After this long, a worker's previous figures are used. The node itself may have been asked, and has two seconds. */
+/**
+ * How long to wait for a worker before using its previous statistics. The node may itself be responding to a
+ * query, which times out after two seconds.
+ */
 const PATIENCE_MS = 1_000;
-/** A worker that was only frozen comes back with its totals, so the latest ones that went are still known by name. */
+/**
+ * The number of recently departed workers whose totals are still tracked by name. A worker that was only
+ * frozen returns with its totals, which must not be counted twice.
+ */
 const ABSENT_MAX = 16;
 
 const sum: Combine = (one, other) => one + other;
@@ -48,7 +57,7 @@ export function combined(parts: readonly Numbers[], combine = sum): Numbers {
 export class WorkerTally {
   readonly #options: TallyOptions;
   readonly #inquiry: Inquiry<boolean, Figures>;
-  /** By worker, the oldest answer first. */
+  /** The latest statistics of each worker, keyed by worker name, least recently updated first. */
   readonly #latest = new Map<string, Figures>();
   #ofEnded: Numbers = {};
 
@@ -58,12 +67,12 @@ export class WorkerTally {
     this.#inquiry = new Inquiry(links, { name, question: z.boolean(), answer: figures }, read);
   }
 
-  /** Whether this process has or had a worker. */
+  /** Whether this process has, or has ever had, a worker process. */
   get isUsed(): boolean {
     return this.#latest.size > 0 || workersOf(this.#options.links).length > 0;
   }
 
-  /** The figures of all workers together; `null` unless `isUsed`. */
+  /** Returns the combined statistics of all workers, or `null` if this process has never had a worker. */
   async gather(withGauges = true): Promise<Figures | null> {
     const { links, clock, combine } = this.#options;
     if (!this.isUsed) return null;
@@ -84,7 +93,7 @@ export class WorkerTally {
     };
   }
 
-  /** The figures of the whole node, given those of its own process. */
+  /** Returns the statistics of the whole node by adding those of the workers to the main process's `own`. */
   async addTo(own: Figures): Promise<Figures> {
     const more = await this.gather();
     if (more === null) return own;

@@ -1,4 +1,7 @@
-/** The connections of this node with its workers, for GET /clients, and the way to one connection anywhere, for ending it. */
+/**
+ * Lists the connections of this node and its worker processes for GET /clients, and disconnects a client on
+ * any process in the cluster.
+ */
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
@@ -18,7 +21,7 @@ export interface NodeClientsSources {
   readonly meters: Meters;
   readonly lags: Pick<Lags, "ofConnections">;
   readonly clients: () => readonly OwnClient[];
-  /** Ends a connection of this process; false when there is none. */
+  /** Closes a client's connection to this process. Returns false if the client is not connected here. */
   readonly kick: (name: Name) => boolean;
 }
 
@@ -52,12 +55,17 @@ type KeysAfter = z.infer<typeof keysAfter>;
 type Columns = z.infer<typeof columns>;
 type Connection = z.infer<typeof connection>;
 
-/** What the ids of a process's streams begin with. An edge or a worker adds the tag of its name, so its ids are unique. */
+/**
+ * Returns the prefix of a process's SSE stream ids. An edge or worker adds the suffix of its name to keep its
+ * ids unique.
+ */
 export function streamPrefixOf(process: string): string {
   return isEdge(process) ? `sse-${process.slice(process.lastIndexOf("-") + 1)}-` : "sse-";
 }
 
-/** A key is a `clientKey`. */
+/**
+ * Queries the clients connected to this node and its workers. Clients are identified by their `clientKey`.
+ */
 export class NodeClients {
   readonly #sources: NodeClientsSources;
   readonly #keys: Inquiry<KeysAfter, string[]>;
@@ -74,18 +82,24 @@ export class NodeClients {
     this.#kick = new Inquiry(links, questions.kick, async (name) => kick(name));
   }
 
-  /** The processes of this node. A look at them drops those that do not answer, so that each is waited for once. */
+  /**
+   * Returns the names of this node's processes. Queries remove unresponsive processes from the returned set,
+   * so that a series of queries waits for each of them only once.
+   */
   processes(): Set<string> {
     const { links } = this.#sources;
     return new Set([links.self(), ...workersOf(links)]);
   }
 
-  /** In order: at least the first `limit` keys above `after`. */
+  /**
+   * Returns the sorted client keys greater than `after`. The result includes at least the first `limit` of
+   * them.
+   */
   async keys(asked: KeysAfter, processes: Set<string>): Promise<string[]> {
     return [...new Set((await answersOf(this.#keys, asked, processes)).flat())].sort();
   }
 
-  /** Visits every client with a number that orders the clients as the figure does. */
+  /** Calls `visit` for every client with a value by which it can be sorted on the requested statistic. */
   async measure(
     asked: Figure,
     visit: (key: string, value: number) => void,
@@ -99,25 +113,32 @@ export class NodeClients {
     await systemScheduler.each(sums, ([key, value]) => visit(key, value));
   }
 
-  /** In the order of `asked`, without the clients that have left. */
+  /**
+   * Returns the connection details for the given client keys in the same order, omitting disconnected
+   * clients.
+   */
   async rows(asked: readonly string[], processes: Set<string>): Promise<Connection[]> {
     const found = new Map<string, Connection>();
     const rows = (await answersOf(this.#rows, [...asked], processes)).flat();
     for (const row of rows.sort((one, other) => one.connectedAt - other.connectedAt)) {
       const older = found.get(clientKey(row));
-      // An HTTP publisher may reach several workers, and an MQTT client that moves is at two for a moment.
+      // Merge duplicates: sum the rates of an HTTP publisher that reaches several workers, and keep the
+      // newest connection of an MQTT client that is briefly on two.
       const isSame = older !== undefined && row.edge === "http";
       found.set(clientKey(row), isSame ? { ...older, rates: addedRates(older.rates, row.rates) } : row);
     }
     return asked.flatMap((key) => found.get(key) ?? []);
   }
 
-  /** The edge or worker that has given this id to a stream. */
+  /** Returns the edge or worker process that issued this SSE stream id. */
   ownerOfStream(id: string): string | undefined {
     return this.#sources.links.nodes().find((node) => isEdge(node) && id.startsWith(streamPrefixOf(node)));
   }
 
-  /** False when the process has no such client, or the cluster no such process; `null` without an answer. */
+  /**
+   * Disconnects a client on the given process. Returns false if the process or the client does not exist, and
+   * `null` if the process does not respond.
+   */
   async kickAt(process: string, name: Name): Promise<boolean | null> {
     return this.#sources.links.nodes().includes(process) && this.#kick.at(process, name);
   }
@@ -138,7 +159,8 @@ export class NodeClients {
 
   async #ownFigures(asked: Figure): Promise<Columns> {
     const lags = asked === "lag" ? await this.#sources.lags.ofConnections() : null;
-    // Hundredths of a rate: the counts of two workers do not cover the same time.
+    // Convert counts to rates (in hundredths), because the counts of different workers cover different
+    // periods.
     const scale = 100 / this.#sources.meters.seconds;
     const found: Columns = { keys: [], values: [] };
     await systemScheduler.each(this.#own(true), (client) => {

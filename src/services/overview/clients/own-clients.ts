@@ -1,4 +1,4 @@
-/** This node's answers to questions about clients: from its connections and its events. */
+/** Responds to queries about clients, using this process's own connections and recorded events. */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { nodeOf } from "../../../state-machine/effects.js";
@@ -11,7 +11,7 @@ import { isRefusal, tellingEvent } from "./advice.js";
 import type { ClientEvents, Trail } from "./events.js";
 import type { NodeClient, NodeRow, Search } from "./shapes.js";
 
-/** The facts that only an MQTT connection has. */
+/** Connection details that only MQTT clients have. */
 export interface MqttFacts {
   readonly keepAliveSeconds: number;
   readonly encrypted: boolean;
@@ -35,27 +35,33 @@ export interface OwnSources {
   readonly meters: Meters;
   readonly lags: Pick<Lags, "ofConnections">;
   readonly sessionOf: (clientId: string) => Session | undefined;
-  /** The times of a session are the log's. */
+  /** Converts log time, in which session timestamps are stored, to wall-clock time. */
   readonly dateOf: (timeMs: number) => number;
 }
 
 export const ROW_FILTERS_MAX = 5;
 export const PAGE_FILTERS_MAX = 1_000;
 
-/** Enough of a row to choose and order it. */
+/** The fields of a client row that are needed for filtering and sorting. */
 export type Ranked = Pick<NodeRow, "id" | "state" | "since" | "rates" | "lag" | "event">;
 
-/** `text` is in lower case. */
+/** Returns whether any field contains `text`, ignoring case. `text` must be in lower case. */
 export function hasText(text: string, ...fields: readonly string[]): boolean {
   return fields.some((field) => field.toLowerCase().includes(text));
 }
 
-/** `refused` also takes a connected client whose message or subscription was refused. */
+/**
+ * Returns whether a row matches the search's state filter. The `refused` filter also matches connected
+ * clients that had a publish or subscription rejected.
+ */
 export function isInState({ state }: Search, row: Ranked): boolean {
   return state === undefined || (state === "refused" ? isRefusal(row.event) : state === row.state);
 }
 
-/** Among equal figures: fresh refusals, then connected clients by id, then the others with the newest first. */
+/**
+ * Returns the comparator for a search's sort order. Ties are ordered as follows: recently rejected clients,
+ * connected clients and offline sessions, each by id, and then all others, newest first.
+ */
 export function orderOf({ sort, recentSince }: Search): (one: Ranked, other: Ranked) => number {
   const byId = (one: Ranked, other: Ranked): number => Number(one.id > other.id) - Number(one.id < other.id);
   if (sort === "id") return byId;
@@ -78,7 +84,7 @@ export class OwnClients {
     this.#sources = sources;
   }
 
-  /** The first `limit` rows that match. */
+  /** Returns the first `search.limit` clients that match the search. */
   async search(search: Search): Promise<NodeRow[]> {
     const { events, lags, meters } = this.#sources;
     const { text } = search;
@@ -91,7 +97,8 @@ export class OwnClients {
       const trail = events.of(client);
       connected.add(trail);
       if (!hasText(text, id) && !isInTrail(text, trail) && !isInView(text, client)) return;
-      // A whole row sorts the client's subscriptions, so only the chosen ones get one.
+      // Build full rows lazily, only for the selected clients, because each requires sorting the client's
+      // subscriptions.
       const event = trail?.events.some(isRefusal)
         ? tellingEvent(trail.events, client.view().connectedAtMs)
         : null;
@@ -108,7 +115,8 @@ export class OwnClients {
       const { id, state, since, rates, lag, event } = row;
       leaders.offer({ id, state, since, rates, lag, event, row: () => row });
     };
-    // Both lists are taken at once, or a client that arrives meanwhile would be shown as gone.
+    // Read both lists before yielding. Otherwise a client that connects in between would be shown as
+    // disconnected.
     const clients = this.#connected();
     const trails = events.all();
     await systemScheduler.each(clients, offerClient);
@@ -116,7 +124,7 @@ export class OwnClients {
     return leaders.sorted().map(({ row }) => row());
   }
 
-  /** The rows of those MQTT clients that this node knows. */
+  /** Returns the rows for the given MQTT client ids, omitting clients that this process does not know. */
   async rows(ids: readonly string[]): Promise<NodeRow[]> {
     const { clients, events, lags } = this.#sources;
     const table = await lags.ofConnections();
@@ -181,11 +189,15 @@ export class OwnClients {
     };
   }
 
-  /** `null` for a client that has connected to another node or worker since. */
+  /**
+   * Builds the row for a client that is not connected to this process. Returns `null` if the client has since
+   * connected to another node or worker.
+   */
   #absentRow({ id, edge, named, events }: Trail): NodeRow | null {
     const { meters, nodeId, sessionOf, dateOf } = this.#sources;
     const session = edge === "mqtt" ? sessionOf(id) : undefined;
-    // A session has its owner until the departure is committed.
+    // The session may still name this process as its owner, because that changes only when the disconnect is
+    // committed.
     const isElsewhere = session?.owner != null && session.owner.node !== nodeId();
     const event = tellingEvent(events, isElsewhere ? dateOf(session.sinceMs) : null);
     if (event === null) return null;

@@ -1,4 +1,7 @@
-/** What nodes ask each other about their clients, and the answers of GET /cluster/clients and GET /clients/:id. */
+/**
+ * Schemas for the client queries between nodes, and for the responses of GET /cluster/clients and GET
+ * /clients/:id.
+ */
 import * as z from "zod";
 import { clientName, lag, rates } from "../report.js";
 
@@ -80,7 +83,7 @@ const search = z.object({
   state: state.optional(),
   sort: z.enum(ORDERS),
   limit: z.number(),
-  /** Refusals after this time come first among equals. */
+  /** Clients rejected after this timestamp are listed first among rows that otherwise sort equally. */
   recentSince: z.number(),
 });
 
@@ -88,13 +91,13 @@ const nodeClient = z.object({
   connection: connection.nullable(),
   subscriptions: z.array(subscription),
   subscriptionCount: z.number(),
-  /** The newest first. */
+  /** The client's recorded events, newest first. */
   events: z.array(event),
 });
 
 export const questions = {
   search: { name: "clients-search", question: search, answer: z.array(nodeRow) },
-  /** The rows of MQTT clients, by their ids. */
+  /** The query that fetches the rows of MQTT clients by client id. */
   rows: { name: "clients-rows", question: z.array(z.string()), answer: z.array(nodeRow) },
   client: { name: "clients-one", question: clientName.pick({ id: true, edge: true }), answer: nodeClient },
 };
